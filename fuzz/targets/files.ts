@@ -4,12 +4,12 @@ import { validateHeaderValue } from 'node:http'
 import { crc32 } from 'node:zlib'
 import { readRecord } from '../../src/core/log-engine/record.ts'
 import { readCopied } from '../../src/core/records/copied.ts'
-import { createEventReader, holdEvent, idOf } from '../../src/core/records/event.ts'
+import { createBufferedEvent, createEventReader, idOf } from '../../src/core/records/event.ts'
 import { makeGroup, readSegment } from '../../src/core/records/journal.ts'
 import { parseLine, SKIPPED } from '../../src/core/records/lines.ts'
 import { BlockSums } from '../../src/core/records/sums.ts'
 import { createRefState, readPersisted } from '../../src/core/ref/state.ts'
-import { createWindow, readWindow, rememberId, SUCCESS, showWindow } from '../../src/core/writes/window.ts'
+import { createWindow, encodeWindow, readWindow, rememberId, SUCCESS } from '../../src/core/writes/window.ts'
 import { StartError } from '../../src/platform/base/start-error.ts'
 import { readChecked } from '../../src/platform/disk/checked-json.ts'
 import { MalformedError } from '../../src/protocol/msgpack/codec.ts'
@@ -40,7 +40,7 @@ export const FILES: Targets = {
       const event = createEventReader(blob, ORIGIN as Origin)(0, 'logins', EVENT.seq)
       const line = parseLine(blob.toString('utf8', 0, event?.end), event === null ? SKIPPED : 'logins')
       if (event === null) return line !== null
-      const restarted = line && holdEvent(line.clock, 'logins', line.id, blob, 0, blob.indexOf(10) + 1)
+      const restarted = line && createBufferedEvent(line.clock, 'logins', line.id, blob, 0, blob.indexOf(10) + 1)
       assert.deepEqual({ ...event, id: idOf(event) }, restarted, 'a restart reads another event')
       return true
     },
@@ -54,7 +54,7 @@ export const FILES: Targets = {
       const piece = Buffer.concat([lines({ n: 1, ...EVENT }), input, Buffer.from('\n')])
       const [plain, parsed] = [true, false].map((mayStayBytes) =>
         readCopied({ from: 0, to: 2, files: [['logins', piece]] }, () => mayStayBytes)?.map((line) => {
-          const { hi, lo } = holdEvent(0, '', 'id' in line ? line.id : line, piece, 0, 0)
+          const { hi, lo } = createBufferedEvent(0, '', 'id' in line ? line.id : line, piece, 0, 0)
           return [line.n, line.clock, line.origin, line.seq, line.skipped, hi, lo]
         }),
       )
@@ -124,7 +124,7 @@ export const FILES: Targets = {
     for (let position = 0; position < WINDOW_SLOTS; position++) rememberId(sample, `${position}`, position, SUCCESS)
     return {
       format: BYTES,
-      samples: [Buffer.concat(showWindow(sample))],
+      samples: [Buffer.concat(encodeWindow(sample))],
       read(input) {
         const window = readWindow(WINDOW_SLOTS, input)
         if (window !== null) rememberId(window, '1', WINDOW_SLOTS, SUCCESS)

@@ -9,7 +9,7 @@ const isInstalledRecord = (piece: Uint8Array): boolean =>
 
 /** @returns what is wrong after a step with these effects, or null */
 export function notDurable({ origins, active, journal }: Replica, effects: readonly Effect[]): string | null {
-  for (const { origin, ordered, committed } of origins.values())
+  for (const { origin, orderedSeq: ordered, committedSeq: committed } of origins.values())
     if (ordered > committed) return `has ordered ${ordered} of ${origin}, but only ${committed} are on its disk`
   const hasInstalled = active && effects.some((effect) => effect.type === 'log' && effect.text === 'installed view')
   if (!hasInstalled) return null

@@ -24,11 +24,11 @@ export function createLevels(): Levels {
       const { instance, app, known, installed, cluster, state } = r
       offers.set(instance, app.rules)
       if (levelOf(state) > app.rules.knows) return `has applied level ${levelOf(state)}, which it does not know (U1)`
-      if (levelOf(state) > r.pledged) return `is at level ${levelOf(state)}, which it has not pledged (U2)`
-      if (r.active && installed!.view.members.some((member) => offers.get(member.instance)!.knows < r.pledged))
-        return `has pledged level ${r.pledged}, and works with a server that does not know it (U2)`
-      if (r.pledged <= pledged) return null
-      pledged = r.pledged
+      if (levelOf(state) > r.requiredLevel) return `is at level ${levelOf(state)}, which it has not pledged (U2)`
+      if (r.active && installed!.view.members.some((member) => offers.get(member.instance)!.knows < r.requiredLevel))
+        return `has pledged level ${r.requiredLevel}, and works with a server that does not know it (U2)`
+      if (r.requiredLevel <= pledged) return null
+      pledged = r.requiredLevel
       const instanceOf = (rank: number): string | undefined => known!.members.find((one) => one.rank === rank)?.instance
       const isAgreed =
         pledged === firstLevelOf(cluster) || known!.ranks?.every((rank) => agrees(instanceOf(rank), pledged))

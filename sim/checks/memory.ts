@@ -13,10 +13,10 @@ export function overgrown(r: Replica): string | null {
   // A view with few members still has to close the origins of all ranks that count, which are up to twice the quorum less one.
   const ranks = Math.max(r.peers.size + 1, 2 * (r.known?.quorum ?? 1) - 1)
   if (r.origins.size > 4 * ranks + 4) return `events of ${r.origins.size} origins, with ${ranks} ranks`
-  if (r.past.size > MAX_PAST) return `the ordered counts of ${r.past.size} finished origins`
+  if (r.pastOrigins.size > MAX_PAST) return `the ordered counts of ${r.pastOrigins.size} finished origins`
   const pending = r.journal.records.reduce((sum, piece) => sum + piece.length, 0)
   if (pending > most * (r.peers.size + 1)) return `${pending} bytes that wait for the journal`
-  const unordered = r.own === null ? 0 : r.own.held - r.own.ordered
+  const unordered = r.own === null ? 0 : r.own.receivedSeq - r.own.orderedSeq
   // A refused request may wait even after its refusal is ordered: until no accepted copy can turn up (R10).
   const refused = [...r.requests.writes.values()].filter(
     ({ refusal, replyTos }) => refusal !== null && replyTos.length > 0,
@@ -30,7 +30,7 @@ export function overgrown(r: Replica): string | null {
 
 /** A fast-path batch is kept only until it is answered and ordered; `rawSeqs` has exactly the keys of those batches. */
 function overgrownRaws({ requests: { raws, rawSeqs, undurable }, own }: Replica): string | null {
-  const old = raws.filter((waiter) => own === null || (waiter.seq <= own.ordered && !undurable.includes(waiter)))
+  const old = raws.filter((waiter) => own === null || (waiter.seq <= own.orderedSeq && !undurable.includes(waiter)))
   if (old.length > 0) return `${old.length} raw batches that are answered and ordered`
   const keys = raws.reduce((sum, waiter) => sum + waiter.keys.length, 0)
   return rawSeqs.size === keys ? null : `${rawSeqs.size} ids for ${keys} requests in raw batches`
@@ -59,7 +59,7 @@ export function leftOver(r: Replica): string | null {
   if (r.journal.records.length > 0) return `${r.journal.records.length} pieces for the journal`
   const refused = [...r.origins.values()].reduce((sum, events) => sum + events.refusals.size, 0)
   if (refused > 0) return `${refused} ids of refusals`
-  if (r.past.size > 0) return `the ordered counts of ${r.past.size} finished origins`
+  if (r.pastOrigins.size > 0) return `the ordered counts of ${r.pastOrigins.size} finished origins`
   const bytes = [...r.origins.values()].reduce((sum, events) => sum + events.bytes, 0)
   return bytes > 0 ? `${bytes} bytes of events` : null
 }

@@ -73,7 +73,7 @@ export function onTooFewDisks(servers: readonly SimServer[], r: Replica, seq: nu
     // The disk of a dead server is not examined.
     if (other?.instance !== instance) return true
     if (!other.known?.members.some(({ origin }) => origin === own.origin)) return isKept(other, own.origin, seq)
-    return (other.origins.get(own.origin)?.committed ?? other.past.get(own.origin) ?? 0) >= seq
+    return (other.origins.get(own.origin)?.committedSeq ?? other.pastOrigins.get(own.origin) ?? 0) >= seq
   })
   const quorum = Math.max(known.quorum, installed.view.quorum)
   return holders.length >= quorum ? null : `${seq} of ${own.origin} is on ${holders.length} disks, not ${quorum}`
@@ -88,7 +88,7 @@ function isKept({ flush, origins }: Replica, origin: Origin, seq: number): boole
   if (
     events !== undefined &&
     events.seal !== Number.POSITIVE_INFINITY &&
-    Math.min(events.seal, events.committed) >= seq
+    Math.min(events.seal, events.committedSeq) >= seq
   )
     return true
   const said = flush === null ? undefined : (flush.have[origin] ?? flush.ordered[origin])

@@ -8,7 +8,7 @@ import { scopedId } from '../../src/protocol/id-scope.ts'
 
 /** R10: an id of the batch whose refusal the server holds, or null. Such a batch must be declined. */
 export function refusedIn({ origins }: Replica, raw: RawBatch, scope?: string): string | null {
-  for (const { refusals, ordered } of origins.values())
+  for (const { refusals, orderedSeq: ordered } of origins.values())
     for (let i = 0; i < raw.count && refusals.size > 0; i++)
       if ((refusals.get(scopedId(scope, idAt(raw, i))) ?? refusals.get(idAt(raw, i)) ?? 0) > ordered)
         return idAt(raw, i)
@@ -19,7 +19,7 @@ export function refusedIn({ origins }: Replica, raw: RawBatch, scope?: string): 
 export function isTooEarly({ own, window }: Replica, id: string, scope?: string): boolean {
   const ids = [id, scopedId(scope, id)]
   if (own === null || ids.some((one) => findId(window, one) === SUCCESS)) return false
-  for (let seq = Math.max(own.stable, own.ordered) + 1; seq <= own.held; seq++)
+  for (let seq = Math.max(own.durableSeq, own.orderedSeq) + 1; seq <= own.receivedSeq; seq++)
     if (ids.includes(idOf(eventAt(own, seq)))) return true
   return false
 }

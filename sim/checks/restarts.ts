@@ -25,7 +25,7 @@ export function createRestarts(written: () => number): (r: Replica, effects: rea
     }
     if (r.active && life.recorded !== r.installed!.view.number)
       return `has installed view ${r.installed!.view.number}, but its journal says ${life.recorded}`
-    if (r.own !== null && r.own.held > 0 && r.position < life.lines)
+    if (r.own !== null && r.own.receivedSeq > 0 && r.position < life.lines)
       return `makes an event at position ${r.position}, although ${life.lines} lines were written before its start`
     return null
   }

@@ -52,7 +52,7 @@ export function createSeals(orderedOf: (origin: Origin, position: number) => num
  */
 export function notFrozen({ change, flush, known, origins }: Replica): string | null {
   if (change?.phase !== 'collect' || flush === null || known === null) return null
-  for (const { origin, held, ordered } of origins.values()) {
+  for (const { origin, receivedSeq: held, orderedSeq: ordered } of origins.values()) {
     const reported = Math.max(flush.have[origin] ?? 0, ordered)
     if (held > reported && !known.members.some((member) => member.origin === origin))
       return `holds ${held} of ${origin}, which is outside the view, but its flush reported ${reported}`

@@ -21,7 +21,7 @@ export function isWhole(cluster: Cluster): boolean {
     if (!replica?.active || replica.position !== first.position) return false
     const { view } = replica.installed!
     if (view.number !== first.installed?.view.number || view.members.length !== servers.length) return false
-    return [...replica.origins.values()].every((events) => events.ordered >= events.held)
+    return [...replica.origins.values()].every((events) => events.orderedSeq >= events.receivedSeq)
   })
 }
 
@@ -81,7 +81,16 @@ const phaseOf = (r: Replica): string => (r.active ? 'active' : (r.change?.phase 
 const logsOf = (r: Replica): string =>
   [...r.origins.values()]
     .map(
-      ({ origin, ordered, committed, held, wanted: asked, seal, first, skip }) =>
+      ({
+        origin,
+        orderedSeq: ordered,
+        committedSeq: committed,
+        receivedSeq: held,
+        wantedSeq: asked,
+        seal,
+        firstSeq: first,
+        releasedCount: skip,
+      }) =>
         `${origin} ordered ${ordered} committed ${committed} held ${held} wanted ${asked} seal ${seal} oldest ${first + skip}`,
     )
     .join('\n      ')

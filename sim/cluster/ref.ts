@@ -83,11 +83,11 @@ export function createRef(world: World, configured: number, cluster: () => Clust
       const name = `server-${rank}`
       const disks = of === NO_CLUSTER ? beside : [{ rank, cluster: of, name }]
       const input: RefInput = { type: 'rank', name, exclude: [], disks }
-      const lease = ref.state?.leases.get(name)
+      const lease = ref.state?.reservations.get(name)
       const answer = (data: Data): void => {
         const given = data.rank
         const isStranger = isOfOtherCluster(of, data)
-        if (isStranger && (ref.state?.leases.get(name) ?? lease) !== lease)
+        if (isStranger && (ref.state?.reservations.get(name) ?? lease) !== lease)
           cluster().check.fail(`J1: ref reserves rank ${given} for a stranger`)
         if (!isStranger && given !== rank) cluster().check.fail(`ref gives rank ${given} to ${name}`)
       }

@@ -63,8 +63,8 @@ function run(cluster: Cluster, server: SimServer): void {
   const version = { ...createApplication(), rules: server.version, onRefusedLine }
   const app = withMoods(withOperator(withSizes(version, world.weather.queues), world.weather), world)
   const { recovery, damaged } = loadDisk(app, server.disk, world.weather.options.windowPositions)
-  const restored = { ...recovery.restored, pledged: server.disk.pledged }
-  if (levelOf(restored.state) > restored.pledged)
+  const restored = { ...recovery.restored, requiredLevel: server.disk.pledged }
+  if (levelOf(restored.state) > restored.requiredLevel)
     cluster.check.fail(`U2: ${server.name} has a level without its marker`)
   if (damaged !== null) note(world, server.name, `${damaged} is damaged: data that cannot be trusted is set aside`)
   cluster.check.recovered(server.rank, server.spoiled, damaged)

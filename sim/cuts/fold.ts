@@ -1,7 +1,7 @@
 /** K5: a fold of all lines that were ever written, which has never been through a snapshot. */
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import { EMPTY_CHECKPOINT } from '../../src/core/restart/recovery.ts'
-import { absorbLine, type Ordering } from '../../src/core/writes/ordering.ts'
+import { applyCopiedLine, type Ordering } from '../../src/core/writes/ordering.ts'
 import { createWindow, NO_OUTCOME, type Window } from '../../src/core/writes/window.ts'
 import { readDigest, showDigest } from '../../src/protocol/hash.ts'
 import type { Application } from '../../src/protocol/service.ts'
@@ -10,14 +10,14 @@ import { showState } from '../checks/whole.ts'
 export type Summary = Record<'state' | 'id window' | 'digest', string>
 
 export function createFold(app: Application, windowPositions: number): Ordering {
-  const empty = { position: 0, clock: 0, origins: new Map(), past: new Map() }
+  const empty = { position: 0, clock: 0, origins: new Map(), pastOrigins: new Map() }
   const digest = readDigest(EMPTY_CHECKPOINT.digest)
   return { app, state: app.create(), window: createWindow(windowPositions), digest, ...empty }
 }
 
 export function foldLine(fold: Ordering, line: ParsedLine, blob: Buffer): void {
   const { n, clock, origin, seq, id, time, log, skipped, body } = line
-  absorbLine(fold, { n, clock, origin, seq, id, time, log, skipped, body, blob, start: 0, end: blob.length })
+  applyCopiedLine(fold, { n, clock, origin, seq, id, time, log, skipped, body, blob, start: 0, end: blob.length })
 }
 
 export function summarise({ state, window, digest }: Pick<Ordering, 'state' | 'window' | 'digest'>): Summary {

@@ -119,7 +119,7 @@ export class History {
     const { own, position } = replica!
     if (own !== null) {
       const made = this.#madeAt.get(own.origin) ?? this.#madeAt.set(own.origin, []).get(own.origin)!
-      while (made.length < own.held) made.push(position)
+      while (made.length < own.receivedSeq) made.push(position)
     }
     this.catchUp()
   }

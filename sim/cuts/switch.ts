@@ -101,24 +101,24 @@ export function rebase(cluster: Cluster, server: SimServer, { from, to, done }: 
     if (server.pausedUntil > world.schedule.now || server.inbox.length > 0)
       return world.schedule.after(PAUSED_MS, () => server.life === life && load())
     const replica = server.replica!
-    const acknowledged = [...replica.origins.values()].map(({ origin, committed, seal }) => ({
+    const acknowledged = [...replica.origins.values()].map(({ origin, committedSeq: committed, seal }) => ({
       origin,
       committed,
       seal,
     }))
     const base = snapshotOf(app, disk.archive, to.manifest, windowPositions)
     const next = recoverCopy()
-    cluster.feed(server, { type: 'rebased', base })
+    cluster.feed(server, { type: 'rebased', snapshot: base })
     if (server.life !== life) return
     for (const { origin, committed, seal } of acknowledged) {
       const seq = Math.min(committed, seal)
       if (seq <= (base.checkpoint.ordered[origin] ?? 0)) continue
       countFault(world, 'rebase with acknowledged events')
       const events = replica.origins.get(origin)
-      if (events !== undefined && events.held < Math.min(seq, events.seal))
+      if (events !== undefined && events.receivedSeq < Math.min(seq, events.seal))
         check.fail(`K9: in a rebase, ${server.name} loses the events of ${origin} up to ${seq}`)
-      const held = next.origins.get(origin)?.held ?? next.checkpoint.ordered[origin] ?? 0
-      if (held < (before.origins.get(origin)?.held ?? 0))
+      const held = next.origins.get(origin)?.receivedSeq ?? next.checkpoint.ordered[origin] ?? 0
+      if (held < (before.origins.get(origin)?.receivedSeq ?? 0))
         check.fail(`K9: after a rebase, a start of ${server.name} would lose events of ${origin}`)
     }
     done()

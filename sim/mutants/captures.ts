@@ -13,8 +13,8 @@ export const CAPTURE_MUTANTS: readonly Mutant[] = [
   {
     name: "K16: the live state has the server's clock",
     file: 'core/writes/ordering.js',
-    find: 'captureAtCut(r, event.clock)',
-    replace: 'captureAtCut(r, r.clock)',
+    find: 'captureAtCompaction(r, event.clock)',
+    replace: 'captureAtCompaction(r, r.clock)',
     profile: 'calm, cuts',
     seeds: 10,
   },

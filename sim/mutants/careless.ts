@@ -58,7 +58,7 @@ export const CARELESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'J2: strangers outvote a cluster of the configured size',
-    file: 'core/ref/strangers.js',
+    file: 'core/ref/foreign-servers.js',
     find: 'state.ranks.length < majority',
     replace: 'true',
   },

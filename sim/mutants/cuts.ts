@@ -21,7 +21,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'K5: snapshot without the id window',
     file: 'compaction/state-file.js',
-    find: 'const window = showWindow(r.window);',
+    find: 'const window = encodeWindow(r.window);',
     replace: 'const window = [];',
     profile: 'calm, cuts',
     seeds: 3,
@@ -38,7 +38,8 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     name: 'K9: rebase that drops the journal',
     file: 'core/restart/switch.js',
     find: 'const events = r.origins.get(origin);',
-    replace: 'const events = r.origins.get(origin); if (events) events.held = Math.min(events.held, events.ordered);',
+    replace:
+      'const events = r.origins.get(origin); if (events) events.receivedSeq = Math.min(events.receivedSeq, events.orderedSeq);',
     profile: 'all down, cuts',
     seeds: 100,
   },

@@ -37,7 +37,7 @@ export const DISK_MUTANTS: readonly Mutant[] = [
   {
     name: 'checkpoint carries nothing over',
     file: 'core/writes/checkpoint.js',
-    find: 'from <= events.held;',
+    find: 'from <= events.receivedSeq;',
     replace: 'false;',
     profile: 'blackouts',
     seeds: 300,

@@ -77,7 +77,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
   {
     name: 'V4: a fresh member acknowledges events before it has installed',
     file: 'core/acks.js',
-    find: 'isOnTrial(r) ? [] : ',
+    find: 'isFreshJoiner(r)\n        ? []\n        : ',
     replace: '',
     profile: 'lost disks',
     seeds: 40,
@@ -101,7 +101,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
   {
     name: 'V7: a change of N is carried into a view with another number',
     file: 'core/ref/state.js',
-    find: 'state.base?.ranks ?? state.ranks',
+    find: 'state.installedView?.ranks ?? state.ranks',
     replace: 'state.ranks',
     profile: 'rescaling',
     seeds: 40,
@@ -134,7 +134,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
     name: 'V9: ref adopts nothing',
     file: 'core/ref/adopt.js',
     find: 'if (cluster === NO_CLUSTER)',
-    replace: 'if (cluster === NO_CLUSTER || (state.self === null && state.base !== null))',
+    replace: 'if (cluster === NO_CLUSTER || (state.self === null && state.installedView !== null))',
     profile: 'many issuers',
     seeds: 40,
   },

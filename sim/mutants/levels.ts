@@ -8,7 +8,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'U2: a pledge that is not on the disk',
     file: 'core/views/levels.js',
-    find: "r.effects.push({ type: 'pledge', level });",
+    find: "r.effects.push({ type: 'requireLevel', level });",
     replace: '',
     ...MIXED,
   },

@@ -46,7 +46,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'R2: ordered before a quorum holds it',
     file: 'core/writes/ordering.js',
-    find: 'events.stable < seq || ',
+    find: 'events.durableSeq < seq || ',
     replace: '',
     profile: 'blackouts',
     seeds: 300,
@@ -70,7 +70,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'ordered before it is durable here',
     file: 'core/writes/ordering.js',
-    find: ' || events.committed < seq)',
+    find: ' || events.committedSeq < seq)',
     replace: ')',
     profile: 'crash points',
     seeds: 300,
@@ -94,8 +94,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'answered before a quorum holds it',
     file: 'core/writes/answers.js',
-    find: 'Math.min(r.own.stable, r.own.committed)',
-    replace: 'r.own.committed',
+    find: 'Math.min(r.own.durableSeq, r.own.committedSeq)',
+    replace: 'r.own.committedSeq',
     profile: 'partitions',
     seeds: 100,
   },
@@ -126,7 +126,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'promise taken before its events are here',
     file: 'core/acks.js',
-    find: 'if ((events?.held ?? 0) < peer.pending.made)',
+    find: 'if ((events?.receivedSeq ?? 0) < peer.pending.made)',
     replace: 'if (false)',
     profile: 'lossy',
     seeds: 50,
@@ -134,8 +134,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'have for made',
     file: 'core/acks.js',
-    find: 'const made = r.own?.held ?? 0',
-    replace: 'const made = r.own?.committed ?? 0',
+    find: 'const made = r.own?.receivedSeq ?? 0',
+    replace: 'const made = r.own?.committedSeq ?? 0',
     profile: 'storm',
     seeds: 100,
   },
@@ -214,7 +214,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'finished origins are remembered for ever',
     file: 'core/views/view-change.js',
-    find: 'r.past.clear();',
+    find: 'r.pastOrigins.clear();',
     replace: '',
     profile: 'crashes',
     seeds: 5,
@@ -223,7 +223,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'finished origins are forgotten before all have installed the view',
     file: 'core/views/view-change.js',
     find: 'r.fresh = false;',
-    replace: 'r.fresh = false; r.past.clear();',
+    replace: 'r.fresh = false; r.pastOrigins.clear();',
     profile: 'churn',
     seeds: 40,
   },
@@ -278,7 +278,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'ref throws out whom it has not heard because it stood still',
     file: 'core/ref/ref.js',
-    find: 'state.stoodStill += gap;',
+    find: 'state.pausedMs += gap;',
     replace: ';',
     profile: 'one at a time',
     seeds: 10,

@@ -83,7 +83,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a batch, and so a seal, may end inside a chain',
     file: 'core/writes/origin-events.js',
-    find: 'seq < events.held && isFollowUp(',
+    find: 'seq < events.receivedSeq && isFollowUp(',
     replace: 'false && isFollowUp(',
     ...CALM,
   },

@@ -37,7 +37,7 @@ export const RAW_MUTANTS: readonly Mutant[] = [
   {
     name: 'raw batch: a further copy is answered at once',
     file: 'core/writes/requests.js',
-    find: 'if (raw.seq <= r.own.stable)',
+    find: 'if (raw.seq <= r.own.durableSeq)',
     replace: 'if (true)',
     profile: 'blackouts, moody, batches',
     seeds: 20,

@@ -36,7 +36,7 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
   {
     name: 'R10: made all the same where it is held',
     file: 'core/writes/refusals.js',
-    find: 'if (seq !== undefined && seq > held.ordered)',
+    find: 'if (seq !== undefined && seq > held.orderedSeq)',
     replace: 'if (false)',
     ...LATE,
     seeds: 300,

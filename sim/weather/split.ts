@@ -77,6 +77,7 @@ function whatIsWrong(cluster: Cluster): string | null {
 
 /** The position at which a server's order has stopped, or null if it has no unordered events. */
 function whereItWaits({ replica }: SimServer): number | null {
-  const waits = replica !== null && [...replica.origins.values()].some((events) => events.ordered < events.held)
+  const waits =
+    replica !== null && [...replica.origins.values()].some((events) => events.orderedSeq < events.receivedSeq)
   return waits ? replica.position : null
 }

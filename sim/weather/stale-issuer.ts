@@ -27,7 +27,11 @@ export function issueStale(cluster: Cluster): void {
     if (!world.raging) return
     world.schedule.after(LOOK_MS, look)
     const issuer = random.pick(servers).deputy?.issuer
-    if (issuer?.base?.ranks !== undefined && random.chance(COPIES) && copies.push(structuredClone(issuer)) > MAX_COPIES)
+    if (
+      issuer?.installedView?.ranks !== undefined &&
+      random.chance(COPIES) &&
+      copies.push(structuredClone(issuer)) > MAX_COPIES
+    )
       copies.shift()
     if (copies.length === 0) return
     const newest = newestView(cluster)

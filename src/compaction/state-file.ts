@@ -9,15 +9,15 @@ import { BlockSums, type Checksummed } from '../core/records/sums.ts'
 import { EMPTY_CHECKPOINT } from '../core/restart/recovery.ts'
 import { orderedSeqs } from '../core/state.ts'
 import type { CapturedState, Checkpoint } from '../core/types.ts'
-import { absorbLine, absorbPlain, type Ordering } from '../core/writes/ordering.ts'
+import { applyCopiedLine, applyCopiedPlainLine, type Ordering } from '../core/writes/ordering.ts'
 import {
   advance,
   copyUnusedSlots,
   createWindow,
+  encodeWindow,
   NO_OUTCOME,
   readRing,
   readWindow,
-  showWindow,
   WINDOW_FORMAT,
   type Window,
 } from '../core/writes/window.ts'
@@ -140,7 +140,7 @@ export function foldUpTo(whole: Application, access: FileAccess, options: FoldOp
   const { checkpoint, state, window } = startOfFold(app, access, options)
   const past = new Map(Object.entries(checkpoint.ordered)) as Map<Origin, number>
   const { clock, digest } = checkpoint
-  const r = { app, state, window, digest: readDigest(digest), position: checkpoint.position, clock, past }
+  const r = { app, state, window, digest: readDigest(digest), position: checkpoint.position, clock, pastOrigins: past }
   const ordering: Ordering = { ...r, origins: new Map() }
   const readers = access.logs.map((log) => ({
     log,
@@ -160,15 +160,15 @@ export function foldUpTo(whole: Application, access: FileAccess, options: FoldOp
     const lines = readCopied({ from: ordering.position, to, files }, (log) => !app.folds.has(log))
     if (lines === null) throw new Error(`the files lack lines between the positions ${ordering.position} and ${to}`)
     for (const line of lines) {
-      if ('body' in line) absorbLine(ordering, line)
-      else absorbPlain(ordering, line)
+      if ('body' in line) applyCopiedLine(ordering, line)
+      else applyCopiedPlainLine(ordering, line)
     }
   }
   return ordering
 }
 
 export function writeStateFile(access: FileAccess, cut: number, r: Ordering): Checksummed {
-  const window = showWindow(r.window)
+  const window = encodeWindow(r.window)
   const capture = r.app.stateCodec.capture(r.state)
   const head: Head = {
     formats: { state: capture.format, window: WINDOW_FORMAT },

@@ -7,13 +7,13 @@ import { KEEP_IT } from '../protocol/advice.ts'
 import { showDigest } from '../protocol/hash.ts'
 import { merge } from '../protocol/lamport.ts'
 import { type AckMessage, type Origin, type Seqs, sameView } from '../protocol/replica.ts'
-import { type OtherMember, promisingView, type Replica, say, stamp } from './state.ts'
-import { isOnTrial } from './views/basis.ts'
+import { logText, type OtherMember, promisingView, type Replica, stamp } from './state.ts'
+import { isFreshJoiner } from './views/basis.ts'
 import { hearOfView } from './views/view-change.ts'
 import { promiseAhead } from './writes/ahead.ts'
-import { nextOrigin, updateStable } from './writes/ordering.ts'
+import { nextOrigin, updateDurableSeq } from './writes/ordering.ts'
 import { lacksEvents, noteGaps } from './writes/repair.ts'
-import { markUrgent, needAck } from './writes/urgency.ts'
+import { markUrgent, urgentReceiversOfAck } from './writes/urgency.ts'
 
 /** The time between two acks while an event is not ordered yet or a read is waiting, ms. */
 const BUSY_MS = 100
@@ -40,20 +40,22 @@ export function sendAck(r: Replica): void {
   r.acks.sentAt = r.now
   const have: Seqs = {}
   const held: Seqs = {}
-  for (const { origin, committed, held: all, refusals } of isOnTrial(r) ? [] : r.origins.values()) {
+  for (const { origin, committedSeq: committed, receivedSeq: all, refusals } of isFreshJoiner(r)
+    ? []
+    : r.origins.values()) {
     have[origin] = committed
     if (refusals.size > 0 && all > committed) held[origin] = all
   }
   const view = promisingView(r)
   const { origin, position: ordered } = r
-  const made = r.own?.held ?? 0
+  const made = r.own?.receivedSeq ?? 0
   const ask = r.acks.asks ? r.acks.asked : null
   const digest = showDigest(r.digest)
   const ack = stamp(r, { type: 'ack', origin, view, made, have, held, ordered, digest, ask }) as AckMessage
   if (view === null) ack.known = { number: r.known!.number, nonce: r.known!.nonce }
   const ahead = view === null ? undefined : promiseAhead(r)
   if (ahead !== undefined) ack.ahead = ahead
-  r.effects.push({ type: 'broadcast', message: ack, soon: needAck(r, have, isNews) })
+  r.effects.push({ type: 'broadcast', message: ack, soon: urgentReceiversOfAck(r, have, isNews) })
   r.acks.asks = false
   r.acks.promised = r.clock
 }
@@ -71,11 +73,11 @@ export function pauseOf(r: Replica): number {
 export const shortPauseOf = (r: Replica): number => Math.min(TICK_MS + r.slackMs / 2, IDLE_MS / 2)
 
 /** Takes another member's ack. */
-export function takeAck(r: Replica, ack: AckMessage): void {
+export function handleAck(r: Replica, ack: AckMessage): void {
   if (ack.view !== null) hearOfView(r, ack.view.number, ack.instance)
   const peer = r.peers.get(ack.rank)
   if (peer === undefined || peer.member.origin !== ack.origin || peer.member.instance !== ack.instance) return
-  if (isOfOurView(r, ack)) takeHoldings(r, peer, ack)
+  if (isOfOurView(r, ack)) noteAckedSeqs(r, peer, ack)
   if (ack.ordered >= peer.ordered) Object.assign(peer, { ordered: ack.ordered, digest: ack.digest })
   // If the newest view is not installed here yet, the promise counts as soon as it is.
   if (sameView(ack.view, r.known)) {
@@ -104,23 +106,23 @@ function isOfOurView(r: Replica, ack: AckMessage): boolean {
 }
 
 /** Notes which events the sender of an ack holds. */
-function takeHoldings(r: Replica, peer: OtherMember, ack: AckMessage): void {
+function noteAckedSeqs(r: Replica, peer: OtherMember, ack: AckMessage): void {
   for (const key in ack.have) {
     const origin = key as Origin
     const seq = ack.have[origin]!
     if (seq <= (peer.have.get(origin) ?? 0)) continue
     peer.have.set(origin, seq)
     const events = r.origins.get(origin)
-    if (events !== undefined) updateStable(r, events)
+    if (events !== undefined) updateDurableSeq(r, events)
   }
-  if (r.own !== null) peer.heldOfOurs = Math.max(peer.heldOfOurs, ack.held[r.own.origin] ?? 0)
+  if (r.own !== null) peer.receivedOfOurs = Math.max(peer.receivedOfOurs, ack.held[r.own.origin] ?? 0)
 }
 
 /** A promise counts once this server holds all events that its sender had made by then. */
 export function confirmPromise(r: Replica, peer: OtherMember): void {
   if (peer.pending === null) return
   const events = r.origins.get(peer.member.origin)
-  if ((events?.held ?? 0) < peer.pending.made) return
+  if ((events?.receivedSeq ?? 0) < peer.pending.made) return
   if (peer.pending.clock > peer.promise) {
     peer.promise = peer.pending.clock
     peer.promisedAt = r.now
@@ -142,8 +144,8 @@ function compareDigest(r: Replica, { rank, ordered: position, digest }: AckMessa
     const help = `move its data directory away and start it again; it will copy everything from the others. ${KEEP_IT}`
     r.effects.push({ type: 'stop', why: `${why} (digest ${own}, theirs is ${digest}); ${help}` })
   }
-  if (r.acks.toldOfDivergence) return
-  r.acks.toldOfDivergence = true
+  if (r.acks.hasLoggedDivergence) return
+  r.acks.hasLoggedDivergence = true
   const text = 'DIVERGED: another server has ordered different events up to the same position'
-  say(r, 'error', text, { rank, position, digest: own, theirs: digest })
+  logText(r, 'error', text, { rank, position, digest: own, theirs: digest })
 }

@@ -1,7 +1,7 @@
 /** Reads and checks the directories of a stopped cluster, with either engine. It only ends an interrupted switch. */
 import { join } from 'node:path'
 import { archivedOf } from '../compaction/manifest.ts'
-import { wholeLines } from '../core/log-engine/held.ts'
+import { wholeLines } from '../core/log-engine/existing-lines.ts'
 import { lastPosition } from '../core/records/lines.ts'
 import type { BlockSums } from '../core/records/sums.ts'
 import type { Recovery } from '../core/restart/recovery.ts'

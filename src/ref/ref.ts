@@ -135,7 +135,7 @@ export class Ref {
 
   #checkGuest(request: Request): Refusal | null {
     const { service, data } = request
-    const { leases, names, installed } = this.#options.state
+    const { reservations: leases, names, installed } = this.#options.state
     const name = typeof data.user === 'string' ? data.user : ''
     const isMember = leases.get(name)?.hasDisk === true || (names.has(name) && installed.has(names.get(name)!))
     const asksForRank = SERVERS_ASK.has(service)

@@ -67,7 +67,12 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
   const state = { ...APP.create(), level: options.level, queues: createQueues(options.sizes) }
   const follower = createFollower(
     { app, rank, session: process.name, options: OPTIONS, now: performance.now() },
-    { state, window: createWindow(WINDOW_POSITIONS), held: new Map(), checkpoint: firstCheckpoint('c' as Cluster) },
+    {
+      state,
+      window: createWindow(WINDOW_POSITIONS),
+      existingLines: new Map(),
+      checkpoint: firstCheckpoint('c' as Cluster),
+    },
   )
   // As with LOG_URL, nothing corrects a wrong clock.
   const time = { now: () => Date.now(), agreed: () => Date.now() }

@@ -5,11 +5,11 @@ import { merge } from '../../protocol/lamport.ts'
 import { describeUnknownLevel, FIRST_OFFER, levelOf } from '../../protocol/levels.ts'
 import { makeOrigin } from '../../protocol/replica.ts'
 import { areEqual, describeWrites } from '../../protocol/writes.ts'
-import { createEventReader, type HeldEvent, idOf } from '../records/event.ts'
+import { type BufferedEvent, createEventReader, idOf } from '../records/event.ts'
 import { addToFile, DUPLICATE, SKIPPED } from '../records/lines.ts'
 import { foldEvent } from '../writes/applying.ts'
 import { advance, findId, NO_OUTCOME, outcomeOfFirst } from '../writes/window.ts'
-import { requireNothingHeld, writeLines } from './held.ts'
+import { requireAllLinesConfirmed, writeLines } from './existing-lines.ts'
 import { foldRise, writesOf } from './levels.ts'
 import type { LogRecord } from './record.ts'
 import { resumeDeferred, settle } from './requests.ts'
@@ -18,7 +18,7 @@ import { end, type Follower, LONG_AGO, type Member } from './state.ts'
 
 type Join = Extract<LogRecord, { type: 'join' }>
 type Batch = Extract<LogRecord, { type: 'batch' }>
-type Event = { held: HeldEvent; seq: number }
+type Event = { held: BufferedEvent; seq: number }
 
 export const hasSameWrites = (f: Follower): boolean => areEqual(writesOf(f), f.ledger.writes)
 
@@ -50,7 +50,7 @@ export function foldRecord(f: Follower, record: LogRecord): void {
       if (record.session !== f.session || f.isCaughtUp) return
       f.isCaughtUp = true
       f.appendedAt = LONG_AGO
-      return requireNothingHeld(f)
+      return requireAllLinesConfirmed(f)
   }
 }
 
@@ -94,7 +94,7 @@ function foldBatch(f: Follower, batch: Batch): void {
       fields: { from: batch.rank },
     })
   }
-  if (events.length > 0) f.untold.set(member.origin, (f.untold.get(member.origin) ?? 0) + events.length)
+  if (events.length > 0) f.unloggedCounts.set(member.origin, (f.unloggedCounts.get(member.origin) ?? 0) + events.length)
   member.batches++
   member.events += events.length
   member.saved = batch.saved

@@ -4,8 +4,8 @@ import { readDigest, showDigest } from '../../protocol/hash.ts'
 import type { Cluster } from '../../protocol/replica.ts'
 import { appendIfDue } from './appending.ts'
 import { raiseIfDue } from './levels.ts'
-import { takeEntry, watchSilence } from './reading.ts'
-import { expireRequests, takeRequest } from './requests.ts'
+import { handleEntry, watchSilence } from './reading.ts'
+import { expireRequests, handleRequest } from './requests.ts'
 import {
   type Follower,
   type FollowerCheckpoint,
@@ -38,11 +38,11 @@ export const firstCheckpoint = (cluster: Cluster): FollowerCheckpoint => ({
 })
 
 /** What a server finds on its disk. State and window are those at the checkpoint. */
-export type FollowerDisk = Pick<Follower, 'state' | 'window' | 'held'> & { checkpoint: FollowerCheckpoint }
+export type FollowerDisk = Pick<Follower, 'state' | 'window' | 'existingLines'> & { checkpoint: FollowerCheckpoint }
 
 export function createFollower(
   { app, rank, session, options, now }: Pick<Follower, 'app' | 'rank' | 'session' | 'options' | 'now'>,
-  { state, window, held, checkpoint }: FollowerDisk,
+  { state, window, existingLines: held, checkpoint }: FollowerDisk,
 ): Follower {
   const { cluster, position, clock, ledger } = checkpoint
   return {
@@ -57,7 +57,7 @@ export function createFollower(
     ledger: structuredClone(ledger),
     position,
     writers: new Map(),
-    held,
+    existingLines: held,
     connection: null,
     silences: 0,
     attempts: 0,
@@ -67,7 +67,7 @@ export function createFollower(
     origin: null,
     roster: { ranks: [], live: [] },
     offers: new Map(),
-    untold: new Map(),
+    unloggedCounts: new Map(),
     batch: null,
     batches: 0,
     events: 0,
@@ -107,10 +107,10 @@ function take(f: Follower, input: FollowerInput): void {
     case 'requests':
       f.time = input.time
       f.agreed = input.agreed ?? input.time
-      for (const request of input.requests) takeRequest(f, request)
+      for (const request of input.requests) handleRequest(f, request)
       return
     case 'entry':
-      return takeEntry(f, input.entry)
+      return handleEntry(f, input.entry)
     case 'connected':
       f.connection = { isChecked: f.ledger.last.offset === 0, attempts: f.attempts, heardAt: f.now, returned: 0 }
       f.appendedAt = LONG_AGO

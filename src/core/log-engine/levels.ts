@@ -40,7 +40,7 @@ export function raiseIfDue(f: Follower): void {
 export function foldRise(f: Follower): void {
   f.ledger.writes = writesOf(f)
   f.ledger.joins++
-  f.effects.push({ type: 'pledge', level: levelOf(f.state) })
+  f.effects.push({ type: 'requireLevel', level: levelOf(f.state) })
 }
 
 /** Only a member knows what the level waits for. */

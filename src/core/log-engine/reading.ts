@@ -9,7 +9,7 @@ import { type Entry, end, type Follower, LONG_AGO, stopForgotten } from './state
 const SILENCE_MS = 3000
 const LONGEST_SILENCE_MS = 9000
 
-export function takeEntry(f: Follower, entry: Entry): void {
+export function handleEntry(f: Follower, entry: Entry): void {
   const { connection } = f
   if (connection === null || f.hasEnded) return
   const record = readRecord(entry.bytes)
@@ -18,7 +18,7 @@ export function takeEntry(f: Follower, entry: Entry): void {
   // Only an own record shows that appending works. But at the start, a long log may come before it.
   if (record?.session === f.session || !f.isCaughtUp) connection.heardAt = f.now
   const { offset, sum } = f.ledger.last
-  if (connection.isChecked && entry.offset === offset + 1) return takeNext(f, entry, record)
+  if (connection.isChecked && entry.offset === offset + 1) return foldNextEntry(f, entry, record)
   if (entry.offset > offset) {
     if (isForeign(f, record)) return stopForeign(f, record!)
     return end(f, 'behind', `the log goes on at entry ${entry.offset}, and this server has only ${offset} entries`)
@@ -34,7 +34,7 @@ export function takeEntry(f: Follower, entry: Entry): void {
   else stopForgotten(f, `its entry ${offset} differs from the one that this server has read`)
 }
 
-function takeNext(f: Follower, { offset, cursor, bytes }: Entry, record: LogRecord | null): void {
+function foldNextEntry(f: Follower, { offset, cursor, bytes }: Entry, record: LogRecord | null): void {
   const { ledger } = f
   if (record?.session === f.session) f.silences = 0
   if (offset === 1) {

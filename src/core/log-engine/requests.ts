@@ -20,7 +20,7 @@ function reply(f: Follower, replyTo: unknown, outcome: Outcome): void {
   f.effects.push({ type: 'reply', replyTo, outcome, position: f.position })
 }
 
-export function takeRequest(f: Follower, asked: ClientRequest): void {
+export function handleRequest(f: Follower, asked: ClientRequest): void {
   const { replyTo, id, scope, rights, caller } = asked
   const admitted = admit(f, asked)
   if (!('service' in admitted)) return reply(f, replyTo, admitted)
@@ -28,7 +28,7 @@ export function takeRequest(f: Follower, asked: ClientRequest): void {
   if (stateOf(f) !== 'following') return reply(f, replyTo, NO_LOG)
   const deadline = f.now + f.options.requestTimeoutMs
   if (service.ack === 'read') defer(f, { replyTo, id, service, request, deadline, rights })
-  else takeWrite(f, { replyTo, id, scope, service, request, deadline, rights, caller }, false)
+  else handleWrite(f, { replyTo, id, scope, service, request, deadline, rights, caller }, false)
 }
 
 /** L4. The batch that is on its way does not count: it may be in the log already. */
@@ -37,7 +37,7 @@ function defer(f: Follower, asked: Omit<Deferred, 'batch'>): void {
 }
 
 /** @param isFresh whether the state has everything that was acknowledged before the request arrived */
-function takeWrite(f: Follower, sent: Write, isFresh: boolean): void {
+function handleWrite(f: Follower, sent: Write, isFresh: boolean): void {
   const write = isKeyed(sent) ? { ...sent, id: eventIdOf(f, sent) } : sent
   const { replyTo, id, service, request } = write
   const waiter = f.waiters.get(id)
@@ -95,7 +95,7 @@ export function resumeDeferred(f: Follower): void {
     if (service.ack === 'read') {
       const result = service.read(request, f.state, f.agreed, asked.rights)
       reply(f, replyTo, 'query' in result ? { query: result.query, stale: false } : result)
-    } else takeWrite(f, { ...asked, service }, true)
+    } else handleWrite(f, { ...asked, service }, true)
   }
 }
 

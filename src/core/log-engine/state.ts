@@ -55,7 +55,7 @@ export type FollowerInput =
   | { type: 'checkpointed'; offset: number }
 
 export type FollowerEffect =
-  | Extract<Effect, { type: 'notify' | 'stop' | 'warn' | 'pledge' }>
+  | Extract<Effect, { type: 'notify' | 'stop' | 'warn' | 'requireLevel' }>
   /** A query may read up to `position`. Later lines of this step are not in the files yet. */
   | (Extract<Effect, { type: 'reply' }> & { position: Position })
   /** For the trace: a record of another server has carried a clock, and this server's clock is now `clock`. */
@@ -65,7 +65,7 @@ export type FollowerEffect =
   /** The log may discard the entries before this place. */
   | { type: 'trim'; cursor: number }
   /** The next lines of a public file. The file has their first `held` bytes already. */
-  | (Extract<Effect, { type: 'write' }> & { held: number })
+  | (Extract<Effect, { type: 'write' }> & { existingBytes: number })
   /** Fsync the public files, then save this, and answer `checkpointed`. There is one at a time. */
   | { type: 'checkpoint'; checkpoint: FollowerCheckpoint }
   /** This follower has ended. Another one can start from a later checkpoint of another server. */
@@ -114,7 +114,7 @@ export type Follower = {
   position: Position
   readonly writers: Map<string, LineWriter>
   /** For each public file, the lines that it had at the start and that the fold has not reached yet. */
-  readonly held: Map<string, Buffer>
+  readonly existingLines: Map<string, Buffer>
 
   /**
    * `isChecked` once the last folded entry was read again. Attempts above `attempts` were made on this connection, and
@@ -133,7 +133,7 @@ export type Follower = {
   /** By rank, what the members have offered in the records that this session has read. */
   readonly offers: Map<number, Offer>
   /** For the log output, which empties it: how many events of each origin were folded. */
-  readonly untold: Map<Origin, number>
+  readonly unloggedCounts: Map<Origin, number>
   /** The batch that is on its way, and when it was made. There is one at a time. */
   batch: { events: OwnEvent[]; madeAt: number } | null
   /** The state has everything that was in the log at this time. */

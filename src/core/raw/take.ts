@@ -8,7 +8,7 @@ import { PREFIX_LENGTH, scopedId } from '../../protocol/id-scope.ts'
 import { GROWTH, putText } from '../../protocol/json-text.ts'
 import { mergeTrusted, tick } from '../../protocol/lamport.ts'
 import { checkRequest } from '../../protocol/service.ts'
-import { holdEvent } from '../records/event.ts'
+import { createBufferedEvent } from '../records/event.ts'
 import { CLOCK, ID, originPart } from '../records/plain.ts'
 import type { RawWaiter, Replica } from '../state.ts'
 import type { RawNotice, RawRequest } from '../types.ts'
@@ -18,11 +18,11 @@ import { appendEvent } from '../writes/origin-events.ts'
 import { prepareWrite } from '../writes/prepare.ts'
 import { keyOf } from '../writes/raw-waiters.ts'
 import { recordedRefusal } from '../writes/refusals.ts'
-import { cannotWrite, takeRequest } from '../writes/requests.ts'
+import { cannotWrite, handleRequest } from '../writes/requests.ts'
 import { findHash, NO_OUTCOME } from '../writes/window.ts'
 import { HEAD, ID_END, ID_START, idAt, type RawBatch, SPAN, TEXT_END, TEXT_START } from './batch.ts'
 
-export function takeRaw(r: Replica, request: RawRequest): void {
+export function handleRawBatch(r: Replica, request: RawRequest): void {
   const { raw, replyTo, stamp } = request
   r.clock = mergeTrusted(r.clock, stamp)
   // How far a clock that is ahead counts is decided for each request.
@@ -30,12 +30,12 @@ export function takeRaw(r: Replica, request: RawRequest): void {
   const scope = hasScopes(r) ? request.scope : undefined
   const ids = bodies === null || (request.scope !== undefined && isPaused(r)) ? null : claimIds(r, raw, scope)
   if (bodies === null || ids === null) {
-    for (const one of request.open()) takeRequest(r, one)
+    for (const one of request.open()) handleRequest(r, one)
     return
   }
   // Events that this step has made so far come first.
   broadcastEvents(r)
-  const { origin, held } = r.own!
+  const { origin, receivedSeq: held } = r.own!
   const notice: RawNotice = { raw, scope, bodies, origin, seq: held + 1, clock: tick(r.clock), time: r.time }
   makeEvents(r, notice, ids.hashes)
   sendOwn(r, notice.seq)
@@ -71,7 +71,7 @@ function claimIds(r: Replica, raw: RawBatch, scope: string | undefined): { keys:
   const view = viewOf(raw.body)
   const hasOthers = writes.size > 0 || [...r.origins.values()].some(({ refusals }) => refusals.size > 0)
   const isOthers = (id: string): boolean => writes.has(id) || recordedRefusal(r, id) !== null
-  const first = r.own!.held + r.batch.length + 1
+  const first = r.own!.receivedSeq + r.batch.length + 1
   const keys: number[] = []
   const hashes: number[] = []
   for (let i = 0, row = 0; i < count; i++, row += SPAN) {
@@ -121,6 +121,6 @@ function makeEvents(r: Replica, { raw, scope, bodies, origin, seq, clock, time }
   for (let i = 0; i < count; i++) {
     hash.hi = hashes[2 * i]!
     hash.lo = hashes[2 * i + 1]!
-    appendEvent(r.own!, holdEvent(clock + i, service.log, hash, blob, i === 0 ? 0 : ends[i - 1]!, ends[i]!))
+    appendEvent(r.own!, createBufferedEvent(clock + i, service.log, hash, blob, i === 0 ? 0 : ends[i - 1]!, ends[i]!))
   }
 }

@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer'
 import { type Fixed, viewOf } from '../../protocol/bytes.ts'
 import { type CopiedMessage, type Origin, readOrigin } from '../../protocol/replica.ts'
 import { type ParsedLine, parseLine, REFUSALS, SKIPPED, type Span, textOf } from './lines.ts'
-import { found, originPart, readPlainPublic } from './plain.ts'
+import { lastHead, originPart, readPlainPublic } from './plain.ts'
 
 /** A plain line that had its effect. Of its id, only the hash is known. */
 export type PlainLine = Pick<ParsedLine, 'n' | 'clock' | 'origin' | 'seq' | 'log'> & {
@@ -61,7 +61,7 @@ function addPlain(
   for (const { origin, rank, part } of sources) {
     const end = readPlainPublic(view, start, part)
     if (end < 0) continue
-    const { n, clock, seq, hi, lo } = found
+    const { n, clock, seq, hi, lo } = lastHead
     lines.push({ n, clock, origin, seq, log, skipped: null, rank, hi: hi | 0, lo: lo | 0, blob, start, end })
     return end
   }

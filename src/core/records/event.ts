@@ -8,10 +8,10 @@ import { sentId } from '../../protocol/id-scope.ts'
 import { asBuffer } from '../../protocol/msgpack/values.ts'
 import { isCount, type Origin } from '../../protocol/replica.ts'
 import { type ParsedLine, parseLine, type Span, startOf, textOf } from './lines.ts'
-import { found, originPart, readEventOrFollowUp } from './plain.ts'
+import { lastHead, originPart, readEventOrFollowUp } from './plain.ts'
 
 /** The line is `blob[start, end)`; all events of a batch share one blob. */
-export type HeldEvent = Span & {
+export type BufferedEvent = Span & {
   clock: number
   log: string
   /** The hash of the id, with sign, because V8 needs no object for such numbers. */
@@ -24,14 +24,14 @@ export type HeldEvent = Span & {
 const hashed: Hash = { hi: 0, lo: 0 }
 
 /** @param id the id, or only its hash if the line is plain */
-export function holdEvent(
+export function createBufferedEvent(
   clock: number,
   log: string,
   id: string | Hash,
   blob: Uint8Array,
   start: number,
   end: number,
-): HeldEvent {
+): BufferedEvent {
   if (typeof id !== 'string') return { clock, log, hi: id.hi | 0, lo: id.lo | 0, id: null, blob, start, end }
   hashText(id, hashed)
   return { clock, log, hi: hashed.hi | 0, lo: hashed.lo | 0, id, blob, start, end }
@@ -41,7 +41,7 @@ const QUOTE = 0x22
 /** In `{"clock":1,"origin":"server-1@1","seq":1,"id":"`. */
 const QUOTES_BEFORE_ID = 11
 
-export function idOf({ id, blob, start }: HeldEvent): string {
+export function idOf({ id, blob, start }: BufferedEvent): string {
   if (id !== null) return id
   let first = start
   for (let quotes = 0; quotes < QUOTES_BEFORE_ID; first++) if (blob[first] === QUOTE) quotes++
@@ -51,7 +51,7 @@ export function idOf({ id, blob, start }: HeldEvent): string {
 }
 
 /** @throws if the line cannot be read */
-export function lineOf(event: HeldEvent): ParsedLine {
+export function lineOf(event: BufferedEvent): ParsedLine {
   const { log, blob, start, end } = event
   const line = parseLine(textOf(blob, start, end), log)
   if (line === null) throw new Error(`an event of ${log} has no readable line: id ${JSON.stringify(idOf(event))}`)
@@ -62,7 +62,7 @@ export function lineOf(event: HeldEvent): ParsedLine {
  * Reads the line that begins at `start`.
  * @returns null unless a restart would read the line as this same event and a public line can be made from it
  */
-export type EventReader = (start: number, log: string, seq: number) => HeldEvent | null
+export type EventReader = (start: number, log: string, seq: number) => BufferedEvent | null
 
 /** @param blob lines of an origin that another server has sent; they must be UTF-8 */
 export function createEventReader(blob: Uint8Array, origin: Origin): EventReader {
@@ -71,12 +71,12 @@ export function createEventReader(blob: Uint8Array, origin: Origin): EventReader
   return (start, log, seq) => {
     const plainEnd = readEventOrFollowUp(view, start, part)
     if (plainEnd > 0) {
-      const id = found.isFollowUp ? bytes.toString('latin1', found.idAt, found.idEnd) : found
-      return found.seq === seq ? holdEvent(found.clock, log, id, blob, start, plainEnd) : null
+      const id = lastHead.isFollowUp ? bytes.toString('latin1', lastHead.idAt, lastHead.idEnd) : lastHead
+      return lastHead.seq === seq ? createBufferedEvent(lastHead.clock, log, id, blob, start, plainEnd) : null
     }
     const end = blob.indexOf(10, start) + 1
     const head = end === 0 ? null : parseHead(textOf(blob, start, end - 1), origin, seq)
-    return head === null ? null : holdEvent(head.clock, log, head.id, blob, start, end)
+    return head === null ? null : createBufferedEvent(head.clock, log, head.id, blob, start, end)
   }
 }
 

@@ -25,7 +25,7 @@ export const originPart = (origin: Origin): Fixed => fixed(`,"origin":"${origin}
  * The head of the line that was read last. `hi` and `lo` are the hash of its id; only a public line has `n`. The id of a
  * follow-up is needed as text (writes/chains.ts), and lies between `idAt` and `idEnd`.
  */
-export const found = { n: 0, clock: 0, seq: 0, hi: 0, lo: 0, isFollowUp: false, idAt: 0, idEnd: 0 }
+export const lastHead = { n: 0, clock: 0, seq: 0, hi: 0, lo: 0, isFollowUp: false, idAt: 0, idEnd: 0 }
 
 /**
  * Reads an event's line into `found`. The bytes must be UTF-8.
@@ -39,12 +39,12 @@ export const readPlainEvent = (view: DataView, start: number, origin: Fixed): nu
 export const readEventOrFollowUp = (view: DataView, start: number, origin: Fixed): number =>
   readFromClock(view, after(view, start, CLOCK), origin)
 
-const unlessFollowUp = (end: number): number => (found.isFollowUp ? -1 : end)
+const unlessFollowUp = (end: number): number => (lastHead.isFollowUp ? -1 : end)
 
 /** As `readPlainEvent`, for a public line. */
 export function readPlainPublic(view: DataView, start: number, origin: Fixed): number {
   const at = readDigits(view, after(view, start, POSITION))
-  found.n = number
+  lastHead.n = number
   return unlessFollowUp(readFromClock(view, after(view, at, LATER_CLOCK), origin))
 }
 
@@ -54,16 +54,17 @@ const MARK_AT = 18
 
 function readFromClock(view: DataView, start: number, origin: Fixed): number {
   const clockEnd = readDigits(view, start)
-  found.clock = number
+  lastHead.clock = number
   const idAt = after(view, readDigits(view, after(view, clockEnd, origin)), ID)
-  found.seq = number
+  lastHead.seq = number
   if (idAt < 0) return -1
   const idEnd = plainUpTo(view, idAt, view.byteLength)
   if (idEnd === idAt || idEnd - idAt > FROZEN.idLength) return -1
-  found.isFollowUp = view.getUint8(idAt) === TILDE && idEnd > idAt + MARK_AT && view.getUint8(idAt + MARK_AT) === MARK
-  found.idAt = idAt
-  found.idEnd = idEnd
-  hashAscii(view, idAt, idEnd, found)
+  lastHead.isFollowUp =
+    view.getUint8(idAt) === TILDE && idEnd > idAt + MARK_AT && view.getUint8(idAt + MARK_AT) === MARK
+  lastHead.idAt = idAt
+  lastHead.idEnd = idEnd
+  hashAscii(view, idAt, idEnd, lastHead)
   return readBody(view, readDigits(view, after(view, idEnd, TIME)))
 }
 

@@ -97,7 +97,7 @@ export function wrongBlocks(sums: Sums, bytes: Uint8Array, at: number): number[]
  * @param at the offset of both in the file, where a block begins
  * @returns the number of blocks replaced
  */
-export function takeBlocks(sums: Sums, bytes: Uint8Array, at: number, offered: Uint8Array): number {
+export function repairBlocks(sums: Sums, bytes: Uint8Array, at: number, offered: Uint8Array): number {
   let taken = 0
   for (const offset of wrongBlocks(sums, bytes, at)) {
     const from = offset - at

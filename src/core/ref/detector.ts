@@ -45,7 +45,7 @@ export const isAlive = (heard: Heard | undefined, now: number, grace: number, pa
   now < grace || (heard !== undefined && now - heard.at < DEAD_MS + patienceMs)
 
 /** One member reports another as silent, since this time. */
-type Complaint = { from: Member; about: Member; since: number; isSlow: boolean }
+type Suspicion = { from: Member; about: Member; since: number; isSlow: boolean }
 
 /**
  * The members to leave out for their silence, worst first.
@@ -59,8 +59,8 @@ export function suspects(
   now: number,
   patienceMs: number,
 ): Member[] {
-  const isDue = ({ since, isSlow }: Complaint): boolean => !isSlow || now - since >= patienceMs
-  const complaints = readComplaints(members, heard, view, now).filter(isDue)
+  const isDue = ({ since, isSlow }: Suspicion): boolean => !isSlow || now - since >= patienceMs
+  const complaints = readSuspicions(members, heard, view, now).filter(isDue)
   const others = members.length - 1
   const reports = (member: Member): number => complaints.filter(({ from }) => from === member).length
   const reportedBy = (member: Member): number => complaints.filter(({ about }) => about === member).length
@@ -79,12 +79,12 @@ export function suspects(
   return members.filter((member) => lasting.some(({ from, about }) => from === member || about === member)).sort(worst)
 }
 
-function readComplaints(
+function readSuspicions(
   members: readonly Member[],
   heard: ReadonlyMap<Instance, Heard>,
   view: ViewId,
   now: number,
-): Complaint[] {
+): Suspicion[] {
   return members.flatMap((from) => {
     const said = heard.get(from.instance)
     if (said === undefined || !sameView(said.report.known, view) || now - said.at > REPORT_MS) return []

@@ -13,8 +13,8 @@ import { isRestored, restoredView } from './restoring.ts'
 import { GRACE_MS, isFresh, quorumOf, type RefState, type Registered, reportsOf } from './state.ts'
 
 /** Notes that the issuer is behind, if a server knows a view that could not be adopted. */
-export function noteNews(state: RefState, effects: { push(effect: LogEffect): void }): void {
-  const news = state.behind ? undefined : reportsOf(state).find((report) => isNews(state, report))
+export function noteUnadoptableView(state: RefState, effects: { push(effect: LogEffect): void }): void {
+  const news = state.behind ? undefined : reportsOf(state).find((report) => knowsUnadoptableView(state, report))
   if (news === undefined) return
   state.behind = true
   state.stalledSince = null
@@ -23,7 +23,7 @@ export function noteNews(state: RefState, effects: { push(effect: LogEffect): vo
 }
 
 /** Whether a server knows a view without `ranks` that is unknown here, and not older than the newest one. */
-function isNews({ view, cluster }: RefState, { known, record, pending, cluster: its }: Report): boolean {
+function knowsUnadoptableView({ view, cluster }: RefState, { known, record, pending, cluster: its }: Report): boolean {
   if (known === null || known.number < (view?.number ?? 0) || !mayBeSame(its, cluster)) return false
   if ((pending ?? record)?.ranks !== undefined) return false
   return known.number !== view?.number || known.nonce !== view.nonce
@@ -44,7 +44,7 @@ export function firstView(state: RefState, all: Registered[], now: number, nonce
   const servers = byRank(asking).filter((server) => !state.left.has(server.heard.report.instance))
   const counts = ({ heard: { report } }: Registered): boolean => !everUsed || !isFresh(state, report)
   const used = everUsed ? servers.filter(counts).map((server) => server.heard.report.rank) : []
-  const stated = state.base?.ranks
+  const stated = state.installedView?.ranks
   const ranks = [...new Set(stated ?? [...state.ranks, ...used])]
   // A server that is still repairing its files is in no view and does not ask to join yet, but its rank counts.
   const isAble = ({ joining, origin }: Report): boolean => joining || origin !== null

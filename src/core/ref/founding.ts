@@ -38,14 +38,14 @@ export const mayFound = (state: RefState): boolean =>
   (state.isAllNew || missingRanks(state).length === 0)
 
 /** Says why there is no cluster yet, whenever the reason changes. */
-export function tellFounding(state: RefState, now: number, effects: { push(effect: LogEffect): void }): void {
+export function logFounding(state: RefState, now: number, effects: { push(effect: LogEffect): void }): void {
   if (state.cluster !== NO_CLUSTER || state.stalledSince === null || now - state.stalledSince < GRACE_MS) return
-  tellOnce(state, conflictAmong([...state.servers.values()]) ?? whyNotFounded(state), effects)
+  warnOnce(state, conflictAmong([...state.servers.values()]) ?? whyNotFounded(state), effects)
 }
 
-export function tellOnce(state: RefState, text: string | null, effects: { push(effect: LogEffect): void }): void {
-  if (text !== null && text !== state.toldFounding) effects.push(logEffect('warn', text, {}))
-  state.toldFounding = text
+export function warnOnce(state: RefState, text: string | null, effects: { push(effect: LogEffect): void }): void {
+  if (text !== null && text !== state.lastFoundingWarning) effects.push(logEffect('warn', text, {}))
+  state.lastFoundingWarning = text
 }
 
 function whyNotFounded(state: RefState): string | null {

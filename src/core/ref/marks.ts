@@ -17,7 +17,7 @@ export function recallMarks(state: RefState, stored: Marks): void {
   for (const [rank, mark] of Object.entries(stored)) raise(state, Number(rank) as Rank, mark)
 }
 
-export function takeMarks(state: RefState, { record, pending, seen }: Report): void {
+export function mergeMarks(state: RefState, { record, pending, seen }: Report): void {
   if (record === undefined) return
   for (const rank of state.ranks) {
     raise(state, rank, record.marks?.[rank])

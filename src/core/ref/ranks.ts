@@ -28,9 +28,9 @@ export type RankRequest = { name: string; exclude: readonly Rank[]; disks: reado
  * A rank is reserved this long for a name that has not sent a heartbeat yet, ms. A large directory takes a while to
  * load.
  */
-const LEASE_MS = 30_000
+const RESERVATION_MS = 30_000
 /** If `ref` knows more names than this, it forgets names of servers that are gone and have no disk. */
-const MAX_STRANGERS = 1000
+const MAX_NAMES = 1000
 /** After its own start, `ref` waits this long for live servers to report their ranks, ms. */
 const REPORTS_MS = 3000
 
@@ -70,7 +70,7 @@ export function assignRank(state: RefState, now: number, request: RankRequest): 
   const { name, exclude, disks } = request
   const found = (disks ?? []).filter(({ cluster }) => mayBeSame(cluster, state.cluster))
   const here = found.map(({ rank }) => rank).sort((a, b) => a - b)
-  const held = heldRanks(state, now, request)
+  const held = occupiedRanks(state, now, request)
   const isFree = (rank: Rank): boolean => !exclude.includes(rank) && !held.has(rank)
   const own = found.find((disk) => disk.name === name)?.rank
   const known = state.names.get(name)
@@ -92,7 +92,7 @@ export function assignRank(state: RefState, now: number, request: RankRequest): 
   if (disks?.length && found.length === 0) return { rank, cluster: state.cluster }
   keepRank(state, name, rank)
   if (state.cluster === NO_CLUSTER && disks !== null) state.found.set(name, ranksWithData(found))
-  state.leases.set(name, { at: now, hasDisk: disks !== null })
+  state.reservations.set(name, { at: now, hasDisk: disks !== null })
   return { rank, cluster: state.cluster }
 }
 
@@ -101,25 +101,25 @@ export function keepRank(state: RefState, name: string, rank: Rank): void {
   if (state.names.get(name) === rank) return
   for (const [other, its] of state.names) if (its === rank) state.names.delete(other)
   state.names.set(name, rank)
-  if (state.names.size <= MAX_STRANGERS) return
+  if (state.names.size <= MAX_NAMES) return
   for (const [other, its] of state.names) {
-    if (other === name || state.leases.has(other) || hasDisk(state, its, false)) continue
+    if (other === name || state.reservations.has(other) || hasDisk(state, its, false)) continue
     state.names.delete(other)
     return
   }
 }
 
-export function forgetLeases(state: RefState, now: number): void {
-  for (const [name, { at }] of state.leases) if (now - at >= LEASE_MS) state.leases.delete(name)
+export function forgetReservations(state: RefState, now: number): void {
+  for (const [name, { at }] of state.reservations) if (now - at >= RESERVATION_MS) state.reservations.delete(name)
 }
 
 /** The ranks that other servers have now. A server without a disk gives way to one with a disk. */
-function heldRanks(state: RefState, now: number, { name, disks }: RankRequest): Set<Rank> {
+function occupiedRanks(state: RefState, now: number, { name, disks }: RankRequest): Set<Rank> {
   const held = new Set<Rank>()
   for (const server of state.servers.values()) if (server.name !== name) held.add(server.heard.report.rank)
-  for (const [other, lease] of state.leases) {
+  for (const [other, lease] of state.reservations) {
     const rank = state.names.get(other)
-    if (other === name || rank === undefined || now - lease.at >= LEASE_MS) continue
+    if (other === name || rank === undefined || now - lease.at >= RESERVATION_MS) continue
     if (lease.hasDisk || disks === null) held.add(rank)
   }
   return held

@@ -60,7 +60,7 @@ export function judgeAnswer(trust: Trust, own: Standing, answer: Data, now: numb
   const gapMs = Math.min(now - (trust.answeredAt ?? now), LONGEST_GAP_MS)
   trust.answeredAt = now
   if (own.hearsOthers) trust.isVouchedFor = true
-  if (isOfOtherCluster(own.cluster, answer)) return judgeStranger(trust, own, answer, gapMs)
+  if (isOfOtherCluster(own.cluster, answer)) return judgeForeignRef(trust, own, answer, gapMs)
   trust.outnumberedMs = 0
 
   const { directory, rank } = trust.place
@@ -88,7 +88,7 @@ export function judgeAnswer(trust: Trust, own: Standing, answer: Data, now: numb
 export const isOfOtherCluster = (own: Cluster, { cluster }: Data): boolean =>
   isCluster(cluster) && !mayBeSame(own, cluster)
 
-function judgeStranger(trust: Trust, own: Standing, answer: Data, gapMs: number): Verdict {
+function judgeForeignRef(trust: Trust, own: Standing, answer: Data, gapMs: number): Verdict {
   const refs = answer.cluster as Cluster
   // One start without peers makes a cluster of one, so such a majority proves nothing.
   const isOutnumbered = own.total !== null && majorityIn(answer) > 1
@@ -96,12 +96,12 @@ function judgeStranger(trust: Trust, own: Standing, answer: Data, gapMs: number)
   // A single server has nobody to wait for, and would confirm writes meanwhile.
   const isAlone = own.total === 1 || trust.outnumberedMs > ALONE_MS + 5 * own.slackMs
   if (isUnfounded(own.cluster) || (isAlone && !trust.isVouchedFor))
-    return { type: 'stop', why: describeStranger(trust.place, own.cluster, refs) }
+    return { type: 'stop', why: describeForeignRef(trust.place, own.cluster, refs) }
   const what = `the ref at ${trust.place.refUrl} has cluster ${refs} instead of ${own.cluster}`
   return { type: 'ignore', why: `${what}, so this server goes on without it; check that address and ref's DATA_DIR` }
 }
 
-export function describeStranger(place: Pick<Place, 'directory' | 'refUrl'>, its: Cluster, refs: Cluster): string {
+export function describeForeignRef(place: Pick<Place, 'directory' | 'refUrl'>, its: Cluster, refs: Cluster): string {
   if (isUnfounded(its)) return describeLateRestore(refs)
   const what = `${place.directory} belongs to cluster ${its}, but the ref at ${place.refUrl} belongs to cluster ${refs}`
   return `${what}: set REF_URL or the peers to those of ${its}, or correct DATA_DIR here or at ref. ${START_EMPTY}`

@@ -21,7 +21,7 @@ import { inCluster } from '../../protocol/levels.ts'
 import { NO_CLUSTER, type Origin } from '../../protocol/replica.ts'
 import { isUnfounded } from '../../protocol/restored.ts'
 import type { Application } from '../../protocol/service.ts'
-import { holdEvent, idOf } from '../records/event.ts'
+import { createBufferedEvent, idOf } from '../records/event.ts'
 import type { JournalRecord } from '../records/journal.ts'
 import {
   addLine,
@@ -34,12 +34,12 @@ import {
   takeLines,
   textOf,
 } from '../records/lines.ts'
-import { originPart, found as plain, readPlainEvent } from '../records/plain.ts'
+import { originPart, lastHead as plain, readPlainEvent } from '../records/plain.ts'
 import { eventsOf, orderedSeqs, type Restored } from '../state.ts'
 import type { Checkpoint } from '../types.ts'
 import { foldEvent } from '../writes/applying.ts'
-import { absorbLine, nextOrigin, type Ordering, takePlace } from '../writes/ordering.ts'
-import { appendEvent, cutAt, eventAt, type OriginEvents, releaseUpTo } from '../writes/origin-events.ts'
+import { applyCopiedLine, assignPosition, nextOrigin, type Ordering } from '../writes/ordering.ts'
+import { appendEvent, eventAt, type OriginEvents, releaseUpTo, truncateAt } from '../writes/origin-events.ts'
 import type { Window } from '../writes/window.ts'
 import { findLine, linesOf, putLine, readTails, type Tails } from './tails.ts'
 
@@ -83,28 +83,32 @@ export function recover(app: Application, { checkpoint, state, window, tails, jo
     position: checkpoint.position,
     clock: checkpoint.clock,
     origins: new Map(),
-    past: new Map(Object.entries(checkpoint.ordered)) as Replay['past'],
+    pastOrigins: new Map(Object.entries(checkpoint.ordered)) as Replay['pastOrigins'],
     tails: readTails(tails),
     writer: createLineWriter(),
   }
   let known: Restored['known'] = null
   let installed: Restored['installed'] = null
   for (const record of journal) {
-    if (record.type === 'events') hold(r, record)
-    else if (record.type === 'copied') absorb(r, record)
+    if (record.type === 'events') restoreEvents(r, record)
+    else if (record.type === 'copied') restoreCopiedLines(r, record)
     else if (record.type === 'installed') installed = record.installed
     else if (record.view.number >= (known?.number ?? 0)) {
       known = record.view
       inCluster(state, record.view.cluster)
     }
   }
-  orderWhile(r, r.tails.last, (n, { origin, ordered }) => findLine(r.tails, n, origin, ordered) !== undefined)
+  orderWhile(
+    r,
+    r.tails.last,
+    (n, { origin, orderedSeq: ordered }) => findLine(r.tails, n, origin, ordered) !== undefined,
+  )
   const ordered = orderedSeqs(r)
   for (const events of [...r.origins.values()]) {
-    releaseUpTo(events, events.ordered)
-    events.committed = events.held
-    events.stable = events.ordered
-    if (!survives(events, installed)) r.origins.delete(events.origin)
+    releaseUpTo(events, events.orderedSeq)
+    events.committedSeq = events.receivedSeq
+    events.durableSeq = events.orderedSeq
+    if (!applySeal(events, installed)) r.origins.delete(events.origin)
   }
   // A server that never made a checkpoint in its cluster learns the cluster's identity from the view.
   const isNamed = checkpoint.cluster !== NO_CLUSTER && !isUnfounded(checkpoint.cluster)
@@ -118,9 +122,9 @@ export function recover(app: Application, { checkpoint, state, window, tails, jo
 }
 
 /** Holds events again, unless some are missing before them. */
-function hold(r: Replay, record: Extract<JournalRecord, { type: 'events' }>): void {
+function restoreEvents(r: Replay, record: Extract<JournalRecord, { type: 'events' }>): void {
   const events = eventsOf(r, record.origin)
-  if (record.from > events.held + 1) return
+  if (record.from > events.receivedSeq + 1) return
   let seq = record.from
   const [view, part] = [viewOf(record.lines), originPart(record.origin)]
   for (const [name, start, end] of eventLines(record)) {
@@ -128,17 +132,18 @@ function hold(r: Replay, record: Extract<JournalRecord, { type: 'events' }>): vo
     const line = isPlain ? { clock: plain.clock, id: plain } : parseLine(textOf(record.lines, start, end), name)
     if (line === null) throw new Error(`the journal has an unreadable event of ${record.origin}`)
     r.clock = Math.max(r.clock, line.clock)
-    if (seq++ > events.held) appendEvent(events, holdEvent(line.clock, name, line.id, record.lines, start, end))
+    if (seq++ > events.receivedSeq)
+      appendEvent(events, createBufferedEvent(line.clock, name, line.id, record.lines, start, end))
   }
 }
 
 /** Takes lines that were copied. They continued the order here, so all positions before them had been decided. */
-function absorb(r: Replay, record: Extract<JournalRecord, { type: 'copied' }>): void {
+function restoreCopiedLines(r: Replay, record: Extract<JournalRecord, { type: 'copied' }>): void {
   orderWhile(r, record.from, (n) => n === record.from)
   const lines = record.files.flatMap(([file, bytes]) => [...linesOf(file, bytes)])
   for (const { line, file, bytes } of lines.sort((a, b) => a.line.n - b.line.n)) {
     if (line.n !== r.position + 1) continue
-    absorbLine(r, { ...line, blob: bytes, start: 0, end: bytes.length })
+    applyCopiedLine(r, { ...line, blob: bytes, start: 0, end: bytes.length })
     putLine(r.tails, line.n, file, bytes)
   }
 }
@@ -152,12 +157,12 @@ function orderWhile(r: Replay, last: number, isDecided: (n: number, events: Orig
   for (let n = r.position + 1; n <= last; n++) {
     const events = nextOrigin(r)
     if (events === null) break
-    open.push([events, ++events.ordered])
+    open.push([events, ++events.orderedSeq])
     if (!isDecided(n, events)) continue
     for (const [of, seq] of open) order(r, of, seq)
     open = []
   }
-  for (const [events] of open) events.ordered--
+  for (const [events] of open) events.orderedSeq--
 }
 
 /** Gives an event the position that it had before. */
@@ -167,7 +172,7 @@ function order(r: Replay, events: OriginEvents, seq: number): void {
   // If the event's service has been removed, only the old public line can say whether the event had an effect.
   const isKnown = event.log === REFUSALS || r.app.logs.includes(event.log)
   const decide = isKnown ? foldEvent : () => readCode(findLine(r.tails, n, events.origin, seq)?.skipped)
-  const { reason } = takePlace(r, event, events.rank, seq, decide)
+  const { reason } = assignPosition(r, event, events.rank, seq, decide)
   if (reason !== null && findLine(r.tails, n, events.origin, seq)?.skipped === null)
     r.app.onRefusedLine?.({ log: event.log, n, code: reason })
   if (event.log === REFUSALS) events.refusals.delete(idOf(event))
@@ -180,15 +185,15 @@ function order(r: Replay, events: OriginEvents, seq: number): void {
  * Cuts an origin at its seal.
  * @returns false if none of its events are needed
  */
-function survives(events: OriginEvents, installed: Restored['installed']): boolean {
+function applySeal(events: OriginEvents, installed: Restored['installed']): boolean {
   if (installed !== null) {
     const { view, seals } = installed
     const seal = seals[events.origin]
-    if (seal !== undefined) cutAt(events, Math.max(seal, events.ordered))
+    if (seal !== undefined) truncateAt(events, Math.max(seal, events.orderedSeq))
     else if (events.incarnation <= view.number && !view.members.some((member) => member.origin === events.origin))
       return false
   }
-  return events.held > events.ordered || isMember(events.origin, installed)
+  return events.receivedSeq > events.orderedSeq || isMember(events.origin, installed)
 }
 
 const isMember = (origin: Origin, installed: Restored['installed']): boolean =>

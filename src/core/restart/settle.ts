@@ -11,7 +11,7 @@ import { addToFile, type LineWriter, REFUSALS, takeLines } from '../records/line
 import type { Restored } from '../state.ts'
 import { decide } from '../views/decision.ts'
 import { foldEvent } from '../writes/applying.ts'
-import { nextOrigin, takePlace } from '../writes/ordering.ts'
+import { assignPosition, nextOrigin } from '../writes/ordering.ts'
 import { appendEvent, createOriginEvents, eventAt, type OriginEvents } from '../writes/origin-events.ts'
 
 /** The end of the order, and the lines that each public file of the furthest disk lacks up to there. */
@@ -34,11 +34,11 @@ export function settleOrder(app: Application, furthest: Restored, disks: readonl
   const r = { app, state, window, origins, position: checkpoint.position, digest: readDigest(checkpoint.digest) }
   const writers = new Map<string, LineWriter>()
   for (let events = nextOrigin(r); events !== null; events = nextOrigin(r)) {
-    const event = eventAt(events, ++events.ordered)
+    const event = eventAt(events, ++events.orderedSeq)
     const { log } = event
     if (log !== REFUSALS && !app.logs.includes(log))
       throw new Unsettled(`a journal has an event for ${log}.jsonl, which no service writes; check SERVICES_DIR`)
-    const { reason } = takePlace(r, event, events.rank, events.ordered, foldEvent)
+    const { reason } = assignPosition(r, event, events.rank, events.orderedSeq, foldEvent)
     addToFile(writers, r.position, event, reason)
   }
   const lines = new Map([...writers].map(([file, writer]) => [file, takeLines(writer)]))
@@ -48,7 +48,7 @@ export function settleOrder(app: Application, furthest: Restored, disks: readonl
 /** The fields of a flush that decide the seals. */
 function flushOf({ checkpoint: { position, ordered }, installed, origins }: Restored): FlushMessage {
   const have: Seqs = {}
-  for (const { origin, held } of origins.values()) have[origin] = held
+  for (const { origin, receivedSeq: held } of origins.values()) have[origin] = held
   return { installed, position, ordered, have } as FlushMessage
 }
 
@@ -58,7 +58,7 @@ function collect(disks: readonly Restored[], origin: Origin, ordered: number, se
   if (ordered >= seal) return events
   const holder = disks
     .map(({ origins }) => origins.get(origin))
-    .find((its) => its !== undefined && its.ordered <= ordered && its.held >= seal)
+    .find((its) => its !== undefined && its.orderedSeq <= ordered && its.receivedSeq >= seal)
   if (holder === undefined) throw new Unsettled(`no journal has the events ${ordered + 1} to ${seal} of ${origin}`)
   for (let seq = ordered + 1; seq <= seal; seq++) appendEvent(events, eventAt(holder, seq))
   return events

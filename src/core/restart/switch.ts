@@ -9,7 +9,7 @@
  */
 import { readDigest } from '../../protocol/hash.ts'
 import type { Origin } from '../../protocol/replica.ts'
-import { type Replica, say } from '../state.ts'
+import { logText, type Replica } from '../state.ts'
 import type { Input } from '../types.ts'
 import { wantedUpTo } from '../views/copy.ts'
 import { settle } from '../writes/answers.ts'
@@ -18,7 +18,8 @@ import { skipTo } from '../writes/ordering.ts'
 import { findId, NO_OUTCOME } from '../writes/window.ts'
 
 /** Whether this server needs a snapshot from another one. */
-export const lacksSnapshot = (r: Replica): boolean => r.copying.base > r.position && wantedUpTo(r) !== undefined
+export const lacksSnapshot = (r: Replica): boolean =>
+  r.copying.snapshotPosition > r.position && wantedUpTo(r) !== undefined
 
 /** @returns a function that says whether every current server that can write has the state that this one has now */
 export function trackReplication(r: Replica): () => boolean {
@@ -39,18 +40,18 @@ export function switchIfDue(r: Replica): void {
   if (upTo === undefined || (upTo !== null && upTo < wanted.position)) return
   r.journal.wanted = null
   r.journal.checkpoint = ++r.journal.lastCommitId
-  r.journal.isRebasing = true
+  r.journal.isInstallingSnapshot = true
   r.effects.push({ type: 'rebase' })
 }
 
 /** Goes on from a snapshot that is durable here, as if its lines had been copied. */
-export function takeRebased(r: Replica, { base }: Extract<Input, { type: 'rebased' }>): void {
+export function handleSnapshotInstalled(r: Replica, { snapshot: base }: Extract<Input, { type: 'rebased' }>): void {
   r.journal.checkpoint = null
-  r.journal.isRebasing = false
+  r.journal.isInstallingSnapshot = false
   r.copying.askedAt = 0
   if (base === null) return
   const { checkpoint, state, window } = base
-  say(r, 'info', 'rebased', { from: r.position, position: checkpoint.position })
+  logText(r, 'info', 'rebased', { from: r.position, position: checkpoint.position })
   // Other parts of the process keep these two objects.
   Object.assign(r.state as object, state)
   Object.assign(r.window, window)
@@ -59,8 +60,8 @@ export function takeRebased(r: Replica, { base }: Extract<Input, { type: 'rebase
   r.clock = Math.max(r.clock, checkpoint.clock)
   for (const [origin, seq] of Object.entries(checkpoint.ordered) as [Origin, number][]) {
     const events = r.origins.get(origin)
-    if (events === undefined) r.past.set(origin, seq)
-    else if (seq > events.ordered) {
+    if (events === undefined) r.pastOrigins.set(origin, seq)
+    else if (seq > events.orderedSeq) {
       // The clock of its last event is not known, only that it is no lower than those that are held.
       skipTo(events, { seq, clock: events.clock })
       for (const [id, at] of events.refusals) if (at <= seq) events.refusals.delete(id)
@@ -74,7 +75,7 @@ function settleSkipped(r: Replica): void {
   for (const [id, waiter] of [...r.requests.writes]) {
     const outcome = findId(r.window, id)
     if (outcome !== NO_OUTCOME) settle(r, id, outcome)
-    else if (waiter.refusal === null && waiter.seq <= r.own!.ordered) {
+    else if (waiter.refusal === null && waiter.seq <= r.own!.orderedSeq) {
       // Its id has left the window. The client is not answered, and asks again.
       r.requests.writes.delete(id)
     }

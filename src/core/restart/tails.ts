@@ -6,7 +6,7 @@
 import { type Fixed, viewOf } from '../../protocol/bytes.ts'
 import type { Origin } from '../../protocol/replica.ts'
 import { type ParsedLine, parseLine, SKIPPED, spans, textOf } from '../records/lines.ts'
-import { originPart, found as plain, readPlainPublic } from '../records/plain.ts'
+import { originPart, lastHead as plain, readPlainPublic } from '../records/plain.ts'
 
 /** What a restart needs to know of a line in a tail. */
 type Head = Pick<ParsedLine, 'n' | 'origin' | 'seq' | 'skipped'>

@@ -19,7 +19,7 @@ import { pastOf } from '../../protocol/restored.ts'
 export type Decision = {
   /** The position up to which lines are copied, and the members that have them. */
   target: Position
-  givers: Instance[]
+  sources: Instance[]
   /** The last seq of each origin that is closed now or was closed before. */
   seals: Seqs
   /** How far every member must hold each open origin. */
@@ -45,7 +45,7 @@ export function decide(view: View, flushes: readonly FlushMessage[]): Decision {
     if (isNewer && !members.has(origin)) seals[origin] = seq
   }
   const targets = new Map([...members].map((origin) => [origin, have.get(origin) ?? 0]))
-  return { target, givers, seals, targets }
+  return { target, sources: givers, seals, targets }
 }
 
 /**

@@ -20,19 +20,22 @@ import type { Fit, FlushMessage, Rank } from '../../protocol/replica.ts'
 import { atLevel, levelIn } from '../../protocol/writes.ts'
 import type { Replica } from '../state.ts'
 
-export const fitOf = ({ app, pledged }: Replica): Fit => ({ writes: atLevel(app.writes, pledged), rules: app.rules })
+export const compatibilityOf = ({ app, requiredLevel: pledged }: Replica): Fit => ({
+  writes: atLevel(app.writes, pledged),
+  rules: app.rules,
+})
 
 export const offerIn = ({ rules }: Fit): Offer => rules ?? FIRST_OFFER
 
-export function pledge(r: Replica, level: number): void {
-  if (level <= r.pledged) return
-  r.pledged = level
-  r.effects.push({ type: 'pledge', level })
+export function requireLevel(r: Replica, level: number): void {
+  if (level <= r.requiredLevel) return
+  r.requiredLevel = level
+  r.effects.push({ type: 'requireLevel', level })
 }
 
 /** Takes over the pledges of the other members, and pledges a level to which all ranks agree. */
-export function pledgeForView(r: Replica, flushes: readonly FlushMessage[]): void {
-  pledge(r, Math.max(commonLevel(offersOf(r).values()), ...flushes.map(({ writes }) => levelIn(writes))))
+export function requireLevelOfView(r: Replica, flushes: readonly FlushMessage[]): void {
+  requireLevel(r, Math.max(commonLevel(offersOf(r).values()), ...flushes.map(({ writes }) => levelIn(writes))))
 }
 
 /** A view without `ranks` does not say who is missing, so it has no offers. */
@@ -48,7 +51,7 @@ function offersOf(r: Replica): Offers {
 
 /** Whether this server should make the event for the next level now. */
 export function isRaiseDue(r: Replica): boolean {
-  if (r.pledged <= levelOf(r.state) || !r.active) return false
+  if (r.requiredLevel <= levelOf(r.state) || !r.active) return false
   if ([...r.peers.values()].some((peer) => !peer.ackedView || peer.member.rank < r.rank)) return false
   return ![...r.requests.writes.values()].some(({ service }) => service.log === RULES_LOG)
 }

@@ -22,7 +22,7 @@ export function promiseAhead(r: Replica): number | undefined {
   return acks.ahead
 }
 
-export function passPromise(r: Replica): void {
+export function advancePastPromise(r: Replica): void {
   r.acks.streak = 0
   if (r.clock < r.acks.ahead) r.clock = r.acks.ahead
 }

@@ -2,7 +2,7 @@
 
 import type { ErrorCode } from '../../protocol/errors.ts'
 import type { Application } from '../../protocol/service.ts'
-import { type HeldEvent, lineOf } from '../records/event.ts'
+import { type BufferedEvent, lineOf } from '../records/event.ts'
 import { readHead } from '../records/head.ts'
 import { codeOfRefusal, type ParsedLine, parseLine, REFUSALS, type Span, textBeforePayload } from '../records/lines.ts'
 import { isOrphan, ORPHAN } from './chains.ts'
@@ -16,7 +16,7 @@ type Stateful = { app: Application; state: unknown }
  */
 export function foldEvent(
   r: Stateful & { window: Window; position: number },
-  event: HeldEvent,
+  event: BufferedEvent,
   rank: number,
 ): ErrorCode | null {
   const { log } = event

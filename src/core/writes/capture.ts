@@ -6,15 +6,15 @@ import { showDigest } from '../../protocol/hash.ts'
 import type { Capture } from '../../protocol/snapshot.ts'
 import { orderedSeqs, type Replica } from '../state.ts'
 import type { CapturedState } from '../types.ts'
-import { showWindow } from './window.ts'
+import { encodeWindow } from './window.ts'
 
 /** These bound the time for which a copy holds up the event loop, and its memory. The id window adds at most 9 MB. */
 export const CAPTURE_LIMITS = { entries: 30_000, bytes: 4 << 20 }
 
-export type Capturing = Pick<Replica, 'app' | 'state' | 'window' | 'digest' | 'position' | 'origins' | 'past'>
+export type Capturing = Pick<Replica, 'app' | 'state' | 'window' | 'digest' | 'position' | 'origins' | 'pastOrigins'>
 
 /** @param clock that of the event that was ordered last  @returns null if the build must fold, or none begins here */
-export function captureAtCut(r: Capturing, clock: number): CapturedState | null {
+export function captureAtCompaction(r: Capturing, clock: number): CapturedState | null {
   const { compactable, stateCodec, pluginLogs = [] } = r.app
   // A fold applies no event of a plug-in, but such events may have changed the live state.
   if (compactable === undefined || pluginLogs.length > 0) return null
@@ -25,7 +25,7 @@ export function captureAtCut(r: Capturing, clock: number): CapturedState | null 
   const state = joinIfSmall(stateCodec.capture(r.state))
   if (state === null) return null
   const checkpoint = { position: r.position, ordered: orderedSeqs(r), digest: showDigest(r.digest), clock }
-  return { checkpoint, window: Buffer.concat(showWindow(r.window)), state }
+  return { checkpoint, window: Buffer.concat(encodeWindow(r.window)), state }
 }
 
 function joinIfSmall({ pieces, release }: Capture): Uint8Array | null {

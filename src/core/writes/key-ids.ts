@@ -27,7 +27,7 @@ export const isKeyed = ({ id, scope }: Write): boolean => scope !== undefined &&
  * A server makes no event for a key from its pledge until it sees the rise. Its earlier events come before the rise,
  * whose maker has waited for an ack that each member sent after its pledge (views/levels.ts).
  */
-export const isPaused = (r: Replica): boolean => r.pledged >= LEVELS.workflows && !hasScopes(r)
+export const isPaused = (r: Replica): boolean => r.requiredLevel >= LEVELS.workflows && !hasScopes(r)
 
 /** The position of the rise; 0 unless the window has it. */
 export const positionOfRise = ({ window, position }: Engine): number =>

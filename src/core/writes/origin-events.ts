@@ -3,7 +3,7 @@
  * another member may still have to fetch.
  */
 import { type Origin, type Rank, type Runs, readOrigin } from '../../protocol/replica.ts'
-import { type HeldEvent, idOf } from '../records/event.ts'
+import { type BufferedEvent, idOf } from '../records/event.ts'
 import { addRun } from '../records/journal.ts'
 import { REFUSALS } from '../records/lines.ts'
 import { isFollowUp } from './chains.ts'
@@ -13,9 +13,9 @@ export type OriginEvents = {
   rank: Rank
   incarnation: number
   /** `events[i]` has seq `first + i`. The first `skip` events are released. */
-  events: HeldEvent[]
-  first: number
-  skip: number
+  events: BufferedEvent[]
+  firstSeq: number
+  releasedCount: number
   /** The approximate memory that the events take, bytes. */
   bytes: number
   /** The clock of the last event that was held; 0 if there was none. */
@@ -23,17 +23,17 @@ export type OriginEvents = {
   /** R10: ids of refusals that are not ordered yet, with their seq. */
   refusals: Map<string, number>
   /** This server holds all events up to this seq. */
-  held: number
+  receivedSeq: number
   /** All events up to this seq are on this server's disk. */
-  committed: number
+  committedSeq: number
   /** All events up to this seq are on a quorum's disks. */
-  stable: number
+  durableSeq: number
   /** All events up to this seq have their positions here. */
-  ordered: number
+  orderedSeq: number
   /** The last seq of a closed origin; Infinity while it is open. */
   seal: number
   /** The largest seq that exists according to other servers. */
-  wanted: number
+  wantedSeq: number
   /** When events last arrived, or when none was missing. */
   grewAt: number
   /** When missing events were last requested. */
@@ -49,79 +49,82 @@ export function createOriginEvents(origin: Origin, ordered: number): OriginEvent
     rank: parts.rank,
     incarnation: parts.incarnation,
     events: [],
-    first: ordered + 1,
-    skip: 0,
+    firstSeq: ordered + 1,
+    releasedCount: 0,
     bytes: 0,
     clock: 0,
     refusals: new Map(),
-    held: ordered,
-    committed: ordered,
-    stable: ordered,
-    ordered,
+    receivedSeq: ordered,
+    committedSeq: ordered,
+    durableSeq: ordered,
+    orderedSeq: ordered,
     seal: Number.POSITIVE_INFINITY,
-    wanted: ordered,
+    wantedSeq: ordered,
     grewAt: 0,
     askedAt: 0,
   }
 }
 
-export function eventAt(events: OriginEvents, seq: number): HeldEvent {
-  const event = events.events[seq - events.first]
+export function eventAt(events: OriginEvents, seq: number): BufferedEvent {
+  const event = events.events[seq - events.firstSeq]
   if (event === undefined)
-    throw new Error(`${events.origin} ${seq} is not held (first ${events.first}, held ${events.held})`)
+    throw new Error(`${events.origin} ${seq} is not held (first ${events.firstSeq}, held ${events.receivedSeq})`)
   return event
 }
 
 /** The memory that an event takes in addition to its line, bytes. */
 export const EVENT_BYTES = 500
 
-const sizeOf = (event: HeldEvent): number => event.end - event.start + EVENT_BYTES
+const sizeOf = (event: BufferedEvent): number => event.end - event.start + EVENT_BYTES
 
 /** The smallest seq still in memory. */
-export const oldest = (events: OriginEvents): number => events.first + events.skip
+export const oldestSeq = (events: OriginEvents): number => events.firstSeq + events.releasedCount
 
 /**
  * Appends the next event.
  * @throws if its clock does not rise
  */
-export function appendEvent(events: OriginEvents, event: HeldEvent): void {
+export function appendEvent(events: OriginEvents, event: BufferedEvent): void {
   if (event.clock <= events.clock)
-    throw new Error(`${events.origin}: clock ${event.clock} of seq ${events.held + 1} is not above ${events.clock}`)
+    throw new Error(
+      `${events.origin}: clock ${event.clock} of seq ${events.receivedSeq + 1} is not above ${events.clock}`,
+    )
   events.clock = event.clock
   events.events.push(event)
   events.bytes += sizeOf(event)
-  events.held++
-  if (event.log === REFUSALS) events.refusals.set(idOf(event), events.held)
+  events.receivedSeq++
+  if (event.log === REFUSALS) events.refusals.set(idOf(event), events.receivedSeq)
 }
 
 /** Releases all events up to a seq. */
 export function releaseUpTo(events: OriginEvents, seq: number): void {
-  const skip = Math.min(seq + 1 - events.first, events.events.length)
-  if (skip <= events.skip) return
-  for (let i = events.skip; i < skip; i++) events.bytes -= sizeOf(events.events[i]!)
-  events.skip = skip
+  const skip = Math.min(seq + 1 - events.firstSeq, events.events.length)
+  if (skip <= events.releasedCount) return
+  for (let i = events.releasedCount; i < skip; i++) events.bytes -= sizeOf(events.events[i]!)
+  events.releasedCount = skip
   // Cutting the array takes time in proportion to its length, so it is done only when half of the events are released.
   // The minimum of 16 is low because even a few large events take much memory.
   if (skip < 16 || skip * 2 < events.events.length) return
   events.events.splice(0, skip)
-  events.first += skip
-  events.skip = 0
+  events.firstSeq += skip
+  events.releasedCount = 0
 }
 
 /** Drops everything beyond a seal, for ever. */
-export function cutAt(events: OriginEvents, seal: number): void {
+export function truncateAt(events: OriginEvents, seal: number): void {
   events.seal = seal
-  events.wanted = Math.min(events.wanted, seal)
-  if (events.held <= seal) return
-  const kept = Math.max(0, seal + 1 - events.first)
-  for (let i = Math.max(kept, events.skip); i < events.events.length; i++) events.bytes -= sizeOf(events.events[i]!)
+  events.wantedSeq = Math.min(events.wantedSeq, seal)
+  if (events.receivedSeq <= seal) return
+  const kept = Math.max(0, seal + 1 - events.firstSeq)
+  for (let i = Math.max(kept, events.releasedCount); i < events.events.length; i++)
+    events.bytes -= sizeOf(events.events[i]!)
   events.events.length = kept
   for (const [id, seq] of events.refusals) if (seq > seal) events.refusals.delete(id)
-  events.skip = Math.min(events.skip, events.events.length)
-  events.held = seal
+  events.releasedCount = Math.min(events.releasedCount, events.events.length)
+  events.receivedSeq = seal
   events.clock = events.events.at(-1)?.clock ?? 0
-  events.committed = Math.min(events.committed, seal)
-  events.stable = Math.min(events.stable, seal)
+  events.committedSeq = Math.min(events.committedSeq, seal)
+  events.durableSeq = Math.min(events.durableSeq, seal)
 }
 
 /** Roughly how many bytes the events `from` to `to` take: one in 256 is measured and stands for its neighbours. */
@@ -141,7 +144,7 @@ export type Batch = { next: number; logs: Runs; lines: Uint8Array }
 
 /** The last seq of a batch. C3: it ends before a chain that does not fit, or after the chain with which it begins. */
 function endOfBatch(events: OriginEvents, from: number, to: number, maxBytes: number): number {
-  const goesOn = (seq: number): boolean => seq < events.held && isFollowUp(eventAt(events, seq + 1).id)
+  const goesOn = (seq: number): boolean => seq < events.receivedSeq && isFollowUp(eventAt(events, seq + 1).id)
   let last = from
   let bytes = 0
   for (let seq = from; seq <= to; seq++) {
@@ -156,7 +159,7 @@ function endOfBatch(events: OriginEvents, from: number, to: number, maxBytes: nu
 }
 
 /** The events from `from` to `to`: at least one with its chain, and more while their lines fit into `maxBytes`. */
-export function takeBatch(events: OriginEvents, from: number, to: number, maxBytes: number): Batch {
+export function sliceBatch(events: OriginEvents, from: number, to: number, maxBytes: number): Batch {
   const next = endOfBatch(events, from, to, maxBytes) + 1
   const logs: Runs = []
   // Lines that are adjacent in memory form one part.
@@ -178,7 +181,7 @@ export function takeBatch(events: OriginEvents, from: number, to: number, maxByt
 }
 
 /** The total order: by clock, then rank, then incarnation. */
-export function isBefore(a: HeldEvent, of: OriginEvents, b: HeldEvent, from: OriginEvents): boolean {
+export function isBefore(a: BufferedEvent, of: OriginEvents, b: BufferedEvent, from: OriginEvents): boolean {
   if (a.clock !== b.clock) return a.clock < b.clock
   return of.rank !== from.rank ? of.rank < from.rank : of.incarnation < from.incarnation
 }

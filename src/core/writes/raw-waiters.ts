@@ -12,7 +12,7 @@ export const keyOf = ({ lo }: Hash): number => lo >> 1
 /** The waiter and the seq of the unordered raw event with this id, or null. */
 export function findRaw(r: Replica, id: Hash): { waiter: RawWaiter; seq: number } | null {
   const seq = r.requests.rawSeqs.get(keyOf(id))
-  if (seq === undefined || seq <= r.own!.ordered) return null
+  if (seq === undefined || seq <= r.own!.orderedSeq) return null
   const { hi, lo } = eventAt(r.own!, seq)
   if (hi !== (id.hi | 0) || lo !== (id.lo | 0)) return null
   return { waiter: r.requests.raws.find((waiter) => waiter.seq >= seq)!, seq }
@@ -21,6 +21,6 @@ export function findRaw(r: Replica, id: Hash): { waiter: RawWaiter; seq: number 
 /** Forgets the batches that are answered and ordered. The window has their ids now. */
 export function forgetOrdered(r: Replica): void {
   const { raws, rawSeqs } = r.requests
-  while (raws.length > 0 && raws[0]!.notice === null && raws[0]!.seq <= r.own!.ordered)
+  while (raws.length > 0 && raws[0]!.notice === null && raws[0]!.seq <= r.own!.orderedSeq)
     for (const key of raws.shift()!.keys) rawSeqs.delete(key)
 }

@@ -36,7 +36,7 @@ export function refuseWrite(r: Replica, item: WriteItem, refusal: Refusal): void
 export function recordedRefusal(r: Replica, id: string): ErrorCode | null {
   for (const held of r.origins.values()) {
     const seq = held.refusals.get(id)
-    if (seq !== undefined && seq > held.ordered) return codeOfRefusal(lineOf(eventAt(held, seq)))
+    if (seq !== undefined && seq > held.orderedSeq) return codeOfRefusal(lineOf(eventAt(held, seq)))
   }
   return null
 }
@@ -44,9 +44,9 @@ export function recordedRefusal(r: Replica, id: string): ErrorCode | null {
 /** Own refusals that every member now holds. Each waits until everything that the members made before is ordered. */
 export function settleRefusals(r: Replica): void {
   if (r.requests.refusals.length === 0 || !r.active || r.own === null) return
-  let held = r.own.held
+  let held = r.own.receivedSeq
   for (const peer of r.peers.values())
-    held = Math.min(held, Math.max(peer.heldOfOurs, peer.have.get(r.own.origin) ?? 0))
+    held = Math.min(held, Math.max(peer.receivedOfOurs, peer.have.get(r.own.origin) ?? 0))
   let done = 0
   for (const waiter of r.requests.refusals) {
     if (waiter.seq > held) break

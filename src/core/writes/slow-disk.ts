@@ -29,7 +29,7 @@ const JOIN_AGAIN_MS = 600_000
 const NEVER = Number.NEGATIVE_INFINITY
 
 export function createDiskPace(): DiskPace {
-  return { begunAt: 0, outrunAt: null, seriesMs: 0, slowUntil: NEVER, memberAt: NEVER, staysOutUntil: NEVER }
+  return { begunAt: 0, laggingSince: null, seriesMs: 0, slowUntil: NEVER, memberAt: NEVER, staysOutUntil: NEVER }
 }
 
 export const hasSlowDisk = ({ now, diskPace }: Replica): boolean => now < diskPace.slowUntil
@@ -40,23 +40,23 @@ export function watchDisk(r: Replica): void {
   const { diskPace: pace, now } = r
   if (r.origin !== null) pace.memberAt = now
   if (r.journal.commit === null) pace.begunAt = now
-  if (!r.active) pace.outrunAt = null
-  else if (pace.outrunAt !== null) judgeSeries(r)
-  else if (isOutrun(r)) pace.outrunAt = now
+  if (!r.active) pace.laggingSince = null
+  else if (pace.laggingSince !== null) judgeSeries(r)
+  else if (isOutrun(r)) pace.laggingSince = now
 }
 
 /** Call this when a commit has ended. */
 export function timeCommit(r: Replica): void {
   const { diskPace: pace, now } = r
   pace.seriesMs = judgeSeries(r)
-  pace.outrunAt = null
+  pace.laggingSince = null
   const isHopeless = now - pace.begunAt > HOPELESS_MS + r.slackMs / 2
   pace.staysOutUntil = isHopeless ? Math.min(now + STAYS_OUT_MS, pace.memberAt + JOIN_AGAIN_MS) : NEVER
 }
 
 /** @returns the length of the series with the present commit, ms */
 function judgeSeries({ diskPace: pace, now }: Replica): number {
-  const outrunMs = now - (pace.outrunAt ?? now)
+  const outrunMs = now - (pace.laggingSince ?? now)
   const seriesMs = outrunMs < HARMLESS_MS ? 0 : pace.seriesMs + outrunMs
   if (seriesMs >= SLOW_MS)
     pace.slowUntil = Math.max(pace.slowUntil, now + Math.min(LASTING_TIMES * seriesMs, LONGEST_MS))
@@ -64,6 +64,6 @@ function judgeSeries({ diskPace: pace, now }: Replica): number {
 }
 
 function isOutrun({ origins }: Replica): boolean {
-  for (const { stable, committed } of origins.values()) if (stable > committed) return true
+  for (const { durableSeq: stable, committedSeq: committed } of origins.values()) if (stable > committed) return true
   return false
 }

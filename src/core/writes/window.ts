@@ -62,7 +62,7 @@ export function createWindow(capacity: number = WINDOW_POSITIONS): Window {
 const SLOT_BYTES = 4 + 4 + 1
 
 /** Everything that a window remembers, for `readWindow`: the slots up to the last one with an id. */
-export function showWindow(window: Window): Uint8Array[] {
+export function encodeWindow(window: Window): Uint8Array[] {
   let slots = window.outcome.length
   while (slots > 0 && window.outcome[slots - 1] === NO_OUTCOME) slots--
   return partsOf(window, slots)

@@ -75,12 +75,12 @@ export function createEffects(
         })
       case 'rebase':
         return store.rebase(replica.cluster, (base) => {
-          post({ type: 'rebased', base })
+          post({ type: 'rebased', snapshot: base })
           options.onSwitched()
         })
       case 'captured':
         return options.onCaptured(effect.captured)
-      case 'pledge':
+      case 'requireLevel':
         return store.pledge(effect.level)
       case 'reply':
         return outcomes.reply(effect, replica.position)

@@ -2,8 +2,8 @@
 import { readFile, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { z } from 'zod'
+import { wholeLines } from '../../core/log-engine/existing-lines.ts'
 import type { FollowerDisk } from '../../core/log-engine/follower.ts'
-import { wholeLines } from '../../core/log-engine/held.ts'
 import type { FollowerCheckpoint } from '../../core/log-engine/state.ts'
 import { StartError, unusable } from '../../platform/base/start-error.ts'
 import { replaceFile, retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
@@ -233,5 +233,5 @@ export async function openDirectory(
       files.close()
     },
   }
-  return { directory, found: { checkpoint: saved.checkpoint, state: folded.state, window, held } }
+  return { directory, found: { checkpoint: saved.checkpoint, state: folded.state, window, existingLines: held } }
 }

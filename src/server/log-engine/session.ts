@@ -82,7 +82,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
       case 'reconnect':
         return connection?.reconnect()
       case 'write':
-        directory.write(effect.log, effect.lines, effect.held)
+        directory.write(effect.log, effect.lines, effect.existingBytes)
         return trace.ordered(follower.clock, effect)
       case 'checkpoint': {
         const { offset } = effect.checkpoint.ledger.last
@@ -90,7 +90,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
           .checkpoint(effect.checkpoint)
           .then(() => steps.post({ type: 'checkpointed', offset }), disk.onFailure)
       }
-      case 'pledge':
+      case 'requireLevel':
         return putMarker(disk.directory, FOLLOWER_FILE, effect.level)
       case 'reply':
         return outcomes.reply(effect, effect.position)
@@ -155,7 +155,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     ranks: options.ranks,
     async switchTo(position) {
       // L10: a fetched snapshot may be ahead of the fold, and a new live file would lack the lines that are held.
-      while (!isOver() && (follower.position < position || follower.held.size > 0)) await sleep(LOOK_MS)
+      while (!isOver() && (follower.position < position || follower.existingLines.size > 0)) await sleep(LOOK_MS)
       await directory.switch(() => {
         if (isOver()) throw new Error('the server no longer follows the log')
         return checkpointOf(follower)

@@ -103,8 +103,8 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   const stopTelling = everySecond(() => {
     const events = position() - toldPosition
     toldPosition = position()
-    const origins = Object.fromEntries(session?.follower.untold ?? [])
-    session?.follower.untold.clear()
+    const origins = Object.fromEntries(session?.follower.unloggedCounts ?? [])
+    session?.follower.unloggedCounts.clear()
     if (events > 0) logger.tell('info', 'replicated', { events, origins, position: toldPosition })
   })
 

@@ -5,7 +5,7 @@
  * lost; then it is sent again. If a direct link fails, messages go through the proxy too (route/).
  */
 
-import { createLate, LATE_MS } from '../../core/writes/late.ts'
+import { createDelayedBroadcasts, MAX_DELAY_MS } from '../../core/writes/delayed-broadcasts.ts'
 import { trace } from '../../platform/logger/trace.ts'
 import { clusterGate } from '../../platform/net/gates.ts'
 import { createPortLog } from '../../platform/net/zmtp/port-log.ts'
@@ -136,9 +136,9 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
     if (isDirect()) put(channels.get(to)?.connection ?? callers.get(to), [body])
     route.send(to, body)
   })
-  const late = createLate<Peer, Uint8Array>(
+  const late = createDelayedBroadcasts<Peer, Uint8Array>(
     (peer, body) => put(peer, [body]),
-    () => setTimeout(late.release, LATE_MS).unref(),
+    () => setTimeout(late.release, MAX_DELAY_MS).unref(),
   )
   const sendToAll = overNetwork((body, { soon, isAck }: Urgency) => {
     for (const peer of isDirect() ? listeners : []) {

@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { readWindow, showWindow, WINDOW_FORMAT, type Window } from '../../core/writes/window.ts'
+import { encodeWindow, readWindow, WINDOW_FORMAT, type Window } from '../../core/writes/window.ts'
 import { replaceFile } from '../../platform/disk/atomic.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 
@@ -14,7 +14,7 @@ const sumOf = (bytes: Uint8Array): number => crc32(bytes, WINDOW_FORMAT)
 
 /** Writes a window. @returns its checksum, with which it can be loaded */
 export async function keepWindow(directory: string, window: Window): Promise<number> {
-  const bytes = Buffer.concat(showWindow(window))
+  const bytes = Buffer.concat(encodeWindow(window))
   await replaceFile(windowPath(directory), bytes)
   return sumOf(bytes)
 }

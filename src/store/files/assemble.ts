@@ -9,8 +9,8 @@ import {
   BLOCK_BYTES,
   BlockSums,
   type Checksummed,
+  repairBlocks,
   type Sums,
-  takeBlocks,
   wrongBlocks,
 } from '../../core/records/sums.ts'
 import { readAt, salvage } from './lines.ts'
@@ -88,7 +88,7 @@ export async function fillChunk(
 
   let wrong = lacking
   const take = (from: number, offered: Uint8Array): boolean => {
-    if (offered.length === 0 || takeBlocks(sums, chunk.subarray(from - at), from, offered) === 0) return false
+    if (offered.length === 0 || repairBlocks(sums, chunk.subarray(from - at), from, offered) === 0) return false
     wrong = wrongBlocks(sums, chunk, at)
     return true
   }

@@ -8,7 +8,7 @@ import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ARCHIVE, filesOf, type Manifest, manifestName, readManifest } from '../../compaction/manifest.ts'
-import { type Sums, takeBlocks, wrongBlocks } from '../../core/records/sums.ts'
+import { repairBlocks, type Sums, wrongBlocks } from '../../core/records/sums.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { readChecked, sha256Of } from '../../platform/disk/checked-json.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
@@ -185,7 +185,7 @@ export async function readRight(
   for (const [index, path] of paths.entries()) {
     const offered = await readAt(path, start, end)
     if (index === 0) bytes.set(offered)
-    else takeBlocks(sums, bytes, start, offered)
+    else repairBlocks(sums, bytes, start, offered)
     if (wrongBlocks(sums, bytes, start).length === 0) return { bytes, isChanged: index > 0 }
   }
   return null

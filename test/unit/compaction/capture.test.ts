@@ -6,8 +6,8 @@ import { type FoldOptions, foldUpTo } from '../../../src/compaction/state-file.t
 import { REFUSALS } from '../../../src/core/records/lines.ts'
 import { orderedSeqs } from '../../../src/core/state.ts'
 import type { CapturedState } from '../../../src/core/types.ts'
-import { CAPTURE_LIMITS, captureAtCut } from '../../../src/core/writes/capture.ts'
-import { showWindow } from '../../../src/core/writes/window.ts'
+import { CAPTURE_LIMITS, captureAtCompaction } from '../../../src/core/writes/capture.ts'
+import { encodeWindow } from '../../../src/core/writes/window.ts'
 import { History } from './history.ts'
 
 function optionsOf({ app, cluster, all, base }: History): FoldOptions {
@@ -18,7 +18,7 @@ function propose(history: History): CapturedState | null {
   const { app, state } = history
   const terms = { after: history.base?.cut ?? 0, ranks: [1], known: 0, room: 1 << 30, piece: 2000, eager: true }
   const position = history.event('cut', { cut: state.storage.cuts + 1, ...terms })
-  return captureAtCut({ ...foldUpTo(app, history.access(), optionsOf(history)), state }, position)
+  return captureAtCompaction({ ...foldUpTo(app, history.access(), optionsOf(history)), state }, position)
 }
 
 test('a fold from the live state reads no line, unless that state is of another position', () => {
@@ -49,7 +49,8 @@ test('a server whose plug-ins have logs folds', () => {
   const history = new History()
   assert.notEqual(propose(history), null)
   const live = foldUpTo(history.app, history.access(), optionsOf(history))
-  const withLogs = (pluginLogs: string[]) => captureAtCut({ ...live, app: { ...live.app, pluginLogs } }, 1) !== null
+  const withLogs = (pluginLogs: string[]) =>
+    captureAtCompaction({ ...live, app: { ...live.app, pluginLogs } }, 1) !== null
   assert.deepEqual([withLogs([]), withLogs(['counters'])], [true, false])
 })
 
@@ -87,7 +88,7 @@ test('slots without an id get the bytes of a fold, whatever a restart has left i
     assert.notEqual(slot, -1)
     live.window.fill(0, 4 * slot, 4 * slot + 4)
     const windowFrom = (captured: CapturedState | null): Uint8Array[] =>
-      showWindow(foldUpTo(history.app, history.access(), { ...optionsOf(history), captured }).window)
+      encodeWindow(foldUpTo(history.app, history.access(), { ...optionsOf(history), captured }).window)
     assert.deepEqual(windowFrom(live), windowFrom(null), emptySlot.name)
   }
 })

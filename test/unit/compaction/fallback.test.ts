@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { stateFileName } from '../../../src/compaction/manifest.ts'
 import { readStateFile } from '../../../src/compaction/state-file.ts'
-import { showWindow } from '../../../src/core/writes/window.ts'
+import { encodeWindow } from '../../../src/core/writes/window.ts'
 import { commonFallback, firstFallbackOf, inCluster, LEVELS, makeCluster } from '../../../src/protocol/levels.ts'
 import { isCluster } from '../../../src/protocol/replica.ts'
 import { foundOn, isFoundedOn, pastOf, restoredIdentity } from '../../../src/protocol/restored.ts'
@@ -68,7 +68,7 @@ test('the record of a refusal expires without a change of the id window', () => 
     history.age(HOUR, { piece: 1e5 })
     assert.equal(history.stored('skipped').length, ms === HOUR ? 0 : 1)
     const stored = history.files.get(`archive/${stateFileName(history.cut({ piece: 1e5 }).cut)}`)!
-    return showWindow(readStateFile(history.app, stored, WINDOW).window)
+    return encodeWindow(readStateFile(history.app, stored, WINDOW).window)
   })
   assert.deepEqual(windows[0], windows[1])
 })

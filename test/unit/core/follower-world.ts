@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { createRandom, type Random } from '../../../sim/random.ts'
+import { wholeLines } from '../../../src/core/log-engine/existing-lines.ts'
 import { createFollower, firstCheckpoint, stepFollower } from '../../../src/core/log-engine/follower.ts'
-import { wholeLines } from '../../../src/core/log-engine/held.ts'
 import {
   type Follower,
   type FollowerCheckpoint,
@@ -101,12 +101,12 @@ export class Server {
   restart(): void {
     const { app } = this
     const { checkpoint, files } = this.saved
-    const found = { checkpoint, state: app.create(), window: createWindow(4096), held: new Map() }
+    const found = { checkpoint, state: app.create(), window: createWindow(4096), existingLines: new Map() }
     for (const line of linesIn(files)) if (line.skipped === null) app.folds.get(line.log)?.apply?.(line, found.state)
     for (const [log, bytes] of this.files) {
       const durable = files.get(log) ?? EMPTY
       const held = wholeLines(log, bytes.subarray(durable.length))
-      if (held.length > 0) found.held.set(log, held)
+      if (held.length > 0) found.existingLines.set(log, held)
       this.files.set(log, Buffer.concat([durable, held]))
       rememberLines(found.window, log, durable, checkpoint.position)
     }
@@ -190,7 +190,7 @@ export class Server {
         while (world.strikes(0.2))
         return
       case 'write': {
-        const { log, lines, held } = effect
+        const { log, lines, existingBytes: held } = effect
         this.#folded.set(log, Buffer.concat([this.#folded.get(log) ?? EMPTY, lines]))
         this.files.set(log, Buffer.concat([this.files.get(log) ?? EMPTY, lines.subarray(held)]))
         return

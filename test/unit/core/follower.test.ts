@@ -83,7 +83,7 @@ function storm(seed: number): { copies: number; answers: number } {
   for (const id of world.published) assert.equal(decided.get(id), 'ok')
   for (const list of [channels, world.published]) assert.equal(new Set(list).size, list.length)
   for (const { follower: f } of world.servers)
-    assert.equal(f.waiters.size + f.deferred.length + f.queuedBytes + f.held.size, 0)
+    assert.equal(f.waiters.size + f.deferred.length + f.queuedBytes + f.existingLines.size, 0)
   return { copies: world.copies, answers: results.size }
 }
 

@@ -170,7 +170,7 @@ for (const [what, message] of FORGED) {
 test('the message that the cases above corrupt is accepted when it is intact', () => {
   const world = worldOfThree()
   world.tell(1, { type: 'message', message: receive(replicaEnvelope(forge(), 1))! })
-  assert.equal(world.servers.get(1)!.replica!.origins.get(origin)!.held, 2)
+  assert.equal(world.servers.get(1)!.replica!.origins.get(origin)!.receivedSeq, 2)
 })
 
 test('events of a departed server cannot be put into the file of skipped events', () => {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createLate } from '../../../src/core/writes/late.ts'
+import { createDelayedBroadcasts } from '../../../src/core/writes/delayed-broadcasts.ts'
 
 const [HOLD, SEND] = [false, true].map((isSoon) => ({ isAck: false, isSoon }))
 const [HOLD_ACK, SEND_ACK] = [false, true].map((isSoon) => ({ isAck: true, isSoon }))
 
 function setUp() {
   const got = { a: [] as number[], b: [] as number[], timers: 0 }
-  const late = createLate<'a' | 'b', number>(
+  const late = createDelayedBroadcasts<'a' | 'b', number>(
     (to, message) => got[to].push(message),
     () => got.timers++,
   )

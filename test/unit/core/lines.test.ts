@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { createEventReader, holdEvent, idOf } from '../../../src/core/records/event.ts'
+import { createBufferedEvent, createEventReader, idOf } from '../../../src/core/records/event.ts'
 import { addLine, createLineWriter, makeLine, parseLine, SKIPPED, takeLines } from '../../../src/core/records/lines.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
 
@@ -96,7 +96,7 @@ test('a line from another server is read as it would be after a restart, or is r
       const found = { clock: event.clock, id: idOf(event) }
       assert.deepEqual(
         { ...event, id: found.id },
-        holdEvent(found.clock, 'publications', found.id, line, 0, line.length),
+        createBufferedEvent(found.clock, 'publications', found.id, line, 0, line.length),
       )
       read[change === null ? 'plainly' : 'changed']++
       const writer = createLineWriter()

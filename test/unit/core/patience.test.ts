@@ -1,7 +1,7 @@
 /** When `ref` waits longer than usual for a silent member. `sim/patience` has whole clusters that stall. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { patienceMs } from '../../../src/core/ref/patience.ts'
+import { extraTimeoutMs } from '../../../src/core/ref/extra-timeout.ts'
 import type { RefEffect } from '../../../src/core/ref/ref.ts'
 import { type Report, readReport, toWireReport } from '../../../src/protocol/replica.ts'
 import { beat, fresh, members, rank, run, type Server, settled } from './ref-harness.ts'
@@ -12,7 +12,7 @@ const logged = (effects: RefEffect[]): string[] => effects.flatMap((one) => (one
 /** Three servers in view 1, and a `ref` with this much patience. */
 function patient(ms: number) {
   const { ref, servers } = settled()
-  ref.patience = { ms, at: 3000 }
+  ref.extraTimeout = { ms, at: 3000 }
   for (const at of [1500, 3000]) for (const server of servers) beat(ref, at, server)
   const report = (now: number, more: Partial<Report>): void => {
     for (const server of servers.slice(0, 2)) beat(ref, now, server, more)
@@ -36,26 +36,26 @@ function leaveOut() {
 test('a server that was left out while alive makes ref patient, and the log says so once', () => {
   const { ref, ask } = leaveOut()
   assert.deepEqual(logged(ask(1000, 'a')), ['the machine is too slow'])
-  assert.equal(patienceMs(ref, 1000), 250)
+  assert.equal(extraTimeoutMs(ref, 1000), 250)
   assert.deepEqual(logged(ask(1000, 'a')), [])
-  assert.equal(patienceMs(ref, 1000), 250, 'its further heartbeats are no further mistakes')
-  assert.equal(patienceMs(ref, 21_000), 125)
+  assert.equal(extraTimeoutMs(ref, 1000), 250, 'its further heartbeats are no further mistakes')
+  assert.equal(extraTimeoutMs(ref, 21_000), 125)
   const later = logged(run(ref, 60_000, { type: 'tick' }))
   assert.equal(later.filter((text) => text === 'the usual time-outs again').length, 1)
-  assert.equal(patienceMs(ref, 60_000), 0)
+  assert.equal(extraTimeoutMs(ref, 60_000), 0)
 })
 
 test('a server that was left out and has started again does not make ref patient', () => {
   const { ref, ask } = leaveOut()
   assert.deepEqual(logged(ask(2000, 'b')), [])
-  assert.equal(patienceMs(ref, 2000), 0)
+  assert.equal(extraTimeoutMs(ref, 2000), 0)
 })
 
 test('further mistakes raise the patience up to its limit, without further warnings', () => {
   const { ref, ask } = leaveOut()
-  ref.patience = { ms: 2000, at: 1000 }
+  ref.extraTimeout = { ms: 2000, at: 1000 }
   assert.deepEqual(logged(ask(1000, 'a')), [])
-  assert.equal(patienceMs(ref, 1000), 3000)
+  assert.equal(extraTimeoutMs(ref, 1000), 3000)
 })
 
 test('a slow member is left out when the reports have outlasted the patience', () => {
@@ -78,7 +78,7 @@ test('a member that catches up in time keeps the patience well above what it nee
   const { ref, report } = patient(1000)
   report(3000, SLOW)
   report(3800, {})
-  assert.equal(patienceMs(ref, 3800), 2100)
+  assert.equal(extraTimeoutMs(ref, 3800), 2100)
 })
 
 test('the patience is added to the time for which heartbeats may be missing', () => {

@@ -123,7 +123,7 @@ test('a pause of ref does not make it declare servers dead', () => {
   for (const server of servers) beat(ref, 500, server)
   // Its process was stopped: no ticks, and heartbeats that wait to be read.
   ref.steppedAt = 30_000
-  ref.stoodStill += 29_500
+  ref.pausedMs += 29_500
   for (const server of servers.slice(0, 2)) beat(ref, 30_100, server)
   run(ref, 31_000, { type: 'tick' })
   assert.deepEqual(members(ref.view), [1, 2, 3])

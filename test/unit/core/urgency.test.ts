@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Effect } from '../../../src/core/types.ts'
-import { patientLogs } from '../../../src/core/writes/urgency.ts'
+import { nonUrgentLogsOf } from '../../../src/core/writes/urgency.ts'
 import { app, instanceOf, type Replicas, requestOf, startReplicas } from './replicas.ts'
 
 const publish = (id: string, message = 'olá') => requestOf(id, 'publish', { user: 'ana', channel: 'samba', message })
@@ -93,7 +93,7 @@ test('a server whose clock is beyond what brokers pass on holds nothing back', (
 })
 
 test('only files without an ordered service may wait', () => {
-  const patient = patientLogs(app)
+  const patient = nonUrgentLogsOf(app)
   assert.deepEqual(
     ['publications', 'channels', 'refusals'].map((log) => patient.has(log)),
     [true, false, false],

@@ -1,5 +1,5 @@
 /** The services of queues on one state, without a cluster: each request that makes an event is applied at once. */
-import { holdEvent } from '../../../src/core/records/event.ts'
+import { createBufferedEvent } from '../../../src/core/records/event.ts'
 import { makeLine } from '../../../src/core/records/lines.ts'
 import { foldEvent } from '../../../src/core/writes/applying.ts'
 import { createWindow } from '../../../src/core/writes/window.ts'
@@ -26,7 +26,7 @@ export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
     const n = r.position + 1
     const line = makeLine({ clock: n, origin: makeOrigin(1 as Rank, 1), seq: n, id: `id-${n}`, time: bench.now }, body)
     const blob = Buffer.from(line)
-    const code = foldEvent(r, holdEvent(n, log, `id-${n}`, blob, 0, blob.length), 1)
+    const code = foldEvent(r, createBufferedEvent(n, log, `id-${n}`, blob, 0, blob.length), 1)
     r.position = n
     bench.lines.push(line)
     return code

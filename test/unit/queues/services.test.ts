@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EVENTS_BYTES } from '../../../src/core/writes/repair.ts'
+import { MAX_LINE_BYTES } from '../../../src/core/writes/repair.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { createApplication, NO_HOST } from '../../../src/services/index.ts'
 import type { Kit } from '../../../src/services/kit.ts'
@@ -160,7 +160,7 @@ test('the largest finish has a line that other servers take, whatever its id', (
   const body = bench.lines.at(-1)!.replace(/^.*?,"op"/, ',"op"')
   const most = Number.MAX_SAFE_INTEGER
   const head = { clock: most, origin: `server-9999@${most}`, seq: most, id: '世'.repeat(64), time: START }
-  assert.ok(last < 24_300 && Buffer.byteLength(JSON.stringify(head) + body) <= EVENTS_BYTES)
+  assert.ok(last < 24_300 && Buffer.byteLength(JSON.stringify(head) + body) <= MAX_LINE_BYTES)
 })
 
 test('a queue can become serial and parallel again', () => {

@@ -117,10 +117,12 @@ async function load(of: string): Promise<{ loaded: Loaded; text: string }> {
   const { checkpoint, state, window, known, installed, origins } = recovery.restored
   assert.equal(window.capacity, WINDOW_POSITIONS)
   const ids = [window.hi, window.lo, window.outcome].map((part) => sha256Of(new Uint8Array(part.slice(0, 1000).buffer)))
-  const held = [...origins.values()].map(({ origin, first, held, committed, events }) => [
-    ...[origin, first, held, committed],
-    events.map(({ blob, start, end }) => Buffer.from(blob.subarray(start, end)).toString()),
-  ])
+  const held = [...origins.values()].map(
+    ({ origin, firstSeq: first, receivedSeq: held, committedSeq: committed, events }) => [
+      ...[origin, first, held, committed],
+      events.map(({ blob, start, end }) => Buffer.from(blob.subarray(start, end)).toString()),
+    ],
+  )
   const files = [recovery.keep, recovery.append].map((part) => [...part].map(([log, what]) => [log, String(what)]))
   return {
     loaded,
@@ -134,7 +136,7 @@ function acknowledged({ recovery, journal }: Loaded): Map<string, number> {
   const most = new Map<string, number>()
   for (const record of journal.records)
     if (record.type === 'events') most.set(record.origin, checkpoint.ordered[record.origin] ?? 0)
-  for (const { origin, held } of origins.values()) most.set(origin, Math.max(held, most.get(origin) ?? 0))
+  for (const { origin, receivedSeq: held } of origins.values()) most.set(origin, Math.max(held, most.get(origin) ?? 0))
   return most
 }
 

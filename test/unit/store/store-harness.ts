@@ -206,7 +206,9 @@ function createHands(
           store.checkpoint(effect, replica.position, () => resolve({ type: 'checkpointed', commitId: effect.commitId }))
         })
       case 'rebase':
-        return new Promise((resolve) => store.rebase(replica.cluster, (base) => resolve({ type: 'rebased', base })))
+        return new Promise((resolve) =>
+          store.rebase(replica.cluster, (base) => resolve({ type: 'rebased', snapshot: base })),
+        )
       case 'write':
         store.write(effect.log, effect.lines)
         return null

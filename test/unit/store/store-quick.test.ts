@@ -7,11 +7,11 @@ import { after, before, test } from 'node:test'
 import { crc32 } from 'node:zlib'
 import {
   createWindow,
+  encodeWindow,
   readWindow,
   refusalOutcome,
   rememberId,
   SUCCESS,
-  showWindow,
   type Window,
 } from '../../../src/core/writes/window.ts'
 import { StartError } from '../../../src/platform/base/start-error.ts'
@@ -95,7 +95,7 @@ test('a stored window has the same meaning in every version with the same WINDOW
   const codes = ['unknown_channel', 'already_exists', 'not_found'] as const
   const outcomes = [SUCCESS, SUCCESS, ...codes.map(refusalOutcome)]
   for (const [index, id] of ['a', 'b', 'c', 'd', 'é'].entries()) rememberId(window, id, index + 1, outcomes[index]!)
-  const shown = Buffer.concat(showWindow(window))
+  const shown = Buffer.concat(encodeWindow(window))
   assert.equal(crc32(shown), 931950133)
   const read = readWindow(4, shown)!
   assert.deepEqual(idsOf(read), idsOf(window))

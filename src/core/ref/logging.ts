@@ -1,7 +1,7 @@
 /** What an issuer says in its log output. */
 import { type LogEffect, type LogFields, logEffect, told } from '../../protocol/log-messages.ts'
 import type { View } from '../../protocol/replica.ts'
-import { countsAt, GRACE_MS, quorumOf, type RefState } from './state.ts'
+import { countsForQuorum, GRACE_MS, quorumOf, type RefState } from './state.ts'
 
 /** A missing majority is logged only after this time, ms. */
 const STALLED_MS = 500
@@ -9,7 +9,7 @@ const STALLED_MS = 500
 type Effects = { push(effect: LogEffect): void }
 
 /** What changed with a view, in terms of servers. */
-export function tellView(state: RefState, before: View | null, view: View, now: number): LogEffect {
+export function logView(state: RefState, before: View | null, view: View, now: number): LogEffect {
   const { number, quorum } = view
   const members = view.members.map(({ rank }) => rank)
   const missing = (before?.members ?? []).filter(({ rank }) => !members.includes(rank))
@@ -36,12 +36,12 @@ export function tellView(state: RefState, before: View | null, view: View, now: 
 }
 
 /** Says once when there are too few servers for a view, and when there are enough again. */
-export function tellMajority(state: RefState, now: number, effects: Effects): void {
+export function logMajority(state: RefState, now: number, effects: Effects): void {
   // After its own start, `ref` has heard nobody yet, and the servers may be starting too.
   if (now < state.startedAt + GRACE_MS + STALLED_MS) return
   const isMissing = state.view !== null && state.stalledSince !== null && now - state.stalledSince >= STALLED_MS
-  if (state.isStallTold === isMissing || (state.stalledSince !== null && !isMissing)) return
-  state.isStallTold = isMissing
+  if (state.isStallLogged === isMissing || (state.stalledSince !== null && !isMissing)) return
+  state.isStallLogged = isMissing
   const total = state.ranks.length
   if (isMissing) effects.push(told('warn', 'no majority', { quorum: quorumOf(total), total }))
   else effects.push(told('info', 'a majority again', {}))
@@ -49,7 +49,7 @@ export function tellMajority(state: RefState, now: number, effects: Effects): vo
 
 /** If every rank is present, a view is issued even if too many disks were lost. Then the log output must say so. */
 export function warnOfLoss(state: RefState, { number, quorum, members }: View, effects: Effects): void {
-  const lost = members.filter(({ rank, instance }) => state.installed.has(rank) && !countsAt(state, instance))
+  const lost = members.filter(({ rank, instance }) => state.installed.has(rank) && !countsForQuorum(state, instance))
   if (members.length - lost.length >= quorum) return
   const text = 'too many disks are lost; acknowledged writes that were only on them are gone'
   effects.push(logEffect('warn', text, { view: number, lost: lost.map(({ rank }) => rank) }))

@@ -21,22 +21,22 @@ export function writeLines(f: Follower): void {
     if (writer.used === 0) continue
     const { first, last } = writer
     const lines = takeLines(writer)
-    const tail = f.held.get(log)
+    const tail = f.existingLines.get(log)
     const held = Math.min(tail?.length ?? 0, lines.length)
     if (tail !== undefined) {
       if (!tail.subarray(0, held).equals(lines.subarray(0, held))) return stopAt(f, log, tail)
-      if (held === tail.length) f.held.delete(log)
-      else f.held.set(log, tail.subarray(held))
+      if (held === tail.length) f.existingLines.delete(log)
+      else f.existingLines.set(log, tail.subarray(held))
     }
-    writes.push({ type: 'write', log, lines, first, last, held })
+    writes.push({ type: 'write', log, lines, first, last, existingBytes: held })
   }
-  for (const [log, tail] of f.held) if (firstPosition(log, tail) <= f.position) return stopAt(f, log, tail)
+  for (const [log, tail] of f.existingLines) if (firstPosition(log, tail) <= f.position) return stopAt(f, log, tail)
   f.effects.push(...writes)
 }
 
 /** Call this at the end of the log. */
-export function requireNothingHeld(f: Follower): void {
-  const [first] = f.held
+export function requireAllLinesConfirmed(f: Follower): void {
+  const [first] = f.existingLines
   if (first !== undefined) stopAt(f, ...first)
 }
 

@@ -27,28 +27,28 @@ const LEAST_MS = 100
 type Effects = { push(effect: LogEffect): void }
 
 /** The time that is now added to the usual time-outs, ms. */
-export const patienceMs = ({ patience }: RefState, now: number): number =>
+export const extraTimeoutMs = ({ extraTimeout: patience }: RefState, now: number): number =>
   patience === null ? 0 : patience.ms * 2 ** ((patience.at - now) / HALF_LIFE_MS)
 
 /** Learns from a server's report. @param before its previous one */
-export function growPatience(state: RefState, before: Heard | undefined, heard: Heard, effects: Effects): void {
+export function growExtraTimeout(state: RefState, before: Heard | undefined, heard: Heard, effects: Effects): void {
   const { report, at } = heard
-  const present = patienceMs(state, at)
+  const present = extraTimeoutMs(state, at)
   // Without an earlier report, the server was silent for so long that it was forgotten, or this issuer is new.
   const isMistake = wasLeftOut(report) && !before?.report.joining
-  if (state.patience === null && !isMistake) return
-  if (state.patience === null && isInCharge(state))
+  if (state.extraTimeout === null && !isMistake) return
+  if (state.extraTimeout === null && isInCharge(state))
     effects.push(told('warn', 'the machine is too slow', { rank: report.rank }))
   // A member that catches up in time keeps the patience up. Otherwise it would shrink while the machine is still slow.
   const waitedMs = endedWait(before, heard)
   const needed = waitedMs === 0 ? 0 : 2 * waitedMs + MARGIN_MS
   const wanted = Math.min(isMistake ? 2 * present + STEP_MS : needed, LIMIT_MS)
-  if (wanted > present) state.patience = { ms: wanted, at }
+  if (wanted > present) state.extraTimeout = { ms: wanted, at }
 }
 
-export function endPatience(state: RefState, now: number, effects: Effects): void {
-  if (state.patience === null || patienceMs(state, now) >= LEAST_MS) return
-  state.patience = null
+export function endExtraTimeout(state: RefState, now: number, effects: Effects): void {
+  if (state.extraTimeout === null || extraTimeoutMs(state, now) >= LEAST_MS) return
+  state.extraTimeout = null
   if (isInCharge(state)) effects.push(told('info', 'the usual time-outs again', {}))
 }
 

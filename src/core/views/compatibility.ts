@@ -14,18 +14,18 @@
 import { LEVELS } from '../../protocol/levels.ts'
 import { type CopiedMessage, type Fit, type FlushMessage, readOrigin } from '../../protocol/replica.ts'
 import { areEqual, atLevel, canFollow, describeWrites, levelIn } from '../../protocol/writes.ts'
-import { type Replica, say } from '../state.ts'
+import { logText, type Replica } from '../state.ts'
 import { offerIn } from './levels.ts'
 
-export const isSame = (r: Replica, other: Fit): boolean =>
-  canFollow(r.app, other.writes) && offerIn(other).knows >= r.pledged
+export const isCompatible = (r: Replica, other: Fit): boolean =>
+  canFollow(r.app, other.writes) && offerIn(other).knows >= r.requiredLevel
 
 /**
  * Stops this server if the one that it copies from has other write services.
  * @returns whether they are the same
  */
-export function stopIfDifferent(r: Replica, message: CopiedMessage): boolean {
-  if (isSame(r, message)) return true
+export function checkCopySource(r: Replica, message: CopiedMessage): boolean {
+  if (isCompatible(r, message)) return true
   stop(r, message.rank, message.writes)
   return false
 }
@@ -34,13 +34,13 @@ export function stopIfDifferent(r: Replica, message: CopiedMessage): boolean {
  * Whether all members of a view that is about to be installed have the same write services. If this server differs from
  * most, it stops.
  */
-export function areSame(r: Replica): boolean {
+export function areMembersCompatible(r: Replica): boolean {
   const flushes = comparable([r.flush!, ...[...r.peers.values()].map((peer) => peer.flush!)])
-  const right = chooseRight(r, flushes)
+  const right = chooseReference(r, flushes)
   const others = flushes.filter((flush) => !areEqual(flush.writes, right.writes))
   if (others.some(({ rank }) => rank === r.rank)) stop(r, right.rank, right.writes)
   else if (others.length > 0)
-    say(r, 'warn', 'another server has different write services; going on without it', {
+    logText(r, 'warn', 'another server has different write services; going on without it', {
       ranks: others.map(({ rank }) => rank),
     })
   return others.length === 0
@@ -57,7 +57,7 @@ function comparable(flushes: readonly FlushMessage[]): readonly FlushMessage[] {
  * The flush whose write services count. Members of an earlier view outweigh new ones. Among those, the services that
  * most of them have count, and if several are equally frequent, those of the lowest rank.
  */
-function chooseRight(r: Replica, flushes: readonly FlushMessage[]): FlushMessage {
+function chooseReference(r: Replica, flushes: readonly FlushMessage[]): FlushMessage {
   const isOld = ({ rank }: FlushMessage): boolean => {
     const member = r.known!.members.find((one) => one.rank === rank)
     return member !== undefined && readOrigin(member.origin)!.incarnation < r.known!.number

@@ -1,9 +1,9 @@
 /** Holds back broadcasts that a server does not need at once (urgency.ts). The caller brings the timer. */
 
 /** No message is held back for longer, ms. A write waits this long if a member of its quorum stalls. */
-export const LATE_MS = 50
+export const MAX_DELAY_MS = 50
 
-export type Late<To, Message> = {
+export type DelayedBroadcasts<To, Message> = {
   /**
    * Sends a message now or later. Messages keep their order, except for acks: each says all that the earlier ones said,
    * so only the newest is kept, and other messages do not take it along.
@@ -14,10 +14,10 @@ export type Late<To, Message> = {
 }
 
 /** @param releaseLater must call `release` after LATE_MS */
-export function createLate<To, Message>(
+export function createDelayedBroadcasts<To, Message>(
   send: (to: To, message: Message) => void,
   releaseLater: () => void,
-): Late<To, Message> {
+): DelayedBroadcasts<To, Message> {
   const held = new Map<To, { messages: Message[]; ack: Message | null }>()
   return {
     pass(to, message, { isAck, isSoon }) {

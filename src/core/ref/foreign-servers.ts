@@ -6,29 +6,32 @@ import { DEAD_MS } from './detector.ts'
 import { mayBeSame } from './ranks.ts'
 import { quorumOf, type RefState, reportsOf } from './state.ts'
 
-const MAX_STRANGERS = 100
+const MAX_FOREIGN_SERVERS = 100
 
 type Effects = { push(effect: LogEffect): void }
 
-export function noteStranger(state: RefState, now: number, { name, report }: Beat, effects: Effects): void {
+export function noteForeignServer(state: RefState, now: number, { name, report }: Beat, effects: Effects): void {
   const { cluster, rank, instance } = report
-  if (!state.strangers.has(instance)) {
-    if (state.strangers.size >= MAX_STRANGERS) return
+  if (!state.foreignServers.has(instance)) {
+    if (state.foreignServers.size >= MAX_FOREIGN_SERVERS) return
     const fields = { name, theirs: cluster, ours: state.cluster }
     effects.push(logEffect('warn', 'refused a server of another cluster', fields))
   }
-  state.strangers.set(instance, { cluster, rank, at: now })
+  state.foreignServers.set(instance, { cluster, rank, at: now })
 }
 
 /** Forgets silent strangers, and those that were registered before `ref` knew its cluster. */
-export function forgetStrangers({ strangers, servers, rivals, cluster }: RefState, now: number): void {
+export function forgetForeignServers(
+  { foreignServers: strangers, servers, rivals, cluster }: RefState,
+  now: number,
+): void {
   for (const [instance, { at }] of strangers) if (now - at >= DEAD_MS) strangers.delete(instance)
   for (const known of [servers, rivals])
     for (const [instance, { heard }] of known) if (!mayBeSame(heard.report.cluster, cluster)) known.delete(instance)
 }
 
 /** Another cluster of which at least so many ranks report here. */
-function clusterWith({ strangers }: RefState, least: number): Cluster | undefined {
+function clusterWith({ foreignServers: strangers }: RefState, least: number): Cluster | undefined {
   const ranks = new Map<Cluster, Set<Rank>>()
   for (const { cluster, rank } of strangers.values())
     if (!isUnfounded(cluster)) ranks.set(cluster, (ranks.get(cluster) ?? new Set<Rank>()).add(rank))
