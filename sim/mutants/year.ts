@@ -52,8 +52,8 @@ const ROWS: readonly Row[] = [
     'a service that writes has no habit',
     'defaults coverage',
     'services/index.js',
-    '[...SERVICES, storeHash]',
-    "[...SERVICES, storeHash, { ...play, name: 'play:again' }]",
+    '[...SERVICES, ...ACCOUNTS.internal]',
+    "[...SERVICES, ...ACCOUNTS.internal, { ...SERVICES.find(({ name }) => name === 'play'), name: 'play:again' }]",
   ],
 ]
 

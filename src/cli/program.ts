@@ -65,6 +65,12 @@ const one = (name: string, load: () => Promise<Add>): Entry => ({ names: [name],
  * command imports what is slow to load (zod, the services, the launcher) in its action.
  */
 const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
+  'Job queues:': [
+    {
+      names: ['queues', 'queue', 'enqueue', 'work', 'progress', 'step', 'job', 'schedules', 'schedule'],
+      load: async () => (await import('./commands/queues/queues.ts')).addQueues,
+    },
+  ],
   'The cluster:': [
     one('start', async () => {
       const { addStart } = await import('../cluster/start.ts')
@@ -75,8 +81,11 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
       return (program) => addNode(program.command('node'))
     }),
     one('status', async () => (await import('./commands/status/status.ts')).addStatus),
-    one('top', async () => (await import('./commands/top/top.ts')).addTop),
-    one('clocks', async () => (await import('./commands/course/clocks/clocks.ts')).addClocks),
+    one('top', async () => {
+      const { addTop } = await import('./commands/top/top.ts')
+      const hits = await import('./commands/course/music.ts')
+      return (program) => addTop(program, hits)
+    }),
     one('verify', async () => (await import('./commands/verify.ts')).addVerify),
     one('forget', async () => (await import('./commands/forget.ts')).addForget),
     one('reset', async () => (await import('./commands/reset/reset.ts')).addReset),
@@ -85,9 +94,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     one('amqp', async () => (await import('./commands/amqp/amqp.ts')).addAmqp),
     one('doctor', async () => (await import('./commands/doctor/doctor.ts')).addDoctor),
     one('logs', async () => (await import('./commands/logs/logs.ts')).addLogs),
-    one('conformance', async () => (await import('./commands/course/conformance.ts')).addConformance),
     one('monitoring-token', async () => (await import('./commands/monitoring-token.ts')).addMonitoringToken),
-    one('lamport', async () => (await import('./commands/course/lamport/lamport.ts')).addLamport),
   ],
   'Storage:': [
     {
@@ -96,31 +103,26 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     },
     { names: ['backup', 'restore'], load: async () => (await import('./commands/backup/backup.ts')).addBackup },
   ],
-  'Chat:': [
+  'Chat and course:': [
     {
       names: ['publish', 'message', 'channels', 'channel', 'users'],
-      load: async () => (await import('./commands/channels.ts')).addChat,
+      load: async () => (await import('./commands/channels.ts')).addChannels,
     },
     { names: ['login', 'logout', 'password'], load: async () => (await import('./commands/login.ts')).addLogin },
-    one('who', async () => (await import('./commands/course/who.ts')).addWho),
+    one('who', async () => (await import('./commands/who.ts')).addWho),
     one('history', async () => (await import('./commands/history.ts')).addHistory),
     one('tail', async () => (await import('./commands/tail/tail.ts')).addTail),
-  ],
-  'Job queues:': [
-    {
-      names: ['queues', 'queue', 'enqueue', 'work', 'progress', 'step', 'job', 'schedules', 'schedule'],
-      load: async () => (await import('./commands/queues/queues.ts')).addQueues,
-    },
-  ],
-  'Music:': [
     {
       names: ['catalog', 'play', 'plays', 'hits'],
       load: async () => (await import('./commands/course/music.ts')).addMusic,
     },
     one('playlist', async () => (await import('./commands/course/playlist.ts')).addPlaylist),
+    one('menu', async () => (await import('./commands/course/menu/menu.ts')).addMenu),
+    one('clocks', async () => (await import('./commands/course/clocks/clocks.ts')).addClocks),
+    one('lamport', async () => (await import('./commands/course/lamport/lamport.ts')).addLamport),
+    one('conformance', async () => (await import('./commands/course/conformance.ts')).addConformance),
   ],
   'Everything else:': [
-    one('menu', async () => (await import('./commands/course/menu/menu.ts')).addMenu),
     one('call', async () => (await import('./commands/call.ts')).addCall),
     one('serve', async () => (await import('./commands/serve.ts')).addServe),
     one('completion', async () => (await import('./commands/completion.ts')).addCompletion),

@@ -11,8 +11,8 @@ import type { Origin } from '../protocol/replica.ts'
 import { isOutsider, type Rights } from '../protocol/rights.ts'
 import type { Query } from '../protocol/service.ts'
 import { findOnline, isOnlineQuery } from '../services/accounts/online.ts'
-import type { ChatState } from '../services/accounts/state.ts'
-import { asMessages, isCourseQuery } from '../services/course/history.ts'
+import type { AccountState } from '../services/accounts/state.ts'
+import { asMessages, isCourseQuery } from '../services/channels/course-query.ts'
 import type { State } from '../services/index.ts'
 import { isLineShown } from '../services/outsiders.ts'
 import { PUBLICATIONS } from '../services/publication.ts'
@@ -84,7 +84,7 @@ export function connectOutcomes(
 export function createOutcomes(
   context: ServerContext,
   publisher: Publisher,
-  state: ChatState,
+  state: AccountState,
   kept: Pick<VisibleFiles, 'query' | 'isWithheld'> & Partial<VisibleFiles>,
   queueReplies: QueueReplies | null = null,
 ): Outcomes {

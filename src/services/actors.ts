@@ -1,30 +1,54 @@
-/** Says as whom a request acts, and whether it may. The files also hold names that never logged in. */
+/**
+ * Checks the user name under which a request acts, which is called its actor. A client may write under a name that has
+ * never logged in, so every such write must be kept from imitating an existing user with a name that looks the same.
+ * The server calls these checks before it accepts a request (src/server/accounts). look-alikes.ts defines when two
+ * names look alike.
+ */
 
 import type { Refusal } from '../protocol/errors.ts'
 import { login } from './accounts/login.ts'
+import type { AccountState } from './accounts/state.ts'
 import { checkLook } from './accounts/user-names.ts'
-import { MUSIC_LOGS } from './course/music/logs.ts'
-import { hasWritten } from './course/music/state.ts'
-import type { State } from './index.ts'
 import { isPlain, skeletonOf, visible } from './look-alikes.ts'
 
-/** Why a request may not write to this public file under this name, or null. */
-export function checkActor(name: string, log: string, state: State): Refusal | null {
-  const refusal = checkLook(name, state)
-  if (refusal === null) return null
-  const isKnown = hasWritten(state, name)
-  const isMusic = Object.hasOwn(MUSIC_LOGS, log)
-  if (isKnown && isMusic) return null
-  const seen = visible(name)
-  if (seen === '' && !isKnown) return refusal
-  if (state.users.hasTwin(name) || state.skeletons.has(skeletonOf(seen))) return refusal
-  // The state does not say who wrote to the other files. There, a name is as good as what is seen of it.
-  return isKnown || (!isMusic && log !== login.log && checkLook(seen, state) === null) ? null : refusal
+/** The names that the state knows as the authors of stored data, whether or not they have logged in. */
+type KnownAuthors<State> = {
+  /** The logs whose authors the state records. */
+  logs: readonly string[]
+  has(state: State, name: string): boolean
+  /** Finds the author who has this name, or another Unicode spelling of it. */
+  findSpelling(state: State, name: string): string | undefined
 }
 
-/** The name in the files of which this one is another Unicode form, or else the name itself. */
-export function findUser(name: string, state: State): string {
-  if (isPlain(name) || state.users.has(name) || hasWritten(state, name)) return name
-  const composed = name.normalize()
-  return [state.users.find(name), state.writers.find(name)].find((one) => one?.normalize() === composed) ?? name
+export type ActorChecks<State> = {
+  /** Returns the refusal of a write to this log under this name, or null if the name is allowed. */
+  checkActor(name: string, log: string, state: State): Refusal | null
+  /** Returns the stored name that differs from this one only in its Unicode normal form, or else the name itself. */
+  findUser(name: string, state: State): string
+}
+
+export function createActorChecks<State extends AccountState>(authors: KnownAuthors<State>): ActorChecks<State> {
+  return {
+    checkActor(name, log, state) {
+      const refusal = checkLook(name, state)
+      if (refusal === null) return null
+      // A new user could not have this name, but older data may have it, and its author must be able to go on.
+      const isKnownAuthor = authors.has(state, name)
+      const recordsAuthors = authors.logs.includes(log)
+      if (isKnownAuthor && recordsAuthors) return null
+      const visibleName = visible(name)
+      if (visibleName === '' && !isKnownAuthor) return refusal
+      if (state.users.hasTwin(name) || state.skeletons.has(skeletonOf(visibleName))) return refusal
+      if (isKnownAuthor) return null
+      // The state does not say who has written to the other logs. There, a name is allowed if its visible part is.
+      return !recordsAuthors && log !== login.log && checkLook(visibleName, state) === null ? null : refusal
+    },
+
+    findUser(name, state) {
+      if (isPlain(name) || state.users.has(name) || authors.has(state, name)) return name
+      const composed = name.normalize()
+      const candidates = [state.users.find(name), authors.findSpelling(state, name)]
+      return candidates.find((candidate) => candidate?.normalize() === composed) ?? name
+    },
+  }
 }

@@ -1,7 +1,8 @@
 /** The declarations of all logs. This file loads no service, so tools and threads can import it cheaply. */
 import { RULES_LOG } from '../protocol/levels.ts'
 import { CUSTOMARY, type LogCatalog, type LogDeclaration } from '../protocol/logs.ts'
-import { CHAT_LOGS } from './channels/logs.ts'
+import { ACCOUNT_LOGS } from './accounts/logs.ts'
+import { CHANNEL_LOGS } from './channels/logs.ts'
 import { MUSIC_LOGS } from './course/music/logs.ts'
 import { PUBLICATIONS } from './publication.ts'
 import { LISTENER_LOGS } from './queues/listeners/logs.ts'
@@ -11,7 +12,8 @@ import { STORAGE_LOGS } from './storage/logs.ts'
 
 export const DECLARED_LOGS: ReadonlyMap<string, LogDeclaration> = new Map(
   Object.entries({
-    ...CHAT_LOGS,
+    ...ACCOUNT_LOGS,
+    ...CHANNEL_LOGS,
     ...MUSIC_LOGS,
     ...QUEUE_LOGS,
     ...LISTENER_LOGS,

@@ -1,6 +1,5 @@
 /** How each kind of field of the state becomes pieces of bytes, and back. */
 
-import { type Playlists, type Profiles, readLists } from './course/music/state.ts'
 import type { SpeltNames } from './look-alikes.ts'
 import type { Names } from './names.ts'
 
@@ -18,7 +17,7 @@ export type Codec<T> = {
 const PIECE = 1 << 16
 
 /** Pieces that are JSON arrays. @param row the JSON of a row */
-function* showRows(count: number, row: (index: number) => string): Generator<Uint8Array> {
+export function* showRows(count: number, row: (index: number) => string): Generator<Uint8Array> {
   for (let index = 0; index < count; ) {
     let text = row(index++)
     while (index < count && text.length < PIECE) text += `,${row(index++)}`
@@ -26,7 +25,7 @@ function* showRows(count: number, row: (index: number) => string): Generator<Uin
   }
 }
 
-function readRows<Row>(pieces: readonly Buffer[], take: (row: Row) => void): void {
+export function readRows<Row>(pieces: readonly Buffer[], take: (row: Row) => void): void {
   for (const piece of pieces) for (const row of JSON.parse(piece.toString())) take(row)
 }
 
@@ -106,32 +105,5 @@ export const speltNames: Codec<SpeltNames> = {
       lists[which]!.push(text)
     })
     return names
-  },
-}
-
-export const profiles: Codec<Profiles> = {
-  show(profiles, onRelease) {
-    const { at, release } = profiles.old.freeze()
-    onRelease(release)
-    return showRows(profiles.size, at)
-  },
-  read(pieces, profiles) {
-    readRows<[string, unknown]>(pieces, ([user, fields]) => profiles.push(user, JSON.stringify(fields)))
-    return profiles
-  },
-}
-
-export const playlists: Codec<Playlists> = {
-  show(playlists, onRelease) {
-    const users = [...playlists.keys()]
-    const { at, release } = playlists.old.freeze()
-    onRelease(release)
-    return showRows(users.length, (index) => `[${JSON.stringify(users[index])},${at(users[index]!)}]`)
-  },
-  read(pieces, playlists) {
-    readRows<[string, Parameters<typeof readLists>[0]]>(pieces, ([user, lists]) =>
-      playlists.set(user, readLists(lists)),
-    )
-    return playlists
   },
 }

@@ -7,12 +7,14 @@
 import { LEVELS, type LevelState } from '../protocol/levels.ts'
 import type { Capture } from '../protocol/snapshot.ts'
 import type { StorageState } from '../protocol/storage.ts'
-import type { ChatState } from './accounts/state.ts'
+import type { AccountState } from './accounts/state.ts'
+import type { ChannelState } from './channels/state.ts'
+import { playlists, profiles } from './course/music/snapshot.ts'
 import type { MusicState } from './course/music/state.ts'
 import { readQueues, showQueueParts } from './queues/snapshot.ts'
 import type { Queues, RouteState, Term } from './queues/types.ts'
 import type { ServedState } from './served/state.ts'
-import { type Codec, encoded, list, map, names, playlists, profiles, small, speltNames } from './snapshot-codecs.ts'
+import { type Codec, encoded, list, map, names, small, speltNames } from './snapshot-codecs.ts'
 import { readStorage, showStorage } from './storage/snapshot.ts'
 
 /**
@@ -28,7 +30,8 @@ const FORMATS: readonly { since: number; last: keyof OwnState }[] = [
 export const SNAPSHOT_FORMAT = FORMATS.length
 
 /** The state without that of plug-ins. */
-export type OwnState = ChatState &
+export type OwnState = AccountState &
+  ChannelState &
   LevelState &
   MusicState &
   RouteState &

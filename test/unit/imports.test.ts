@@ -139,6 +139,25 @@ test('a module of services imports only the modules that it builds on', () => {
   assert.deepEqual(wrong, [])
 })
 
+test('only the lists of modules and the entry points import the course', () => {
+  const isOfCourse = (file: string): boolean => file.split('/').includes('course')
+  const importers = files.filter(
+    (file) => isBelow(file, 'src') && !isOfCourse(file) && targetsOf(file).some(isOfCourse),
+  )
+  assert.deepEqual(importers, [
+    'src/amqp/services/index.ts',
+    'src/cli/program.ts',
+    'src/client/main.ts',
+    'src/console/page/main.tsx',
+    'src/console/start.ts',
+    // These four list each module's erasure, services, logs and fields of the snapshot.
+    'src/services/forget.ts',
+    'src/services/index.ts',
+    'src/services/logs.ts',
+    'src/services/snapshot.ts',
+  ])
+})
+
 test('the table of allowed imports has no cycle', () => assertNoCycle(new Map(Object.entries(MAY))))
 
 test('no file is part of an import cycle, even through types', () => {

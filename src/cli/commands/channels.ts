@@ -10,12 +10,12 @@ import { request, withClient } from '../cluster/session.ts'
 import { namesAfter } from '../names.ts'
 import { JSON_OPTION, print, printJson, say } from '../terminal/output.ts'
 import { shownName } from '../terminal/queue-names.ts'
-import { NOBODY_ONLINE, readOnline } from './course/who.ts'
 import { addMessage, addPublish } from './publish.ts'
+import { NOBODY_ONLINE, readOnline } from './who.ts'
 
 type Options = { json?: true }
 
-export function addChat(program: Command): void {
+export function addChannels(program: Command): void {
   addPublish(program)
   addMessage(program)
   program

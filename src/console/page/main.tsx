@@ -4,6 +4,8 @@ import { effect } from '@preact/signals'
 import { render } from 'preact'
 import { Countdown } from './course/faults.tsx'
 import { acceptDroppedFiles } from './course/recording.ts'
+import { lab } from './course/state.ts'
+import { Strip } from './course/strip.tsx'
 import { escapeAllTexts } from './escaping.ts'
 import { later } from './later.tsx'
 import { startLive } from './live.ts'
@@ -25,7 +27,7 @@ const History = later(async () => (await import('./history/history.tsx')).Histor
 const Lab = later(async () => (await import('./course/lab.tsx')).Lab)
 
 const PAGES = [
-  { name: 'now', title: () => t('Now', 'Agora'), Page: Now },
+  { name: 'now', title: () => t('Now', 'Agora'), Page: () => <Now Strip={Strip} hasLab={lab.value !== null} /> },
   { name: 'messages', title: () => t('Messages', 'Mensagens'), Page: Messages },
   { name: 'queues', title: () => t('Queues', 'Filas'), Page: Queues },
   { name: 'amqp', title: () => 'AMQP', Page: Amqp },

@@ -4,13 +4,13 @@ import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { checkName } from '../../protocol/names.ts'
 import type { ReadService, WriteService } from '../../protocol/service.ts'
-import type { ChatState } from '../../services/accounts/state.ts'
-import { checkActor, findUser } from '../../services/actors.ts'
+import type { AccountState } from '../../services/accounts/state.ts'
 import type { State } from '../../services/index.ts'
+import { ACTORS } from '../../services/index.ts'
 import { UNCERTAIN } from '../own-request.ts'
 
 /** Why a request with this token may not act as this user, or null. */
-export function checkToken(tokens: Tokens, { passwords }: ChatState, user: string, token: unknown): Refusal | null {
+export function checkToken(tokens: Tokens, { passwords }: AccountState, user: string, token: unknown): Refusal | null {
   const hash = passwords.get(user)
   if (hash === undefined || tokens.mayActAs(token, user, hash)) return null
   const why = token == null ? 'the request has no token' : 'the token has ended or is not for this user'
@@ -34,11 +34,11 @@ export function checkActingUser(
     const sent = data[field]
     if (!isName(sent)) continue
     if (state === null) return UNCERTAIN
-    const user = service.name === 'login' ? sent : findUser(sent, state)
+    const user = service.name === 'login' ? sent : ACTORS.findUser(sent, state)
     if (user !== sent) data[field] = user
     const refusal =
       checkToken(tokens, state, user, data.token) ??
-      (service.ack === 'read' ? null : checkActor(user, service.log, state))
+      (service.ack === 'read' ? null : ACTORS.checkActor(user, service.log, state))
     if (refusal !== null) return refusal
   }
   return null

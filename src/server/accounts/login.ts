@@ -14,8 +14,8 @@ import { isOutsider } from '../../protocol/rights.ts'
 import { checkRequest } from '../../protocol/service.ts'
 import { BY_OUTSIDER, markOfAccount } from '../../services/accounts/account.ts'
 import { login } from '../../services/accounts/login.ts'
-import { checkActor } from '../../services/actors.ts'
 import type { State } from '../../services/index.ts'
+import { ACTORS } from '../../services/index.ts'
 import type { ServiceTypes } from '../../services/types.ts'
 import type { Engine } from '../engine.ts'
 import { ask, catchUp, Refused, UNCERTAIN } from '../own-request.ts'
@@ -63,7 +63,7 @@ export function createLogin(
     const { user, password = null, new_password, release, claim } = fields
     if (claim === true && request.data.password === '')
       throw new Refused(refuse('bad_request', 'password: an empty one claims no name'))
-    const lookAlike = checkActor(user, login.log, state())
+    const lookAlike = ACTORS.checkActor(user, login.log, state())
     if (lookAlike !== null) throw new Refused(lookAlike)
     const wrong = new Refused(refuse('unauthorised', `wrong password for ${quote(user)}`, 'wrong_password'))
     const currentHash = (): string | null => state().passwords.get(user) ?? null

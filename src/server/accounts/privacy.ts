@@ -5,7 +5,7 @@ import type { ReplicaMessage } from '../../protocol/replica.ts'
 import { INBOX_PREFIX } from '../../protocol/route.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
 import { REPLICA_PREFIX, SERVERS_TOPIC } from '../../protocol/topics.ts'
-import type { ChatState } from '../../services/accounts/state.ts'
+import type { AccountState } from '../../services/accounts/state.ts'
 import { isClosed } from '../../services/closed.ts'
 import { isHidden } from '../../services/outsiders.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
@@ -17,7 +17,7 @@ const WITHHELD = '(private: to read it, give your name a password and log in)'
 const FOR_ERASED = '(private: its recipient has erased the account, so only its sender can read it, with a password)'
 
 /** A direct message as everybody may see it. */
-export function withoutPrivateText(map: Data, { passwords }: ChatState): Data {
+export function withoutPrivateText(map: Data, { passwords }: AccountState): Data {
   const isPrivate = passwords.has(map.src as string) || passwords.has(map.dst as string)
   return isPrivate ? { ...map, message: WITHHELD, private: true } : map
 }
@@ -26,7 +26,7 @@ export function withoutPrivateText(map: Data, { passwords }: ChatState): Data {
 export function asReadBy(
   reader: string | undefined,
   item: Data,
-  state: ChatState,
+  state: AccountState,
   kept: Pick<VisibleFiles, 'isWithheld'>,
 ): Data {
   if (reader !== item.src && kept.isWithheld(item.n as number, item.dst))

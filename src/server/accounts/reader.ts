@@ -4,14 +4,14 @@ import type { Tokens } from '../../platform/keys/tokens.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
 import type { Query } from '../../protocol/service.ts'
 import { account } from '../../services/accounts/account.ts'
-import type { ChatState } from '../../services/accounts/state.ts'
-import { isCourseQuery } from '../../services/course/history.ts'
+import type { AccountState } from '../../services/accounts/state.ts'
+import { isCourseQuery } from '../../services/channels/course-query.ts'
 import type { ReplyTo } from '../clients/replies.ts'
 import { UNCERTAIN } from '../own-request.ts'
 import { checkToken } from './acting-user.ts'
 
 /** @param proven receives the queries for direct messages whose reader has shown a token, with that reader */
-export function createReaderCheck(tokens: Tokens, state: ChatState, proven: WeakMap<Query, string>) {
+export function createReaderCheck(tokens: Tokens, state: AccountState, proven: WeakMap<Query, string>) {
   return ({ batch, index }: ReplyTo, outcome: Outcome): Outcome => {
     if (batch.raw) return outcome
     const { service, data } = batch.requests[index]!

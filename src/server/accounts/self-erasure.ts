@@ -8,8 +8,8 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { PASSWORDS_LOG, STORE_HASH } from '../../protocol/names.ts'
 import type { Belonging } from '../../protocol/storage.ts'
 import { login } from '../../services/accounts/login.ts'
-import { findUser } from '../../services/actors.ts'
 import type { State } from '../../services/index.ts'
+import { ACTORS } from '../../services/index.ts'
 import { eraseAccount } from '../../services/storage/account.ts'
 import type { Engine } from '../engine.ts'
 import { ask, Refused, UNCERTAIN } from '../own-request.ts'
@@ -33,7 +33,7 @@ export const checkSelfErasure = (tokens: Tokens, engine: Engine, isLogKept: bool
     if (isLogKept) return STREAM_KEEPS
     if (!isName(data.user)) return null
     if (state === null) return UNCERTAIN
-    const user = findUser(data.user, state)
+    const user = ACTORS.findUser(data.user, state)
     data.user = user
     if (!state.passwords.has(user)) data.token = null
     return checkToken(tokens, state, user, data.token) ?? (isWeak(data.token) ? TOO_WEAK : null)

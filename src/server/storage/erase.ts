@@ -11,8 +11,8 @@ import { STOCK_VALID_MS } from '../../protocol/stock.ts'
 import { STORAGE_LIMITS, type Subject } from '../../protocol/storage.ts'
 import type { Coverage, EngineName, ErasePreview, ErasureReply, FoundMessage } from '../../protocol/storage-tools.ts'
 import { streamKeeps } from '../../protocol/storage-tools.ts'
-import { findUser } from '../../services/actors.ts'
 import type { State } from '../../services/index.ts'
+import { ACTORS } from '../../services/index.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { channelsWith } from '../../services/queues/schedules/state.ts'
 import { erase, untilErasable } from '../../services/storage/erase.ts'
@@ -170,7 +170,7 @@ function respelt(state: State, subject: Subject): Subject {
     return { ...subject, schedule: subject.schedule.normalize(), ...(channel && { channel }) }
   }
   if (subject.kind === 'user')
-    return { ...subject, user: state.users.find(subject.user) ?? findUser(subject.user, state) }
+    return { ...subject, user: state.users.find(subject.user) ?? ACTORS.findUser(subject.user, state) }
   return { ...subject, channel: state.channels.find(subject.channel) ?? subject.channel }
 }
 

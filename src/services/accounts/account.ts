@@ -7,7 +7,7 @@ import { noteHash } from '../claims.ts'
 import { readService, writeService } from '../define.ts'
 import { skeletonOf } from '../look-alikes.ts'
 import { name } from '../schema.ts'
-import type { ChatState } from './state.ts'
+import type { AccountState } from './state.ts'
 
 /** A14 of server/accounts: this stands before the hash of an account that an outsider has made. */
 export const BY_OUTSIDER = 'outsider:'
@@ -31,7 +31,7 @@ export const account = readService({
   summary: 'Checks the token of a user who has a password.',
   schema: z.object({ user }),
   actor: ['user'],
-  read: ({ user }, { passwords }: ChatState) => ({
+  read: ({ user }, { passwords }: AccountState) => ({
     data: { status: 'sucesso', protected: passwords.has(user), ...markOfAccount(passwords.get(user)) },
   }),
 })
@@ -50,7 +50,7 @@ export const storeHash = writeService({
   }),
   ack: 'ordered',
   log: PASSWORDS_LOG,
-  prepare: (body, _: ChatState & StorageState) => ({ body }),
+  prepare: (body, _: AccountState & StorageState) => ({ body }),
   apply(event, state) {
     const { user, hash, replaces } = event.body
     if (!isStoredName(user) || (hash !== null && typeof hash !== 'string')) return 'bad_request'

@@ -7,7 +7,7 @@ import { noteLogin } from '../claims.ts'
 import { writeService } from '../define.ts'
 import { isAscii, skeletonOf } from '../look-alikes.ts'
 import { name } from '../schema.ts'
-import type { ChatState } from './state.ts'
+import type { AccountState } from './state.ts'
 import { checkLook, looksTaken } from './user-names.ts'
 
 const { least, most } = LIMITS.passwordLength
@@ -54,7 +54,7 @@ export const login = writeService({
   actor: ['user'],
   ack: 'ordered',
   log: 'logins',
-  prepare({ user, claim }, state: ChatState & { level: number }) {
+  prepare({ user, claim }, state: AccountState & { level: number }) {
     const isNew = !state.users.has(user)
     if (isNew && state.users.hasTwin(user)) return { refusal: refuse('already_exists', looksTaken(user)) }
     // Only marked events are checked in `apply`, so that the names in older files stay valid. A malformed name

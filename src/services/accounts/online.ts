@@ -5,7 +5,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
 import type { Query } from '../../protocol/service.ts'
 import { readService } from '../define.ts'
-import type { ChatState } from './state.ts'
+import type { AccountState } from './state.ts'
 
 export const ONLINE_MS = 5 * 60_000
 /** The public files whose lines count, and the field that names the user who acted. */
@@ -32,7 +32,7 @@ export const online = readService({
   summary: 'The users who have logged in or sent a message in the last five minutes.',
   largeReplies: true,
   schema: z.object({}),
-  read: (_, __: ChatState) => ({ query: NEWEST }),
+  read: (_, __: AccountState) => ({ query: NEWEST }),
 })
 
 /** `seen` is the time of the user's last line. The list holds everybody who has acted after `since`. */

@@ -1,7 +1,7 @@
 /** Checks the names of new users. People take a name for a person, so the rule for users is the strictest. */
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { isPlain, skeletonOf, visible, withPrototypes } from '../look-alikes.ts'
-import type { ChatState } from './state.ts'
+import type { AccountState } from './state.ts'
 
 /** A Latin letter next to a Greek or Cyrillic one. */
 const MIXED = /[a-zA-Z\xc0-\u024f][\u0370-\u052f]|[\u0370-\u052f][a-zA-Z\xc0-\u024f]/
@@ -10,7 +10,7 @@ const MIXED = /[a-zA-Z\xc0-\u024f][\u0370-\u052f]|[\u0370-\u052f][a-zA-Z\xc0-\u0
  * Why nobody may begin to use this name, or null. The names of existing users are always allowed. Stored logins are
  * applied with this check, so it must never refuse more.
  */
-export function checkLook(name: string, { users, skeletons }: ChatState): Refusal | null {
+export function checkLook(name: string, { users, skeletons }: AccountState): Refusal | null {
   if ((skeletons.size === 0 && isPlain(name)) || users.has(name)) return null
   if (!isPlain(name) && visible(name) !== name)
     return refuse('bad_request', `the name ${quote(name)} has an invisible character or a stray space`)

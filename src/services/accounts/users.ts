@@ -4,7 +4,7 @@ import { isOutsider } from '../../protocol/rights.ts'
 import { readService } from '../define.ts'
 import { pageOfNames, readNames } from '../name-pages.ts'
 import { BY_OUTSIDER } from './account.ts'
-import type { ChatState } from './state.ts'
+import type { AccountState } from './state.ts'
 
 /**
  * Course rule ◆.
@@ -19,7 +19,7 @@ export const users = readService({
   name: 'users',
   summary: 'The names of all users that ever logged in.',
   schema: z.object({ ...pageOfNames, accounts: z.boolean().nullish().describe('whether the reply has `accounts`') }),
-  read(request, state: ChatState, _now, rights) {
+  read(request, state: AccountState, _now, rights) {
     const hasAccounts = request.accounts === true && !isOutsider(rights)
     // The cache of first pages is for replies with one list.
     const page = hasAccounts ? readNames(state.users, request, 2, () => true) : readNames(state.users, request)

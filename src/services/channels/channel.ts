@@ -1,11 +1,11 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
 import type { StorageState } from '../../protocol/storage.ts'
-import type { ChatState } from '../accounts/state.ts'
 import { writeService } from '../define.ts'
 import { forgetEnd } from '../ends.ts'
 import { markOf, orTwin } from '../look-alikes.ts'
 import { alsoNamed, name } from '../schema.ts'
+import type { ChannelState } from './state.ts'
 
 const fields = z.object({ channel: name('channel', "the channel's name") })
 type Fields = z.output<typeof fields>
@@ -26,7 +26,7 @@ export const channel = writeService({
   ack: 'ordered',
   log: 'channels',
   needs: ({ channel }) => ({ manage: [channel] }),
-  prepare({ channel }, state: ChatState & StorageState) {
+  prepare({ channel }, state: ChannelState & StorageState) {
     if (state.channels.hasTwin(channel)) return { refusal: refuse('already_exists', taken(channel)) }
     return { body: { channel, ...markOf(channel) } }
   },

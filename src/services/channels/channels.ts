@@ -1,9 +1,9 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { allows } from '../../protocol/rights.ts'
-import type { ChatState } from '../accounts/state.ts'
 import { NOTHING, readService } from '../define.ts'
 import { pageOfNames, readNames } from '../name-pages.ts'
+import type { ChannelState } from './state.ts'
 
 /**
  * Course rule ◆.
@@ -17,7 +17,7 @@ export const channels = readService({
   summary: 'The names of all channels.',
   schema: z.object(pageOfNames),
   needs: NOTHING,
-  read(request, state: ChatState, _, rights) {
+  read(request, state: ChannelState, _, rights) {
     const page = readNames(state.channels, request, 2, rights && ((name) => allows(rights, 'read', name)))
     if (page === null)
       return { refusal: refuse('unknown_channel', `after: there is no channel ${quote(request.after)}`) }

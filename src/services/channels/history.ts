@@ -3,10 +3,11 @@ import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
 import type { Needs } from '../../protocol/rights.ts'
 import type { Query } from '../../protocol/service.ts'
-import type { ChatState } from '../accounts/state.ts'
+import type { AccountState } from '../accounts/state.ts'
 import { readService } from '../define.ts'
 import { isPlain } from '../look-alikes.ts'
 import { name, omissible, page, pageOf } from '../schema.ts'
+import type { ChannelState } from './state.ts'
 
 const schema = z
   .object({
@@ -46,13 +47,13 @@ export const history = readService({
 })
 
 /** No right opens direct messages. */
-export function needsOfHistory({ channel }: z.output<typeof schema>, { channels }: ChatState): Needs | null {
+export function needsOfHistory({ channel }: z.output<typeof schema>, { channels }: ChannelState): Needs | null {
   return channel == null ? null : { read: [channels.spelt(channel)] }
 }
 
 export function readHistory(
   request: z.output<typeof schema>,
-  state: ChatState,
+  state: AccountState & ChannelState,
 ): { query: Query } | { refusal: Refusal } {
   if (request.channel != null) {
     const channel = state.channels.find(request.channel)

@@ -1,11 +1,14 @@
+/**
+ * Declares the logs of channels and direct messages. A log is a public file with one JSON line for each event. Its
+ * declaration tells compaction what makes its lines expire (`ends`), which fields name a user, channel or key that can
+ * be erased, and which fields are indexed. protocol/logs.ts describes each field.
+ */
 import type { LogDeclaration, NamedValue } from '../../protocol/logs.ts'
-import { MESSAGES_LOG, PASSWORDS_LOG } from '../../protocol/names.ts'
+import { MESSAGES_LOG } from '../../protocol/names.ts'
 import { PAYLOAD } from '../../protocol/payload/fields.ts'
 import { PUBLICATIONS } from '../publication.ts'
 
-export const CHAT_LOGS: Record<string, LogDeclaration> = {
-  logins: { ends: 'by fallback', authors: ['user'], isAccount: true },
-  [PASSWORDS_LOG]: { ends: 'by fallback', authors: ['user'], isAccount: true },
+export const CHANNEL_LOGS: Record<string, LogDeclaration> = {
   channels: { ends: 'with channel', authors: [], channel: 'channel' },
   [PUBLICATIONS]: {
     ends: 'with messages',
@@ -18,7 +21,7 @@ export const CHAT_LOGS: Record<string, LogDeclaration> = {
     indexed: ['channel'],
     payloads: PAYLOAD,
     largeValues: ({ large }) => (large == null ? undefined : [large as NamedValue]),
-    // Some readers know nothing of payloads.
+    // Older clients know nothing of payloads, and expect `user` and `message` in every item.
     besidePayload: { user: '', channel: undefined, message: '' },
   },
   [MESSAGES_LOG]: {

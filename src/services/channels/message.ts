@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
-import type { ChatState } from '../accounts/state.ts'
+import type { AccountState } from '../accounts/state.ts'
 import { writeService } from '../define.ts'
 import { alsoNamed, name, text } from '../schema.ts'
 
@@ -26,7 +26,7 @@ export const message = writeService({
   actor: ['src', 'from'],
   ack: 'durable',
   log: MESSAGES_LOG,
-  prepare({ src, dst, message }, state: ChatState) {
+  prepare({ src, dst, message }, state: AccountState) {
     const found = state.users.find(dst)
     if (found === undefined) return { refusal: refuse('unknown_user', missing(dst)) }
     return { body: { src, dst: found, message } }

@@ -1,7 +1,7 @@
 import { z } from 'zod'
-import type { ChatState } from '../accounts/state.ts'
 import { readService } from '../define.ts'
 import { page, pageOf } from '../schema.ts'
+import type { ChannelState } from './state.ts'
 
 /**
  * @contract publications
@@ -13,5 +13,5 @@ export const publications = readService({
   summary: 'The publications of all channels, in pages.',
   largeReplies: true,
   schema: z.object(page),
-  read: (request, _: ChatState) => ({ query: { log: 'publications', anyOf: [{}], ...pageOf(request) } }),
+  read: (request, _: ChannelState) => ({ query: { log: 'publications', anyOf: [{}], ...pageOf(request) } }),
 })

@@ -2,10 +2,10 @@ import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { customSchema } from '../../protocol/service.ts'
-import type { ChatState } from '../accounts/state.ts'
 import { writeService } from '../define.ts'
 import { PUBLICATIONS, publicationOf } from '../publication.ts'
 import { name, optionalText, payloadField, text } from '../schema.ts'
+import type { ChannelState } from './state.ts'
 
 const missing = (channel: string): string => `there is no channel ${quote(channel)}`
 
@@ -56,8 +56,8 @@ export const publish = writeService({
   actor: ['user'],
   ack: 'durable',
   log: PUBLICATIONS,
-  needs: ({ channel }, { channels }: ChatState) => ({ send: [channels.spelt(channel)] }),
-  prepare(request, state: ChatState) {
+  needs: ({ channel }, { channels }: ChannelState) => ({ send: [channels.spelt(channel)] }),
+  prepare(request, state: ChannelState) {
     const channel = state.channels.find(request.channel)
     if (channel === undefined) return { refusal: refuse('unknown_channel', missing(request.channel)) }
     if ('message' in request) return { body: channel === request.channel ? request : { ...request, channel } }

@@ -1,21 +1,16 @@
 /** `history` under the names that some of the course's clients call. Their replies have the page as `messages`. */
 import { z } from 'zod'
-import type { Data } from '../../protocol/envelope.ts'
-import type { Query } from '../../protocol/service.ts'
-import type { ChatState } from '../accounts/state.ts'
+import type { AccountState } from '../accounts/state.ts'
+import type { CourseQuery } from '../channels/course-query.ts'
 import { needsOfHistory, readHistory } from '../channels/history.ts'
+import type { ChannelState } from '../channels/state.ts'
 import { readService } from '../define.ts'
 import { alsoNamed, name, omissible, page } from '../schema.ts'
 
-/** A plug-in cannot make such a query. `reader` is the user whose token opens the texts of direct messages. */
-type CourseQuery = Query & { reader: string | undefined }
-
-export const isCourseQuery = (query: Query): query is CourseQuery => 'reader' in query
-
-/** The reply's data for a page that such a query has found. */
-export const asMessages = ({ items, ...rest }: Data): Data => ({ status: 'sucesso', messages: items, ...rest })
-
-function read(request: Parameters<typeof readHistory>[0], state: ChatState): ReturnType<typeof readHistory> {
+function read(
+  request: Parameters<typeof readHistory>[0],
+  state: AccountState & ChannelState,
+): ReturnType<typeof readHistory> {
   const answer = readHistory(request, state)
   if ('refusal' in answer) return answer
   const query: CourseQuery = {

@@ -93,14 +93,15 @@ test('the help fits a screen of 80 × 24 with room to spare, and names every com
 test('every file that adds a command is in the list of commands', async () => {
   const folder = join(import.meta.dirname, '..', '..', '..', 'src', 'cli', 'commands')
   const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((path) =>
-    /^(?:([\w-]+)[\\/]\1|[\w-]+)\.js$/.test(path),
+    /^(?:course[\\/])?(?:([\w-]+)[\\/]\1|[\w-]+)\.js$/.test(path),
   )
   const added = new Set<string>(['start', 'node', 'help'])
   for (const path of paths)
     for (const [name, add] of Object.entries(await import(pathToFileURL(join(folder, path)).href))) {
       if (!/^add[A-Z]/.test(name)) continue
       const empty = new Command()
-      ;(add as (program: Command) => void)(empty)
+      // `addTop` also takes the functions of `hits`, which it needs only when it runs.
+      ;(add as (program: Command, hits: object) => void)(empty, {})
       for (const command of empty.commands) added.add(command.name())
     }
   assert.deepEqual([...added].sort(), commandNames().sort())

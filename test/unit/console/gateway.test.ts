@@ -183,7 +183,10 @@ test('the front page is text for curl, and self-contained HTML for a browser', a
   assert.match(page.headers.get('content-security-policy')!, /default-src 'none'; connect-src 'self'/)
   assert.doesNotMatch(await page.text(), /(?:src|href)="(?!\/page\/)/)
   const html = await (await fetch(base, { headers: { accept: 'text/html' } })).text()
-  assert.ok(html.includes('/page/score/notes.js') && !html.includes('/page/lab/lab.js'), 'it preloads the first screen')
+  assert.ok(
+    html.includes('/page/score/notes.js') && !html.includes('/page/course/lab.js'),
+    'it preloads the first screen',
+  )
   assert.equal((await fetch(`${base}/page/main.js`)).status, 200)
   assert.equal((await fetch(`${base}/page/..%2Fmain.js`)).status, 404)
   const forged = await exchange(

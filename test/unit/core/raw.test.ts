@@ -19,7 +19,7 @@ import type { Publisher } from '../../../src/server/clients/publisher.ts'
 import { answer, type Batch, encodeReply } from '../../../src/server/clients/replies.ts'
 import type { ServerContext } from '../../../src/server/context.ts'
 import { createOutcomes } from '../../../src/server/outcomes.ts'
-import type { ChatState } from '../../../src/services/accounts/state.ts'
+import type { AccountState } from '../../../src/services/accounts/state.ts'
 import { message, pack } from './raw-messages.ts'
 import { app, startReplicas } from './replicas.ts'
 
@@ -55,7 +55,7 @@ function startTwin(keepsBytes: boolean, options: Partial<Options> = {}, arrays: 
       return true
     },
   }
-  const outcomes = createOutcomes(context, publisher as Publisher, replica.state as ChatState, {
+  const outcomes = createOutcomes(context, publisher as Publisher, replica.state as AccountState, {
     query: () => assert.fail(),
     isWithheld: () => assert.fail(),
   })

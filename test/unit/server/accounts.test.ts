@@ -13,14 +13,14 @@ import { createLogin } from '../../../src/server/accounts/login.ts'
 import { checkSelfErasure } from '../../../src/server/accounts/self-erasure.ts'
 import { type Answer, answer, type ReplyTo } from '../../../src/server/clients/replies.ts'
 import { createOutcomes } from '../../../src/server/outcomes.ts'
-import { createChat } from '../../../src/services/accounts/state.ts'
+import { createAccounts } from '../../../src/services/accounts/state.ts'
 import { createApplication } from '../../../src/services/index.ts'
 
 const clusterKey = new ClusterKey()
 const password = 'hush-hush one'
 
 test('account confirms a token only if it is valid when the answer is sent', () => {
-  const state = createChat()
+  const state = createAccounts()
   const outcomes = createOutcomes({ clusterKey } as never, null as never, state, {
     query: () => assert.fail(),
     isWithheld: () => assert.fail(),
@@ -42,7 +42,7 @@ test('account confirms a token only if it is valid when the answer is sent', () 
 
 test('the last allowed attempt is enough to change a password', async (t) => {
   t.mock.method(performance, 'now', () => 0)
-  const state = createChat()
+  const state = createAccounts()
   const onRequests = ([{ service, data, replyTo }]: [ClientRequest]): void => {
     if (service === STORE_HASH) state.passwords.set('ana', data.hash as string)
     answer(replyTo as ReplyTo, { data: {} })

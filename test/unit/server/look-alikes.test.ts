@@ -5,8 +5,7 @@ import { test } from 'node:test'
 import { toPublished } from '../../../src/client/subscriptions/pages.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
-import { checkActor, findUser } from '../../../src/services/actors.ts'
-import { createApplication, type State } from '../../../src/services/index.ts'
+import { ACTORS, createApplication, type State } from '../../../src/services/index.ts'
 import type { Kit } from '../../../src/services/kit.ts'
 import { OCCASION, PLACED } from '../../support/occasion.ts'
 
@@ -106,8 +105,8 @@ test('another spelling finds a user, and a look-alike cannot log in', () => {
   for (const user of ['joão', 'inês', 'rui ']) apply(state, 'logins', { user })
   const user = nfd('joão')
   for (const twin of [user, 'rui']) assert.equal(ask(state, 'login', { user: twin }), 'already_exists')
-  assert.equal(findUser(user, state), 'joão')
-  assert.equal(findUser('joão ', state), 'joão ')
+  assert.equal(ACTORS.findUser(user, state), 'joão')
+  assert.equal(ACTORS.findUser('joão ', state), 'joão ')
   assert.equal(field(ask(state, 'message', { src: 'inês', dst: user, message: '' }), 'dst'), 'joão')
   assert.deepEqual(field(ask(state, 'history', { user, with: nfd('inês') }), 'anyOf'), [
     { src: 'joão', dst: 'inês' },
@@ -125,7 +124,7 @@ test('another spelling finds a genre, an external track, and the music of a name
   ask(state, 'playlist.create', { ...owner, name: 'a' })
   ask(state, 'playlist.add', { ...owner, name: 'a', track: 'external:canção' })
   assert.equal(ask(state, 'playlist.add', { ...owner, name: 'a', track: nfd('external:canção') }), 'already_exists')
-  assert.equal(findUser(user, state), 'joão')
+  assert.equal(ACTORS.findUser(user, state), 'joão')
   assert.equal(field(ask(state, 'profile.get', { user }), 'genre'), 'forró')
   assert.equal(field(ask(state, 'playlist.get', { user, name: 'a' }), 'user'), 'joão')
   assert.deepEqual(ask(state, 'playlist.list', { user }), ask(state, 'playlist.list', owner))
@@ -142,7 +141,7 @@ test('a search ignores invisible characters', () => {
 test('a name that wrote without a login keeps working', () => {
   const state = app.create()
   apply(state, 'logins', ana)
-  const refusal = (user: string, log: string): string | undefined => checkActor(user, log, state)?.code
+  const refusal = (user: string, log: string): string | undefined => ACTORS.checkActor(user, log, state)?.code
   apply(state, 'playlists', { operation: 'create', user: 'zé\u200b', name: 'a' })
   apply(state, 'profiles', { user: 'eva ' })
   apply(state, 'plays', { user: 'riтa', track })

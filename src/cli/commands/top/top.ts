@@ -12,7 +12,6 @@ import { findMonitoringToken } from '../../cluster/tokens.ts'
 import { EXIT, Failure, misuse } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
-import { readHitsLimit, showHits } from '../course/music.ts'
 import { describeSummary } from './view.ts'
 
 type Options = { interval: number; once?: true; json?: true; url?: string; limit?: number }
@@ -33,7 +32,10 @@ Examples:
   ./compasso top --url http://10.0.0.1:8080
 `
 
-export function addTop(program: Command): void {
+/** With `--limit`, `top` is another name for the course's command `hits`. */
+type Hits = { readHitsLimit(text: string): number; showHits(limit: number, json: boolean): Promise<void> }
+
+export function addTop(program: Command, { readHitsLimit, showHits }: Hits): void {
   program
     .command('top')
     .description('Show live rates, latencies, connections, and who is behind.')

@@ -1,7 +1,7 @@
 /** The first screen: the last half minute of every server, the jobs, and the story of one message. */
+
+import type { ComponentType } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { lab } from '../course/state.ts'
-import { Strip } from '../course/strip.tsx'
 import { isBusy, isServing, now, status } from '../live.ts'
 import { Composer } from '../messages/composer.tsx'
 import { linkTo, route } from '../route.ts'
@@ -16,7 +16,13 @@ const AFTER_LOSS_MS = 2500
 
 const choose = ({ log, position }: Choice): void => location.replace(linkTo('now', log, position))
 
-export function Now() {
+type NowProps = {
+  /** Draws the last half minute of every server. It belongs to the Lab, because it also has the menus for faults. */
+  Strip: ComponentType<{ shown: Choice | null; onChoose(choice: Choice): void }>
+  hasLab: boolean
+}
+
+export function Now({ Strip, hasLab }: NowProps) {
   const [, log, position] = route.value
   const chosen = log && position ? { log, position: Number(position) } : null
   const [newest, setNewest] = useState<Choice | null>(null)
@@ -52,7 +58,7 @@ export function Now() {
           'Compasso is a replicated cluster for messages, jobs and RPC. The broker brings it requests, and the proxy takes news to the listeners. ',
           'O Compasso é um cluster replicado para mensagens, tarefas e RPC. O broker traz os pedidos, e o proxy leva as novidades a quem ouve. ',
         )}
-        {lab.value !== null && (
+        {hasLab && (
           <a href={linkTo('lab', 1)}>{t('New here? Take the first lesson.', 'Primeira vez? Faça a primeira lição.')}</a>
         )}
       </p>

@@ -1,15 +1,15 @@
 /** Finds the last lines up to a position in all public files. */
 
-import { spans, textOf } from '../../core/records/lines.ts'
-import type { PastLine } from '../../protocol/console/past.ts'
-import { type Data, isMap } from '../../protocol/envelope.ts'
-import { PIECES_LOG } from '../../protocol/large.ts'
-import { Payload } from '../../protocol/payload/payload.ts'
-import { showPayload } from '../../protocol/payload/shown.ts'
-import { describeTrack } from '../../services/course/music/tracks.ts'
-import { CATALOG } from '../../services/logs.ts'
-import { ROUTES_LOG } from '../../services/queues/listeners/logs.ts'
-import { readItem } from '../../store/files/item.ts'
+import { spans, textOf } from '../../../core/records/lines.ts'
+import type { PastLine } from '../../../protocol/console/past.ts'
+import { type Data, isMap } from '../../../protocol/envelope.ts'
+import { PIECES_LOG } from '../../../protocol/large.ts'
+import { Payload } from '../../../protocol/payload/payload.ts'
+import { showPayload } from '../../../protocol/payload/shown.ts'
+import { describeTrack } from '../../../services/course/music/tracks.ts'
+import { CATALOG } from '../../../services/logs.ts'
+import { ROUTES_LOG } from '../../../services/queues/listeners/logs.ts'
+import { readItem } from '../../../store/files/item.ts'
 import type { ReadLines } from './source.ts'
 
 const MAX_LINES = 12

@@ -1,10 +1,10 @@
 /** `compasso who`: shows who is online. */
 import type { Command } from 'commander'
-import { commandName } from '../../../platform/base/installation.ts'
-import type { Online } from '../../../services/accounts/online.ts'
-import { withClient } from '../../cluster/session.ts'
-import { Failure } from '../../failure.ts'
-import { printJson, printTable, say } from '../../terminal/output.ts'
+import { commandName } from '../../platform/base/installation.ts'
+import type { Online } from '../../services/accounts/online.ts'
+import { withClient } from '../cluster/session.ts'
+import { Failure } from '../failure.ts'
+import { printJson, printTable, say } from '../terminal/output.ts'
 
 const HELP = `
 A user is online who has logged in, published or sent a direct message in the last five minutes. Reading does not count,

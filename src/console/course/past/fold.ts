@@ -6,11 +6,11 @@
  * Playlists also shrink, so their file is folded again to go back. The memory is that of one state, however many events
  * there are.
  */
-import { parseLine, spans, textOf } from '../../core/records/lines.ts'
-import type { Listing, PastName, PastPlaylist, PastState } from '../../protocol/console/past.ts'
-import type { Application } from '../../protocol/service.ts'
-import { describeTrack } from '../../services/course/music/tracks.ts'
-import type { State } from '../../services/index.ts'
+import { parseLine, spans, textOf } from '../../../core/records/lines.ts'
+import type { Listing, PastName, PastPlaylist, PastState } from '../../../protocol/console/past.ts'
+import type { Application } from '../../../protocol/service.ts'
+import { describeTrack } from '../../../services/course/music/tracks.ts'
+import type { State } from '../../../services/index.ts'
 import type { ReadLines } from './source.ts'
 
 const MAX_NAMES = 40
