@@ -9,8 +9,8 @@ const ACCESS = 'amqp/listener/access'
 const DEFINITIONS = 'amqp/listener/definitions'
 const DELAYS = `${QUEUES}/delays.js`
 const STORE = `${QUEUES}/cluster-store.js`
-const LETTERS = `${QUEUES}/letter-sender.js`
-const ROUTER = `${QUEUES}/letter-router.js`
+const SENDER = `${QUEUES}/dead-letters/job-sender.js`
+const ROUTER = `${QUEUES}/dead-letters/router.js`
 const STOCK = `${QUEUES}/prefetch-buffer.js`
 const AHEAD = 'client/queues/lease/prefetch.js'
 const LINEUP = 'services/queues/listeners/lineup.js'
@@ -98,8 +98,8 @@ const ROWS: readonly Row[] = [
     'the headers of a dead letter count for the limit',
     'largeMessages',
     `${QUEUES}/jobs.js`,
-    'body.length > most &&',
-    'body.length + message.raw.length > most &&',
+    'body.length > maxBytes &&',
+    'body.length + message.raw.length > maxBytes &&',
   ],
   [
     'a busy consumer switches TTL and length off',
@@ -108,7 +108,7 @@ const ROWS: readonly Row[] = [
     'if (hasMore)',
     'if (this.consumers.credit(1) === 0)',
   ],
-  ['the copies of a large dead letter have no dedupe', 'largeMessages', LETTERS, 'copy.dedupe =', 'void'],
+  ['the copies of a large dead letter have no dedupe', 'largeMessages', SENDER, 'copy.dedupe =', 'void'],
   [
     'a channel gets a message for each of its queues',
     'sharedChannel',
@@ -130,7 +130,13 @@ const ROWS: readonly Row[] = [
   ['a held ack is never sent', 'delays', `${CHANNELS}/held-acks.js`, 'this.#resolve();', ''],
   ['a count overtakes a reject', 'readBack', `${CHANNELS}/channel.js`, 'work.others.settled', 'null'],
   ['a message is refused for its priority', 'priorities', `${QUEUES}/outbox.js`, "=== 'no_memory'", "=== 'never'"],
-  ['an erased job gets a dead letter', 'retries', `${QUEUES}/forwarder.js`, "fate === 'dropped' ?", 'true ?'],
+  [
+    'an erased job gets a dead letter',
+    'retries',
+    `${QUEUES}/dead-letters/dispatcher.js`,
+    "fate === 'closed' ?",
+    'true ?',
+  ],
   [
     'an ack overtakes an earlier publish',
     'republishing',
@@ -145,7 +151,13 @@ const ROWS: readonly Row[] = [
     'held < this.limit - this.#used',
     'this.#used < this.limit / 2',
   ],
-  ['the deaths before a publish make a cycle', 'delays', `${QUEUES}/dead-letters.js`, '!old.has(one)', 'true'],
+  [
+    'the deaths before a publish make a cycle',
+    'delays',
+    `${QUEUES}/death-headers.js`,
+    '!beforePublished.has(death)',
+    'true',
+  ],
   ['a new term looks for no spent messages', 'poison', `${QUEUES}/queue.js`, 'await this.#deaths.dropSpent()', ''],
   ['a stock overtakes a requeue', 'soleGetter', STORE, 'this.#prefetched.noteReturn(answered)', ''],
   ['a stock is not counted', 'soleGetter', STORE, 'return this.#prefetched.release()', 'return null'],
@@ -177,7 +189,7 @@ const ROWS: readonly Row[] = [
   [
     'a large body is missing in a dead letter in memory',
     'readBack, pieces',
-    LETTERS,
+    SENDER,
     'onBody?.(whole.message.body)',
     '',
   ],

@@ -24,7 +24,7 @@ export const LISTENER_CAPS: readonly Cap<Source>[] = [
     what: 'bytes of AMQP messages in memory',
     used: ({ vhosts }) => vhosts.common.memory.used,
     limit: ({ vhosts }) => vhosts.common.memory.limit,
-    users: ({ vhosts }) => vhosts.queues.map(({ name, store }) => [`queue ${name}`, store.heldBytes ?? 0]),
+    users: ({ vhosts }) => vhosts.queues.map(({ name, store }) => [`queue ${name}`, store.bufferedBytes ?? 0]),
     remedy: 'read, purge or delete the queue, or close its owner with compasso amqp close',
   },
   {

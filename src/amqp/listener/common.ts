@@ -13,7 +13,7 @@ import { LISTENER_LIMITS } from './limits.ts'
 import { MessageMemory } from './message-memory.ts'
 import type { Answers } from './own/requests.ts'
 import { ReplicatedQueues } from './queues/replicated.ts'
-import { type QuorumRules, rulesOfVersion } from './queues/versions.ts'
+import { type CompatibilityMode, modeOfVersion } from './queues/versions.ts'
 import { SavedRoutes } from './saved.ts'
 import type { Term } from './term.ts'
 import type { LogUnknown } from './unknown-arguments.ts'
@@ -50,7 +50,7 @@ export class Common {
   readonly term: Term
   readonly options: TermOptions
   /** Those of new quorum queues. */
-  readonly rules: QuorumRules
+  readonly rules: CompatibilityMode
   readonly bodies: LargeBodies
   readonly saved: SavedRoutes
   readonly replicated: ReplicatedQueues
@@ -61,7 +61,7 @@ export class Common {
   constructor(term: Term, options: TermOptions) {
     this.term = term
     this.options = options
-    this.rules = rulesOfVersion(options.version)
+    this.rules = modeOfVersion(options.version)
     this.bodies = new LargeBodies(term, this.memory, this.buffers)
     this.saved = new SavedRoutes(term)
     this.replicated = new ReplicatedQueues(term, this.saved, options.warn, options.hasOutsiders)

@@ -303,7 +303,7 @@ export class Listener {
       this.#become({ is: 'waiting', why })
       vhosts.keepQueues()
       const closed = [...this.connections].map((connection) => connection.close(new Refusal('CONNECTION_FORCED', why)))
-      const released = Promise.all(closed).then(() => vhosts.releaseStocks())
+      const released = Promise.all(closed).then(() => vhosts.releasePrefetched())
       await isDoneWithin(released, LAST_WRITES_MS)
     } finally {
       over.abort()

@@ -20,13 +20,13 @@ export type Message = {
   delayedBy?: readonly string[] | undefined
   /** For a lost key's copy: the exchanges at which its routing goes on. The planning of copies sets this. */
   orphanedAt?: readonly string[] | undefined
-  /** Only a letter that is in a waiting queue, or on its way there, needs this. */
+  /** Only a forwarded message that is in a waiting queue, or on its way there, needs this. */
   waiting?: WaitingNote | undefined
   /** The payload of a native job whose body is beyond the limit. Its dead letter can be stored in the same form. */
   payload?: unknown
 }
 
-/** What a waiting queue stores with a letter. */
+/** What a waiting queue stores with a dead letter or a delayed message. */
 export type WaitingNote = {
   /** Hashes of the targets that have a copy, or for which one waits. */
   served: readonly string[] | 'all'
@@ -34,7 +34,7 @@ export type WaitingNote = {
   exchanges?: readonly string[]
   /** The name under which its target may have got it already. */
   dedupe?: string
-  /** The same in all copies of a letter that waits for several targets. */
+  /** The same in all copies of a message that waits for several targets. */
   id?: string
 }
 

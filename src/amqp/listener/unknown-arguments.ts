@@ -3,7 +3,7 @@ import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { closest } from '../../protocol/closest.ts'
 import { quote } from '../../protocol/errors.ts'
 import { isHint, type Subject } from './arguments.ts'
-import { CONSUMER_RULES, QUEUE_RULES } from './queues/settings.ts'
+import { CONSUMER_ARGUMENT_CHECKS, QUEUE_ARGUMENT_CHECKS } from './queues/settings.ts'
 import type { Arguments } from './wire/methods.ts'
 
 /** Clients may invent names without end. */
@@ -13,7 +13,7 @@ const MOST_NAMES = 1000
 function honouredBy(subject: Subject, type?: string): string[] {
   if (subject === 'binding') return type === 'headers' ? ['x-match'] : []
   if (subject === 'exchange') return ['alternate-exchange', ...(type === 'x-delayed-message' ? ['x-delayed-type'] : [])]
-  return Object.keys(subject === 'queue' ? QUEUE_RULES : CONSUMER_RULES)
+  return Object.keys(subject === 'queue' ? QUEUE_ARGUMENT_CHECKS : CONSUMER_ARGUMENT_CHECKS)
 }
 
 /** The names that have no effect, hints included. */

@@ -22,16 +22,14 @@ import { EventCopier } from './own/events.ts'
 import { OWN_QUEUES, OwnRequests } from './own/requests.ts'
 import { ClusterStore } from './queues/cluster-store.ts'
 import { copiesRoleOf, copiesSettingsOf, isCopiesName } from './queues/copies-role.ts'
-import type { DeadLetter } from './queues/dead-letters.ts'
+import { type Source, WaitingQueues, waitingRoleOf } from './queues/dead-letters/index.ts'
+import type { ForwardedMessage } from './queues/death-headers.ts'
 import { DELAY_QUEUE, DELAY_SETTINGS, roleOf } from './queues/delays.ts'
-import type { Source } from './queues/letter-router.ts'
 import { MemoryStore } from './queues/memory-store.ts'
 import type { Native } from './queues/native.ts'
 import { Queue, type QueueHost } from './queues/queue.ts'
 import type { Loaded, ReplicatedQueues } from './queues/replicated.ts'
 import { isReplicated, type QueueSettings } from './queues/settings.ts'
-import { waitingRoleOf } from './queues/waiting.ts'
-import { WaitingQueues } from './queues/waiting-queues.ts'
 import type { Binding, Exchange, ExchangeSettings } from './routing/exchange.ts'
 import { BINDINGS_PER_TICK, Exchanges, type Removed } from './routing/exchanges.ts'
 import { ROOT, type Saved, type SavedRoutes, type VhostField } from './saved.ts'
@@ -114,15 +112,15 @@ export class Vhost {
       warn: this.warn,
       keepsQueues: false,
       waiting: this.#waiting,
-      targetsOf: (letter, source) => [
-        ...this.route(letter.message, letter.keys, letter.exchanges).filter(mayEnterOf(letter, source)),
-        ...this.#planCopies(letter, source).copies.flatMap(({ queue }) => queue ?? []),
+      targetsOf: (forwarded, source) => [
+        ...this.route(forwarded.message, forwarded.keys, forwarded.exchanges).filter(mayEnterOf(forwarded, source)),
+        ...this.#planCopies(forwarded, source).copies.flatMap(({ queue }) => queue ?? []),
       ],
       forget: (queue) => this.#forgetQueue(queue),
-      whyStopped: (source, letter) => {
+      whyStopped: (source, forwarded) => {
         const withoutRights = this.#forwardings?.whyNoDeadLetters(source) ?? null
         if (withoutRights !== null) return withoutRights
-        const { copies, why } = this.#planCopies(letter, source)
+        const { copies, why } = this.#planCopies(forwarded, source)
         return why ?? (copies.some(({ queue, failure }) => (queue ?? failure) === null) ? LOST_KEY : null)
       },
       mayLackRoutes: ({ n }) => this.#host.keepsQueues || (n < term.n && common.awaitsClients),
@@ -208,14 +206,14 @@ export class Vhost {
     const byChannel = new Map<unknown, Queue>()
     for (const queue of queues) {
       const chosen = byChannel.get(channelOf(queue))
-      if (chosen === undefined || chosen.isDeleting || (!queue.isDeleting && queue.room < chosen.room))
+      if (chosen === undefined || chosen.isDeleting || (!queue.isDeleting && queue.freeSlots < chosen.freeSlots))
         byChannel.set(channelOf(queue), queue)
     }
     return [...byChannel.values()]
   }
 
-  #planCopies(letter: DeadLetter, source: Source): CopyPlan {
-    return this.copies.plan(letter.message, letter.keys, letter.exchanges, mayEnterOf(letter, source))
+  #planCopies(forwarded: ForwardedMessage, source: Source): CopyPlan {
+    return this.copies.plan(forwarded.message, forwarded.keys, forwarded.exchanges, mayEnterOf(forwarded, source))
   }
 
   /** The names of the queues for a message that Compasso answers itself. */
@@ -392,11 +390,11 @@ export class Vhost {
     const most = LISTENER_LIMITS.memoryQueues
     if (this.common.totals.memoryQueues >= most)
       refuse('PRECONDITION_FAILED', `Compasso allows at most ${most} queues in memory`)
-    const mostPriority = settings.arguments['x-max-priority'] ?? 0
+    const maxPriority = settings.arguments['x-max-priority'] ?? 0
     const queue = new Queue(
       this.#host,
       { name, settings, declared, owner, ...owned },
-      (events) => new MemoryStore(this.memory, mostPriority, events),
+      (events) => new MemoryStore(this.memory, maxPriority, events),
     )
     this.common.totals.memoryQueues++
     if (owner !== null) this.#owned.set(owner, (this.#owned.get(owner) ?? new Set<Queue>()).add(queue))
@@ -469,9 +467,9 @@ const routeOf = ({ name, settings, owners }: Exchange): Saved => ({
 const channelOf = ({ store }: Pick<Queue, 'store'>): unknown =>
   store instanceof ClusterStore ? store.native.channel : store
 
-/** A letter for a queue on the channel of its source enters the source too. */
+/** A message that is forwarded to a queue on the channel of its source enters the source too. */
 const mayEnterOf =
-  ({ mayEnter }: DeadLetter, source: Source) =>
+  ({ mayEnter }: ForwardedMessage, source: Source) =>
   (queue: Queue): boolean =>
     mayEnter(channelOf(queue) === channelOf(source) ? source.name : queue.name)
 

@@ -8,7 +8,7 @@ import { expireInheritedMessages } from './queues/inherited.ts'
 import { watchForNativeChanges } from './queues/native-changes.ts'
 import type { Queue } from './queues/queue.ts'
 import { isQuorum } from './queues/settings.ts'
-import { describeRules, rulesOf } from './queues/versions.ts'
+import { describeMode, modeOf } from './queues/versions.ts'
 import { BINDINGS_PER_TICK } from './routing/exchanges.ts'
 import { ROOT, type Saved } from './saved.ts'
 import type { Term } from './term.ts'
@@ -92,9 +92,9 @@ export class Vhosts {
     for (const vhost of this.byName.values()) vhost.keepQueues()
   }
 
-  /** Messages that are still in a stock at the end of the term count as delivered. */
-  releaseStocks(): Promise<unknown> {
-    return Promise.all(this.queues.map(({ store }) => store.releaseStock()))
+  /** Messages that are still in a prefetch buffer at the end of the term count as delivered. */
+  releasePrefetched(): Promise<unknown> {
+    return Promise.all(this.queues.map(({ store }) => store.releasePrefetched()))
   }
 
   /** For the end of the term. */
@@ -104,13 +104,13 @@ export class Vhosts {
 
   #logOtherRules(): void {
     const { rules, options } = this.common
-    const others = this.queues.filter(({ declared }) => isQuorum(declared) && rulesOf(declared) !== rules)
+    const others = this.queues.filter(({ declared }) => isQuorum(declared) && modeOf(declared) !== rules)
     if (others.length === 0) return
     const names = others
       .slice(0, MOST_NAMED)
-      .map(({ name, vhost, declared }) => `'${name}' in vhost '${vhost}' (${describeRules(rulesOf(declared))})`)
+      .map(({ name, vhost, declared }) => `'${name}' in vhost '${vhost}' (${describeMode(modeOf(declared))})`)
     options.warn('quorum queues keep the rules of another version until they are deleted', {
-      chosen: describeRules(rules),
+      chosen: describeMode(rules),
       queues: others.length,
       first: names.join(', '),
     })

@@ -21,7 +21,7 @@ function inMemory(budget = new MessageMemory(1 << 20), given = {}, retire = asyn
       findSource: () => undefined,
       isAbandoned: () => false,
       hasTarget: () => false,
-      hasLetters: () => false,
+      hasMessages: () => false,
       claim: () => true,
       count: () => 0,
       purge: async () => 0,

@@ -10,7 +10,7 @@ import {
   type Owned,
   type SendNames,
 } from '../../../protocol/forwarding.ts'
-import type { Source } from '../queues/letter-router.ts'
+import type { Source } from '../queues/dead-letters/index.ts'
 import type { Binding, Exchange } from '../routing/exchange.ts'
 import { BINDINGS_PER_TICK, type Exchanges } from '../routing/exchanges.ts'
 import type { Declarer, Owners } from './owners.ts'

@@ -5,7 +5,7 @@ import { alternateForwarding, bindingForwarding, deadLetterForwarding } from '..
 import { RPC_QUEUE } from '../../services/rpc-handler.ts'
 import type { Guard } from '../access/rights.ts'
 import { comparable, isQuorum, isReplicated, type QueueSettings, readSettings } from '../queues/settings.ts'
-import { rulesOf, withRules } from '../queues/versions.ts'
+import { modeOf, withMode } from '../queues/versions.ts'
 import type { Binding } from '../routing/exchange.ts'
 import { readBindingArguments } from '../routing/headers.ts'
 import { checkExchangeType, comparableExchange, readExchange } from '../routing/settings.ts'
@@ -119,9 +119,9 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
     checkNotReserved('queue', vhost.queues.has(given) ? '' : given)
     demandDeadLetters(channel, name, settings)
     if (channel.guard !== null) await checkMayDeclare(vhost, channel.guard, name, settings)
-    queue = await vhost.declareQueue(name, withRules(settings, vhost.common.rules), link, link.login.owner)
+    queue = await vhost.declareQueue(name, withMode(settings, vhost.common.rules), link, link.login.owner)
     if (queue.owner !== (settings.exclusive ? link : null)) channel.refuseLocked(queue)
-    const repeated = withRules(settings, rulesOf(queue.declared))
+    const repeated = withMode(settings, modeOf(queue.declared))
     checkSame(`queue '${queue.name}' in vhost '${vhost.name}'`, comparable(queue.declared), comparable(repeated))
     const timeout = settings.arguments['x-consumer-timeout']
     if (timeout !== undefined && timeout !== queue.declared.arguments['x-consumer-timeout'])

@@ -7,7 +7,7 @@ import { LISTENER_LIMITS } from '../limits.ts'
 import { DELAY_QUEUE, DELAY_SETTINGS } from '../queues/delays.ts'
 import type { Loaded } from '../queues/replicated.ts'
 import { comparable, isReplicated, type QueueSettings } from '../queues/settings.ts'
-import { rulesOf, withRules } from '../queues/versions.ts'
+import { modeOf, withMode } from '../queues/versions.ts'
 import { idOf } from '../routing/exchange.ts'
 import { conditionOf } from '../routing/headers.ts'
 import type { Saved } from '../saved.ts'
@@ -81,7 +81,7 @@ function queueSteps({ vhost, routes, queues }: Host, { replicated, rules }: Comm
     name === DELAY_QUEUE ? 'the queue for delayed messages' : `queue '${name}'`,
     async () => {
       const existing = known.get(name)
-      const settings = withRules(defined, existing === undefined ? rules : rulesOf(existing))
+      const settings = withMode(defined, existing === undefined ? rules : modeOf(existing))
       if (existing !== undefined && isDeepStrictEqual(allOf(existing), allOf(settings))) return
       if (existing !== undefined) throw new Error(DIFFERS)
       if (isReplicated(settings)) queues.push(await replicated.create({ name, ...vhost.field }, settings, {}))

@@ -2,7 +2,7 @@
 
 import type { Pattern } from '../access/patterns.ts'
 import { isQuorum, type QueueArguments, type QueueSettings } from '../queues/settings.ts'
-import { lowerLimit, rulesOf } from '../queues/versions.ts'
+import { lowerLimit, modeOf } from '../queues/versions.ts'
 import type { Arguments } from '../wire/methods.ts'
 
 export type Target = 'classic' | 'quorum' | 'exchange'
@@ -47,7 +47,7 @@ function combine(weaker: Arguments = {}, stronger: Arguments = {}): QueueArgumen
 /** Where RabbitMQ's quorum queues depart from `combine`. */
 function quorumExceptions(declared: QueueSettings, byPolicy: QueueArguments): QueueArguments {
   const exceptions: QueueArguments = {}
-  const followsVersion3 = rulesOf(declared) === '3'
+  const followsVersion3 = modeOf(declared) === '3'
   if (followsVersion3 && byPolicy['x-expires'] !== undefined) exceptions['x-expires'] = byPolicy['x-expires']
   const overflow = byPolicy['x-overflow'] ?? declared.arguments['x-overflow']
   // They lack this value. But queues of earlier releases honour it, and must not begin to drop messages.

@@ -3,7 +3,7 @@
 import { quote } from '../../../protocol/errors.ts'
 import { readPattern } from '../access/patterns.ts'
 import { checkArguments, NAME } from '../arguments.ts'
-import { QUEUE_RULES, type QueueArguments } from '../queues/settings.ts'
+import { QUEUE_ARGUMENT_CHECKS, type QueueArguments } from '../queues/settings.ts'
 import { refuse } from '../wire/refusal.ts'
 import type { Policy, Target } from './policies.ts'
 import type { Entry } from './schemas.ts'
@@ -73,7 +73,7 @@ function addKey(policy: Policy, key: string, value: unknown): void {
   if (!isAlternate && !HONOURED.includes(key)) reject('Compasso does not support this key')
   if (policy.isOperators && !OF_OPERATORS.includes(key)) reject('an operator policy cannot have this key')
   if (isAlternate) policy.alternate = NAME[1](value) ? (value as string) : reject(`must be ${NAME[0]}`)
-  else Object.assign(policy.arguments, checkArguments('queue', { [`x-${key}`]: value }, QUEUE_RULES))
+  else Object.assign(policy.arguments, checkArguments('queue', { [`x-${key}`]: value }, QUEUE_ARGUMENT_CHECKS))
 }
 
 /** What version 0.3.0 gave a queue of this type. @returns null if it refused the policy, so that no queue has had it */
@@ -82,7 +82,7 @@ function earlierArgumentsOf(definition: Entry<'policies'>['definition'], target:
   for (const [key, value] of Object.entries(definition)) {
     if (EARLIER_KEYS.some((keys) => keys.test(key))) continue
     const name = `x-${key}` as keyof QueueArguments
-    if (!HONOURED.includes(key) || !QUEUE_RULES[name][1](value)) return null
+    if (!HONOURED.includes(key) || !QUEUE_ARGUMENT_CHECKS[name][1](value)) return null
     if (target === 'quorum' || !FOR_QUORUM_QUEUES.test(key)) earlier[name] = value
   }
   return earlier

@@ -1,6 +1,6 @@
 /** How the queues of a definitions file would run if they were created now, or before level 17, for `amqp check`. */
 import type { QueueArguments, QueueSettings } from '../queues/settings.ts'
-import { describeRules, rulesOfVersion, withRules } from '../queues/versions.ts'
+import { describeMode, modeOfVersion, withMode } from '../queues/versions.ts'
 import type { Definitions } from './definitions.ts'
 import { compareChoices } from './earlier-choice.ts'
 import { type Policy, rankPolicies, targetOf, withPolicy } from './policies.ts'
@@ -29,12 +29,12 @@ const withoutType = ({ arguments: { 'x-queue-type': _, ...others } }: QueueSetti
 
 /** @param ackTimeoutMs the default time limit for acks */
 export function preview({ vhosts, version }: Definitions, ackTimeoutMs = 0): Preview {
-  const rules = rulesOfVersion(version)
+  const rules = modeOfVersion(version)
   const describe = (vhost: string, policies: Policy[], name: string, declared: QueueSettings): QueuePreview => {
     const type = targetOf(declared)
     const ordinary = rankPolicies(policies, name, type)
     const operators = rankPolicies(policies, name, type, true)
-    const choice = compareChoices(policies, name, withRules(declared, '3'), ackTimeoutMs)
+    const choice = compareChoices(policies, name, withMode(declared, '3'), ackTimeoutMs)
     return {
       vhost,
       name,
@@ -42,7 +42,7 @@ export function preview({ vhosts, version }: Definitions, ackTimeoutMs = 0): Pre
       policy: ordinary[0]?.name ?? null,
       operator_policy: operators[0]?.name ?? null,
       ties: [...tiesIn(ordinary), ...tiesIn(operators)],
-      arguments: withoutType(withPolicy(policies, name, withRules(declared, rules))),
+      arguments: withoutType(withPolicy(policies, name, withMode(declared, rules))),
       ...(choice && { if_older: { policy: choice.earlier, arguments: withoutType(choice.settings) } }),
     }
   }
@@ -52,5 +52,5 @@ export function preview({ vhosts, version }: Definitions, ackTimeoutMs = 0): Pre
   const skipped = [...vhosts].flatMap(([vhost, { policies }]) =>
     policies.flatMap(({ name, skippedBy }) => (Object.keys(skippedBy).length > 0 ? { vhost, policy: name } : [])),
   )
-  return { rules: describeRules(rules), queues, skipped }
+  return { rules: describeMode(rules), queues, skipped }
 }

@@ -59,7 +59,7 @@ export class LargeBodies {
   }
 
   /** Runs work that fetches a body, once there is room for that. The work must not wait for another fetch. */
-  async withRoomFor<Result>({ bytes }: Large, work: () => Promise<Result>): Promise<Result> {
+  async withCapacityFor<Result>({ bytes }: Large, work: () => Promise<Result>): Promise<Result> {
     const counted = Math.max(bytes, fitMemory(LISTENER_LIMITS.fetchedBytes) / AT_ONCE)
     const share = await new Promise<Share>((grant) => this.fetched.request(counted, grant))
     try {
@@ -70,7 +70,7 @@ export class LargeBodies {
     }
   }
 
-  /** Call this within `withRoomFor`. @throws {CallError} if the pieces are erased, expired or damaged */
+  /** Call this within `withCapacityFor`. @throws {CallError} if the pieces are erased, expired or damaged */
   fetch(source: Source, large: Large): Promise<LargeValue> {
     return fetchPieces(this.#ask, source, large)
   }

@@ -4,10 +4,10 @@ import { counts } from '../counts.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
 import type { MessageMemory } from '../message-memory.ts'
-import { copiesOf } from '../queues/dead-letters.ts'
-import { isMadeAfter, keyOf } from '../queues/letter-router.ts'
+import { isMadeAfter, keyOf } from '../queues/dead-letters/index.ts'
+import { ccKeysOf } from '../queues/death-headers.ts'
 import type { Queue } from '../queues/queue.ts'
-import type { Entry, Letters, SharedStore } from '../queues/store.ts'
+import type { Entry, Sender, SharedStore } from '../queues/store.ts'
 import type { Exchanges } from '../routing/exchanges.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -29,7 +29,7 @@ export type ReleaseHost = {
 function fateOf(host: ReleaseHost, key: string, entry: Entry): Queue | 'undecided' | 'unrouted' {
   const { message } = entry
   const { routingKey, hiddenKeys = [], orphanedAt = [] } = message
-  const keys = [routingKey, ...copiesOf(message), ...hiddenKeys]
+  const keys = [routingKey, ...ccKeysOf(message), ...hiddenKeys]
   const isTarget = (queue: Queue | undefined): boolean =>
     queue !== undefined && keyOf(queue) === key && !isMadeAfter(queue, entry)
   const target = host.route(message, keys, orphanedAt).find(isTarget)
@@ -39,13 +39,13 @@ function fateOf(host: ReleaseHost, key: string, entry: Entry): Queue | 'undecide
 }
 
 /** One request closes the copy and adds it to a replicated target. @returns false if the copy stays */
-async function move(letters: Letters, entry: Entry, { store }: Queue): Promise<boolean> {
+async function move(sender: Sender, entry: Entry, { store }: Queue): Promise<boolean> {
   let { message } = entry
-  if (store.isShared) return (await letters.drop(entry, 'released', message, [store])) !== 'refused'
-  const fate = await letters.drop(entry, 'released', message, [], (body) => {
+  if (store.isShared) return (await sender.forward(entry, 'released', message, [store])) !== 'refused'
+  const fate = await sender.forward(entry, 'released', message, [], (body) => {
     message = { ...message, body }
   })
-  if (fate === 'dropped') store.putDeadLetter(message, () => {})
+  if (fate === 'closed') store.putForwarded(message, () => {})
   return fate !== 'refused'
 }
 
@@ -80,7 +80,7 @@ export async function releaseCopies(host: ReleaseHost, queue: Queue): Promise<nu
           endings.push(store.finish(entry, { how: 'done', result: 'unroutable' }))
         } else if (fate.isFull() || fate.isDeleting || (!fate.store.isShared && host.memory.isFull)) block(entry)
         else {
-          endings.push(move(store.letters, entry, fate).then((hasLeft) => hasLeft || block(entry)))
+          endings.push(move(store.sender, entry, fate).then((hasLeft) => hasLeft || block(entry)))
           // A queue in memory counts a message only when it has arrived.
           if (!fate.store.isShared) await endings.at(-1)
         }

@@ -17,12 +17,12 @@ const reads = new WeakMap<Term, { next: Promise<DepthOf> | null; over: Promise<u
 
 const depthsFrom =
   (counts: ReadonlyMap<number, { ready: number; leased: number }>): DepthOf =>
-  ({ store, waitingLetters }) => {
+  ({ store, waitingMessages }) => {
     const { ready, unacked } =
       store instanceof ClusterStore
         ? store.depthBy(counts.get(store.native.made))
         : { ready: store.length, unacked: store.unfinished - store.length }
-    return { ready, unacked: unacked + waitingLetters }
+    return { ready, unacked: unacked + waitingMessages }
   }
 
 export async function readDepth(term: Term, { store }: Queue): Promise<DepthOf> {

@@ -9,7 +9,7 @@ import { type Clients, connectionRows } from '../inspection/rows.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Queue } from '../queues/queue.ts'
 import { isQuorum } from '../queues/settings.ts'
-import { deliveryLimitOf, fullVersionOf, rulesOf } from '../queues/versions.ts'
+import { deliveryLimitOf, fullVersionOf, modeOf } from '../queues/versions.ts'
 import { TRAFFIC_KINDS, type Traffic } from '../traffic.ts'
 import type { Vhost } from '../vhost.ts'
 import { type DepthOf, readDepth, readDepths } from './depths.ts'
@@ -123,7 +123,7 @@ const queueFields = (viewer: Viewer, common: Common, depthOf: DepthOf): Fields<Q
   effective_policy_definition: (queue) => policyDefinitionOf(queue, viewer.vhost(queue.vhost)),
   compasso_open_choice: (queue) => (common.choices.has(queue) ? common.choices.describe(queue) : undefined),
   node: () => nodeNameOf(common),
-  compasso_rules: ({ settings }) => (isQuorum(settings) ? rulesOf(settings) : undefined),
+  compasso_rules: ({ settings }) => (isQuorum(settings) ? modeOf(settings) : undefined),
   delivery_limit: ({ settings }) => (isQuorum(settings) ? shownLimit(deliveryLimitOf(settings)) : undefined),
   ...depthFields(depthOf, (queue: Queue) => [queue]),
   message_stats: (queue) => statsOf([queue]),

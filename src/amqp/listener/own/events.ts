@@ -159,7 +159,7 @@ export class EventCopier {
     const [{ bodies, memory }, bare] = [this.#vhost, messageOf(item)]
     if (this.#targetsOf(bare).length === 0) return
     await memory.untilRoom(this.#term.ended, () => this.#hasShare((item.large as Large).bytes))
-    const message = await bodies.withRoomFor(item.large as Large, () => this.#fetch(item))
+    const message = await bodies.withCapacityFor(item.large as Large, () => this.#fetch(item))
     if (message !== null) await this.#publish(item, message)
   }
 

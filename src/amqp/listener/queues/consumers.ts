@@ -31,8 +31,8 @@ export class Consumers {
     return this.#all.size
   }
 
-  /** A queue with a stock would win every race for a shared prefetch. */
-  get allowStock(): boolean {
+  /** False if a consumer shares its prefetch count with other queues, which a prefetch buffer would always beat. */
+  get allowPrefetch(): boolean {
     for (const consumer of this.#all) if (consumer.hasRivals()) return false
     return true
   }
@@ -56,14 +56,14 @@ export class Consumers {
     this.#all.clear()
   }
 
-  /** The credit of all, up to `most`. Consumers that share a limit may take fewer. */
-  credit(most: number): number {
+  /** The credit of all, up to `max`. Consumers that share a limit may take fewer. */
+  credit(max: number): number {
     let credit = 0
     for (const consumer of this.#all) {
       credit += consumer.credit()
-      if (credit >= most || this.#hasSingleActive) break
+      if (credit >= max || this.#hasSingleActive) break
     }
-    return Math.min(credit, most)
+    return Math.min(credit, max)
   }
 
   noteTake(haveMissed: boolean): void {

@@ -1,6 +1,6 @@
-/** The rules of when a message of a queue is dead, and of what becomes of one that a consumer gives back. */
+/** Decides when a message of a queue is dead, and what becomes of one that a consumer gives back. */
 import { LIMITS } from '../../../protocol/limits.ts'
-import type { Reason } from './dead-letters.ts'
+import type { Reason } from './death-headers.ts'
 import type { Demand } from './demand.ts'
 import type { Expiry } from './expiry.ts'
 import type { Role } from './role.ts'
@@ -13,7 +13,7 @@ const NEVER = Number.POSITIVE_INFINITY
 /** Why a message comes back. `nacked` includes `basic.recover`. With `blameless`, no consumer has failed at it. */
 export type ReturnCause = 'nacked' | 'rejected' | 'closed' | 'timed out' | 'blameless'
 
-/** D29: under the rules of RabbitMQ 4, only these count for the delivery limit. */
+/** D29: in the compatibility modes of RabbitMQ 4, only these causes count for the delivery limit. */
 const FAILURES: Record<NonNullable<QueueSettings['rules']>, readonly ReturnCause[]> = {
   '4.0': ['nacked', 'rejected', 'closed', 'timed out'],
   '4.3': ['rejected', 'closed'],
@@ -25,7 +25,7 @@ export type MortalQueue = {
   readonly store: Store
   readonly demand: Demand
   readonly expiry: Expiry
-  /** False while it has no room for further dead letters. */
+  /** False while it has no capacity for further dead letters. */
   mayDrop(): boolean
   take(max: number, options: TakeOptions): Promise<Entry[]>
   drop(entry: Entry, reason: Reason): Promise<void>
@@ -34,13 +34,13 @@ export type MortalQueue = {
 
 /** @returns null if the message has passed the delivery limit */
 function endingOf(settings: QueueSettings, { attempt, failures }: Entry, cause: ReturnCause): Ending | null {
-  const { rules } = settings
-  const hasFailed = rules === undefined || FAILURES[rules].includes(cause)
-  const countsTakes = rules === undefined || failures === undefined
+  const { rules: mode } = settings
+  const hasFailed = mode === undefined || FAILURES[mode].includes(cause)
+  const countsTakes = mode === undefined || failures === undefined
   if (countsTakes) return hasFailed && attempt > limitOfTakes(settings) ? null : { how: 'requeued' }
   const limit = deliveryLimitOf(settings)
   if (hasFailed && failures >= limit) return null
-  const goesToBack = rules === '4.0' && limit === NEVER && (cause === 'nacked' || cause === 'rejected')
+  const goesToBack = mode === '4.0' && limit === NEVER && (cause === 'nacked' || cause === 'rejected')
   return { how: 'requeued', isUncounted: !hasFailed, goesToBack }
 }
 
@@ -54,7 +54,7 @@ export class Deaths {
     this.noteLimit()
   }
 
-  /** Under the rules of RabbitMQ 4 no message is spent, because a listener's death is no failure. */
+  /** In the modes of RabbitMQ 4 no message is spent, because a listener's death is no failure. */
   get #spentAfter(): number {
     const { settings } = this.#queue
     return settings.rules === undefined ? limitOfTakes(settings) : NEVER

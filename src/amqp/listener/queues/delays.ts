@@ -12,7 +12,7 @@ import { plainOf } from '../wire/plain-reader.ts'
 import { fieldOf } from '../wire/plain-writer.ts'
 import { refuse } from '../wire/refusal.ts'
 import { without } from '../wire/tables.ts'
-import { copiesOf, type DeadLetter } from './dead-letters.ts'
+import { ccKeysOf, type ForwardedMessage } from './death-headers.ts'
 import { CLIENT_ROLE, FORWARDING_CONSUMER, type Role } from './role.ts'
 import type { QueueSettings } from './settings.ts'
 
@@ -43,7 +43,7 @@ export function checkDelay(message: Message): void {
   refuse('PRECONDITION_FAILED', `x-delay must be a number of ms up to ${LIMITS.delayMs}`)
 }
 
-/** Nobody can be told of a dead letter's wrong delay. So, as in the plug-in, that letter is due at once. */
+/** Nobody can be told of a dead letter's wrong delay. So, as in the plug-in, it is due at once. */
 function delayOf(message: Message): number {
   const ms = askedDelayOf(message)
   return ms <= LIMITS.delayMs ? ms : 0
@@ -56,14 +56,14 @@ const withDelay = ({ meta, payload }: Data, message: Message): Data => ({
 })
 
 /** As in the plug-in, the header becomes negative, so that no exchange delays the message again. */
-function dueLetterOf(message: Message): DeadLetter {
+function dueMessageOf(message: Message): ForwardedMessage {
   const { routingKey, hiddenKeys = [], delayedBy = [] } = message
   return {
     message: withHeaders({ ...message, delayedBy: undefined, waiting: undefined }, [
       ...without(headersOf(message), 'x-delay'),
       ['x-delay', fieldOf(-delayOf(message) || 0)],
     ]),
-    keys: [routingKey, ...copiesOf(message), ...hiddenKeys],
+    keys: [routingKey, ...ccKeysOf(message), ...hiddenKeys],
     exchanges: delayedBy,
     mayEnter: () => true,
   }
@@ -76,11 +76,11 @@ const DELAY_ROLE: Role = {
   noun: 'delayed message',
   logFields: () => ({}),
   completeJob: withDelay,
-  letterOf: dueLetterOf,
-  countDropped(letters) {
-    counts.dropped.unroutable += letters
+  toForwarded: dueMessageOf,
+  countDropped(count) {
+    counts.dropped.unroutable += count
   },
-  onNoRoute: (vhost, letter) => countUnroutable(vhost, letter, 'dropped'),
+  onNoRoute: (vhost, message) => countUnroutable(vhost, message, 'dropped'),
 }
 
 export const roleOf = (queue: string): Role => (queue === DELAY_QUEUE ? DELAY_ROLE : CLIENT_ROLE)

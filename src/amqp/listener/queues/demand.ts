@@ -4,7 +4,7 @@
  */
 
 /** Older entries are merged, which bounds how far a queue can fall behind its consumers before messages expire. */
-const MOST_ENTRIES = 64
+const MAX_ENTRIES = 64
 
 export class Demand {
   /** The oldest comes first. */
@@ -29,7 +29,7 @@ export class Demand {
       this.#credit = credit
     } else this.use(this.#credit - credit)
     this.#gainedAt = null
-    if (this.#entries.length <= MOST_ENTRIES) return
+    if (this.#entries.length <= MAX_ENTRIES) return
     const oldest = this.#entries.shift()!
     this.#entries[0]!.credit += oldest.credit
   }

@@ -10,11 +10,11 @@ import type { Head, Store } from './store.ts'
 const NEVER = Number.POSITIVE_INFINITY
 /** The pause between two checks. */
 const CHECK_MS = 250
-/** A check that is this late has met a stall, which may also have held up the client that uses the queue. */
+/** A check that is this late has met a stall, which may also have delayed the client that uses the queue. */
 const LATE_MS = 500
-/** For so many checks, a queue waits for late frames, and a message that arrives may still hold a delay queue. */
+/** For this many checks, a queue waits for late frames, and a message that arrives may keep a delay queue alive. */
 const GRACE_CHECKS = 40
-/** A native worker has so many checks to show itself again. */
+/** A native worker has this many checks to appear again. */
 const NATIVE_CHECKS = 12
 
 export type UnusedQueue = {
@@ -22,8 +22,8 @@ export type UnusedQueue = {
   readonly store: Store
   readonly unread: Unread
   hasConsumers(): boolean
-  /** Whether dead letters wait in it for room in another queue. */
-  holdsDeadLetters(): boolean
+  /** Whether dead letters wait in it until another queue can take them. */
+  hasUnforwarded(): boolean
   /** Counts the queue, and deletes it if `mayGo` agrees. Nothing enters it from that call on. It never rejects. */
   deleteIf(mayGo: () => Promise<boolean>): Promise<unknown>
 }
@@ -91,12 +91,12 @@ export class Disuse {
   }
 
   async #mayGo(period: Period): Promise<boolean> {
-    const { store, settings, unread, holdsDeadLetters } = this.#queue
+    const { store, settings, unread, hasUnforwarded } = this.#queue
     if (await store.wasUsedNatively()) {
       this.#leastChecks = NATIVE_CHECKS
       this.restart()
     }
-    if (period.checks < this.#leastChecks || holdsDeadLetters()) return false
+    if (period.checks < this.#leastChecks || hasUnforwarded()) return false
     const head = 'x-dead-letter-exchange' in settings.arguments ? await store.head() : null
     if (head === 'loading' || (head !== null && this.#isDueFirst(head, period))) return false
     if (this.#hasLostConsumers || period.checks >= GRACE_CHECKS) return true

@@ -53,7 +53,7 @@ export class Dormancy {
   }
 
   /**
-   * Thousands of queues may wake together. Their takes would hold up the term's own requests until a standby takes
+   * Thousands of queues may wake together. Their takes would delay the term's own requests until a standby takes
    * over, so only some run at once. A long poll that finds no place becomes a plain take.
    */
   async inTurn<Result>(wantsToWait: boolean, take: (waits: boolean) => Promise<Result>): Promise<Result> {

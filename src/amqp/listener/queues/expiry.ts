@@ -6,8 +6,8 @@ import type { Dated, Entry, Store } from './store.ts'
 /** Takes drop what has expired anyway. So the head is checked only when they have paused for this long. */
 const QUIET_MS = 100
 /** The pause if the head cannot be read or taken now. It doubles up to the second value. */
-const RETRY_MS = { least: 20, most: 1000 }
-/** Methods wait during a run of drops. For its length, a large message counts as so many small ones. */
+const RETRY_MS = { min: 20, max: 1000 }
+/** Methods wait during a run of drops. For its length, a large message counts as this many small ones. */
 const LARGE_WORK = 400
 
 /**
@@ -39,7 +39,7 @@ export class Expiry {
   #hasArrival = false
   /** How many messages the next take asks for. Those that have not expired go back, so it follows the last result. */
   #batch = 1
-  #retryMs = RETRY_MS.least
+  #retryMs = RETRY_MS.min
 
   constructor(queue: ExpiringQueue) {
     this.#queue = queue
@@ -98,12 +98,12 @@ export class Expiry {
       const head = await queue.head()
       if (head === null) return 'idle'
       // A head that stays unknown may be an erased job, which a take removes.
-      if (head === 'loading' && this.#retryMs < RETRY_MS.most) return this.#retryAt()
+      if (head === 'loading' && this.#retryMs < RETRY_MS.max) return this.#retryAt()
       if (head !== 'loading' && !queue.hasExpired(head)) return queue.endOf(head)
       const { count, fresh } = await this.#dropRun()
       if (fresh !== undefined) return queue.endOf(fresh)
       if (count === 0) return this.#retryAt()
-      this.#retryMs = RETRY_MS.least
+      this.#retryMs = RETRY_MS.min
       dropped += count + LIMITS.leaseJobs
     }
     return 'due'
@@ -112,7 +112,8 @@ export class Expiry {
   /** Drops messages up to the first `fresh` one. Each take overlaps the drops of the one before. */
   async #dropRun(): Promise<{ count: number; fresh: Entry | undefined }> {
     const queue = this.#queue
-    let [count, drops]: [number, Promise<unknown>?] = [0]
+    let count = 0
+    let drops: Promise<unknown> | undefined
     for (let work = 0; ; ) {
       const entries = await queue.peek(this.#batch)
       await drops
@@ -131,7 +132,7 @@ export class Expiry {
 
   #retryAt(): number {
     const ms = this.#retryMs
-    this.#retryMs = Math.min(2 * ms, RETRY_MS.most)
+    this.#retryMs = Math.min(2 * ms, RETRY_MS.max)
     return performance.now() + ms
   }
 }

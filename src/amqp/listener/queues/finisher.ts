@@ -1,16 +1,20 @@
-/** Reports the outcomes of one tick of the event loop in few requests, together with their dead letters. */
+/**
+ * Tells the cluster what became of the jobs that a replicated AMQP queue has taken. The outcomes of one tick of the
+ * event loop share few `queue.finish` requests. An outcome may have *follow-ups*: new jobs, such as dead letters, that
+ * the same request adds to other queues.
+ */
 import { setImmediate as tick } from 'node:timers/promises'
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { isRefused } from '../term.ts'
 import type { Ending } from './store.ts'
 
-/** The follow-ups are sent if and only if the outcome counts. With `held`, the job stays leased. */
+/** The follow-ups are sent if and only if the outcome counts. With `leased`, the job stays open and leased. */
 export type Outcome = {
   n: number
   made: number
   lease: number
-  ending: Ending | { how: 'held' } | { how: 'dead'; error: string }
+  ending: Ending | { how: 'leased' } | { how: 'dead'; error: string }
   followUps?: readonly Data[]
   /** About what the follow-ups take in the files. */
   bytes?: number
@@ -33,9 +37,9 @@ export class Finisher {
   #sent: Promise<void> | null = null
   /** Set while all gathered outcomes may wait. */
   #wait: { timer: NodeJS.Timeout; end(): void } | null = null
-  /** The last request with follow-ups. The next one waits for it, so that dead letters keep their order. */
-  #lastLetters: Promise<void> = Promise.resolve()
-  /** The same for returns to a lineup. They do not wait for dead letters, which a full disk may hold up. */
+  /** The last request with follow-ups. The next one waits for it, so that forwarded messages keep their order. */
+  #lastFollowUps: Promise<void> = Promise.resolve()
+  /** The same for requeues that change a delivery order. They do not wait for follow-ups, which a full disk blocks. */
   #lastReturns: Promise<void> = Promise.resolve()
 
   constructor(finish: Finish, onAnswered: (outcomes: readonly Outcome[]) => void) {
@@ -67,20 +71,20 @@ export class Finisher {
         this.#wait = { timer: setTimeout(() => this.endWait(), QUIET_MS), end }
       })
     await tick()
-    const all = this.#gathered.splice(0)
+    const gathered = this.#gathered.splice(0)
     this.#sent = null
-    const sends = partsOf(all).map((part) => {
+    const sends = partsOf(gathered).map((part) => {
       if (!part.some(({ followUps }) => followUps?.length)) return this.#sendAfterReturns(part)
-      this.#lastLetters = this.#lastLetters.then(() => this.#send(part))
-      return this.#lastLetters
+      this.#lastFollowUps = this.#lastFollowUps.then(() => this.#send(part))
+      return this.#lastFollowUps
     })
     await Promise.all(sends)
-    this.#onAnswered(all)
+    this.#onAnswered(gathered)
   }
 
   #sendAfterReturns(outcomes: readonly Outcome[]): Promise<void> {
-    const returnsToLineup = outcomes.some(({ ending }) => 'goesToBack' in ending)
-    if (!returnsToLineup) return this.#send(outcomes)
+    const changesDeliveryOrder = outcomes.some(({ ending }) => 'goesToBack' in ending)
+    if (!changesDeliveryOrder) return this.#send(outcomes)
     this.#lastReturns = this.#lastReturns.then(() => this.#send(outcomes))
     return this.#lastReturns
   }
@@ -117,14 +121,19 @@ function partsOf(outcomes: readonly Outcome[]): Outcome[][] {
     if (part?.[0]?.made === outcome.made && count <= LIMITS.leaseJobs && bytes <= REQUEST_BYTES) part.push(outcome)
     else {
       parts.push([outcome])
-      ;[count, bytes] = [ownCount, ownBytes]
+      count = ownCount
+      bytes = ownBytes
     }
   }
   return parts
 }
 
 function fieldsOf(outcomes: readonly Outcome[]): Data {
-  const [done, failed, send, released, held]: [Data[], Data[], Data[], number[], number[]] = [[], [], [], [], []]
+  const done: Data[] = []
+  const failed: Data[] = []
+  const send: Data[] = []
+  const released: number[] = []
+  const stillLeased: number[] = []
   const uncounted: number[] = []
   const toBack: number[] = []
   const exhausted: Data[] = []
@@ -132,7 +141,7 @@ function fieldsOf(outcomes: readonly Outcome[]): Data {
     if (ending.how === 'done') done.push(ending.result === undefined ? { n } : { n, result: ending.result })
     else if (ending.how === 'requeued') failed.push({ n, error: 'requeued', delay_ms: 0 })
     else if (ending.how === 'dead') failed.push({ n, error: ending.error, final: true })
-    else (ending.how === 'held' ? held : released).push(n)
+    else (ending.how === 'leased' ? stillLeased : released).push(n)
     if (ending.how === 'requeued' && ending.isUncounted) uncounted.push(n)
     if (ending.how === 'requeued' && ending.goesToBack) toBack.push(n)
     if (ending.how === 'done' && ending.exhaustedBytes !== undefined)
@@ -140,7 +149,7 @@ function fieldsOf(outcomes: readonly Outcome[]): Data {
     if (followUps !== undefined) send.push(...followUps)
   }
   const fields: Data = { done, failed, released, send }
-  if (held.length > 0) fields.held = held
+  if (stillLeased.length > 0) fields.held = stillLeased
   if (uncounted.length > 0) fields.uncounted = uncounted
   if (toBack.length > 0) fields.to_back = toBack
   if (exhausted.length > 0) fields.exhausted = exhausted

@@ -46,10 +46,10 @@ let lastJob: { message: Message; job: Data; hasFences: boolean } | null = null
  */
 export function jobOf(message: Message, hasFences = true, hasUploads = true): Data | string {
   const { body, payload } = message
-  const most = hasUploads ? LISTENER_LIMITS.bodyBytes : LISTENER_LIMITS.replicatedBytes
-  if (body.length > most && payload === undefined) {
+  const maxBytes = hasUploads ? LISTENER_LIMITS.bodyBytes : LISTENER_LIMITS.replicatedBytes
+  if (body.length > maxBytes && payload === undefined) {
     const hint = hasUploads ? '' : `; more need level ${LEVELS.largeValues} of the rules`
-    return `the body has ${body.length} bytes, and a replicated queue takes at most ${most}${hint}`
+    return `the body has ${body.length} bytes, and a replicated queue takes at most ${maxBytes}${hint}`
   }
   if (lastJob?.hasFences !== hasFences) lastJob = null
   if (lastJob?.message === message) return lastJob.job

@@ -32,19 +32,19 @@ export class MemoryStore implements LocalStore {
   readonly isShared = false
   readonly settled = null
   readonly returned = null
-  heldBytes = 0
+  bufferedBytes = 0
   readonly #budget: MessageMemory
   readonly #events: Pick<StoreEvents, 'onArrived'>
-  readonly #mostPriority: number
+  readonly #maxPriority: number
   readonly #taken = new Map<number, Kept>()
   #ready = this.#createHeap()
   #last = 0
   #isGone = false
 
-  constructor(budget: MessageMemory, mostPriority: number, events: Pick<StoreEvents, 'onArrived'>) {
+  constructor(budget: MessageMemory, maxPriority: number, events: Pick<StoreEvents, 'onArrived'>) {
     this.#budget = budget
     this.#events = events
-    this.#mostPriority = mostPriority
+    this.#maxPriority = maxPriority
   }
 
   get length(): number {
@@ -69,7 +69,7 @@ export class MemoryStore implements LocalStore {
     const { shared } = last
     const { message } = shared
     this.#budget.add(shared.queues++ === 0 ? sizeOf(message) : ENTRY_BYTES)
-    this.heldBytes += sizeOf(message)
+    this.bufferedBytes += sizeOf(message)
     this.#budget.noteGrowth(this)
     this.#ready.add({
       n: ++this.#last,
@@ -84,7 +84,7 @@ export class MemoryStore implements LocalStore {
     then(null)
   }
 
-  putDeadLetter(message: Message, then: Stored): void {
+  putForwarded(message: Message, then: Stored): void {
     this.put(message, then)
   }
 
@@ -127,7 +127,7 @@ export class MemoryStore implements LocalStore {
     return this.count()
   }
 
-  releaseStock(): null {
+  releasePrefetched(): null {
     return null
   }
 
@@ -157,11 +157,11 @@ export class MemoryStore implements LocalStore {
   }
 
   #createHeap(): Heap<Kept> {
-    return new Heap(({ message }) => -priorityOf(message, this.#mostPriority))
+    return new Heap(({ message }) => -priorityOf(message, this.#maxPriority))
   }
 
   #free({ shared, message }: Kept): void {
-    this.heldBytes -= sizeOf(message)
+    this.bufferedBytes -= sizeOf(message)
     this.#budget.add(--shared.queues === 0 ? -sizeOf(message) : -ENTRY_BYTES)
   }
 }

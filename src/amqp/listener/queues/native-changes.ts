@@ -13,8 +13,8 @@ import { hasTtlOrLength } from './settings.ts'
 
 /** The pause between two rounds grows with the number of native queues. */
 const PAUSE_MS = { least: 1000, forEach: 5, forEachInOverview: 0.3 }
-/** A check of a head reads the servers' files, so a round begins only so many. */
-const MOST_HEADS = 50
+/** A check of a head reads the servers' files, so a round begins at most this many. */
+const MAX_HEADS = 50
 
 type Watched = { queue: Queue; store: ClusterStore }
 type Counts = Pick<NativeView, 'ready' | 'leased' | 'head' | 'lease'>
@@ -42,7 +42,7 @@ export async function watchForNativeChanges(term: Term, listQueues: () => readon
       if (view === undefined || needsCount(queue, store, view, before)) queue.countSoon()
       const head = view?.head ?? 0
       const mayExpire = head === before?.head || 'x-message-ttl' in queue.settings.arguments
-      if (head !== 0 && head !== store.lastHead && mayExpire && heads++ < MOST_HEADS) queue.expiry.noteChange()
+      if (head !== 0 && head !== store.lastHead && mayExpire && heads++ < MAX_HEADS) queue.expiry.noteChange()
     }
     earlier = views
   }

@@ -56,7 +56,7 @@ export async function findNative(term: Term, queue: string): Promise<NativeView 
 }
 
 /**
- * @throws {CallError} if the cluster has no room for another queue
+ * @throws {CallError} if the cluster has no capacity for another queue
  * @throws {Refusal} if a queue on another channel has the hashed name
  */
 export async function openNative(

@@ -1,7 +1,8 @@
 /**
- * The *stock* of a replicated queue: messages that the listener has taken ahead for quick consumers, so that a delivery
- * needs no commit of its own. For clients they are still the first ready messages (D12). So the stock is released
- * whenever a message comes back, and before anything else looks at the queue.
+ * The *prefetch buffer* of a replicated AMQP queue has messages that the listener has taken from the cluster ahead of
+ * need, so that a delivery to a quick consumer needs no commit of its own. For clients they are still the first ready
+ * messages (D12). So the buffer is *released*, which gives its messages back to the cluster, whenever a message comes
+ * back from a consumer, and before anything else looks at the queue.
  */
 import { STOCK_VALID_MS } from '../../../protocol/stock.ts'
 import type { Taken } from '../../../services/queues/take.ts'
@@ -9,15 +10,15 @@ import { Pending } from '../pending.ts'
 import { Alarm } from './alarm.ts'
 import type { Entry, TakeOptions } from './store.ts'
 
-/** A stock is released after this time. Its size is planned for half of it. */
+/** The buffer is released after this time. Its size is planned for half of it. */
 const KEEP_MS = 40
-/** The largest stock, by the number of takes in a row whose messages were wanted quickly. */
+/** The buffer's largest size, by the number of takes in a row whose messages were wanted quickly. */
 const SIZES = [0, 0, 4, 16, 100]
 
 /** A long poll on a paused queue may see any number of additions. */
-const MOST_NOTED = 100
+const MAX_NOTED = 100
 
-/** `mayWait` is false if one of the messages must not stay in a stock. All that are taken ahead have the `rank`. */
+/** `mayWait` is false if one of the messages must not stay in the buffer. All that are taken ahead have the `rank`. */
 export type Fetched = { entries: Entry[]; backlog: Taken['backlog']; mayWait: boolean; rank: number }
 
 export type PrefetchSource = {
@@ -38,7 +39,7 @@ export class PrefetchBuffer {
   #streak = 0
   /** How many messages are on their way back from consumers. */
   #returning = 0
-  /** The ready messages, with the stock. Jobs up to `position` were counted by the servers. Null if it is unknown. */
+  /** The ready messages, with the buffer's. The servers have counted the jobs up to `position`. Null if unknown. */
   #count: { ready: number; position: number } | null = null
   /** What has happened during the take that is under way. */
   #meanwhile: { isOutdated: boolean; rank: number; added: (readonly number[] | null)[] } | null = null
@@ -66,9 +67,9 @@ export class PrefetchBuffer {
   }
 
   /** Only one call at a time. */
-  async take(max: number, { mayStock = false, ...options }: TakeOptions): Promise<Entry[]> {
+  async take(max: number, { mayPrefetch = false, ...options }: TakeOptions): Promise<Entry[]> {
     // The alarm is late after a pause of the process.
-    if (!mayStock || performance.now() > this.#validUntil) void this.release()
+    if (!mayPrefetch || performance.now() > this.#validUntil) void this.release()
     if (this.isEmpty) return this.#fetch(max, options)
     const entries = this.#entries.splice(0, max)
     if (this.#count !== null) this.#count.ready -= entries.length
@@ -86,7 +87,7 @@ export class PrefetchBuffer {
     return this.returned
   }
 
-  /** A message is on its way back to its old place, which is before the stock. */
+  /** A message is on its way back to its old place, which is before the buffered messages. */
   noteReturn(stored: Promise<void>): void {
     void this.release()
     this.#returning++
@@ -95,12 +96,12 @@ export class PrefetchBuffer {
 
   /** @param numbers those of jobs that the listener has added, or null if it does not know them */
   noteAdded(numbers: readonly number[] | null): void {
-    if (this.#meanwhile !== null) this.#meanwhile.isOutdated ||= this.#meanwhile.added.push(numbers) > MOST_NOTED
+    if (this.#meanwhile !== null) this.#meanwhile.isOutdated ||= this.#meanwhile.added.push(numbers) > MAX_NOTED
     else if (numbers === null || this.#count === null) this.#count = null
     else for (const n of numbers) if (n > this.#count.position) this.#count.ready++
   }
 
-  /** A message of this rank has been stored. It must overtake a stock of a lower one. */
+  /** A message of this rank has been stored. It must overtake buffered messages of a lower one. */
   noteRank(rank: number): void {
     if (this.#meanwhile !== null) this.#meanwhile.rank = Math.max(this.#meanwhile.rank, rank)
     else if (rank > this.#rank && !this.isEmpty) void this.release()

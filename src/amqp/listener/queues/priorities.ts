@@ -12,30 +12,31 @@ import { priorityOf } from './store.ts'
 const NORMAL = 4
 const HIGHEST = { '4.0': NORMAL + 1, '4.3': 31 }
 
-export function lineupOf({ rules, arguments: given }: QueueSettings): LineupKind | undefined {
-  if (rules === undefined) return undefined
-  return rules === '4.0' && !given['x-max-priority'] ? 'fair' : 'strict'
+/** The delivery order that the servers keep for a quorum queue of RabbitMQ 4. */
+export function deliveryOrderOf({ rules: mode, arguments: given }: QueueSettings): LineupKind | undefined {
+  if (mode === undefined) return undefined
+  return mode === '4.0' && !given['x-max-priority'] ? 'fair' : 'strict'
 }
 
-/** @param readers the queues that get the job. They share the highest `x-max-priority`, or else the newest rules. */
+/** @param readers the queues that get the job. They share the highest `x-max-priority`, or else the newest mode. */
 export function rankOf(message: Message, readers: Iterable<QueueSettings>): number {
   const priority = message.properties.priority?.[0]
   if (priority === undefined) return 0
-  let most = 0
-  let rules: QueueSettings['rules']
+  let maxPriority = 0
+  let mode: QueueSettings['rules']
   for (const reader of readers) {
-    most = Math.max(most, reader.arguments['x-max-priority'] ?? 0)
-    if (rules !== '4.3') rules = reader.rules ?? rules
+    maxPriority = Math.max(maxPriority, reader.arguments['x-max-priority'] ?? 0)
+    if (mode !== '4.3') mode = reader.rules ?? mode
   }
-  if (most > 0 || rules === undefined) return priorityOf(message, most)
-  if (priority > NORMAL) return Math.min(priority, HIGHEST[rules])
-  return rules === '4.3' ? priority - NORMAL : 0
+  if (maxPriority > 0 || mode === undefined) return priorityOf(message, maxPriority)
+  if (priority > NORMAL) return Math.min(priority, HIGHEST[mode])
+  return mode === '4.3' ? priority - NORMAL : 0
 }
 
-/** @param mayYield whether the servers know negative ranks */
-export function withRank(job: Data, rank: number, mayYield: boolean): Data {
+/** The servers store a negative rank as the positive field `yields`. @param hasNegativeRanks whether they know it */
+export function withRank(job: Data, rank: number, hasNegativeRanks: boolean): Data {
   if (rank > 0) return { priority: rank, ...job }
-  return rank < 0 && mayYield ? { yields: -rank, ...job } : job
+  return rank < 0 && hasNegativeRanks ? { yields: -rank, ...job } : job
 }
 
 export const rankOfJob = ({ priority = 0, yields = 0 }: Data): number => Number(priority) - Number(yields)

@@ -3,10 +3,9 @@ import { pause } from '../../../platform/base/waiting.ts'
 import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import { counts } from '../counts.ts'
 import type { Consumers } from './consumers.ts'
+import type { Forwarder, Waiting } from './dead-letters/index.ts'
 import type { Deaths } from './deaths.ts'
 import type { Expiry } from './expiry.ts'
-import type { Forwarder } from './forwarder.ts'
-import type { Waiting } from './letter-router.ts'
 import { AGAIN_MS } from './passes.ts'
 import type { QueueSettings } from './settings.ts'
 import type { Conditions, Store } from './store.ts'
@@ -30,7 +29,7 @@ export type RemovableQueue = {
   readonly deaths: Deaths
   readonly trimmer: Trimmer
   readonly forwarder: Forwarder | null
-  owedLetters(): number
+  unforwardedCount(): number
   isGone(): boolean
   afterPass<Result>(method: () => Promise<Result>): Promise<Result>
   deferPuts<Result>(work: () => Promise<Result>): Promise<Result>
@@ -41,7 +40,7 @@ export type RemovableQueue = {
 export class Removal {
   /** Whether the queue is finding out if it may be deleted. */
   isDeleting = false
-  /** Set during the part of that in which no letter may enter either. It resolves afterwards. */
+  /** Set during the part of that in which no forwarded message may enter either. It resolves afterwards. */
   deletion: Promise<unknown> | null = null
   readonly #host: RemovalHost
   readonly #queue: RemovableQueue
@@ -69,11 +68,11 @@ export class Removal {
 
   /** @returns how many messages the queue had, or why it stays */
   delete(conditions: Conditions): Promise<number | 'not empty' | 'in use'> {
-    const { store, owedLetters, consumers } = this.#queue
+    const { store, unforwardedCount, consumers } = this.#queue
     return this.#whileDeleting(async () => {
       for (;;) {
         const count = await store.count()
-        if (conditions.ifEmpty && count + owedLetters() > 0) return 'not empty'
+        if (conditions.ifEmpty && count + unforwardedCount() > 0) return 'not empty'
         if (conditions.ifUnused && consumers.size > 0) return 'in use'
         if (await this.#destroy(conditions)) return count
         if (conditions.ifUnused || conditions.ifEmpty) return conditions.ifEmpty ? 'not empty' : 'in use'
@@ -116,7 +115,7 @@ export class Removal {
 
   async #destroy(conditions: Conditions): Promise<boolean> {
     const { store, forwarder, isGone, forget } = this.#queue
-    const length = store.length + (forwarder?.held ?? 0)
+    const length = store.length + (forwarder?.deferredCount ?? 0)
     if (isGone()) return true
     if (!(await store.destroy(conditions))) return false
     counts.dropped.deleted += length

@@ -22,8 +22,8 @@ import { isFromListener } from './jobs.ts'
 import { listNative, type Native, type NativeView, openNative } from './native.ts'
 import type { QueueSettings } from './settings.ts'
 
-/** The channels of deleted queues go early when there are so many. */
-const MOST_DELETED = 200
+/** The channels of deleted queues go early when there are this many. */
+const MAX_DELETED = 200
 /** The pause after a sweep that has left as many, because one takes only a part of thousands. */
 const BEHIND_MS = 30_000
 /** A `publish` is answered before it is ordered, so the servers get this long to hear that a channel is closed. */
@@ -136,7 +136,7 @@ export class ReplicatedQueues {
       if (last === 'no channel') return this.#saved.remove([deleted])
       deleted.last = last === 'none' ? 0 : (last.n as number)
       await this.#saved.set(deleted, channel)
-      if (this.#deleted.set(name, deleted).size >= MOST_DELETED || isCopiesName(name)) this.#sweepNow()
+      if (this.#deleted.set(name, deleted).size >= MAX_DELETED || isCopiesName(name)) this.#sweepNow()
     })
   }
 
@@ -166,7 +166,7 @@ export class ReplicatedQueues {
   async #sweepRegularly(): Promise<void> {
     const { ended } = this.#term
     while (!ended.aborted) {
-      const isBehind = this.#deleted.size >= MOST_DELETED || [...this.#deleted.keys()].some(isCopiesName)
+      const isBehind = this.#deleted.size >= MAX_DELETED || [...this.#deleted.keys()].some(isCopiesName)
       await pause(isBehind ? BEHIND_MS : LISTENER_LIMITS.sweepMs, ended, (release) => {
         this.#sweepNow = release
       })

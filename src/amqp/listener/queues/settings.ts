@@ -24,7 +24,7 @@ export type QueueSettings = {
   exclusive: boolean
   auto_delete: boolean
   arguments: QueueArguments
-  /** Only a quorum queue that follows RabbitMQ 4 has this (versions.ts). */
+  /** The compatibility mode (versions.ts), under its stored name. Only a quorum queue of RabbitMQ 4 has it. */
   rules?: '4.0' | '4.3'
 }
 
@@ -34,9 +34,9 @@ export type RunningSettings = QueueSettings & { fallback?: QueueArguments }
 /** This `x-delivery-limit` turns the default one off. */
 export const NO_LIMIT = -1
 
-export const CONSUMER_RULES = { 'x-consumer-timeout': between(1, Number.MAX_SAFE_INTEGER) }
+export const CONSUMER_ARGUMENT_CHECKS = { 'x-consumer-timeout': between(1, Number.MAX_SAFE_INTEGER) }
 
-export const QUEUE_RULES: Record<keyof QueueArguments, Rule> = {
+export const QUEUE_ARGUMENT_CHECKS: Record<keyof QueueArguments, Rule> = {
   'x-message-ttl': between(0, LONGEST_TTL_MS),
   'x-expires': between(1, LONGEST_TTL_MS),
   'x-dead-letter-exchange': NAME,
@@ -48,10 +48,12 @@ export const QUEUE_RULES: Record<keyof QueueArguments, Rule> = {
   'x-single-active-consumer': oneOf(true, false),
   'x-max-priority': between(0, 255),
   'x-queue-type': oneOf('classic', 'quorum'),
-  ...CONSUMER_RULES,
+  ...CONSUMER_ARGUMENT_CHECKS,
 }
 /** As in RabbitMQ, two declarations may differ in the time limit for acks. */
-const NAMES = Object.keys(QUEUE_RULES).filter((name) => name !== 'x-consumer-timeout') as (keyof QueueArguments)[]
+const NAMES = Object.keys(QUEUE_ARGUMENT_CHECKS).filter(
+  (name) => name !== 'x-consumer-timeout',
+) as (keyof QueueArguments)[]
 
 type Declaration = Pick<Methods['QueueDeclare'], 'durable' | 'exclusive' | 'autoDelete' | 'arguments'>
 
@@ -60,7 +62,7 @@ export function readSettings(
   { durable, exclusive, autoDelete, arguments: given }: Declaration,
   prefersQuorum = false,
 ): QueueSettings {
-  const known = checkArguments('queue', given, QUEUE_RULES)
+  const known = checkArguments('queue', given, QUEUE_ARGUMENT_CHECKS)
   if (prefersQuorum && durable && !exclusive && !autoDelete) known['x-queue-type'] ??= 'quorum'
   if (known['x-queue-type'] !== 'quorum' && known['x-delivery-limit'] === NO_LIMIT) delete known['x-delivery-limit']
   if ('x-dead-letter-routing-key' in known && !('x-dead-letter-exchange' in known))
@@ -83,8 +85,9 @@ export const hasTtlOrLength = ({ arguments: given }: QueueSettings): boolean =>
   (given['x-message-ttl'] ?? given['x-max-length']) !== undefined
 
 /** These arguments depend on which messages are ready, or on how often a message was taken. */
-export function forbidsStock(settings: QueueSettings, hasLineups: boolean): boolean {
-  const limitsTakes = limitOfTakes(settings) < Number.POSITIVE_INFINITY && !(hasLineups && settings.rules !== undefined)
+export function forbidsPrefetch(settings: QueueSettings, hasDeliveryOrders: boolean): boolean {
+  const limitsTakes =
+    limitOfTakes(settings) < Number.POSITIVE_INFINITY && !(hasDeliveryOrders && settings.rules !== undefined)
   return hasTtlOrLength(settings) || 'x-max-priority' in settings.arguments || limitsTakes
 }
 

@@ -4,7 +4,7 @@ import type { Entry, Store } from './store.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 /** Publishers wait while a queue exceeds its length by more than this. */
-const MOST_EXCESS = 2000
+const MAX_EXCESS = 2000
 
 export type TrimmedQueue = {
   readonly settings: QueueSettings
@@ -12,7 +12,7 @@ export type TrimmedQueue = {
   hasCredit(): boolean
   /** How many messages the consumers are about to get. These do not count for the length. */
   credit(): number
-  /** Takes messages for no consumer, and leaves at least so many. */
+  /** Takes messages for no consumer, and leaves at least `leave` ready ones. */
   peek(max: number, leave: number): Promise<Entry[]>
   drop(entries: readonly Entry[]): Promise<unknown>
   deferPuts(work: () => Promise<void>): Promise<void>
@@ -29,7 +29,7 @@ export class Trimmer {
     this.#queue = queue
   }
 
-  get #most(): number {
+  get #maxLength(): number {
     const { settings } = this.#queue
     return rejectsOverflow(settings) ? NEVER : (settings.arguments['x-max-length'] ?? NEVER)
   }
@@ -40,13 +40,13 @@ export class Trimmer {
 
   /** @param returning the messages that the store does not count yet */
   noteArrival(returning = 0): void {
-    const excess = this.#queue.store.length + returning - this.#most
+    const excess = this.#queue.store.length + returning - this.#maxLength
     if (excess <= 0 || this.#queue.hasCredit()) return
     this.#overflow = excess
     this.#isOverflowNew = true
   }
 
-  /** So many ready messages have left, for any reason. */
+  /** This many ready messages have left, for any reason. */
   noteDepartures(count: number): void {
     this.#overflow = Math.max(0, this.#overflow - count)
   }
@@ -55,7 +55,7 @@ export class Trimmer {
   async dropOverflow(): Promise<void> {
     do {
       this.#isOverflowNew = false
-      await this.#trim(() => this.#most, this.#overflow)
+      await this.#trim(() => this.#maxLength, this.#overflow)
       if (!this.#isOverflowNew) this.#overflow = 0
       // More may have overflowed meanwhile. That can wait for the next pass unless a delivery follows.
     } while (this.hasOverflow && this.#queue.hasCredit())
@@ -63,13 +63,13 @@ export class Trimmer {
 
   /** Drops what is too many now. */
   dropExcess(): Promise<void> {
-    return this.#trim(() => Math.min(this.#most + this.#queue.credit(), Number.MAX_SAFE_INTEGER), NEVER)
+    return this.#trim(() => Math.min(this.#maxLength + this.#queue.credit(), Number.MAX_SAFE_INTEGER), NEVER)
   }
 
-  async #trim(kept: () => number, mostDropped: number): Promise<void> {
+  async #trim(kept: () => number, maxDropped: number): Promise<void> {
     const queue = this.#queue
-    if (queue.store.length <= this.#most || queue.store.length <= kept()) return
-    let excess = Math.min((await queue.store.count()) - kept(), mostDropped)
+    if (queue.store.length <= this.#maxLength || queue.store.length <= kept()) return
+    let excess = Math.min((await queue.store.count()) - kept(), maxDropped)
     const drop = async (): Promise<void> => {
       while (excess > 0) {
         const entries = await queue.peek(excess, kept())
@@ -77,6 +77,6 @@ export class Trimmer {
         excess = entries.length === 0 ? 0 : excess - entries.length
       }
     }
-    await (excess > MOST_EXCESS ? queue.deferPuts(drop) : drop())
+    await (excess > MAX_EXCESS ? queue.deferPuts(drop) : drop())
   }
 }

@@ -1,11 +1,12 @@
 /**
- * The *rules* of a quorum queue name the versions of RabbitMQ that it follows. A queue gets them when it is created,
- * and they never change, because a new delivery limit would delete messages (D28).
+ * The *compatibility mode* of a quorum queue names the versions of RabbitMQ whose behaviour it follows. It is stored as
+ * `rules` in the queue's settings. A queue gets its mode when it is created, and the mode never changes, because a new
+ * delivery limit would delete messages (D28).
  */
 import { isQuorum, limitOfTakes, NO_LIMIT, type QueueSettings } from './settings.ts'
 
 /** Each is named after the first version that has it. */
-export type QuorumRules = '3' | NonNullable<QueueSettings['rules']>
+export type CompatibilityMode = '3' | NonNullable<QueueSettings['rules']>
 
 const DEFAULT_DELIVERY_LIMIT = 20
 const NEWEST_MINORS: Record<string, string> = { 3: '13', 4: '3' }
@@ -17,19 +18,19 @@ export function fullVersionOf(version = '3.10'): string {
   return `${major}.${minor}.${patch}`
 }
 
-export function rulesOfVersion(version: string | undefined): QuorumRules {
+export function modeOfVersion(version: string | undefined): CompatibilityMode {
   const [major = 0, minor = 0] = fullVersionOf(version).split('.').map(Number)
   if (major < 4) return '3'
   return major === 4 && minor < 3 ? '4.0' : '4.3'
 }
 
-export const describeRules = (rules: QuorumRules): string => DESCRIPTIONS[rules]
+export const describeMode = (mode: CompatibilityMode): string => DESCRIPTIONS[mode]
 
-export const rulesOf = ({ rules }: QueueSettings): QuorumRules => rules ?? '3'
+export const modeOf = ({ rules }: QueueSettings): CompatibilityMode => rules ?? '3'
 
-/** What a declaration means under some rules. Without a default delivery limit, there is none to turn off. */
-export function withRules(declared: QueueSettings, rules: QuorumRules): QueueSettings {
-  if (isQuorum(declared) && rules !== '3') return { ...declared, rules }
+/** What a declaration means in a mode. Without a default delivery limit, there is none to turn off. */
+export function withMode(declared: QueueSettings, mode: CompatibilityMode): QueueSettings {
+  if (isQuorum(declared) && mode !== '3') return { ...declared, rules: mode }
   const { 'x-delivery-limit': limit, ...others } = declared.arguments
   return limit === NO_LIMIT ? { ...declared, arguments: others } : declared
 }

@@ -1,4 +1,9 @@
-/** Makes the dead letter of a message, with RabbitMQ's headers. */
+/**
+ * Turns a message into its dead letter, as RabbitMQ does: it gets the queue's dead-letter exchange and routing key, and
+ * headers that tell its history. The header `x-death` has one entry for each queue and reason for which the message has
+ * died, the newest first. That history also shows whether the dead letter would run in a cycle. The folder dead-letters
+ * then moves it to other queues.
+ */
 import { headersOf, keysIn, type Message, withProperties } from '../message.ts'
 import { plainOf } from '../wire/plain-reader.ts'
 import { fieldOf } from '../wire/plain-writer.ts'
@@ -16,11 +21,13 @@ import {
 } from '../wire/tables.ts'
 import type { QueueArguments } from './settings.ts'
 
-/** `due` is only for the hidden queues. */
+/** Why a message leaves its queue for others. `due` is only for the listener's hidden queues, which forward all. */
 export type Reason = 'rejected' | 'expired' | 'maxlen' | 'delivery_limit' | 'due'
 
-export type DeadLetter = {
+/** A dead letter, or a delayed message that is due, with all that its routing needs. */
+export type ForwardedMessage = {
   message: Message
+  /** Its routing keys. */
   keys: string[]
   /** Where its routing begins, if not at the message's exchange. */
   exchanges?: readonly string[]
@@ -29,32 +36,38 @@ export type DeadLetter = {
 }
 
 /** Beyond this, `x-death` loses its oldest entries, so that every dead letter fits into a job. */
-const MOST_HEADER_BYTES = 144 * 1024
+const MAX_HEADER_BYTES = 144 * 1024
 
 const valueIn = (death: Table, name: string): unknown => plainOf(fieldIn(death, name) ?? fieldOf(null))
 
 /** For a queue that has an exchange for dead letters. */
-export function deadLetterOf(message: Message, queue: string, settings: QueueArguments, reason: Reason): DeadLetter {
+export function deadLetterOf(
+  message: Message,
+  queue: string,
+  settings: QueueArguments,
+  reason: Reason,
+): ForwardedMessage {
   const { 'x-dead-letter-exchange': exchange = '', 'x-dead-letter-routing-key': ownKey } = settings
-  const keys = [message.routingKey, ...copiesOf(message)]
+  const keys = [message.routingKey, ...ccKeysOf(message)]
   const headers = headersOf(message)
   const deaths = deathsIn(headers)
-  const same = deaths.find((one) => valueIn(one, 'queue') === queue && valueIn(one, 'reason') === reason)
-  const all = [
-    same === undefined ? firstDeath(message, queue, reason, keys) : again(same),
-    ...deaths.filter((one) => one !== same),
+  const repeated = deaths.find((death) => valueIn(death, 'queue') === queue && valueIn(death, 'reason') === reason)
+  const allDeaths = [
+    repeated === undefined ? firstDeath(message, queue, reason, keys) : countedAgain(repeated),
+    ...deaths.filter((death) => death !== repeated),
   ]
-  const old = new Set(message.oldDeaths ? deaths.slice(-message.oldDeaths) : [])
-  const sincePublished = all.filter((one) => !old.has(one))
+  // The entries that the publisher itself has sent make no cycle.
+  const beforePublished = new Set(message.oldDeaths ? deaths.slice(-message.oldDeaths) : [])
+  const sincePublished = allDeaths.filter((death) => !beforePublished.has(death))
   const fields = Object.entries({ exchange: message.exchange, queue, reason })
   const named = (deaths.length > 0 ? ['last'] : ['first', 'last']).flatMap((which) =>
     fields.map(([name, value]): Table[number] => [`x-${which}-death-${name}`, fieldOf(value)]),
   )
   const kept = without(headers, 'x-death', ...named.map(([name]) => name), ...(ownKey === undefined ? [] : ['CC']))
-  const history = all.map(tableField)
+  const history = allDeaths.map(tableField)
   const write = (): Buffer => tableField([...kept, ['x-death', listField(history)], ...named]).bytes
   let bytes = write()
-  for (; bytes.length > MOST_HEADER_BYTES && history.length > 1; bytes = write()) history.length >>= 1
+  for (; bytes.length > MAX_HEADER_BYTES && history.length > 1; bytes = write()) history.length >>= 1
   const dead = withProperties(message, { headers: bytes, expiration: undefined })
   const hiddenKeys = ownKey === undefined ? message.hiddenKeys : undefined
   const oldDeaths = history.length > sincePublished.length ? history.length - sincePublished.length : undefined
@@ -74,14 +87,14 @@ export function deadLetterOf(message: Message, queue: string, settings: QueueArg
 }
 
 function closesNoCycle(sincePublished: readonly Table[], target: string): boolean {
-  const last = sincePublished.findIndex((one) => valueIn(one, 'queue') === target)
-  return last === -1 || sincePublished.slice(0, last + 1).some((one) => valueIn(one, 'reason') === 'rejected')
+  const last = sincePublished.findIndex((death) => valueIn(death, 'queue') === target)
+  return last === -1 || sincePublished.slice(0, last + 1).some((death) => valueIn(death, 'reason') === 'rejected')
 }
 
 /** The `mayEnter` of a dead letter that has been stored. */
-export function cycleCheckOf(letter: Message): DeadLetter['mayEnter'] {
-  const deaths = deathsIn(headersOf(letter))
-  const sincePublished = deaths.slice(0, deaths.length - (letter.oldDeaths ?? 0))
+export function cycleCheckOf(deadLetter: Message): ForwardedMessage['mayEnter'] {
+  const deaths = deathsIn(headersOf(deadLetter))
+  const sincePublished = deaths.slice(0, deaths.length - (deadLetter.oldDeaths ?? 0))
   return (target) => closesNoCycle(sincePublished, target)
 }
 
@@ -93,8 +106,8 @@ export function deathsIn(headers: Table): Table[] {
 
 const tableIn = ({ type, bytes }: Field): Table[] => (type === 'F' ? [readTable(bytes)] : [])
 
-/** A native producer may have stored a `CC` that is no list. */
-export function copiesOf(message: Message): string[] {
+/** The further routing keys in the header `CC`. A producer without AMQP may have stored one that is no list. */
+export function ccKeysOf(message: Message): string[] {
   try {
     return keysIn(message, 'CC')
   } catch (error) {
@@ -120,7 +133,7 @@ function firstDeath(
   return expiration === undefined ? death : [...death, ['original-expiration', { type: 'S', bytes: expiration }]]
 }
 
-function again(death: Table): Table {
+function countedAgain(death: Table): Table {
   const count = valueIn(death, 'count')
   return [
     ['count', longField('l', Number.isSafeInteger(count) ? (count as number) + 1 : 2)],
