@@ -1,4 +1,15 @@
-/** Measures failover: how long writes fail after a fault, and how often servers are left out without one. */
+/**
+ * Measures failover: how long writes fail after a fault, and how often servers are expelled without one.
+ *
+ * A client that the fault spares begins a write every 20 ms, whether or not the earlier ones were answered, so its
+ * time-outs play no part. The figure is the time from the fault until the first write that began after it is confirmed.
+ * All systems have their default settings. The fault strikes a peer's leader, or each of Compasso's servers in turn.
+ * Compasso's write is a `login`, which needs its position in the order, and so a new view. A paused process keeps its
+ * connections open, like a host that has lost power. The figures are for a calm cluster, so each round ends by killing
+ * the paused server.
+ *
+ * `views` counts the new views under full load on a busy machine. A server that is expelled by mistake causes two.
+ */
 import { spawn } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -1,4 +1,9 @@
-/** Measures a cluster apart from load: starts, crashes, memory, and CPU while idle. */
+/**
+ * Measures a cluster apart from load. `memory` depends on the window of the last million ids and the buffers of recent
+ * batches, and `idle` on heartbeats and acks. `start` is mostly the start of Node's processes. `recover` depends on the
+ * journal since the last checkpoint and on the window of ids, and `catch-up` on the length of the history. With
+ * `--nodes`, `memory` is that of a whole node, but only of the server among the separate processes.
+ */
 import { existsSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'

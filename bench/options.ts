@@ -7,7 +7,6 @@ import {
   AMQP_WORKS,
   BACKLOG_WORKS,
   FAILOVER_WORKS,
-  GOAL_WORKS,
   JOB_WORKS,
   LARGE_WORKS,
   MANY_WORKS,
@@ -22,8 +21,7 @@ export const USAGE = `usage: npm run bench -- [options]       (npm run bench:eve
 
   --work publish,sum-1,…   what to measure; by default all works below;
                            failover stands for ${FAILOVER_WORKS.join(', ')};
-                           goals stands for the ${GOAL_WORKS.length} works of the comparison with RabbitMQ 3;
-                           large for those with messages of 1 and 16 MiB;
+                           large stands for the works with messages of 1 and 16 MiB;
                            all-jobs stands for all works that begin with jobs or drain;
                            amqp stands for ${AMQP_WORKS.join(', ')};
                            amqp-steady and amqp-many stand for all works that begin so;
@@ -33,7 +31,7 @@ export const USAGE = `usage: npm run bench -- [options]       (npm run bench:eve
   --engines                also measures Compasso on three nodes of etcd and of RabbitMQ; prints ratios
   --keys                   measures publish and jobs under ACCESS=keys, with a limited key and a full one
   --nodes                  also measures a cluster of nodes, in turns; prints ratios
-  --peers                  also measures RabbitMQ, NATS, Redis, BullMQ, Moleculer and etcd, if they are installed
+  --peers                  also measures RabbitMQ, NATS, Redis, BullMQ and etcd, if they are installed
                            (bench/install-peers.sh); prints ratios. NATS 2.10 or newer is also measured as
                            "NATS sync", with sync_interval: always
   --peer rabbitmq,…        the same with only these peers: ${PEER_DRIVERS.join(', ')}
@@ -84,7 +82,6 @@ const NOT_FOR_NODES = ['recover', 'catch-up', ...BACKLOG_WORKS, ...RETENTION_WOR
 
 const GROUPS = new Map([
   ['failover', FAILOVER_WORKS],
-  ['goals', GOAL_WORKS],
   ['large', LARGE_WORKS],
   ['all-jobs', JOB_WORKS],
   ['amqp', AMQP_WORKS],

@@ -36,17 +36,17 @@ export type Row = Setting & {
 const NOISE = 0.2
 /** If subscribers received less than this share of the publications, they did not keep up. */
 const HEARD = 0.95
-export const NO_ANSWER = `no answer within ${OUTAGE_LIMIT_MS / 1000} s`
+const NO_ANSWER = `no answer within ${OUTAGE_LIMIT_MS / 1000} s`
 
 /** Whether the rounds' ratios differ by more than a fifth. */
-export const isUnsteady = (ratio: Spread | undefined): boolean => ratio !== undefined && ratio.high > 1.2 * ratio.low
+const isUnsteady = (ratio: Spread | undefined): boolean => ratio !== undefined && ratio.high > 1.2 * ratio.low
 
 export const nameWithPrefetch = (peer: string, prefetch: number): string => `${peer}, prefetch ${prefetch}`
 
 const isUnanswered = ({ outage }: Sample): boolean => outage?.firstMs === null
 
 /** Whether the median is no measured time, because too many outages did not end. */
-export const hasNoMedian = ({ rounds }: Row): boolean => rounds.filter(isUnanswered).length * 2 >= rounds.length
+const hasNoMedian = ({ rounds }: Row): boolean => rounds.filter(isUnanswered).length * 2 >= rounds.length
 
 /** @param samples the samples of each system; all systems are compared with the first one */
 export function rowsOf(
@@ -83,7 +83,7 @@ export function withBase(row: Row, name: string, samples: readonly Sample[]): Ro
 /** With queues, these are compared by their difference, because most of the figure is the same in any cluster. */
 const SUBTRACTED: readonly Unit[] = ['MB', 's', '% of a core']
 
-export function againstBase({ work, value, unit, base }: Row): string {
+function againstBase({ work, value, unit, base }: Row): string {
   if (forgets(work) || !SUBTRACTED.includes(unit)) return `× ${base!.multiple.median.toFixed(2)}`
   const more = value.median - base!.value.median
   const amount = figure(Math.abs(more), unit)

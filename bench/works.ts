@@ -375,30 +375,6 @@ export const JOB_WORKS = Object.keys(WORKS).filter((key) => /^(jobs|drain)/.test
 /** The works that `--work amqp` stands for. */
 export const AMQP_WORKS = Object.keys(WORKS).filter((key) => 'amqp' in WORKS[key]!)
 
-/** The works that `--work goals` stands for. They compare both nodes and separate processes with RabbitMQ. */
-export const GOAL_WORKS = [
-  'jobs',
-  'jobs-python',
-  'drain-ahead-1',
-  'drain-1',
-  'drain-ahead-8',
-  'drain-8',
-  'jobs-result',
-  'amqp-jobs',
-  'amqp-drain-1',
-  'amqp-get',
-  'amqp-delay',
-  'publish-1',
-  'publish-200',
-  'jobs-1',
-  'amqp-rpc',
-  'jobs-16k',
-  'amqp-16k',
-]
-
-/** The everyday rows cover the others, and no figure is published twice. */
-export const PUBLISHED_GOAL_WORKS = GOAL_WORKS.filter((key) => !['jobs', 'amqp-jobs', 'amqp-16k'].includes(key))
-
 /** The works that `--work large` stands for. */
 export const LARGE_WORKS = Object.keys(WORKS).filter((key) => /-\d+m$/.test(key))
 

@@ -1,4 +1,13 @@
-/** Measures how many bytes a node reads for routine work, with a tenth of its history and with all of it. */
+/**
+ * Measures how many bytes a node reads for routine work, with a tenth of its history and with all of it. The bytes are
+ * `rchar` of /proc, so they include sockets and the node's own code. Each figure but that of `get` counts until the
+ * node is at rest, and so includes its work in the background.
+ *
+ * Short messages first fill the window of ids, as jobs of the usual size would. The rest of the history is long jobs,
+ * some of which die. The node's clocks then skip four days, which leaves the live files empty. At other times, a start
+ * or the expiry of a line may read each live file a few times, and each has up to a segment's size. Segments and all
+ * limits have their real sizes.
+ */
 import { connect as connectAmqp } from 'amqplib'
 import { type Client, connect } from '../../src/client/client.ts'
 import { WINDOW_POSITIONS } from '../../src/core/writes/window.ts'

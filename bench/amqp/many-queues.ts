@@ -1,4 +1,8 @@
-/** Measures a cluster with as many replicated queues as it may have. Each has a consumer, and one is busy. */
+/**
+ * Measures a cluster with as many replicated queues as it may have. Each has a consumer, and one is busy. After a kill
+ * of the listener, `takeover` ends when each connection has had a new message from its first queue, and `back` from its
+ * last one. The consumers do not declare their queues again.
+ */
 import { type ChannelModel, connect, type Message } from 'amqplib'
 import { LIMITS } from '../../src/protocol/limits.ts'
 import { startListener, type TestListener } from '../../test/support/cluster/listener.ts'

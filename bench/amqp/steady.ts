@@ -1,4 +1,7 @@
-/** Sends ten times as much through the listener as a queue's channel keeps, and watches memory and disk. */
+/**
+ * Sends ten times as much through the listener as a queue's channel keeps, and watches memory and disk. As in
+ * retention/run.ts, the peak late in the run is compared with the peak earlier in the run.
+ */
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'

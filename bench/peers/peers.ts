@@ -60,13 +60,9 @@ const PEERS: readonly Peer[] = [
     works: JOBS,
     start: startRedis,
   },
-  { name: 'Moleculer', findVersion: () => versionOfPackage('moleculer'), works: REQUESTS, start: startMoleculer },
   // With --engines, `etcd` is Compasso on etcd.
   { name: 'etcd alone', findVersion: () => versionOfProgram('etcd'), works: FAILOVER, start: startEtcd },
 ]
-
-/** The peers that are measured under load. */
-export const PEER_NAMES = PEERS.filter(({ works }) => works !== FAILOVER).map(({ name }) => name)
 
 const driverOf = (name: string): string => name.split(' ')[0]!.toLowerCase()
 
@@ -168,12 +164,4 @@ async function startRedis(): Promise<Started> {
     ).pid
   }
   return { target: { port: ports[0] }, pids: () => pids }
-}
-
-async function startMoleculer(driver: string): Promise<Started> {
-  const ports = await freePorts(3)
-  const workers = ports.map((port, i) => `127.0.0.1:${port}/worker-${i + 1}`)
-  const targets = ports.map((port, i) => ({ workers, port, nodeID: `worker-${i + 1}` }))
-  const pids = await startWorkers(driver, targets)
-  return { target: { workers }, pids: () => pids }
 }

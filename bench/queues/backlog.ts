@@ -1,6 +1,11 @@
 /**
- * Measures what many waiting jobs cost. The cluster is filled only once, while the queue exists. For the figures
- * without a queue, the queue is deleted, and its jobs remain as publications.
+ * Measures what many waiting jobs cost. The cluster is filled only once, while the queue has no worker. Each round
+ * restarts the cluster, publishes more, reads the memory of the largest server, and kills a server. Workers then drain
+ * the backlog, in turns with a short queue on the same cluster.
+ *
+ * For the figures without a queue, the queue is deleted, and its jobs remain as publications. Those starts may still
+ * apply what followed the last state cache, and the files are longer by then. A faster start with the backlog is
+ * therefore no effect of the backlog.
  */
 
 import { connect } from '../../src/client/client.ts'

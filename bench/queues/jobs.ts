@@ -1,4 +1,10 @@
-/** Follows each job from its sender to its worker, in the same way on all systems. Both are in one process. */
+/**
+ * Follows each job from its sender to its worker, in the same way on all systems. Both are in one process, and have a
+ * connection each. A job counts when its sender has the confirmation and its handler, which does nothing, has ended.
+ * driver.ts describes the operations that differ from this. The workloads for AMQP give RabbitMQ's driver the address
+ * of Compasso's active listener. `jobs-python` needs `python3-zmq`, `python3-msgpack` and `python3-pika`, and
+ * `amqp-delay` needs Celery, which `.ci/libraries/install` installs.
+ */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { LIMITS } from '../../src/protocol/limits.ts'

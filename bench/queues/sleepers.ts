@@ -1,4 +1,9 @@
-/** Measures what sleeping workflows cost a cluster of nodes, and checks that each survives a kill of all processes. */
+/**
+ * Measures what sleeping workflows cost a cluster of nodes, and checks that each survives a kill of all processes. The
+ * same cluster is first measured without sleepers, after some have warmed it up and been purged. The memory is the
+ * kernel's peak for a whole node, through a compaction, the restart and the waking. Just before the sleeps end, all
+ * workers and nodes are killed and start again. Each workflow must then send exactly one message, and not early.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect } from '../../src/client/client.ts'
 import type { AskTarget } from '../../src/platform/net/ask.ts'

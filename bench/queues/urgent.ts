@@ -1,4 +1,7 @@
-/** Measures the time from the `enqueue` of a job with a priority to the start of its handler. */
+/**
+ * Measures the time from the `enqueue` of a job with a priority to the start of its handler. Such a job finds the
+ * worker busy in a queue with a backlog, and waiting in an empty one.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../src/client/client.ts'
 import { isDoneWithin } from '../../src/platform/base/done-within.ts'

@@ -1,7 +1,12 @@
 /**
- * Measures a cluster that forgets. A steady load writes ten times a channel's limit. Then the rest of the events are
- * written at full speed: first without the rule, and then while it is back and a long cut is built. Starts and rebases
- * take turns with a second cluster that has the same rule, and got only a tenth of the events.
+ * Measures a cluster with a retention policy. A steady load writes ten times a channel's limit, while the largest
+ * server's directory and memory are sampled. "Late in the run" is the peak while multiples 7 to 10 of the limit are
+ * written, and "earlier" the peak in multiples 3 to 6.
+ *
+ * The other events are then written at full speed: first without the policy, and then while it is back and a long
+ * compaction is built. A compaction counts from its event until the last server has switched to it, and all servers
+ * build it on the cores that carry the load. Starts and snapshot installations take turns with a second cluster that
+ * has the same policy, and got only a tenth of the events.
  */
 import { statSync } from 'node:fs'
 import { join } from 'node:path'

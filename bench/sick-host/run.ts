@@ -1,4 +1,12 @@
-/** Measures what one sick host of three costs the clients. main.ts does the work, in a network of its own. */
+/**
+ * Measures what one sick host of three costs the clients. main.ts does the work, in a network of its own, and ignores
+ * `--rounds` and `--servers`.
+ *
+ * First, a preloaded library adds 0.8 s to every fsync of each node in turn. A native client and an AMQP publisher use
+ * the other two nodes, and their rates during the fault are divided by their rates just before it. Then a node loses
+ * its routes to its peers, but not to the clients. AMQP publishers begin at different addresses, and try the next one
+ * when a connection ends. The figure is the time until each has a new confirm.
+ */
 import { execFile, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'

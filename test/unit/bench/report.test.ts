@@ -75,9 +75,8 @@ test('nodes and separate processes each have their own ratio to a peer', () => {
   assert.equal(rowsOf('jobs', WORKS.jobs!, SETTING, ['this', 'RabbitMQ', 'NATS'], rounds)[2]!.separateRatio, undefined)
 })
 
-test('--work goals can be measured on nodes, with RabbitMQ as the only peer', () => {
-  const { works, peers } = readOptions(['--work', 'goals', '--nodes', '--peer', 'RabbitMQ'])
-  assert.deepEqual([works.length, peers], [17, ['rabbitmq']])
+test('--peer chooses some peers, and --peers all', () => {
+  assert.deepEqual(readOptions(['--nodes', '--peer', 'RabbitMQ']).peers, ['rabbitmq'])
   assert.deepEqual(readOptions([]).peers, [])
   assert.ok(readOptions(['--peers']).peers.includes('nats'))
   assert.throws(() => readOptions(['--peer', 'rabbit']), /there is no peer "rabbit"; one of rabbitmq, nats, redis, /)
