@@ -8,7 +8,7 @@
  * `--careless` lets an operator make mistakes (careless/operator.ts); it is short for `--profile careless`.
  *
  * `--amqp` runs the listener and the library instead (amqp/run.ts). `--profile P` then names its programs, as in
- * `delays+topology`.
+ * `delays+topology`. `--profile jobs` runs all features of jobs on those clusters, and needs no `--amqp`.
  *
  * `--year` lets a node grow old (year/run.ts). `--profile P` then chooses its trials, as in `checklist caps disk`.
  *
@@ -85,10 +85,13 @@ async function main(): Promise<number> {
     if (other !== undefined) throw new Error(`--careless cannot be combined with --${other}`)
     values.profile = CARELESS_PROFILE
   }
-  const named = values.amqp && !isAmqp(values.profile) ? `amqp ${values.profile ?? ''}`.trim() : values.profile
+  const runsAmqp = values.amqp || /^jobs\b/.test(values.profile ?? '')
+  const named = runsAmqp && !isAmqp(values.profile) ? `amqp ${values.profile ?? ''}`.trim() : values.profile
   const profile = isAmqp(named) && mixed ? `${named}, mixed` : named
   if (isAmqp(profile) && (queues || cuts || priorities || terms || large))
-    throw new Error('--amqp cannot be combined with --queues, --cuts, --priorities, --terms or --large')
+    throw new Error(
+      `${values.amqp ? '--amqp' : 'this profile'} cannot be combined with --queues, --cuts, --priorities, --terms or --large`,
+    )
   if (profile !== undefined && !isAmqp(profile) && !isProfile(profile))
     throw new Error(
       `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues", ", cuts", ", mixed", ", keys", ", priorities", ", terms" and ", large" appended`,
