@@ -1,17 +1,19 @@
-/** What all completers share: they wait for their share of the files, and then send the reply. */
+/**
+ * What all completers share. A *completer* turns the answer that a service has given from the state into the reply: it
+ * adds what only the files have, or parks a long poll. Reads of the files wait for their turn in a *lane*, which runs a
+ * few at a time.
+ */
 import type { Data } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import type { Park } from '../../protocol/park.ts'
-import { groupDead, searchJobs } from '../../services/queues/reads/reads.ts'
-import { take } from '../../services/queues/take.ts'
-import { waitForSteps } from '../../services/queues/workflows/wait.ts'
-import type { ServiceTypes } from '../../services/types.ts'
+import { findQueue, lacksQueue } from '../../services/queues/fields.ts'
+import type { Queue, QueueState } from '../../services/queues/types.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
 import { createLookups } from '../clients/lookups.ts'
 import { answer, answerFound, fits, type ReplyTo } from '../clients/replies.ts'
 import { joinResends, type Read } from '../clients/resends.ts'
 import { Refused } from '../own-request.ts'
-import type { QueueHost } from './loader.ts'
+import type { TaskHost } from './tasks.ts'
 
 const BUSY = refuse('unavailable', 'too many requests wait for the files; try again', 'overloaded')
 const NO_ROOM = refuse('unavailable', 'the reply to this batch has no room for the jobs; try again')
@@ -21,59 +23,74 @@ export const UNCERTAIN = refuse('unavailable', 'it is not certain whether there 
 /** Turns what a service has answered from the state into the reply. @returns whether it sends the reply itself */
 export type Completer<Answer> = (replyTo: ReplyTo, data: Answer, stale: boolean) => boolean
 
-/** The compiler checks each completer against the answer of its service. */
-export type Completers = { [Service in keyof ServiceTypes]?: Completer<ServiceTypes[Service]['reply']> }
+/** A service together with a completer that takes that service's type of answer. */
+export type Completing<Service> = {
+  service: Service
+  completer: Completer<Service extends { reply?: infer Answer } ? Answer : never>
+}
+
+/** The same in a list of different services. TypeScript lets a method take a narrower type than it declares. */
+export type AnyCompleting = {
+  service: { name: string }
+  completer(replyTo: ReplyTo, data: Data, stale: boolean): boolean
+}
+
+export const completing = <Service>(
+  service: Service,
+  completer: Completing<Service>['completer'],
+): Completing<Service> => ({ service, completer })
 
 type Work = (upTo: number) => Promise<Data>
 
+/** Answers with what `work` has read. `park` is asked afterwards. */
+type Complete = (replyTo: ReplyTo, stale: boolean, work: Work, park?: () => Park | undefined) => void
+
 export type Answering = {
-  /** Answers with what `work` has read. `park` is asked afterwards. */
-  complete(replyTo: ReplyTo, stale: boolean, work: Work, park?: () => Park | undefined): void
+  /** Uses the common lane. */
+  complete: Complete
+  /**
+   * Creates a lane for reads that must neither wait behind those of the common lane, nor delay them.
+   * @param options `joinsResends` is whether a request that is sent again shares the read that is under way
+   */
+  createLane(options?: { joinsResends: boolean }): Complete
   /** Calls `then` when `work` has read the files, or else refuses the request. */
   lookUp(replyTo: ReplyTo, work: Work, then: () => void): Promise<void>
+  /** Repeats a write that was answered without an event, so that its id is unused. */
+  askAgain(replyTo: ReplyTo, id: string): void
 }
 
-export function createAnswering({ position, onError }: QueueHost): Answering {
+export function createAnswering({ position, onError, onRequests }: TaskHost): Answering {
   const look = async (complete: Work, upTo: number): Promise<Data> => {
     // The lines of the current step are written first.
     await Promise.resolve()
     return readAgainIfMoved(() => complete(upTo))
   }
-  // Takes and parents must not wait behind the reads of those who wait for their jobs, and none waits behind an
-  // operator.
   const reads = createLookups(look)
-  const scans = createLookups(look)
-  const lookupsOf = new Map<string, typeof reads>([
-    [take.name, createLookups(look)],
-    [waitForSteps.name, createLookups(look)],
-    [searchJobs.name, scans],
-    [groupDead.name, scans],
-  ])
   const join = joinResends<Read & { park: Park | undefined }>()
 
-  const complete: Answering['complete'] = (replyTo, stale, work, park) => {
-    const { service } = replyTo.batch.requests[replyTo.index]!
-    const read = (): ReturnType<typeof join> =>
-      (lookupsOf.get(service) ?? reads).ask(work, position()).then(
-        (found) => ({ found, stale, park: park?.() }),
-        (error: Error) => Promise.reject(stale && error instanceof Refused ? new Refused(UNCERTAIN) : error),
+  const completeIn =
+    (lane: typeof reads, joinsResends: boolean): Complete =>
+    (replyTo, stale, work, park) => {
+      const read = (): ReturnType<typeof join> =>
+        lane.ask(work, position()).then(
+          (found) => ({ found, stale, park: park?.() }),
+          (error: Error) => Promise.reject(stale && error instanceof Refused ? new Refused(UNCERTAIN) : error),
+        )
+      const reading = joinsResends ? join(replyTo, read) : read()
+      reading.then(
+        ({ found, ...first }) => {
+          if (found !== null && fits(replyTo, found)) return answerFound(replyTo, found, first.stale, first.park)
+          // The refusal must not be final, because jobs may have been leased.
+          found?.release()
+          answer(replyTo, { refusal: found === null ? BUSY : NO_ROOM })
+        },
+        (error: Error) => {
+          if (error instanceof Refused) return answer(replyTo, { refusal: error.refusal })
+          onError(error)
+          answer(replyTo, { refusal: UNREADABLE })
+        },
       )
-    // A repeated take may have lost jobs meanwhile.
-    const reading = service === take.name ? read() : join(replyTo, read)
-    reading.then(
-      ({ found, ...first }) => {
-        if (found !== null && fits(replyTo, found)) return answerFound(replyTo, found, first.stale, first.park)
-        // The refusal must not be final, because jobs may have been leased.
-        found?.release()
-        answer(replyTo, { refusal: found === null ? BUSY : NO_ROOM })
-      },
-      (error: Error) => {
-        if (error instanceof Refused) return answer(replyTo, { refusal: error.refusal })
-        onError(error)
-        answer(replyTo, { refusal: UNREADABLE })
-      },
-    )
-  }
+    }
 
   const lookUp: Answering['lookUp'] = async (replyTo, work, then) => {
     const found = await reads.ask(work, position()).catch(onError)
@@ -81,8 +98,33 @@ export function createAnswering({ position, onError }: QueueHost): Answering {
     found.release()
     then()
   }
-  return { complete, lookUp }
+
+  const askAgain: Answering['askAgain'] = (replyTo, id) => {
+    const { requests, caller, scope } = replyTo.batch
+    onRequests([
+      { ...requests[replyTo.index]!, replyTo, id, scope, stamp: 0, rights: caller?.rights ?? undefined, caller },
+    ])
+  }
+  return {
+    complete: completeIn(reads, true),
+    createLane: (options) => completeIn(createLookups(look), options?.joinsResends ?? true),
+    lookUp,
+    askAgain,
+  }
 }
+
+/** Makes a completer for a request that names a queue. It refuses the request if that queue has gone meanwhile. */
+export const withQueue =
+  <Answer>(
+    state: QueueState,
+    reply: (replyTo: ReplyTo, queue: Queue, data: Answer, stale: boolean) => void,
+  ): Completer<Answer> =>
+  (replyTo, data, stale) => {
+    const queue = findQueue(state, queueNameOf(replyTo))
+    if (queue === undefined) answer(replyTo, lacksQueue(queueNameOf(replyTo)))
+    else reply(replyTo, queue, data, stale)
+    return true
+  }
 
 export const fieldsOf = ({ batch, index }: ReplyTo): Data => batch.requests[index]!.data
 

@@ -2,7 +2,7 @@
 import { lastCountOf } from '../../services/queues/ages.ts'
 import { deadInLeases, deadKeepOf, expiredIn } from '../../services/queues/dead-expiry.ts'
 import { changedAt, drop } from '../../services/queues/manage.ts'
-import { readClock } from '../../services/queues/schedules/fire.ts'
+import { readClock } from '../../services/queues/request-hooks.ts'
 import type { Job, Queue } from '../../services/queues/types.ts'
 import type { ServerContext } from '../context.ts'
 import { Refused } from '../own-request.ts'

@@ -1,14 +1,12 @@
-/** Completes the answers to the reads of queues, jobs and steps. */
+/** Completes the answers to the reads of queues and jobs. */
 import { floorIn } from '../../compaction/manifest.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
-import { LIMITS } from '../../protocol/limits.ts'
 import type { Park } from '../../protocol/park.ts'
-import type { EndedSteps } from '../../protocol/steps.ts'
 import { isDead } from '../../services/queues/attempts.ts'
 import { viewInBacklog } from '../../services/queues/backlog.ts'
 import { hasErased } from '../../services/queues/erased.ts'
-import { findQueue, lacksQueue } from '../../services/queues/fields.ts'
+import { hasLink } from '../../services/queues/job-hooks.ts'
 import { QUEUES_LOG } from '../../services/queues/logs.ts'
 import type { EndedJobs } from '../../services/queues/reads/job-history.ts'
 import { isClosedIn, type JobHistory } from '../../services/queues/reads/job-history.ts'
@@ -28,23 +26,26 @@ import {
 } from '../../services/queues/reads/reads.ts'
 import { readResults } from '../../services/queues/reads/results.ts'
 import type { Queue } from '../../services/queues/types.ts'
-import { hasLink } from '../../services/queues/waits/shelving.ts'
-import { loseSteps, waitForSteps } from '../../services/queues/workflows/wait.ts'
 import type { ServiceTypes } from '../../services/types.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
 import { Refused } from '../own-request.ts'
-import { type Answering, type Completer, type Completers, fieldsOf, queueNameOf, waitOf } from './answering.ts'
+import {
+  type Answering,
+  type AnyCompleting,
+  type Completer,
+  completing,
+  fieldsOf,
+  waitOf,
+  withQueue,
+} from './answering.ts'
 import { mayListBacklog, pageWithBacklog } from './backlog.ts'
 import { floorOf, type KnownJob } from './completion.ts'
 import { readDeadGroups } from './dead-groups.ts'
-import { type AskedJob, completeResults, completeSteps } from './results.ts'
+import { addWaitsFor, MAX_WAITS_LISTED } from './hooks.ts'
+import { type AskedJob, completeResults } from './results.ts'
 import { search } from './search.ts'
 import type { QueueTasks, TaskHost } from './tasks.ts'
-import { addWaitsFor, MOST_SHOWN } from './waits/reader.ts'
-
-/** How often a parent is told of a deadlock, or of a step whose last lease has run out, ms. */
-const REPEAT_MS = 1000
 
 const BEHIND = refuse('unavailable', 'this server may not know of the newest erasures; try again', 'uncertain')
 
@@ -52,9 +53,11 @@ export function createReadReplies(
   { time }: ServerContext,
   host: TaskHost,
   { troubles }: QueueTasks,
-  { complete }: Answering,
-): Completers {
+  { complete, createLane }: Answering,
+): AnyCompleting[] {
   const { state, files, position, completion, waking } = host
+  // No other read waits behind an operator's long search.
+  const completeScan = createLane()
 
   /** The lines that are gone do not say whether they were of this job. */
   const lacksJob = (queue: Queue, n: number, found: 'erased' | null): Refusal => {
@@ -92,7 +95,7 @@ export function createReadReplies(
       const jobHistory = await completion.job(seen, known, steps, upTo)
       if (jobHistory === null || jobHistory === 'erased') throw new Refused(lacksJob(queue, n, jobHistory))
       checkReadsLarge(replyTo, [jobHistory as JobHistory])
-      await addWaitsFor(readingFor(replyTo), queue, jobHistory as JobHistory, MOST_SHOWN.ofJob)
+      await addWaitsFor(readingFor(replyTo), queue, jobHistory as JobHistory, MAX_WAITS_LISTED.ofJob)
       // Only the files know that an urgent job behind the backlog is closed.
       if (isClosedIn(jobHistory as JobHistory)) park = undefined
       const isInBacklog = known.is === 'unloaded' && jobHistory.state === 'waiting'
@@ -147,7 +150,7 @@ export function createReadReplies(
     }
     complete(replyTo, stale, async (upTo) => {
       const whole = await readPage(upTo)
-      for (const job of whole.jobs) await addWaitsFor(readingFor(replyTo), queue, job, MOST_SHOWN.inList)
+      for (const job of whole.jobs) await addWaitsFor(readingFor(replyTo), queue, job, MAX_WAITS_LISTED.inList)
       return whole
     })
   }
@@ -157,33 +160,13 @@ export function createReadReplies(
     if (refused !== null) return answer(replyTo, refused)
     const { text, before } = fieldsOf(replyTo) as ServiceTypes['queue:search']['request']
     const see = (n: number): AskedJob => askedJob(queue, n, time.agreed())
-    complete(replyTo, false, () => search({ files, completion, queue, see, position }, text, before ?? null))
+    completeScan(replyTo, false, () => search({ files, completion, queue, see, position }, text, before ?? null))
   }
 
   const replyToDead = (replyTo: ReplyTo, queue: Queue, _: Data, stale: boolean): void =>
-    complete(replyTo, stale, () =>
+    completeScan(replyTo, stale, () =>
       readDeadGroups(completion, queue, Number(fieldsOf(replyTo).after ?? 0), time.agreed(), position()),
     )
-
-  const replyToParent = (replyTo: ReplyTo, queue: Queue, data: EndedSteps, stale: boolean): void => {
-    const { n, lease, after } = fieldsOf(replyTo)
-    if (data.after === Number(after ?? 0)) {
-      // What `after` does not count is in every answer, so it must not end the wait at once.
-      const waitMs = Math.min(waitOf(replyTo), data.ended.length > 0 || data.deadlock ? REPEAT_MS : LIMITS.waitMs)
-      const parent = { queue, n: Number(n), lease: Number(lease), after: data.after }
-      return answer(replyTo, {
-        data,
-        stale,
-        ...(waitMs > 0 && { park: waking.parkParent(parent, waitMs, time.agreed()) }),
-      })
-    }
-    complete(replyTo, stale, async (upTo) => {
-      const { reply, lost } = await completeSteps(completion, state, data, upTo)
-      checkReadsLarge(replyTo, reply.ended)
-      if (lost.length > 0) await host.ask(loseSteps.name, { queue: queue.name, steps: lost })
-      return reply
-    })
-  }
 
   const replyToQueues: Completer<QueuePage> = (replyTo, page, stale) => {
     if (fieldsOf(replyTo).details !== true) return false
@@ -196,28 +179,18 @@ export function createReadReplies(
     return true
   }
 
-  const withQueue =
-    <Answer>(reply: (replyTo: ReplyTo, queue: Queue, data: Answer, stale: boolean) => void): Completer<Answer> =>
-    (replyTo, data, stale) => {
-      const queue = findQueue(state, queueNameOf(replyTo))
-      if (queue === undefined) answer(replyTo, lacksQueue(queueNameOf(replyTo)))
-      else reply(replyTo, queue, data, stale)
-      return true
-    }
-
-  return {
-    [listQueues.name]: replyToQueues,
-    [listJobs.name]: withQueue(replyToJobs),
-    [searchJobs.name]: withQueue(replyToSearch),
-    [groupDead.name]: withQueue(replyToDead),
-    [readJob.name]: withQueue(replyToJob),
-    [readResults.name]: withQueue(replyToResults),
-    [waitForSteps.name]: withQueue(replyToParent),
-  }
+  return [
+    completing(listQueues, replyToQueues),
+    completing(listJobs, withQueue(state, replyToJobs)),
+    completing(searchJobs, withQueue(state, replyToSearch)),
+    completing(groupDead, withQueue(state, replyToDead)),
+    completing(readJob, withQueue(state, replyToJob)),
+    completing(readResults, withQueue(state, replyToResults)),
+  ]
 }
 
 /** H6: an older program would take a large result for none. @throws {Refused} */
-function checkReadsLarge(replyTo: ReplyTo, jobs: readonly Pick<JobHistory, 'n' | 'large'>[]): void {
+export function checkReadsLarge(replyTo: ReplyTo, jobs: readonly Pick<JobHistory, 'n' | 'large'>[]): void {
   const job = fieldsOf(replyTo).large === true ? undefined : jobs.find(({ large }) => large !== undefined)
   if (job === undefined) return
   const why = `the result of job ${job.n} has ${job.large!.bytes} bytes; this client must be upgraded to read it`

@@ -3,13 +3,9 @@ import type { Data } from '../../protocol/envelope.ts'
 import type { Refusal } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { bytesOfPayload, Payload } from '../../protocol/payload/payload.ts'
-import type { EndedStep, EndedSteps, EndedWait } from '../../protocol/steps.ts'
-import type { EndedJob, EndedJobs } from '../../services/queues/reads/job-history.ts'
-import { errorIn, type JobHistory } from '../../services/queues/reads/job-history.ts'
-import type { Queue, QueueState } from '../../services/queues/types.ts'
-import { sourceOf } from '../../services/queues/workflows/wait.ts'
+import type { EndedJob, EndedJobs, JobHistory } from '../../services/queues/reads/job-history.ts'
+import type { Queue } from '../../services/queues/types.ts'
 import type { Completion, KnownJob } from './completion.ts'
-import { createWaitReader } from './waits/reader.ts'
 
 const ENTRY_BYTES = 32
 /** Each search may read from the disk, and other requests wait for their turn meanwhile. */
@@ -22,10 +18,11 @@ type Found = Pick<JobHistory, 'state' | 'result' | 'large' | 'error'> | 'erased'
 type Result = Pick<EndedJob, 'result' | 'large'>
 
 /** The field with the result, if there is one. */
-const resultIn = ({ result, large }: Result): Result => (large ? { large } : result === undefined ? {} : { result })
+export const resultIn = ({ result, large }: Result): Result =>
+  large ? { large } : result === undefined ? {} : { result }
 
 /** Jobs that have ended together share a line, so the line that is read for one job also serves the others. */
-class ResultReader {
+export class ResultReader {
   readonly #completion: Completion
   readonly #position: number
   #hidden = new Set<number>()
@@ -127,53 +124,4 @@ export async function completeResults(
     ended.push(entry)
   }
   return { ended }
-}
-
-/** @returns the answer, which may end early, and the steps that turn out to have no result */
-export async function completeSteps(
-  completion: Completion,
-  { queues }: QueueState,
-  reply: EndedSteps,
-  position: number,
-): Promise<{ reply: EndedSteps; lost: number[] }> {
-  const numbers = reply.ended.map(({ n }) => n)
-  const reader = await ResultReader.open(completion, numbers, position)
-  const searchAdopted = async (n: number, name: string): Promise<EndedStep> => {
-    const queue = queues.byName.get(name)
-    const seen = { n, channel: name, state: 'done', attempt: 0 } as JobHistory
-    const job = queue && (await reader.search({ seen, known: { queue, lease: 0, is: 'closed' } }))
-    if (job == null || job === 'erased') return { n, state: 'erased' }
-    return job.state === 'done' ? { n, state: 'done', ...resultIn(job) } : { n, state: 'dropped' }
-  }
-  const complete = async (entry: EndedStep): Promise<EndedStep> => {
-    const { n, state } = entry
-    const { queue, line: at } = sourceOf(entry)
-    if (reader.isHidden(n)) return { n, state: 'erased' }
-    if (at === 0) return state === 'done' ? searchAdopted(n, queue) : entry
-    const line = await reader.lineAt(at)
-    if (state === 'dead') return { n, state, error: (line && errorIn(line, n)) ?? 'its error was erased' }
-    return line === null ? { n, state: 'erased' } : { n, state, ...reader.resultOf(n) }
-  }
-
-  const ended: EndedStep[] = []
-  const lost: number[] = []
-  const waits: EndedWait[] = []
-  const readWait = createWaitReader(completion, position)
-  const endOf = (entry: EndedStep | EndedWait): number => ('kind' in entry ? entry : sourceOf(entry)).end
-  const upTo = (after: number) => ({ reply: { ...reply, ended, ...(reply.waits && { waits }), after }, lost })
-  for (const entry of [...reply.ended, ...(reply.waits ?? [])].sort((a, b) => endOf(a) - endOf(b))) {
-    if ('kind' in entry) {
-      const wait = await readWait(entry)
-      if (!reader.admits({ result: wait.value, error: wait.name })) return upTo(entry.end - 1)
-      waits.push(wait)
-      continue
-    }
-    const whole = await complete(entry)
-    if (!reader.admits(whole)) return upTo(endOf(entry) - 1)
-    if (entry.end !== undefined) whole.end = entry.end
-    if (entry.state === 'done' && whole.state !== 'done') lost.push(entry.n)
-    if (whole.large !== undefined) whole.queue = sourceOf(entry).queue
-    ended.push(whole)
-  }
-  return upTo(reply.after)
 }

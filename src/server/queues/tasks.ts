@@ -1,4 +1,8 @@
-/** The work for queues that needs no request. */
+/**
+ * The background tasks of the queues: the work that needs no request, such as loading backlogs and waking long polls.
+ * This file has the ordered list of all tasks, including those of the features, and calls them after each step of the
+ * core and on a timer.
+ */
 
 import type { ClientRequest } from '../../core/types.ts'
 import { CONTAINER_BYTES } from '../../platform/base/memory.ts'
@@ -16,17 +20,13 @@ import type { ServerContext } from '../context.ts'
 import { type ChainReplies, createChainReplies } from './chains.ts'
 import type { Completion, Files } from './completion.ts'
 import { watchDeadExpiry } from './dead-expiry.ts'
-import { watchIdleUploads } from './idle-uploads.ts'
-import { Namesakes } from './listeners/namesakes.ts'
+import { Namesakes } from './hooks.ts'
 import { createLoader, type QueueHost } from './loader.ts'
 import { createMemoryFitter, createRingFitter, hasManyJobs } from './memory.ts'
 import { measureQueues } from './metrics.ts'
 import { probe } from './probe.ts'
-import { createReporter } from './reports/reporter.ts'
-import { startFiring } from './schedules/firing.ts'
 import { createSweeper } from './sweeper.ts'
 import { watchTroubles } from './troubles.ts'
-import { createLeaseExpiry } from './waits/lease-expiry.ts'
 
 export type TaskHost = QueueHost & {
   app: Application
@@ -43,7 +43,7 @@ export type TaskHost = QueueHost & {
 }
 
 /** A task has only the members that it needs. */
-type Task = {
+export type Task = {
   /** After each step of the core, when all its effects are carried out. */
   stepDone?(): void
   /** After that, if the step has applied events, with the queues that have changed. */
@@ -66,18 +66,16 @@ export type QueueTasks = {
 }
 
 export function startQueueTasks(
-  { jobsInMemory, extraDelayedJobs, time, clock, logger, keyList }: ServerContext,
+  { jobsInMemory, extraDelayedJobs, time, clock, logger }: ServerContext,
   host: TaskHost,
+  tasksOfFeatures: readonly Task[],
 ): QueueTasks {
   const { state, completion, waking, intake, position } = host
   const now = (): number => time.agreed()
   const chains = createChainReplies()
   const loader = createLoader(host)
   const sweeper = createSweeper({ ...host, erasedAmong: (jobs) => completion.erasedAmong(jobs, position()) })
-  const firing = startFiring({ ...host, now, logger, keyList })
-  const reporter = createReporter({ ...host, now })
   const deadExpiry = watchDeadExpiry({ ...host, logger, now })
-  const idleUploads = watchIdleUploads(host)
   const namesakes = new Namesakes(state)
   const troubles = watchTroubles(state, now, (n) => completion.messageAt(n, position()), namesakes, logger)
   measureQueues(state, troubles.watch, now)
@@ -106,22 +104,15 @@ export function startQueueTasks(
 
   const tasks: readonly Task[] = [
     { stepDone: chains.look },
-    firing,
-    idleUploads,
+    { tick: lookForOutage, needsTicks: () => leasingQueues(state.queues).size > 0 },
+    { tick: loader.review },
+    ...tasksOfFeatures,
     { stepDone: () => fitToMemory(state.queues) },
     { stepDone: () => fitHeapGrowth(hasManyJobs(state.queues)) },
     { stepDone: () => fitRing(state.queues) },
     { stepDone: () => hasQueues() && startTicks(), stop: stopTicks },
     { stepDone: () => hasQueues() && sweeper.look() },
     troubles,
-    { tick: lookForOutage, needsTicks: () => leasingQueues(state.queues).size > 0 },
-    { tick: createLeaseExpiry(host, now) },
-    { tick: loader.review },
-    {
-      changed: reporter.look,
-      tick: () => reporter.look(leasingQueues(state.queues)),
-      needsTicks: () => !reporter.isIdle,
-    },
     { changed: deadExpiry.look, stop: deadExpiry.stop },
     { changed: loader.look },
     // This comes last, because `wakes` clears the changes.

@@ -5,7 +5,7 @@ import type { QueuePage } from '../../services/queues/reads/reads.ts'
 import { createWatch, LOOK_MS, type Watch } from '../../services/queues/troubles/watch.ts'
 import type { QueueState, RouteState } from '../../services/queues/types.ts'
 import type { ServerContext } from '../context.ts'
-import { findDelayQueues } from './listeners/delay-queues.ts'
+import { findDelayQueues } from './hooks.ts'
 import type { Namesakes } from './listeners/namesakes.ts'
 
 const UNTAKEN = 'idle workers have left a ready job untaken for a minute; compasso doctor says what helps'

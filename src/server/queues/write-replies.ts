@@ -3,7 +3,6 @@ import type { Data } from '../../protocol/envelope.ts'
 import { STOCK_VALID_MS } from '../../protocol/stock.ts'
 import type { Keeps } from '../../protocol/storage.ts'
 import { mayHaveStock } from '../../services/queues/ahead.ts'
-import { type BacklogQuestion, backlogQuestionIn } from '../../services/queues/backlog-question.ts'
 import { findQueue } from '../../services/queues/fields.ts'
 import { drop, retry } from '../../services/queues/manage.ts'
 import { purge } from '../../services/queues/purge.ts'
@@ -11,18 +10,18 @@ import { setQueue } from '../../services/queues/set.ts'
 import { nextChange, type Taken, take, unusedId } from '../../services/queues/take.ts'
 import { NAMESAKE_REMEDY } from '../../services/queues/troubles/list.ts'
 import type { Queue } from '../../services/queues/types.ts'
-import { signal } from '../../services/queues/waits/signal.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
 import {
   type Answering,
+  type AnyCompleting,
   type Completer,
-  type Completers,
+  completing,
   fieldsOf,
   queueNameOf,
-  UNCERTAIN,
   waitOf,
 } from './answering.ts'
+import { confirmingBacklog } from './backlog-question.ts'
 import type { QueueTasks, TaskHost } from './tasks.ts'
 
 /** How long a `take` that finds no job waits for the loads of its queue, ms. The broker repeats a slower one. */
@@ -40,9 +39,13 @@ export function createWriteReplies(
   { time, warn }: ServerContext,
   host: TaskHost,
   { loader, sweeper, namesakes }: QueueTasks,
-  { complete, lookUp }: Answering,
-): Completers {
+  answering: Answering,
+): AnyCompleting[] {
   const { state, completion, waking, ownRequests } = host
+  // A take must not wait behind the reads of those who wait for their jobs. One that is sent again reads anew, because
+  // its lease may have lost jobs meanwhile.
+  const complete = answering.createLane({ joinsResends: false })
+  const replyAfterLookup = confirmingBacklog({ ...host, ...answering })
   const hasWaited = new WeakSet<ReplyTo>()
 
   const parkTake = (replyTo: ReplyTo, queue: Queue, empty: Data, stale: boolean): void => {
@@ -70,40 +73,7 @@ export function createWriteReplies(
     const isIdle = (): boolean => nextChange(queue, time.agreed()) > time.agreed()
     while (isIdle() && performance.now() < until && (await loader.awaited(queue)));
     if (isIdle()) return parkTake(replyTo, queue, data, stale)
-    askAgain(replyTo, id)
-  }
-
-  const changeAfterLookup = async (replyTo: ReplyTo, { id, queue, jobs, confirm }: BacklogQuestion): Promise<void> => {
-    replyTo.batch.handBack = null
-    const work = async (upTo: number): Promise<Data> => {
-      // A loaded job may be urgent, or older than its channel's policy allows.
-      const loaded = jobs.filter((n) => queue.jobs.has(n)).sort((a, b) => a - b)
-      const erased = await completion.erasedAmong(loaded, upTo)
-      const unloaded = await completion.backlogAmong(
-        queue,
-        jobs.filter((n) => !loaded.includes(n)),
-        upTo,
-      )
-      confirm(new Set([...unloaded, ...loaded.filter((n) => !erased.includes(n))]))
-      return {}
-    }
-    await lookUp(replyTo, work, () => askAgain(replyTo, id))
-  }
-
-  /** For a write that was answered without an event, so that its id is unused. */
-  const askAgain = (replyTo: ReplyTo, id: string): void => {
-    const { requests, caller } = replyTo.batch
-    host.onRequests([
-      {
-        ...requests[replyTo.index]!,
-        replyTo,
-        id,
-        scope: replyTo.batch.scope,
-        stamp: 0,
-        rights: caller?.rights ?? undefined,
-        caller,
-      },
-    ])
+    answering.askAgain(replyTo, id)
   }
 
   const replyToTake: Completer<Taken> = (replyTo, data, stale) => {
@@ -133,14 +103,6 @@ export function createWriteReplies(
     return true
   }
 
-  const replyAfterLookup: Completer<Data> = (replyTo, data, stale) => {
-    const question = backlogQuestionIn(data)
-    if (question === undefined) return false
-    if (stale) answer(replyTo, { refusal: UNCERTAIN })
-    else void changeAfterLookup(replyTo, question)
-    return true
-  }
-
   const replyToSet: Completer<{ keeps?: Keeps }> = (replyTo, data, stale) => {
     const { queue, keep_ms, keep_bytes, paused } = fieldsOf(replyTo)
     if (data.keeps?.by === 'default') warn(DEFAULT_APPLIES, { queue, keep_ms })
@@ -149,12 +111,11 @@ export function createWriteReplies(
     return paused === true && replyAfterStock(replyTo, data, stale)
   }
 
-  return {
-    [take.name]: replyToTake,
-    [setQueue.name]: replyToSet,
-    [purge.name]: replyAfterStock,
-    [signal.name]: replyAfterLookup,
-    [retry.name]: replyAfterLookup,
-    [drop.name]: (...reply) => replyAfterLookup(...reply) || replyAfterStock(...reply),
-  }
+  return [
+    completing(take, replyToTake),
+    completing(setQueue, replyToSet),
+    completing(purge, replyAfterStock),
+    completing(retry, replyAfterLookup),
+    completing(drop, (...reply) => replyAfterLookup(...reply) || replyAfterStock(...reply)),
+  ]
 }

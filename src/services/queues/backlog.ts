@@ -1,11 +1,11 @@
 /** Q59: the jobs that were dropped or retried while they were only in the files. The queue obeys when it loads them. */
 
 import type { Data } from '../../protocol/envelope.ts'
+import { closeStep } from './job-hooks.ts'
 import { isUrgentLine } from './message.ts'
 import { NO_JOB } from './packing/packed-jobs.ts'
 import { Table } from './packing/table.ts'
 import type { Marks, Queue, Queues } from './types.ts'
-import { closeStep } from './workflows/links.ts'
 
 export const createMarks = (): Marks => ({ dropped: new Table(), retried: new Table() })
 

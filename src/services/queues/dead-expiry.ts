@@ -1,8 +1,8 @@
 /** Q60: which dead jobs have outlived `dead_keep_ms`. They go by an ordinary `queue.drop`. */
 import { LIMITS } from '../../protocol/limits.ts'
 import { isDead } from './attempts.ts'
+import { countExhausted } from './job-hooks.ts'
 import { heldBy } from './jobs.ts'
-import { countExhausted } from './listeners/lineup.ts'
 import { changedAt } from './manage.ts'
 import { DEAD, type Job, type Queue, type QueueState } from './types.ts'
 

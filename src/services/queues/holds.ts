@@ -3,10 +3,10 @@
 import { PIECES_LOG } from '../../protocol/large.ts'
 import type { Holds } from '../../protocol/storage.ts'
 import { PUBLICATIONS } from '../publication.ts'
+import { visitLinks } from './job-hooks.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { PACKED_STATES } from './packing/packed-jobs.ts'
 import type { Queue, QueueState } from './types.ts'
-import { visitLinks } from './waits/shelving.ts'
 
 /** In no particular order, which is quicker. */
 function visitJobs({ jobs }: Queue, visit: (n: number, failedAt: number, lastLine: number) => void): void {

@@ -14,18 +14,13 @@ import { markDropped, markRetried, mayBeInBacklog } from './backlog.ts'
 import { askFiles, confirmedFor } from './backlog-question.ts'
 import { isBehind } from './feed.ts'
 import { findQueue, jobField, lacksQueue, listOf, noQueue, queueField } from './fields.ts'
+import { countExhausted, noteDeleted } from './job-hooks.ts'
 import { closeJob, restartJob } from './jobs.ts'
 import { leasedAtDrop, noteDrop } from './leased-drops.ts'
-import { DELETE_FENCES } from './listeners/fences.ts'
-import { countExhausted } from './listeners/lineup.ts'
 import { QUEUES_LOG } from './logs.ts'
-import { endKeyHold } from './postpone.ts'
+import { afterRetry, DELETE_FENCES, forgetRevival, retrySteps, runsSinceRevival, wasRevived } from './request-hooks.ts'
 import { endLeases } from './take.ts'
 import type { Job, Queue, QueueEvent, QueueState, Queues } from './types.ts'
-import { retrySteps } from './workflows/cascade.ts'
-import { forgetRevival, wasRevived } from './workflows/first-retry.ts'
-import { noteDeleted } from './workflows/links.ts'
-import { reviveAncestors, runsSinceRevival } from './workflows/revival.ts'
 
 const schema = z.object({
   queue: queueField,
@@ -145,9 +140,7 @@ export function applyRetry(event: QueueEvent, queue: Queue, all: Queues, level: 
     retrySteps(all, queue, job, event)
   }
   for (const n of [...numbers, ...(Array.isArray(revived) ? revived : [])]) forgetRevival(all, queue, n)
-  for (const { key } of jobs) endKeyHold(queue, key, event.now)
-  // This comes last, because `retrySteps` would pass over a revived job.
-  for (const { n } of jobs) if (queue.steps.has(n)) reviveAncestors(all, n, event, level)
+  afterRetry(all, queue, jobs, event, level)
   return null
 }
 

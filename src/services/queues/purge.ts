@@ -6,13 +6,13 @@ import { termField } from '../terms.ts'
 import { backlogSize } from './backlog.ts'
 import { setLoaded } from './feed.ts'
 import { findQueue, lacksQueue, noQueue, queueField } from './fields.ts'
+import { noteClosed } from './job-hooks.ts'
 import { closeJob } from './jobs.ts'
-import { keepLeasesOfTerm, madeField } from './listeners/fences.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { NO_JOB } from './packing/packed-jobs.ts'
+import { keepLeasesOfTerm, madeField } from './request-hooks.ts'
 import { endLeases, leasesToEnd } from './take.ts'
 import { DEAD, LEASED, type Queue, type QueueEvent, type QueueState, type Queues } from './types.ts'
-import { noteClosed } from './workflows/links.ts'
 
 /**
  * @contract queue.purge

@@ -3,7 +3,7 @@
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { EARLIER_CAPACITY } from '../capacity.ts'
-import { countExhausted } from './listeners/lineup.ts'
+import { countExhausted } from './job-hooks.ts'
 import type { Job, Queue, QueueState, Queues } from './types.ts'
 
 export type MemoryState = Pick<QueueState, 'queues' | 'level'>

@@ -5,9 +5,8 @@
  * No event can make an assertion fail, not even that of a faulty server: its `apply` refuses such an event first.
  */
 
+import { inMemoryOfKey, isKeyHeld, updateLinks, wakeKey } from './job-hooks.ts'
 import type { KeySlots } from './key-slots.ts'
-import { isKeyHeld } from './keys/held-keys.ts'
-import { inMemoryOfKey, wakeKey } from './keys/order.ts'
 import { isUrgent } from './message.ts'
 import { isPacked } from './packing/packed-jobs.ts'
 import {
@@ -23,7 +22,6 @@ import {
   READY,
   TIMED,
 } from './types.ts'
-import { updateLinks } from './workflows/links.ts'
 
 const NAMES = { READY, TIMED, BLOCKED, LEASED, DEAD, CLOSED, DETACHED }
 

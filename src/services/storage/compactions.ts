@@ -67,7 +67,7 @@ export function applyProposal(n: number, body: Data, state: ErasableState): Erro
     erasure.upTo = n
     if (state.level >= LEVELS.safeDeletion) state.barrier = Math.max(state.barrier, erasure.n)
     forgetAgain(state, erasure.subject!, data.now)
-    forgetUploads(state.queues.uploads, erasure)
+    forgetUploads(state.queues.uploads, erasure.subject!, erasure.byUser === true)
   }
   return null
 }

@@ -97,7 +97,7 @@ export function applyErase(n: number, now: number, body: Data, state: ErasableSt
   if (!hasRoomFor(state.storage, byUser)) return 'full'
   state.storage.open.push({ n, time: now, kind: data.kind, subject: data, upTo: 0, ...(byUser && { byUser }) })
   forget(state, data, now)
-  forgetUploads(state.queues.uploads, state.storage.open.at(-1)!)
+  forgetUploads(state.queues.uploads, data, byUser)
   return null
 }
 

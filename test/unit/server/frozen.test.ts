@@ -24,12 +24,21 @@ const READERS =
 /** The member `apply` of an object, with all lines that are indented further; or as part of a line. */
 const APPLY = /^( +)apply\b.*(?:\n\1 .*)*|(?<=[{,] )apply(?:: \w+)?(?=,| \})/gm
 
+/**
+ * The members of a feature's entry that list its services. Only requests reach them, although `apply` uses the entry.
+ */
+const SERVICES_OF_ENTRY = /^ {2}(services|internalServices|server): .*(?:\n {3}.*)*/gm
+
+const withoutServicesOfEntry = (one: Declaration): Declaration =>
+  /^services\/queues\/\w+\/index$/.test(one.file) ? { ...one, code: one.code.replace(SERVICES_OF_ENTRY, '') } : one
+
 const isOfRequests = ({ file, name }: Declaration): boolean =>
   file === 'services/schema' || /^((SERVED_|STORAGE_)?LIMITS|check(Name|Id|Text|Request)|isServedName)\d*$/.test(name)
 
 test('no apply, and no reader of lines or state, uses a limit or a check of requests', async () => {
-  const all = await readDeclarations(ENTRIES)
-  const services = all.filter(({ file }) => file.startsWith('services/'))
+  const declarations = await readDeclarations(ENTRIES)
+  const all = declarations.map(withoutServicesOfEntry)
+  const services = declarations.filter(({ file }) => file.startsWith('services/'))
   const applies = services.flatMap((one) => (one.code.match(APPLY) ?? []).map((code) => ({ ...one, code })))
   assert.ok(applies.length > app.folds.size, 'the search finds the apply of each log, and that of the watch')
   assert.notDeepEqual(

@@ -1,4 +1,8 @@
-/** Recognises the AMQP queues in which messages wait for their TTL to end, and then move on as dead letters. */
+/**
+ * Recognises the AMQP queues in which messages wait for their TTL to end, and then move on as dead letters. Such a
+ * *delay queue* has no consumers on purpose, so the watch for troubles must not report it. The queue's AMQP arguments
+ * are in the *routes*, a map of JSON texts that the AMQP listener keeps in the state.
+ */
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Queue, RouteState } from '../../../services/queues/types.ts'
 
@@ -25,7 +29,7 @@ export function findDelayQueues(
     const hasTtl = channels.get(queue.channel.name)
     const n = queue.ready.first?.n
     if (hasTtl !== false || n === undefined) return hasTtl === true
-    // The last head's answer holds until this one is read.
+    // The answer for the previous first job applies until this job has been read.
     const head = heads.get(queue) ?? { n: 0, expires: false }
     if (head.n !== n)
       metaOf(n).then(

@@ -1,14 +1,15 @@
 /**
  * With ACCESS=passwords, an AMQP queue gets a hashed native name if a client without a login has set up its own name
  * (A11 of server/accounts). That client's workers then get none of its messages, and no error. This finds such queues,
- * so that the workers can be warned. The warning reveals only that a name which they know is taken.
+ * which have a hidden *namesake*, so that the workers can be warned. The warning reveals only that a name which they
+ * know is taken.
  */
 import { hashed } from '../../../platform/text/amqp-names.ts'
 import { spellingOf } from '../../../services/look-alikes.ts'
 import type { Queue, QueueState } from '../../../services/queues/types.ts'
 
 /** Beyond this number of workers of one queue, each is warned again. */
-const MOST_WARNED = 1000
+const MAX_WARNED = 1000
 
 export class Namesakes {
   readonly #state: QueueState
@@ -43,7 +44,7 @@ export class Namesakes {
   isFirstWarning(queue: Queue, worker: unknown): boolean {
     const warned = this.#warned.get(queue) ?? new Set<unknown>()
     if (warned.has(worker)) return false
-    if (warned.size >= MOST_WARNED) warned.clear()
+    if (warned.size >= MAX_WARNED) warned.clear()
     this.#warned.set(queue, warned.add(worker))
     return true
   }

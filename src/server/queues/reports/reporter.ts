@@ -1,4 +1,8 @@
-/** Reads the errors of dead jobs, and has them reported. services/queues/deaths.ts ensures that this happens once. */
+/**
+ * The background task that reports dead jobs. A queue with `dead_to` notes each death in its state. This task reads the
+ * errors of those jobs from the files, and makes a request that publishes one message for each. All servers run the
+ * task, and services/queues/reports/report.ts ensures that only one of their requests counts.
+ */
 import { fatalLeases, type Report, reportDeaths, reportOf } from '../../../services/queues/deaths.ts'
 import { errorIn } from '../../../services/queues/reads/job-history.ts'
 import { type Death, EXPIRED, type Queue } from '../../../services/queues/types.ts'
@@ -7,8 +11,8 @@ import { Refused } from '../../own-request.ts'
 import type { Completion } from '../completion.ts'
 import type { QueueHost } from '../loader.ts'
 
-/** The server that made a queue's last event reports at once. The others wait so long, as any does after a failure. */
-const PATIENCE_MS = 1000
+/** The server that made a queue's last event reports at once. The others wait this long, as all do after a failure. */
+const REPORT_DELAY_MS = 1000
 const QUEUES_AT_ONCE = 4
 const DEATHS_AT_ONCE = 200
 /** The error of a job whose line of `finish` has gone with the erasure of another job. */
@@ -59,14 +63,14 @@ export function createReporter(options: ReporterOptions): Reporter {
     running.delete(queue)
     // Other queues come first now.
     planned.delete(queue)
-    planned.set(queue, { follows, at: performance.now() + PATIENCE_MS })
+    planned.set(queue, { follows, at: performance.now() + REPORT_DELAY_MS })
     look([queue])
   }
 
   const look = (queues: Iterable<Queue>): void => {
     for (const queue of queues) {
       if (!isWanted(queue) || planned.get(queue)?.follows === queue.deaths!.n) continue
-      const waitMs = queue.lastEventBy === rank ? 0 : PATIENCE_MS
+      const waitMs = queue.lastEventBy === rank ? 0 : REPORT_DELAY_MS
       planned.set(queue, { follows: queue.deaths!.n, at: performance.now() + waitMs })
     }
     for (const [queue, { at }] of planned) {

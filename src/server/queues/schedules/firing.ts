@@ -1,17 +1,21 @@
-/** Looks at the schedules every second, and when one is due. schedules/firing.ts of the services decides what to do. */
+/**
+ * The timer that fires schedules, which means that it adds their jobs. It checks the schedules every second, and when
+ * the next one is due. services/queues/schedules/firing.ts decides which requests a check makes; this file only decides
+ * when to check.
+ */
 import { createFiring } from '../../../services/queues/schedules/firing.ts'
 import type { ServerContext } from '../../context.ts'
 import { Refused } from '../../own-request.ts'
 import type { QueueHost } from '../loader.ts'
 import { judgeOwners } from './owners.ts'
 
-/** The least time between two looks, and the most, which limits the delay after a step of the clock. In ms. */
+/** The shortest time between two checks, and the longest, which limits the delay after a step of the clock. In ms. */
 const SOONEST_MS = 20
 const LATEST_MS = 1000
-/** The pause after a request has failed, and between looks while a schedule waits for other servers. */
+/** The pause after a request has failed, and between checks while a schedule waits for other servers. */
 const AGAIN_MS = 200
-/** Thousands of schedules may stay due, because they wait. A pause is so many times as long as the look before it. */
-const PAUSE_PER_LOOK = 10
+/** Thousands of schedules may stay due, because they wait. A pause lasts this many times the check before it. */
+const PAUSE_PER_CHECK = 10
 
 export type FiringOptions = QueueHost & {
   rank: number
@@ -34,7 +38,7 @@ export function startFiring(options: FiringOptions): Firing {
   let timerAt = Number.POSITIVE_INFINITY
   let pauseMs = 0
   let isStopped = false
-  const look = createFiring({
+  const fireDueSchedules = createFiring({
     rank,
     ranks,
     state,
@@ -47,7 +51,7 @@ export function startFiring(options: FiringOptions): Firing {
       })
     },
   })
-  const plan = (whenDueMs: number): void => {
+  const planNextCheck = (whenDueMs: number): void => {
     const { byId, coming } = state.queues.schedules
     if (byId.size === 0 || isStopped) return
     const next = coming.first?.next ?? Number.POSITIVE_INFINITY
@@ -60,15 +64,15 @@ export function startFiring(options: FiringOptions): Firing {
   const run = (): void => {
     timerAt = Number.POSITIVE_INFINITY
     const began = performance.now()
-    if (canWrite()) look(now(), began)
-    pauseMs = Math.min(PAUSE_PER_LOOK * (performance.now() - began), LATEST_MS)
-    plan(AGAIN_MS)
+    if (canWrite()) fireDueSchedules(now(), began)
+    pauseMs = Math.min(PAUSE_PER_CHECK * (performance.now() - began), LATEST_MS)
+    planNextCheck(AGAIN_MS)
   }
   return {
     stepDone() {
       // A snapshot installation replaces the schedules.
       state.queues.schedules.standingOf = standingOf
-      plan(SOONEST_MS)
+      planNextCheck(SOONEST_MS)
     },
     stop() {
       isStopped = true

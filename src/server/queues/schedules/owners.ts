@@ -1,4 +1,8 @@
-/** Looks the owners of schedules up in this server's list of keys. */
+/**
+ * A schedule has an owner: the client's key with which it was set. It fires only while that key may still send to its
+ * channel. The list of keys is not part of the replicated state, so each server looks the owner up in its own list, and
+ * gets the owner's *standing*: allowed, retired, denied, removed or unknown.
+ */
 
 import type { ClientKey } from '../../../platform/keys/client-keys.ts'
 import type { KeyList } from '../../../platform/keys/list.ts'
@@ -7,7 +11,7 @@ import { ownerOf } from '../../../protocol/forwarding.ts'
 import { allows } from '../../../protocol/rights.ts'
 import type { Owner, Schedules, Standing } from '../../../services/queues/schedules/state.ts'
 
-/** Looking for a key that the list lacks reads files, so it is done only so often, ms. */
+/** Looking for a key that the list lacks reads files, so it is repeated only after this time. */
 const LOOK_AGAIN_MS = 1000
 
 /** @param list gives undefined until a broker has confirmed it. It is missing if clients need no keys. */
@@ -16,7 +20,8 @@ export function judgeOwners(list: (() => KeyList | undefined) | undefined): Sche
   const missedAt = new Map<string, number>()
   const find = (keys: KeyList, { name, key }: Owner): ClientKey | null => {
     if (performance.now() - (missedAt.get(key ?? name) ?? -LOOK_AGAIN_MS) < LOOK_AGAIN_MS) return null
-    const found = key === undefined ? keys.keys.find((one) => one.name === name) : keys.find(Buffer.from(key, 'hex'))
+    const found =
+      key === undefined ? keys.keys.find((listed) => listed.name === name) : keys.find(Buffer.from(key, 'hex'))
     if (found == null) missedAt.set(key ?? name, performance.now())
     return found ?? null
   }

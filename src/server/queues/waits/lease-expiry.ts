@@ -1,4 +1,8 @@
-/** Ends the leases of dead steps for their parents. services/queues/waits/expiry.ts says which. */
+/**
+ * Usually the next take ends a lease that has run out. But a step may have crashed its last worker in its last attempt,
+ * and its parent, which waits without a worker, would then never wake. This background task ends such leases.
+ * services/queues/waits/expiry.ts says which they are.
+ */
 import { leasingQueues } from '../../../services/queues/activity.ts'
 import { expireLeases, leasesToExpire } from '../../../services/queues/waits/expiry.ts'
 import { Refused } from '../../own-request.ts'

@@ -1,4 +1,8 @@
-/** Reads the names of waits and the values of signals, which only the files have. */
+/**
+ * A job may sleep or wait for a signal; each such *wait* has a name, and a signal also has a value. The state keeps
+ * only hashes and the positions of lines, so this file reads the names and values from the files: for the answer to
+ * `step:wait`, and for the field `waits_for` in the description of a job that waits without a worker (a *parked* job).
+ */
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { refuse } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
@@ -14,8 +18,8 @@ import { sourceOfWait } from '../../../services/queues/workflows/wait.ts'
 import { Refused } from '../../own-request.ts'
 import type { Completion } from '../completion.ts'
 
-/** The most entries of `waits_for`. Each takes a read. */
-export const MOST_SHOWN = { ofJob: 10, inList: 3 }
+/** The maximum number of entries in `waits_for`. Each takes a read. */
+export const MAX_WAITS_LISTED = { ofJob: 10, inList: 3 }
 
 const ERASED = refuse('lease_lost', 'the job was erased')
 
@@ -45,28 +49,31 @@ export async function addWaitsFor(
   reading: Reading,
   queue: Queue,
   job: Pick<OpenJob, 'n' | 'parked' | 'waits_for'>,
-  most: number,
+  max: number,
 ): Promise<void> {
   if (job.parked === undefined) return
-  const waits = openWaitsOf(queue, job.n).slice(-most)
+  const waits = openWaitsOf(queue, job.n).slice(-max)
   const steps: Step[] = []
   for (const open of queue.workflows.get(job.n)?.open.values() ?? [])
     for (const step of open) {
-      if (waits.length + steps.length === most) break
+      if (waits.length + steps.length === max) break
       steps.push(step)
     }
   job.waits_for = []
-  for (const wait of waits.sort((a, b) => b.line - a.line)) job.waits_for.push(await showWait(reading, wait))
-  for (const step of steps) job.waits_for.push(await showStep(reading, step))
+  for (const wait of waits.sort((a, b) => b.line - a.line)) job.waits_for.push(await describeWait(reading, wait))
+  for (const step of steps) job.waits_for.push(await describeStep(reading, step))
 }
 
-async function showWait({ completion, position }: Reading, wait: Wait): Promise<WaitedFor> {
+async function describeWait({ completion, position }: Reading, wait: Wait): Promise<WaitedFor> {
   const { kind, name, until } = wait
   const line = await completion.outcomesAt(wait.line, position())
   return { kind, ...(line && { name: nameIn(line, name), since: line.now as number }), ...(until < NEVER && { until }) }
 }
 
-async function showStep({ completion, position, rights }: Reading, { queue, n, workflow }: Step): Promise<WaitedFor> {
+async function describeStep(
+  { completion, position, rights }: Reading,
+  { queue, n, workflow }: Step,
+): Promise<WaitedFor> {
   const mayRead = !rights || allows(rights, 'read', queue)
   const item = mayRead ? await completion.messageAt(n, position()) : null
   if (!isMap(item)) return { kind: 'step' }

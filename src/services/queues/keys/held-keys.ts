@@ -1,4 +1,8 @@
-/** The keys whose jobs no take may get. postpone.ts begins and ends their holds. */
+/**
+ * The held keys of one queue. A worker that postpones a job may *hold* the job's key until some time, and no take gets
+ * a job of that key meanwhile. This file only stores the holds, sorted both by key and by end; postpone.ts begins and
+ * ends them.
+ */
 import { Table } from '../packing/table.ts'
 
 export type KeyHold = { key: number; until: number }
@@ -31,11 +35,11 @@ export class KeyHolds {
     return this.size - this.#byEnd.count([], [time, Number.POSITIVE_INFINITY])
   }
 
-  /** Some holds, in the order of their ends. */
-  earliest(most: number): KeyHold[] {
+  /** At most `max` holds, in the order of their ends. */
+  earliest(max: number): KeyHold[] {
     const holds: KeyHold[] = []
     for (const [until, key] of this.#byEnd.upTo(0, Number.POSITIVE_INFINITY))
-      if (holds.push({ until: until!, key: key! }) === most) break
+      if (holds.push({ until: until!, key: key! }) === max) break
     return holds
   }
 
@@ -53,9 +57,9 @@ export class KeyHolds {
   }
 }
 
-type Holder = { keyHolds: KeyHolds | undefined }
+type WithHeldKeys = { keyHolds: KeyHolds | undefined }
 
 /** @returns 0 if the key is not held */
-export const keyHeldUntil = ({ keyHolds }: Holder, key: number): number => keyHolds?.untilOf(key) ?? 0
+export const keyHeldUntil = ({ keyHolds }: WithHeldKeys, key: number): number => keyHolds?.untilOf(key) ?? 0
 
-export const isKeyHeld = (queue: Holder, key: number): boolean => keyHeldUntil(queue, key) > 0
+export const isKeyHeld = (queue: WithHeldKeys, key: number): boolean => keyHeldUntil(queue, key) > 0

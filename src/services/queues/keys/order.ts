@@ -1,4 +1,9 @@
-/** The open jobs of a key in their order. Those in memory are linked, and packed ones may lie between them. */
+/**
+ * The order of the open jobs that share a key. Those in memory form a doubly linked list, by their numbers, whose last
+ * job is in `queue.lastOfKey`. Idle jobs may instead be *packed*, which means stored as compact rows; they are in no
+ * list, but may lie between the linked ones, so most functions here ask both. A key is a hash, and 0 means that the job
+ * has none.
+ */
 
 import { NO_JOB } from '../packing/packed-jobs.ts'
 import { BLOCKED, type Job, type Queue } from '../types.ts'
@@ -45,7 +50,7 @@ export const firstPackedBlocked = ({ jobs }: Queue, key: number): number =>
 export const hasJobOfKey = (queue: Queue, key: number): boolean =>
   queue.lastOfKey.has(key) || firstPacked(queue, key) < NO_JOB
 
-/** For a job in memory. */
+/** Whether an earlier job of its key is open. The job must be in memory. */
 export const isBehindKey = (queue: Queue, { before, key, n }: Job): boolean =>
   before !== null || firstPacked(queue, key) < n
 
@@ -61,7 +66,10 @@ export function previousOfKey(queue: Queue, { before, key, n }: Job): Job | unde
   return jobs.get(Math.max((before ?? linkedBefore(queue, key, n))?.n ?? 0, jobs.packed.previousOfKey(key, n)))
 }
 
-/** Q56: call this whenever a key's next packed job may have become free. */
+/**
+ * Marks the key's next packed job for unpacking if that job could run now, because it would otherwise stay blocked
+ * (Q56). Call this whenever that job may have become free.
+ */
 export function wakeKey(queue: Queue, key: number): void {
   const { keySlots, jobs } = queue
   const n = keySlots?.hasFree(key) === false ? NO_JOB : firstPackedBlocked(queue, key)

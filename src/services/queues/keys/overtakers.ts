@@ -1,6 +1,8 @@
 /**
- * Q61: with `per_key` or `serial`, a job may run while an earlier one of its key is open. If that setting goes, the
- * key's other jobs wait for these *overtakers*.
+ * The jobs of a key normally run one at a time, in order. With the setting `per_key` or `serial`, a job may be leased
+ * while an earlier job of its key is still open. If that setting is removed, such a leased job is an *overtaker*. The
+ * key's other jobs wait until its overtakers have left their leases, so that two jobs of one key never run together
+ * (Q61).
  */
 import { heldBy, resumeKey } from '../jobs.ts'
 import { LEASED, type Queue } from '../types.ts'

@@ -1,14 +1,55 @@
-/** The services of listeners, and the one `apply` for all events of `routes.jsonl`. */
+/**
+ * The entry of the feature *listeners* (../feature.ts). A listener serves the clients of another protocol, such as
+ * AMQP. Only one is active at a time, and its period of activity is a *term*. The feature has two parts, because a
+ * plug-in that uses one of their names switches off only that part: what listeners add to the queues, and the services
+ * of terms and routes, with the one `apply` for all events of `routes.jsonl`.
+ */
 import type { ErrorCode } from '../../../protocol/errors.ts'
 import { isCount, readOrigin } from '../../../protocol/replica.ts'
 import type { AppliedEvent } from '../../../protocol/service.ts'
 import { isOfOldTerm } from '../../terms.ts'
+import { type Feature, leasesWith } from '../feature.ts'
+import { addLineup } from '../jobs.ts'
 import { strict } from '../strict.ts'
-import type { QueueEvent } from '../types.ts'
+import type { Queue, QueueEvent } from '../types.ts'
 import { applyHold, applyRelease, applyRenew, hold, readListener } from './hold.ts'
+import type { StoredLineup } from './lineup.ts'
+import { readOverview } from './overview.ts'
 import { readRise } from './rises.ts'
 import { applyRoutes, listRoutes, setRoutes } from './routes.ts'
-import type { ListenerState } from './state.ts'
+import { forgetRoutes, type ListenerState } from './state.ts'
+
+/** `ofTerm` and `purged` list the leases with the flags `isOfTerm` and `isPurged`. `lineup` is the delivery order. */
+type StoredForListeners = Pick<Queue, 'lastTake' | 'watch'> & {
+  ofTerm?: number[] | undefined
+  purged?: number[] | undefined
+  lineup?: StoredLineup | undefined
+}
+
+/** @internal */
+export const LISTENER_QUEUES = {
+  internalServices: [readOverview],
+  // The term and the routes are not part of the queues' state, so services/snapshot.ts stores them.
+  snapshot: {
+    encodeQueue: (queue) => ({
+      ofTerm: leasesWith(queue, 'isOfTerm'),
+      purged: leasesWith(queue, 'isPurged'),
+      lastTake: queue.lastTake,
+      watch: queue.watch,
+      lineup: queue.lineup?.store(),
+    }),
+    restoreQueue(queue, { ofTerm = [], purged = [], lastTake, watch, lineup }) {
+      for (const n of ofTerm) queue.leases.get(n)!.isOfTerm = true
+      for (const n of purged) queue.leases.get(n)!.isPurged = true
+      queue.lastTake = lastTake
+      queue.watch = watch
+      if (lineup !== undefined) addLineup(queue, lineup)
+    },
+  },
+  erase(state, subject) {
+    if (subject.kind === 'channel') forgetRoutes(state, subject.channel)
+  },
+} as const satisfies Feature<StoredForListeners>
 
 /** @internal */
 export const LISTENERS = {

@@ -2,9 +2,10 @@
  * Q73: a parked job has no worker that `step:wait` could tell of a deadlock, so that is a trouble. Such a job holds
  * only its key, or its position in a serial queue. Jobs without open steps are shelved, so sleepers are not visited.
  */
+
+import { isParked } from '../job-hooks.ts'
+import { findDeadlock } from '../request-hooks.ts'
 import type { Queue, Queues } from '../types.ts'
-import { isParked } from '../waits/ending.ts'
-import { findDeadlock } from '../workflows/deadlock.ts'
 
 /** A look visits so many parents of a queue, and the next one goes on from there. */
 const MOST_VISITS = 500

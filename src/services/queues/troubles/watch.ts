@@ -4,10 +4,10 @@
  */
 
 import { nonEmptyQueues } from '../activity.ts'
+import { inMemoryOfKey } from '../job-hooks.ts'
 import { heldBy, holdsBack } from '../jobs.ts'
-import { inMemoryOfKey } from '../keys/order.ts'
-import { countWaiting } from '../listeners/fences.ts'
 import { nextAllowed } from '../pace.ts'
+import { countWaiting } from '../request-hooks.ts'
 import { nextJobOf } from '../take.ts'
 import { BLOCKED, type Lease, type Queue, type Queues } from '../types.ts'
 import { freeSince, type Trouble, viewQueue } from '../view.ts'

@@ -1,6 +1,6 @@
 /** The open uploads. */
 import type { ErrorCode } from '../../../protocol/errors.ts'
-import type { Erasure } from '../../../protocol/storage.ts'
+import type { Subject } from '../../../protocol/storage.ts'
 import type { Upload, Uploads } from '../types.ts'
 
 export type StoredUploads = { open: Upload[]; abandonedAt: number }
@@ -38,14 +38,15 @@ export function withClaims(uploads: Uploads, positions: unknown, apply: () => Er
  * H4: no piece outlasts the erasure of its subject, even if it was never committed.
  * The erasure's compaction removes the pieces, and a sender that is still alive begins again.
  */
-export function forgetUploads({ open }: Uploads, erasure: Erasure): void {
-  for (const upload of open.values()) if (!upload.isClaimed && mayBeErased(upload, erasure)) open.delete(upload.upload)
+export function forgetUploads({ open }: Uploads, subject: Subject, byUser: boolean): void {
+  for (const upload of open.values())
+    if (!upload.isClaimed && mayBeErased(upload, subject, byUser)) open.delete(upload.upload)
 }
 
-function mayBeErased({ channel, user, key, job }: Upload, { subject, byUser }: Erasure): boolean {
+function mayBeErased({ channel, user, key, job }: Upload, subject: Subject, byUser: boolean): boolean {
   // The state does not know a job's user or ancestors. Only a program's `channel.delete` is sure to reach no job.
-  if (job !== undefined && !(byUser && subject?.kind === 'channel')) return true
-  if (subject?.kind === 'user') return user === subject.user
-  if (subject?.kind === 'key') return channel === subject.channel && key === subject.key
-  return subject?.kind === 'channel' && channel === subject.channel
+  if (job !== undefined && !(byUser && subject.kind === 'channel')) return true
+  if (subject.kind === 'user') return user === subject.user
+  if (subject.kind === 'key') return channel === subject.channel && key === subject.key
+  return subject.kind === 'channel' && channel === subject.channel
 }

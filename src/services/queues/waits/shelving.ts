@@ -38,6 +38,16 @@ export function changeShelved(all: Queues, own: Queue, parent: number, change: (
   shelve(all, own, own.jobs.get(parent)!)
 }
 
+/** For the erasure of a message: if it is a step that is done, its parent loses the result, shelved or not. */
+export function eraseStepResult(all: Queues, n: number): void {
+  const erase = (step: Step | undefined): void => {
+    if (step?.n === n && step.state === 'done') setState(step, 'erased')
+  }
+  const shelved = findShelved(all, n)
+  if (shelved === undefined) erase(all.workflows.steps.get(n))
+  else changeShelved(all, shelved.own, shelved.parent, erase)
+}
+
 export function findShelved({ waiting }: Queues, step: number): { own: Queue; parent: number } | undefined {
   for (const own of waiting.queues) {
     const parent = own.waits!.shelf.parentOf(step)

@@ -88,7 +88,7 @@ function entryOf({ byName }: Queues, { n, state, queue, end, line }: Step, isSho
  * `deadlock.lease`.
  */
 export const waitForSteps = readService({
-  // `replyToParent` in server/queues/read-replies.ts adds the results from the files, or parks the request.
+  // `replyToParent` in server/queues/workflows/index.ts adds the results from the files, or parks the request.
   name: 'step:wait',
   summary: 'The steps of a running job that have ended, with their results, in the order in which they have ended.',
   since: LEVELS.workflows,

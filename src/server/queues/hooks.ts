@@ -1,0 +1,7 @@
+/** What the server's code for the heart of the queues calls in the folders of the features, apart from features.ts. */
+
+// Which troubles a listener's queues have, and from which they are exempt.
+export { findDelayQueues } from './listeners/delay-queues.ts'
+export { Namesakes } from './listeners/namesakes.ts'
+// What a parked job waits for, in the replies that describe jobs.
+export { addWaitsFor, MAX_WAITS_LISTED } from './waits/reader.ts'

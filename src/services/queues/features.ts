@@ -1,0 +1,26 @@
+/**
+ * The list of the queues' features; feature.ts says what an entry declares. Snapshots store the features' parts in the
+ * order of this list, so add a new feature at its end.
+ */
+import type { Feature } from './feature.ts'
+import { KEYS } from './keys/index.ts'
+import { LISTENER_QUEUES } from './listeners/index.ts'
+import { REPORTS } from './reports/index.ts'
+import { SCHEDULES } from './schedules/index.ts'
+import { UPLOADS } from './uploads/index.ts'
+import { WAITS } from './waits/index.ts'
+import { WORKFLOWS } from './workflows/index.ts'
+
+/** @internal */
+export const FEATURES = {
+  keys: KEYS,
+  schedules: SCHEDULES,
+  workflows: WORKFLOWS,
+  waits: WAITS,
+  uploads: UPLOADS,
+  reports: REPORTS,
+  listeners: LISTENER_QUEUES,
+}
+
+/** The same entries for loops, without their individual types. */
+export const FEATURE_LIST: readonly Feature[] = Object.values(FEATURES)

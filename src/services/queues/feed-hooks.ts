@@ -1,0 +1,29 @@
+/**
+ * The hooks of the feed, which turns a channel's messages into jobs (feed.ts): what the heart of the queues calls in
+ * the features when a message arrives, and after each event of a queue. job-hooks.ts explains the three files of hooks.
+ */
+import type { MemoryState } from './room.ts'
+import type { Queue } from './types.ts'
+import { recountWaits } from './wait-shares.ts'
+import { forgetSkippedSignals, wakeParents } from './waits/parking.ts'
+import { closeSkippedSteps } from './workflows/links.ts'
+
+// The jobs that run out of their key's order after a change of `per_key` or `serial`.
+export { findOvertakers, freeOvertaken } from './keys/overtakers.ts'
+// A message that a schedule has added.
+export { noteRun, scheduleOfJob, settleOwed } from './schedules/runs.ts'
+// Whether a queue's waits leave memory for a new job or step.
+export { isWithinShare, mayShelveMore, TOO_MANY_WAITS } from './wait-shares.ts'
+// A message that is a step of another job.
+export { linkLine } from './workflows/line.ts'
+
+/**
+ * Runs at the end of each event of a queue, when the queue has loaded as many messages as it can.
+ * @param passed a message up to this position that is not a job by now never becomes one, as when it was erased
+ */
+export function afterRefill(state: MemoryState, queue: Queue, passed: number, now: number): void {
+  if (queue.unloadedSteps.size > 0) closeSkippedSteps(state.queues, queue, passed)
+  forgetSkippedSignals(queue, passed)
+  recountWaits(state.queues, queue)
+  wakeParents(state, now)
+}

@@ -1,0 +1,34 @@
+/**
+ * The hooks of a single job: what the heart of the queues calls in the features when a job changes its state, and what
+ * it asks them about a job. Most run for every job, so they are direct calls and not loops over the features.
+ *
+ * The heart reaches the features only through their entries (features.ts) and three files of hooks. There are three so
+ * that no imports form a cycle: the hooks here never move a job, those in feed-hooks.ts may, and those in
+ * request-hooks.ts may also refill a queue.
+ */
+
+export { KeySlots } from './key-slots.ts'
+// Which jobs of its key a job waits for.
+export { findHoldUp } from './keys/dead-blocker.ts'
+export { isKeyHeld, keyHeldUntil } from './keys/held-keys.ts'
+export {
+  firstOfKey,
+  firstPackedBlocked,
+  hasJobOfKey,
+  inMemoryOfKey,
+  isBehindKey,
+  linkToKey,
+  previousOfKey,
+  unlinkFromKey,
+  wakeKey,
+} from './keys/order.ts'
+// The delivery order that a listener has asked for, and the dead jobs that no limit counts.
+export { countExhausted, LINEUP_KINDS, Lineup } from './listeners/lineup.ts'
+// The fields of a stored event that say who has set a schedule.
+export { authorSchema } from './schedules/owners.ts'
+// Whether a job sleeps or waits for a signal, and what a take or a retry does to those waits.
+export { hasBegunWait, isParked, noteRestart, parkingAt, resume } from './waits/ending.ts'
+// The links between a parent and its steps, which follow a job when it dies or closes.
+export { findLink, hasLink, visitLinks } from './waits/shelving.ts'
+export { holdsParent } from './workflows/line.ts'
+export { closeStep, countEnds, noteClosed, noteDeleted, updateLinks } from './workflows/links.ts'

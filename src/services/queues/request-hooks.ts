@@ -1,0 +1,61 @@
+/**
+ * The hooks of requests: what the heart's services, such as `queue.take` and `queue.finish`, call in the features. Most
+ * belong to a field that a feature adds to such a request. job-hooks.ts explains the three files of hooks.
+ */
+import { endKeyHold } from './postpone.ts'
+import type { MemoryState } from './room.ts'
+import type { Job, Queue, QueueEvent, Queues } from './types.ts'
+import { wakeParents } from './waits/parking.ts'
+import { dropOrphans } from './workflows/cascade.ts'
+import { reviveAncestors } from './workflows/revival.ts'
+
+// A listener's fields, and its fences: the conditions that make a late request of a listener harmless.
+export { allowsByDue, jobsByDue } from './listeners/by-due.ts'
+export { applyExhausted, chooseExhausted, EXHAUSTED } from './listeners/exhausted.ts'
+export {
+  backlogOf,
+  beginNumberedTake,
+  countWaiting,
+  DELETE_FENCES,
+  headOf,
+  isOtherQueue,
+  isOvertaken,
+  keepLeasesOfTerm,
+  lineupField,
+  madeField,
+  mustStay,
+  strayLeaseOf,
+  TAKE_FENCES,
+  triedJobs,
+  viewForListener,
+  withFences,
+} from './listeners/fences.ts'
+// A worker postpones jobs, and may hold their keys.
+export { endExpiredKeyHolds, postpone, postponedField, postponementsIn } from './postpone.ts'
+// The expiry of dead jobs counts time with the schedules' event.
+export { readClock } from './schedules/fire.ts'
+// A write names uploads in place of its payloads or results.
+export { withUploads } from './uploads/commit.ts'
+export { withClaims } from './uploads/state.ts'
+// A worker gives a job back until one of its waits or steps ends.
+export { applyParking } from './waits/parking.ts'
+// What the end, drop or retry of a job does to its steps and ancestors, and the reads of steps.
+export { dropOrphans, retrySteps } from './workflows/cascade.ts'
+export { findDeadlock } from './workflows/deadlock.ts'
+export { forgetRevival, wasRevived } from './workflows/first-retry.ts'
+export { droppableBy, expiredStepsOf, handOverSteps, receivedField } from './workflows/inheritance.ts'
+export { deadStepsIn, noteCauses, runsSinceRevival } from './workflows/revival.ts'
+export { LeasedSpans, stepIn } from './workflows/search.ts'
+
+/** Runs at the end of a retry, when the jobs and their dead steps have been restarted. */
+export function afterRetry(all: Queues, queue: Queue, jobs: readonly Job[], event: QueueEvent, level: number): void {
+  for (const { key } of jobs) endKeyHold(queue, key, event.now)
+  // This must follow `retrySteps`, which would pass over a revived job.
+  for (const { n } of jobs) if (queue.steps.has(n)) reviveAncestors(all, n, event, level)
+}
+
+/** Runs when an erasure or the deletion of a queue has dropped jobs, whose steps and parents may be in any queue. */
+export function afterRemoval(state: MemoryState, now: number): void {
+  dropOrphans(state, now)
+  wakeParents(state, now)
+}
