@@ -1,6 +1,7 @@
 /**
  * The files of the console's page. There is no bundler: the browser loads the modules that `tsc` wrote, and finds the
- * libraries through an import map. Only files from this list are served, so no URL can lead to another file.
+ * libraries through an import map. That map also leads to `protocol/display`, the only code that the page shares with
+ * the commands. Only files from this list are served, so no URL can lead to another file.
  */
 
 import { createHash } from 'node:crypto'
@@ -10,6 +11,7 @@ import type { PageFiles } from '../gateway/front-page.ts'
 import { commandName } from '../platform/base/installation.ts'
 
 const FOLDER = join(import.meta.dirname, 'page')
+const SHARED_FOLDER = join(import.meta.dirname, '../protocol/display')
 const LIBRARIES = ['preact', 'preact/hooks', 'preact/jsx-runtime', '@preact/signals', '@preact/signals-core']
 const FONT = '@fontsource-variable/source-serif-4/files/source-serif-4-latin-wght'
 const TYPES: Readonly<Record<string, string>> = {
@@ -36,12 +38,14 @@ function load(): PageFiles {
   // Styles at the top of the folder come first, so that each view's own styles can override them.
   const own = readdirSync(FOLDER, { recursive: true, encoding: 'utf8' }).map((path) => path.split(sep))
   for (const parts of own.sort((a, b) => a.length - b.length)) add(parts.join('/'), join(FOLDER, ...parts))
+  for (const name of readdirSync(SHARED_FOLDER)) add(`lib/display/${name}`, join(SHARED_FOLDER, name))
   for (const name of LIBRARIES) add(`lib/${name}.js`, new URL(import.meta.resolve(name)))
   for (const style of ['normal', 'italic'])
     add(`lib/serif-${style}.woff2`, new URL(import.meta.resolve(`${FONT}-${style}.woff2`)))
 
   const imports = Object.fromEntries(LIBRARIES.map((name) => [name, `/page/lib/${name}.js`]))
-  const importMap = JSON.stringify({ imports })
+  // A browser resolves the page's relative imports of the shared folder to `/protocol/display/`.
+  const importMap = JSON.stringify({ imports: { ...imports, '/protocol/display/': '/page/lib/display/' } })
   // The browser's work for a request costs more than its bytes. So there is one stylesheet, and only the modules of the
   // first screen are loaded at once.
   const styles = [...files].flatMap(([path, { bytes }]) => (path.endsWith('.css') ? [bytes] : []))
@@ -76,6 +80,6 @@ function importedBy(first: string, files: PageFiles['files']): string[] {
   const paths = new Set([first])
   for (const path of paths)
     for (const [, relative] of String(files.get(path)?.bytes).matchAll(/^import .* from ["'](\..*)["']/gm))
-      paths.add(posix.join(posix.dirname(path), relative!))
+      paths.add(posix.join(posix.dirname(path), relative!).replace('../../protocol/', 'lib/'))
   return [...paths]
 }

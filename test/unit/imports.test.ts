@@ -164,18 +164,19 @@ test('no file is part of an import cycle, even through types', () => {
   assertNoCycle(new Map(files.map((file) => [file, targetsOf(file)])))
 })
 
-test('the page imports only types from other folders, because a browser cannot load their code', () => {
-  const page = 'src/console/page'
-  const wrong = files
-    .filter((file) => isBelow(file, page))
-    .flatMap((file) =>
-      importsOf(file)
-        .filter(
-          (name) => name.startsWith('.') && !isBelow(join(dirname(file), name), page) && !typesOf(file).includes(name),
-        )
-        .map((name) => `${file} imports ${name}`),
-    )
-  assert.deepEqual(wrong, [])
+test('the page and the display folder import only types from other folders, whose code a browser cannot load', () => {
+  const display = 'src/protocol/display'
+  const loadsCodeBeyond = (folder: string, loadable: readonly string[]): string[] =>
+    files
+      .filter((file) => isBelow(file, folder))
+      .flatMap((file) =>
+        importsOf(file)
+          .filter((name) => name.startsWith('.') && !typesOf(file).includes(name))
+          .filter((name) => !loadable.some((target) => isBelow(join(dirname(file), name), target)))
+          .map((name) => `${file} imports ${name}`),
+      )
+  assert.deepEqual(loadsCodeBeyond('src/console/page', ['src/console/page', display]), [])
+  assert.deepEqual(loadsCodeBeyond(display, [display]), [])
 })
 
 test('relative imports name the source file', () => {

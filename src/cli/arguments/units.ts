@@ -1,20 +1,18 @@
 /** The reader of all durations, and of other numbers with a unit. Whatever could mean two things is refused. */
+import { UNIT_MS } from '../../protocol/display/durations.ts'
 
 /** Makes the error for a text. Without a reason, the text is not a number with a known unit. */
 export type Refuse = (why?: string) => Error
 
-export const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000]
-export const YEAR = 365 * DAY
-
 const DURATIONS: ReadonlyMap<string, number> = new Map(
   Object.entries({
     ms: 1,
-    's sec second seconds': 1000,
-    'm min minute minutes': MINUTE,
-    'h hour hours': HOUR,
-    'd day days': DAY,
-    'w week weeks': 7 * DAY,
-    'y year years': YEAR,
+    's sec second seconds': UNIT_MS.s,
+    'm min minute minutes': UNIT_MS.min,
+    'h hour hours': UNIT_MS.h,
+    'd day days': UNIT_MS.d,
+    'w week weeks': 7 * UNIT_MS.d,
+    'y year years': UNIT_MS.y,
   }).flatMap(([names, ms]) => names.split(' ').map((name) => [name, ms])),
 )
 

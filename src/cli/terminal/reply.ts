@@ -1,10 +1,10 @@
 /** Prints the reply of a service so that people can read it: field by field, with lists of maps as tables. */
 import type { Data } from '../../client/client.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
+import { showLarge } from '../../protocol/display/payloads.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import type { Large } from '../../protocol/large.ts'
 import { IN_REPLIES, mapHolders, placesOf } from '../../protocol/payload/fields.ts'
-import { showLarge } from '../../protocol/payload/large-json.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { print, printTable } from './output.ts'

@@ -1,5 +1,6 @@
 /** Texts and numbers in the chosen language. Call these while rendering, so that a change of language takes effect. */
 import type { LiveState } from '../../protocol/console/live.ts'
+import { type Duration, inRoughUnit } from '../../protocol/display/durations.ts'
 import { language } from './settings.ts'
 
 /** Each text is written in both languages where it is used, so the compiler finds a missing translation. */
@@ -18,13 +19,10 @@ export function duration(ms: number): string {
   return `${number(ms, size > 0 && size < 10 ? 1 : 0)} ms`
 }
 
+export const withUnit = ({ amount, unit }: Duration<string>): string => `${number(amount)} ${unit}`
+
 /** A time from seconds to months. */
-export function ageOf(ms: number): string {
-  const minutes = ms / 60_000
-  if (minutes < 2) return `${number(ms / 1000)} s`
-  if (minutes < 120) return `${number(minutes)} min`
-  return minutes < 48 * 60 ? `${number(minutes / 60)} h` : `${number(minutes / (24 * 60))} d`
-}
+export const ageOf = (ms: number): string => withUnit(inRoughUnit(ms, ['d', 'h', 'min', 's']))
 
 export function timeOf(timestamp: number): string {
   const time = new Date(timestamp)

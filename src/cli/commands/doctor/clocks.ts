@@ -1,6 +1,6 @@
 /** The checks of `doctor` that concern clocks. */
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
-import { DAY } from '../../arguments/units.ts'
+import { UNIT_MS } from '../../../protocol/display/durations.ts'
 import { type Finding, fine, warning } from './finding.ts'
 
 /** A clock that is off by this many ms or more is reported. */
@@ -11,7 +11,7 @@ const FAR_AHEAD_MS = 10_000
 const RESTART = 'stop all servers and then start them again; they begin with the time of their machines'
 
 const showOffset = (ms: number): string =>
-  Math.abs(ms) < 2 * DAY ? `${Math.round(ms)} ms` : `${Math.round(ms / DAY)} days`
+  Math.abs(ms) < 2 * UNIT_MS.d ? `${Math.round(ms)} ms` : `${Math.round(ms / UNIT_MS.d)} days`
 
 export function checkServerClock(rank: number, time: ClockStatus | null): Finding[] {
   if (time === null || time.errorMs === null) return []

@@ -3,10 +3,10 @@
  * shows whether it was committed, has expired or was erased (H4).
  */
 import { fromLarge, LargeValue } from '../../../client/large/value.ts'
+import { showLarge } from '../../../protocol/display/payloads.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Large } from '../../../protocol/large.ts'
 import { asExact } from '../../../protocol/msgpack/payload-values.ts'
-import { showLarge } from '../../../protocol/payload/large-json.ts'
 import { pieceIn } from '../../../protocol/piece.ts'
 
 export class Pieces {

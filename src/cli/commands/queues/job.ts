@@ -1,9 +1,9 @@
 /** `compasso job`: shows a job with all its attempts. */
 
 import { type Command, InvalidArgumentError } from 'commander'
-import type { Data } from '../../../client/client.ts'
+import type { Client, Data } from '../../../client/client.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
-import { showLarge } from '../../../protocol/payload/large-json.ts'
+import { showLarge } from '../../../protocol/display/payloads.ts'
 import { showPayload } from '../../../protocol/payload/shown.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import type { JobHistory } from '../../../services/queues/reads/job-history.ts'
@@ -44,18 +44,24 @@ export function addJob(program: Command): void {
       if ((n === undefined) === (dedupe === undefined)) throw misuse("give either a job's number or --dedupe")
       return withClient(
         async (client) => {
-          const job = await client.call('queue.job', { queue, n, dedupe, steps_after: json ? undefined : 0 })
-          const asked = { channel: job.channel, before: job.n + 1, limit: 1 }
-          const page = mayRead(await ownRights(client), job.channel) ? await client.call('history', asked) : undefined
-          const item =
-            page?.items.find((one) => one.n === job.n) ??
-            (page && (await client.call('queue.job', { queue, n: job.n, item: true })).item)
+          const request = { queue, n, dedupe, content: true, steps_after: json ? undefined : 0 }
+          const { item: content, ...job } = await client.call('queue.job', request)
+          // The client fetches the pieces of a large payload for `history`, but not for `queue.job`.
+          const lacksPayload = content === undefined || (json === true && content.large !== undefined)
+          const item = lacksPayload ? await readFromHistory(client, queue, job) : content
           if (json === true) return printJson({ ...job, key: item?.key, meta: item?.meta, payload: item?.payload })
           printHistory(job, item, job.behind !== undefined && (await readQueue(client, queue))?.serial === true)
         },
         { whole: json === true },
       )
     })
+}
+
+/** Older servers ignore `content`. They give a job's message in `history`, or as `item` while the job is open. */
+async function readFromHistory(client: Client, queue: string, { n, channel }: JobHistory): Promise<Data | undefined> {
+  if (!mayRead(await ownRights(client), channel)) return undefined
+  const { items } = await client.call('history', { channel, before: n + 1, limit: 1 })
+  return items.find((item) => item.n === n) ?? (await client.call('queue.job', { queue, n, item: true })).item
 }
 
 function describeState(

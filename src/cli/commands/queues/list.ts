@@ -4,6 +4,7 @@ import type { Command } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
+import { inRoughUnit } from '../../../protocol/display/durations.ts'
 import type { JudgedQueue } from '../../../services/queues/troubles/list.ts'
 import type { QueueView, Trouble } from '../../../services/queues/view.ts'
 import { learnAmqpNames } from '../../cluster/amqp-names.ts'
@@ -106,7 +107,6 @@ function rowOf(view: JudgedQueue): (string | number)[] {
 }
 
 export function spanOf(ms: number): string {
-  const minutes = Math.floor(ms / 60_000)
-  if (minutes < 2) return `${Math.floor(ms / 1000)} s`
-  return minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} h`
+  const { amount, unit } = inRoughUnit(ms, ['h', 'min', 's'])
+  return `${Math.floor(amount)} ${unit}`
 }

@@ -1,11 +1,12 @@
 /** Reads and shows ages and sizes. A policy destroys data, so whatever could mean two things is refused. */
 import { count } from '../../../platform/logger/phrases.ts'
+import { inExactUnit, UNIT_MS } from '../../../protocol/display/durations.ts'
 import { ageOf, type RetentionPolicy, STORAGE_LIMITS } from '../../../protocol/storage.ts'
 import type { Amount } from '../../../protocol/storage-tools.ts'
-import { DAY, HOUR, MINUTE, type Refuse, readDuration, splitUnit, YEAR } from '../../arguments/units.ts'
+import { type Refuse, readDuration, splitUnit } from '../../arguments/units.ts'
 import { misuse } from '../../failure.ts'
 
-const MOST_MS = 100 * YEAR
+const MOST_MS = 100 * UNIT_MS.y
 const MOST_BYTES = 1e15
 
 const SIZES: ReadonlyMap<string, number> = new Map(
@@ -65,11 +66,11 @@ export function showBytes(bytes: number): string {
 
 export const showAmount = ({ lines, bytes }: Amount): string => `${count(lines, 'line')} (${showBytes(bytes)})`
 
+const UNIT_NAMES = { y: 'year', d: 'day', h: 'hour', min: 'minute', s: 'second' }
+
 export function showAge(ms: number): string {
-  if (ms % MINUTE !== 0) return count(ms / 1000, 'second')
-  if (ms % YEAR === 0) return count(ms / YEAR, 'year')
-  if (ms % DAY === 0) return count(ms / DAY, 'day')
-  return ms % HOUR === 0 ? count(ms / HOUR, 'hour') : count(ms / MINUTE, 'minute')
+  const { amount, unit } = inExactUnit(ms, ['y', 'd', 'h', 'min', 's'])
+  return count(amount, UNIT_NAMES[unit])
 }
 
 export function showPolicy(policy: RetentionPolicy | null): string {

@@ -15,7 +15,7 @@ import { Waits } from './waits.tsx'
 import { isClosed, outlookOf, shownState, stateNamed, toneOf } from './words.ts'
 
 type ShownJob = Answer & JobHistory & { result?: string; progress?: string; steps: FoundSteps }
-type Item = Message & { key?: string; dedupe?: string; priority?: number }
+type Item = Message & { key?: string; dedupe?: string; priority?: number; parent?: number; parent_queue?: string }
 
 /** The `dedupe` of a step: its parent's number and queue, and its name. */
 const STEP = /^(\d{1,15})\/([^/]+)\/(.*)$/s
@@ -79,12 +79,12 @@ function actionsOf(queue: string, job: ShownJob): Action[] {
 
 type SentPage = Answer & { items: Item[]; floor?: number }
 
-/** An open job outlives its channel's history. */
+/** Older servers ignore `content`. They give a job's message as `item` while the job is open, and in `history`. */
 async function readSent(queue: string, channel: string, n: number): Promise<SentPage> {
-  const page = await call<SentPage>('history', { channel, before: n + 1, limit: 1 })
-  if (n > (page.floor ?? 0)) return page
-  const job = await call<Answer & { item?: Item }>('queue.job', { queue, n, item: true }).catch(() => null)
-  return job?.item === undefined ? page : { ...page, items: [job.item] }
+  const request = { queue, n, content: true, item: true }
+  const job = await call<Answer & { item?: Item }>('queue.job', request).catch(() => null)
+  if (job?.item !== undefined) return { ...job, items: [job.item] }
+  return call<SentPage>('history', { channel, before: n + 1, limit: 1 })
 }
 
 export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: number }) {
@@ -110,7 +110,7 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
       {job !== null && (
         <>
           <p class="faint">{outlookOf(job)}</p>
-          {item?.dedupe !== undefined && <Parent dedupe={item.dedupe} />}
+          {item !== undefined && <Parent item={item} />}
           <Actions actions={actionsOf(queue, job)} />
           <Waits waits={job.waits_for ?? []} />
           {job.progress !== undefined && <Text title={t('Progress', 'Progresso')} text={job.progress} />}
@@ -135,11 +135,18 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
   )
 }
 
-function Parent({ dedupe }: { dedupe: string }) {
-  const [, n, encoded = '', name] = STEP.exec(dedupe) ?? []
+/** A step that was added below feature level 12 does not name its parent, so only its `dedupe` suggests one. */
+function guessParent(dedupe: string): [n: number, queue: string] | [] {
+  const [, n, encoded = ''] = STEP.exec(dedupe) ?? []
   const queue = new URLSearchParams(`queue=${encoded}`).get('queue')!
   // Another `dedupe` may look similar, such as a date.
-  if (n === undefined || encodeURIComponent(queue) !== encoded || /^\d+$/.test(queue)) return null
+  return n === undefined || encodeURIComponent(queue) !== encoded || /^\d+$/.test(queue) ? [] : [Number(n), queue]
+}
+
+function Parent({ item: { parent, parent_queue: parentQueue, dedupe = '' } }: { item: Item }) {
+  const [n, queue] = parent === undefined ? guessParent(dedupe) : [parent, parentQueue]
+  const name = STEP.exec(dedupe)?.[3]
+  if (n === undefined || queue === undefined || name === undefined) return null
   return (
     <p class="faint">
       {t(`Step “${name}” of`, `Etapa “${name}” de`)}{' '}

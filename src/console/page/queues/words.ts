@@ -1,7 +1,8 @@
 /** The words for jobs and their states. */
+import { inExactUnit } from '../../../protocol/display/durations.ts'
 import type { JobEvent, JobHistory } from '../../../services/queues/reads/job-history.ts'
 import type { OpenState, QueueView } from '../../../services/queues/view.ts'
-import { ageOf, number, t, timeOf } from '../words.ts'
+import { ageOf, number, t, timeOf, withUnit } from '../words.ts'
 import type { SeenQueue, Totals } from './list.ts'
 
 export const OPEN_STATES: readonly OpenState[] = ['waiting', 'leased', 'delayed', 'dead']
@@ -60,13 +61,8 @@ export const oldestOf = ({ oldest_ms }: QueueView): string => (oldest_ms === 0 ?
 export const leaseAgeOf = ({ oldest_lease: lease }: SeenQueue): string =>
   lease?.ms === undefined ? '–' : ageOf(lease.ms)
 
-const UNITS = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1000, ms: 1 })
-
 /** A setting's time, in the largest unit that keeps it exact. */
-export function periodOf(ms: number): string {
-  const [unit, size] = UNITS.find(([, one]) => ms % one === 0)!
-  return `${number(ms / size)} ${unit}`
-}
+export const periodOf = (ms: number): string => withUnit(inExactUnit(ms, ['d', 'h', 'min', 's', 'ms']))
 
 export const isClosed = ({ state }: Pick<JobHistory, 'state'>): boolean => state === 'done' || state === 'dropped'
 

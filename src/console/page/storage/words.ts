@@ -1,18 +1,16 @@
 /** The words for policies and erasures. */
+import { inExactUnit } from '../../../protocol/display/durations.ts'
 import type { RetentionPolicy, Subject } from '../../../protocol/storage.ts'
 import { bytes } from '../servers/words.ts'
-import { number, t } from '../words.ts'
-
-const HOUR_MS = 3_600_000
-const DAY_MS = 24 * HOUR_MS
+import { t, withUnit } from '../words.ts'
 
 export const isLimit = (policy: RetentionPolicy | null): policy is RetentionPolicy =>
   policy !== null && policy.ms + policy.bytes > 0
 
 function ageNamed(ms: number): string {
-  if (ms === DAY_MS) return t('1 day', '1 dia')
-  if (ms % DAY_MS === 0) return `${number(ms / DAY_MS)} ${t('days', 'dias')}`
-  return ms % HOUR_MS === 0 ? `${number(ms / HOUR_MS)} h` : `${number(ms / 60_000)} min`
+  const age = inExactUnit(ms, ['d', 'h', 'min'])
+  const days = age.amount === 1 ? t('day', 'dia') : t('days', 'dias')
+  return withUnit(age.unit === 'd' ? { ...age, unit: days } : age)
 }
 
 export function policyNamed(policy: RetentionPolicy | null): string {
