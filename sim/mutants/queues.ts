@@ -162,7 +162,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'queues: a snapshot forgets the keys of jobs',
-    file: 'services/queues/message.js',
+    file: 'services/queues/stored-jobs.js',
     find: 'key: next()',
     replace: 'key: 0 * next()',
     ...CALM,
@@ -213,7 +213,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'queues: a snapshot forgets the priorities',
-    file: 'services/queues/snapshot.js',
+    file: 'services/queues/stored-jobs.js',
     find: 'STORED_STATES * job.priority',
     replace: '0',
     ...URGENT,
@@ -249,8 +249,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a batch is told consecutive numbers',
     file: 'services/queues/enqueue.js',
-    find: 'n ?? older(index)',
-    replace: 'n === null ? older(index) : positions.find(Boolean) + index',
+    find: 'n ?? existingJob(index)',
+    replace: 'n === null ? existingJob(index) : positions.find(Boolean) + index',
     ...URGENT,
   },
   {

@@ -21,7 +21,7 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
   mutant('Q48: the oldest ready job comes first', 'jobs', 'job.readyOrder - job.priority', '0 - job.priority'),
   mutant('Q49: only the request of a group is checked', 'manage', '!isCount(since)', 'true'),
   mutant('Q56: a free place wakes no packed job', 'transitions', 'return wakeKey(queue, key)', 'return'),
-  mutant('Q57: the last timer stays packed', 'packing/policy', ' || unpackTimer(all, queue)', ''),
+  mutant('Q57: the last timer stays packed', 'packing/policy', ' || unpackTimer(queues, queue)', ''),
   mutant('Q59: a job that was dropped in the backlog is loaded', 'feed', '!isMarkedDropped(queue, message.n)', 'true'),
   mutant('Q60: packed dead jobs never expire', 'dead-expiry', 'dueBy(DEAD, time)', 'dueBy(DEAD, 0)'),
   mutant('Q60: dead jobs expire by the wall clocks', 'dead-expiry', 'lastAsOldAs(state, ms);', 'Infinity;'),

@@ -6,6 +6,7 @@
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
+import { SETTINGS } from '../../protocol/queue-settings.ts'
 import { asRefusal } from '../calls/fields.ts'
 import type { Requests } from '../calls/requests.ts'
 import { CallError } from '../error.ts'
@@ -33,23 +34,12 @@ import type {
   WorkOptions,
 } from './types.ts'
 
-/** The protocol's name for each setting. */
-const SETTINGS: Readonly<Record<keyof QueueSettings, string>> = {
-  attempts: 'attempts',
-  backoffMs: 'backoff_ms',
-  concurrency: 'concurrency',
-  deadKeepMs: 'dead_keep_ms',
-  deadTo: 'dead_to',
-  from: 'from',
-  keepMs: 'keep_ms',
-  leaseMs: 'lease_ms',
-  limit: 'limit',
-  paused: 'paused',
-  perKey: 'per_key',
-  rate: 'rate',
-  serial: 'serial',
-  timeoutMs: 'timeout_ms',
-}
+/** The protocol's name for each option of `set` and `declare`. */
+const FIELD_BY_OPTION = new Map([
+  ...SETTINGS.map(({ option, name }) => [option, name] as const),
+  ['from', 'from'],
+  ['keepMs', 'keep_ms'],
+])
 
 const NEW_JOB = ['payload', ...JOB_OPTIONS]
 const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
@@ -191,8 +181,8 @@ export function createQueue<Payload, Result>(
 }
 
 function fieldsOfSettings(settings: QueueSettings): Data {
-  checkOptions(settings, Object.keys(SETTINGS))
-  const fields = Object.entries(settings).map(([setting, value]) => [SETTINGS[setting as keyof QueueSettings], value])
+  checkOptions(settings, [...FIELD_BY_OPTION.keys()].sort())
+  const fields = Object.entries(settings).map(([option, value]) => [FIELD_BY_OPTION.get(option), value])
   if (settings.rate == null) return Object.fromEntries(fields)
   checkOptions(settings.rate, ['max', 'perMs'])
   return { ...Object.fromEntries(fields), rate: { max: settings.rate.max, per_ms: settings.rate.perMs } }

@@ -13,6 +13,7 @@ import { recogniseInCopies } from '../../platform/base/copies.ts'
 import { capture } from '../../protocol/capture.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
+import { SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
 import type { Large } from '../../protocol/large.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -451,15 +452,14 @@ const followUpOf = (channel: string, payload: unknown, options: SendOptions): Fo
 function usableOptions(options: SendOptions, keysHavePriorities: boolean): SendOptions {
   if (typeof options !== 'object') throw new TypeError(`its options must be an object, got ${quote(options)}`)
   if (types.isDate(options)) throw new TypeError('its options must be an object with delayMs, due or key, got a Date')
-  const isMisspelt = (name: string): boolean =>
-    /^(delay|due|dedupe)/i.test(name) && !(JOB_OPTIONS as string[]).includes(name)
+  const isMisspelt = (name: string): boolean => /^(delay|due|dedupe)/i.test(name) && !JOB_OPTIONS.includes(name)
   const unknown = Object.entries(options).find(([name, value]) => isMisspelt(name) && value != null)
   if (unknown !== undefined)
     throw new TypeError(`there is no option ${quote(unknown[0])}; use dedupe, dedupeUntil, delayMs, due or key`)
   const { key, delayMs, due, dedupe, dedupeUntil, priority = 0, meta } = options
   const isPriority =
     (key == null || keysHavePriorities) && Number.isInteger(priority) && priority >= 0 && priority <= LIMITS.priority
-  return {
+  const usable: Data = {
     key,
     delayMs,
     due,
@@ -468,4 +468,6 @@ function usableOptions(options: SendOptions, keysHavePriorities: boolean): SendO
     priority: isPriority ? priority : undefined,
     meta: isMap(meta) ? meta : undefined,
   }
+  for (const { field } of SENDER_EXTENSIONS) usable[field] = (options as Data)[field]
+  return usable
 }

@@ -5,10 +5,11 @@
 import { types } from 'node:util'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
+import { SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { PostponeOptions, SendOptions } from './types.ts'
 
-export const JOB_OPTIONS: readonly (keyof SendOptions)[] = [
+export const JOB_OPTIONS: readonly string[] = [
   'key',
   'delayMs',
   'due',
@@ -16,6 +17,7 @@ export const JOB_OPTIONS: readonly (keyof SendOptions)[] = [
   'dedupeUntil',
   'priority',
   'meta',
+  ...SENDER_EXTENSIONS.map(({ field }) => field),
 ]
 
 /**
@@ -48,7 +50,8 @@ export function postponementOf(ms: number, options: PostponeOptions): { delayMs:
   return { delayMs: wholeMs(ms, 'the time of a postponement'), wholeKey }
 }
 
-export function jobFieldsOf({ key, delayMs, due, dedupe, dedupeUntil, priority, meta }: SendOptions): Data {
+export function jobFieldsOf(options: SendOptions): Data {
+  const { key, delayMs, due, dedupe, dedupeUntil, priority, meta } = options
   const delay = typeof delayMs === 'number' ? Math.max(0, Math.ceil(delayMs)) : delayMs
   const fields: Data = { key, delay_ms: delay, due }
   // An older server refuses a follow-up that has a field which it does not know, even if that is nil.
@@ -56,6 +59,7 @@ export function jobFieldsOf({ key, delayMs, due, dedupe, dedupeUntil, priority, 
   if (dedupeUntil != null) fields.dedupe_until = dedupeUntil
   if (priority != null && priority !== 0) fields.priority = priority
   if (meta != null) fields.meta = meta
+  for (const { field, name } of SENDER_EXTENSIONS) if ((options as Data)[field]) fields[name] = (options as Data)[field]
   return fields
 }
 

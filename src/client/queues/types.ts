@@ -4,6 +4,8 @@
  * has failed too often is *dead*, and stays until somebody retries or drops it. A job is *open* until it is done or
  * dropped.
  */
+import type { ExtensionOptions } from '../../protocol/job-fields.ts'
+import type { SettingOptions } from '../../protocol/queue-settings.ts'
 import type { JobHistory } from '../../services/queues/reads/job-history.ts'
 
 export type WorkOptions = {
@@ -48,7 +50,10 @@ export type WorkOptions = {
   withoutWaits?: true
 }
 
-export type SendOptions = {
+/** The options of a new job. */
+export type SendOptions = { [Option in keyof SendOptionParts]: SendOptionParts[Option] }
+
+type SendOptionParts = ExtensionOptions & {
   /** Jobs with the same key run one at a time, in order, unless the queue has `perKey`. */
   key?: string | undefined
   /** How long to wait before the job may run. */
@@ -192,37 +197,13 @@ export type ResultOptions = {
 }
 
 /** `set` keeps the settings that are left out, and `declare` resets them. For the limits, 0 means none. */
-export type QueueSettings = {
-  /** After how many attempts a job is dead. At first 15. */
-  attempts?: number | undefined
-  /** The pause after the first failure, which doubles each time. At first 1,000. */
-  backoffMs?: number | undefined
-  /** How many jobs all workers together may have at once. */
-  concurrency?: number | undefined
-  /** A dead job is dropped this long after its death. At first 0, which means never. */
-  deadKeepMs?: number | undefined
-  /** An existing channel that gets a job `{ queue, n, error }` whenever a job dies; '' for none. */
-  deadTo?: string | undefined
+export type QueueSettings = SettingOptions & {
   /** For a new queue: the position after which it begins. */
   from?: number | 'last' | undefined
   /** How long a new channel keeps its messages. A later call may lengthen that. */
   keepMs?: number | undefined
-  /** After this silence a worker loses its jobs. At first 30,000. */
-  leaseMs?: number | undefined
-  /** With so many open jobs, further ones are refused with `full`. */
-  limit?: number | undefined
-  paused?: boolean | undefined
-  /** How many jobs with the same `key` may run at once. The keys then take turns, and their jobs keep no order. */
-  perKey?: number | undefined
-  /** All workers together get at most `max` jobs in any `perMs`. */
-  rate?: { max: number; perMs: number } | { max: 0; perMs?: undefined } | undefined
-  /** Whether all jobs run one after the other, in order. */
-  serial?: boolean | undefined
-  /** An attempt fails after this time. */
-  timeoutMs?: number | undefined
 }
 
-/** One entry of the list for `addMany`. */
 export type NewJob<Payload> = SendOptions & { payload: Payload }
 
 /** A cron expression, in UTC or in an IANA time zone; or a period, whose times are its multiples since 1970. */

@@ -1,4 +1,7 @@
-/** The fields, limits and refusals that several services of queues share. */
+/**
+ * Building blocks that several services of queues share: the zod schemas of common fields in their requests, and the
+ * lookup of a queue by its name, with the refusal for an unknown one. A schema's description appears in the reference.
+ */
 import { z } from 'zod'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -9,7 +12,8 @@ import type { Queue, QueueState } from './types.ts'
 export const queueField = name('queue', 'the queue')
 export const jobField = whole(1, Number.MAX_SAFE_INTEGER, "the job's number")
 export const leaseField = whole(1, Number.MAX_SAFE_INTEGER, 'the lease, as `queue.take` returned it')
-export const waitField = (what: string) => optional(0, LIMITS.waitMs, `how long to wait ${what}, ms; 0 by default`)
+export const waitField = (forWhat: string) =>
+  optional(0, LIMITS.waitMs, `how long to wait ${forWhat}, ms; 0 by default`)
 export const flag = (description: string) =>
   z
     .boolean({ error: ({ input }) => `must be true or false, got ${shown(input)}` })
@@ -19,12 +23,12 @@ export const flag = (description: string) =>
 export const largeField = flag('whether the caller can read a payload or result that is stored in pieces')
 
 /** A list whose length is checked before its items, so that a long one is refused quickly. */
-export const listOf = <Item extends z.ZodType>(item: Item, description: string, most: number = LIMITS.leaseJobs) =>
+export const listOf = <Item extends z.ZodType>(item: Item, description: string, maxItems: number = LIMITS.leaseJobs) =>
   z
     .preprocess(
       (list, { issues }) => {
-        if (Array.isArray(list) && list.length > most) {
-          const message = `must have at most ${most} items, got ${list.length}`
+        if (Array.isArray(list) && list.length > maxItems) {
+          const message = `must have at most ${maxItems} items, got ${list.length}`
           issues.push({ code: 'custom', input: list, message, params: { code: 'too_large' } })
         }
         return list
@@ -33,6 +37,7 @@ export const listOf = <Item extends z.ZodType>(item: Item, description: string, 
     )
     .describe(description) as unknown as z.ZodType<z.output<Item>[], z.input<Item>[]>
 
+/** A map that refuses unknown fields, and names the known ones in its error. */
 export const mapOf = <Shape extends z.ZodRawShape>(shape: Shape) =>
   z.strictObject(shape, {
     error: (issue) =>
@@ -41,7 +46,7 @@ export const mapOf = <Shape extends z.ZodRawShape>(shape: Shape) =>
         : `must be a map {${Object.keys(shape).join(', ')}}, got ${shown(issue.input)}`,
   })
 
-/** Finds a queue, also by another spelling of its name. */
+/** Finds a queue, also by another Unicode spelling of its name. */
 export const findQueue = ({ queues }: QueueState, queue: string): Queue | undefined =>
   queues.byName.get(queue) ?? queues.byName.get(queue.normalize())
 

@@ -9,7 +9,7 @@ import type { Message } from './message.ts'
 import { forgetDedupes } from './names.ts'
 import { endKeyHold } from './postpone.ts'
 import { forgetSchedules } from './schedules/state.ts'
-import { changeSettings, merged } from './settings.ts'
+import { changeSettings, mergeSettings } from './settings.ts'
 import { type Channel, DEAD, type Job, type Queue, type QueueState, type Queues, type Step } from './types.ts'
 import { changeShelved, findShelved } from './waits/shelving.ts'
 import { forgetStepsIn, noteClosed, setState } from './workflows/links.ts'
@@ -58,7 +58,8 @@ export function forgetChannel({ level, queues: all, channels }: QueueState, name
   if (queues.length > 0 || channels.has(name)) forgetDedupes(all, name)
   for (const queue of queues) applyDelete(queue, all)
   for (const queue of all.byName.values())
-    if (queue.settings.dead_to === name) changeSettings(queue, merged(queue.settings, { dead_to: '' }), 0, 0, level)
+    if (queue.settings.dead_to === name)
+      changeSettings(queue, mergeSettings(queue.settings, { dead_to: '' }), 0, 0, level)
   forgetStepsIn(all, name)
   forgetSchedules(all.schedules, name)
 }

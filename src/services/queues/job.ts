@@ -1,4 +1,9 @@
-/** An open job, as a server has it. */
+/**
+ * An open job as a server keeps it in memory, and the states in which it can be. A job is *open* until it is done or
+ * dropped. Its stored fields are declared in protocol/job-fields.ts. Only the two functions at the end of this file
+ * create such an object, so all jobs have one shape in V8.
+ */
+import { JOB_FIELD_NAMES, type JobField } from '../../protocol/job-fields.ts'
 import type { Message } from './message.ts'
 
 /** A take may get it. */
@@ -30,23 +35,67 @@ export const EXPIRED = -1
 /** The deadline of a wait without a time-out. It is the last second of the year 9999, so a job may be due then. */
 export const NEVER = 253_402_300_799_000
 
-/** From level 17 on, the `due` of a dead job is the time of its death. */
-export type Job = Message & {
-  priority: number
+/** The `heapIndex` of a job that is only a copy of a row in a table of packed jobs. */
+export const PACKED_COPY = -1
+
+export type Job = Record<JobField, number> & {
   /** Only transitions.ts changes it. */
   readonly state: JobState
-  /** How often it was handed out. */
-  attempt: number
-  /** The lease that may finish it, or 0. An expired lease may, until the job is taken again. */
-  lease: number
-  /** The position of the line with its last error, or EXPIRED, or 0. */
-  failedAt: number
-  /** The position of the last line that names it, or 0. */
-  lastLine: number
   /** The open jobs of its key before and after it. */
   before: Job | null
   after: Job | null
   /** Its rank among the ready jobs of a queue with `per_key`; otherwise 0. */
   readyOrder: number
   heapIndex: number
+}
+
+/** Where each field is in the row of a packed job. */
+export const COLUMNS = Object.fromEntries(JOB_FIELD_NAMES.map((field, at) => [field, at])) as Record<JobField, number>
+
+/** A new job, which is in none of its queue's containers yet. */
+export function jobOfMessage(message: Message): Job {
+  return {
+    n: message.n,
+    bytes: message.bytes,
+    time: message.time,
+    key: message.key,
+    due: message.due,
+    priority: message.priority ?? 0,
+    state: DETACHED,
+    attempt: 0,
+    lease: 0,
+    failedAt: 0,
+    lastLine: 0,
+    before: null,
+    after: null,
+    readyOrder: 0,
+    heapIndex: 0,
+  }
+}
+
+/** A copy of a packed job. Its row ends before any extensions that are 0 in the whole table. */
+export function jobOfPackedRow(row: readonly number[], state: JobState): Job {
+  return {
+    n: valueAt(row, COLUMNS.n),
+    bytes: valueAt(row, COLUMNS.bytes),
+    time: valueAt(row, COLUMNS.time),
+    key: valueAt(row, COLUMNS.key),
+    due: valueAt(row, COLUMNS.due),
+    priority: valueAt(row, COLUMNS.priority),
+    state,
+    attempt: valueAt(row, COLUMNS.attempt),
+    lease: valueAt(row, COLUMNS.lease),
+    failedAt: valueAt(row, COLUMNS.failedAt),
+    lastLine: valueAt(row, COLUMNS.lastLine),
+    before: null,
+    after: null,
+    readyOrder: 0,
+    heapIndex: PACKED_COPY,
+  }
+}
+
+/** Gives a small integer as such. If one job had it as a float, V8 would spend 16 more bytes on it in every job. */
+function valueAt(row: readonly number[], column: number): number {
+  const value = row[column] ?? 0
+  return (value | 0) === value ? value | 0 : value
 }

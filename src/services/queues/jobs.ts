@@ -2,6 +2,7 @@
 
 import { noteCreation } from './activity.ts'
 import { Heap } from './heap.ts'
+import { jobOfMessage } from './job.ts'
 import { KeySlots } from './key-slots.ts'
 import { isKeyHeld } from './keys/held-keys.ts'
 import { firstOfKey, firstPackedBlocked, isBehindKey, linkToKey, unlinkFromKey, wakeKey } from './keys/order.ts'
@@ -82,25 +83,8 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
 }
 
 /** Makes a job that is DETACHED. */
-export function addJob(all: Queues, queue: Queue, { n, bytes, time, key, due, priority = 0 }: Message): Job {
-  const job: Job = {
-    n,
-    bytes,
-    time,
-    key,
-    due,
-    priority,
-    state: DETACHED,
-    attempt: 0,
-    lease: 0,
-    failedAt: 0,
-    lastLine: 0,
-    before: null,
-    after: null,
-    readyOrder: 0,
-    heapIndex: 0,
-  }
-  return enterMemory(all, queue, job)
+export function addJob(all: Queues, queue: Queue, message: Message): Job {
+  return enterMemory(all, queue, jobOfMessage(message))
 }
 
 function enterMemory(all: Queues, queue: Queue, job: Job): Job {

@@ -1,8 +1,14 @@
-/** A queue that has fallen behind its channel's tail gets its messages from events, made from a server's files. */
+/**
+ * Brings back messages that a queue has left on disk. A queue keeps only a limited number of jobs in memory, and
+ * `queue.loaded` is the position up to which it has turned its channel's messages into jobs. If its next messages are
+ * only in the files, one server reads them, and makes a `load` event with a row of numbers for each. All servers apply
+ * that event, so their states stay equal although applying an event never reads a file.
+ */
 
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
+import { SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Query } from '../../protocol/service.ts'
@@ -10,27 +16,29 @@ import { orderedService } from '../define.ts'
 import { PUBLICATIONS } from '../publication.ts'
 import { admit, isBehind, setLoaded } from './feed.ts'
 import { QUEUES_LOG } from './logs.ts'
-import { LARGE_BYTES, messageOfRow, rowTailOf } from './message.ts'
+import { LARGE_BYTES, loadRowTailOf, messageOfLoadRow } from './message.ts'
 import { countReady, hasManyQueues, hasRoom, type MemoryState, mostReady, roomFor } from './room.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
-/** A message in a `load`. Position and time are differences from the message before; message.ts has the rest. */
+/** A message in a `load`. Position and time are differences from the row before; message.ts has the other numbers. */
 type Row = [n: number, bytes: number, time: number, ...rest: number[]]
 
 /** `messages` are all messages of the channel with positions above `from` and up to `to`. */
 export type LoadRequest = { queue: string; since: number; from: number; to: number; messages: Row[] }
 
 /**
- * Whether this server should load messages now. One server keeps the queue well filled. The others step in only if
- * few jobs are ready, because that server may be gone.
+ * Whether this server should load messages now. The server that has loaded last keeps the queue well filled. The others
+ * step in only if few jobs are ready, because that server may be gone.
+ * @param rank the number of this server
  */
 export function wantsLoad(state: MemoryState, queue: Queue, rank: number): boolean {
   if (!isBehind(queue) || !hasRoom(state, queue)) return false
-  const most = mostReady(state, queue.leased > 0)
-  return countReady(queue) <= (queue.loadedBy === rank ? Math.max(most - state.queues.sizes.load, most / 2) : most / 4)
+  const maxReady = mostReady(state, queue.leased > 0)
+  const threshold = queue.loadedBy === rank ? Math.max(maxReady - state.queues.sizes.load, maxReady / 2) : maxReady / 4
+  return countReady(queue) <= threshold
 }
 
-/** The question for the files, whose answer `loadOf` takes. */
+/** The query that reads the queue's next messages from the files. `loadOf` takes its result. */
 export function queryOf(state: MemoryState, queue: Queue): Query {
   const wanted = hasManyQueues(state)
     ? mostReady(state, queue.leased > 0) - countReady(queue)
@@ -39,25 +47,36 @@ export function queryOf(state: MemoryState, queue: Queue): Query {
   return { log: PUBLICATIONS, anyOf: [{ channel: queue.channel.name }], limit, before: null, after: queue.loaded }
 }
 
-/** The most bytes of a body apart from its texts and its payload. */
+/** The most bytes of a line apart from its texts and its payload. */
 const FIELDS_BYTES = 100
 
-/** @param to the position up to which `items` are complete */
-export function loadOf({ name, since }: Queue, query: Query, items: readonly Data[], to: number): LoadRequest {
+/** Estimates the size of a line from its parsed form. The size limit of a lease counts these bytes. */
+function estimateBytes(line: Data): number {
+  const { channel, user, key, dedupe, meta, payload, message } = line
+  const content = payload instanceof Payload ? payload.text : JSON.stringify(payload ?? message ?? '')
+  let bytes =
+    FIELDS_BYTES +
+    Buffer.byteLength(`${channel}${user}${key}${dedupe}${line.with}`) +
+    (line.lineage === undefined ? 0 : FIELDS_BYTES + Buffer.byteLength(`${line.parent_queue}${line.lineage}`)) +
+    (line.dedupe_until === undefined ? 0 : ',"dedupe_until":"closed"'.length) +
+    Buffer.byteLength(content) +
+    (meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(meta)))
+  for (const { name } of SENDER_EXTENSIONS) if (line[name] !== undefined) bytes += `,"${name}":${line[name]}`.length
+  return bytes
+}
+
+/** @param to the position up to which `lines` are complete */
+export function loadOf({ name, since }: Queue, query: Query, lines: readonly Data[], to: number): LoadRequest {
   let position = query.after!
   let time = 0
-  const messages = items.map((item): Row => {
-    const { n, timestamp, channel, user, key, dedupe, meta, payload, message } = item
-    const last = payload instanceof Payload ? payload.text : JSON.stringify(payload ?? message ?? '')
-    const lineBytes =
-      FIELDS_BYTES +
-      Buffer.byteLength(`${channel}${user}${key}${dedupe}${item.with}`) +
-      (item.lineage === undefined ? 0 : FIELDS_BYTES + Buffer.byteLength(`${item.parent_queue}${item.lineage}`)) +
-      (item.dedupe_until === undefined ? 0 : ',"dedupe_until":"closed"'.length) +
-      Buffer.byteLength(last) +
-      (meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(meta)))
-    const bytes = item.large === undefined ? lineBytes : LARGE_BYTES
-    const row: Row = [(n as number) - position, bytes, Math.floor(timestamp as number) - time, ...rowTailOf(item)]
+  const messages = lines.map((line): Row => {
+    const bytes = line.large === undefined ? estimateBytes(line) : LARGE_BYTES
+    const row: Row = [
+      (line.n as number) - position,
+      bytes,
+      Math.floor(line.timestamp as number) - time,
+      ...loadRowTailOf(line),
+    ]
     position += row[0]
     time += row[2]
     return row
@@ -65,7 +84,7 @@ export function loadOf({ name, since }: Queue, query: Query, items: readonly Dat
   return { queue: name, since, from: query.after!, to, messages }
 }
 
-/** Whether a load continues the queue. Its beginning may be loaded already. */
+/** Whether a load is for this queue, not for a deleted one of its name, leaves no gap, and brings anything new. */
 const continues = (queue: Queue, { since, from, to }: Data): boolean =>
   since === queue.since && isCount(from) && isCount(to) && from <= queue.loaded && queue.loaded < to
 
@@ -81,9 +100,9 @@ export const load = orderedService({
   },
 })
 
-export function applyLoad(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+export function applyLoad(event: QueueEvent, queue: Queue, queues: Queues, level: number): ErrorCode | null {
   const { n: position, rank, now, body } = event
-  const state = { queues: all, level }
+  const state = { queues, level }
   if (!continues(queue, body)) return 'already_exists'
   const { from, to, messages } = body as LoadRequest
   if (to >= position || !Array.isArray(messages) || !messages.every(isRow)) return 'bad_request'
@@ -95,9 +114,10 @@ export function applyLoad(event: QueueEvent, queue: Queue, all: Queues, level: n
     n += row[0]
     time += row[2]
     if (n <= queue.loaded) continue
-    // The queue may be between two leases now. If it was not busy, its server has read fewer messages.
+    // The limit for a busy queue applies, because the queue may just be between two leases. If it was idle, the
+    // loading server has read fewer messages anyway.
     if (!hasRoom(state, queue, true)) return null
-    admit(all, queue, messageOfRow(n, time, row, level), now)
+    admit(queues, queue, messageOfLoadRow(n, time, row, level), now)
   }
   setLoaded(queue, to)
   return null

@@ -1,4 +1,7 @@
-/** A job's `meta`: a map of plain JSON that stands in its line directly before the payload. */
+/**
+ * A job's `meta` is a map of JSON values that its sender attaches beside the payload, such as a trace id. This file has
+ * its schemas for requests, and its encoding in the job's stored line, where it stands directly before the payload.
+ */
 import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
@@ -26,18 +29,19 @@ const metaWithin = (limits: JsonLimits) =>
     }) as unknown as z.ZodOptional<z.ZodType<Data | null, Data | null>>
 
 export const metaField = metaWithin(LIMITS.meta)
-/** A listener keeps the properties of a message here, which may fill a frame of AMQP. */
+/** The AMQP listener keeps a message's properties in `meta`. They may fill a frame, so its limit is higher. */
 export const listenerMetaField = metaWithin(LIMITS.listenerMeta)
 
-/** Only a key can look like this, because quotes in texts are escaped. */
-const SOUGHT_KEY = /(?<=[{,]")[pmr](?=(?:ayload|essage|esult)":)/g
+/** The first letter of a key `payload`, `message` or `result`. No text matches, because its quotes are escaped. */
+const RESERVED_KEY_START = /(?<=[{,]")[pmr](?=(?:ayload|essage|esult)":)/g
 
 /**
- * Readers find a line's last value by the first key `payload` or `message`, without following the nesting
- * (store/files/item.ts). So the first letter of such a key is written as an escape, which JSON reads alike.
+ * Readers find the payload of a line by searching for the first such key, without parsing the line
+ * (store/files/item.ts). A key of that name inside `meta` would mislead them. So its first letter is written as a
+ * Unicode escape, which a JSON parser reads as the same key.
  */
 export function metaInLine(meta: Data): Payload {
   const text = stringify(meta)
-  const hidden = text.replace(SOUGHT_KEY, (letter) => `\\u00${letter.charCodeAt(0).toString(16)}`)
-  return new Payload(hidden)
+  const escaped = text.replace(RESERVED_KEY_START, (letter) => `\\u00${letter.charCodeAt(0).toString(16)}`)
+  return new Payload(escaped)
 }

@@ -1,62 +1,114 @@
 /**
- * K27: how a `queue.set` may change the retention policy that a program has set. It can only make it longer, so no
- * program removes a line that another was promised.
+ * The retention policy that a program can request with `keep_ms` in `queue.set`. A policy says for how long, and up to
+ * how many bytes, a channel keeps its messages. A program may set one when it creates the channel, and may lengthen it
+ * later. It can never shorten one, so no program removes a message that another was promised (K27). An operator's
+ * policy takes precedence over any request. protocol/storage.ts describes the fields of a policy.
  */
+import type { ErrorCode } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { shellWord } from '../../protocol/shell.ts'
 import { isLikeListenerPolicy, isOutweighed, type RetentionPolicy } from '../../protocol/storage.ts'
+import { capacityOf } from '../capacity.ts'
+import type { SetRequest } from './set-request.ts'
 import type { QueueState } from './types.ts'
 
-/** A policy remembers the first request, and the latest ones before its own. Events depend on this. */
-const MOST_EARLIER = 16
+/** A policy remembers this many earlier requests: the first one, and the latest ones. Stored events depend on this. */
+const MAX_EARLIER_REQUESTS = 16
 
 const DAY_MS = 86_400_000
 const HOUR_MS = 3_600_000
 
-/** No program changes the listener's policy, and the listener changes no program's. */
-export function isBetweenPrograms(policy: RetentionPolicy, asked: RetentionPolicy): boolean {
-  const isOfListener = policy.byListener || (policy.deletable && isLikeListenerPolicy(policy))
-  return !isOfListener && !asked.byListener && policy.deletable === asked.deletable
+export const ONLY_OPERATOR = 'keep_ms: the channel exists already, so only an operator can set or change its policy'
+
+/** The policy that a request asks for, if any. Each of its flags exists only from a certain feature level on. */
+export function requestedPolicy(request: SetRequest, level: number): RetentionPolicy | null {
+  const { keep_ms: ms, keep_bytes: bytes, deletable, term } = request
+  if (ms == null) return null
+  const policy: RetentionPolicy = { ms, bytes: 0, asked: true }
+  if (level >= LEVELS.safeDeletion) policy.yields = true
+  // Only the AMQP listener sends a `term`.
+  if (level >= LEVELS.workflows && term != null) policy.byListener = true
+  if (level >= LEVELS.ageing && bytes != null) policy.countsJobs = true
+  // With a spread, V8 would give each of thousands of policies a shape of its own.
+  return level < LEVELS.terms ? policy : Object.assign(policy, { bytes: bytes ?? 0 }, deletable ? { deletable } : {})
 }
 
-/** Whether a request is that of the policy, or one from before it was lengthened, as an older program makes it. */
-export function isRepeat(policy: RetentionPolicy, asked: RetentionPolicy): boolean {
-  const known = [[policy.ms, policy.bytes], ...(policy.earlier ?? [])]
-  return policy.deletable === asked.deletable && known.some(([ms, bytes]) => ms === asked.ms && bytes === asked.bytes)
+/**
+ * Why the requested policy is refused, or null. If an operator has set the channel's policy, the request is accepted
+ * without effect, so a program can repeat it at every start.
+ */
+export function checkPolicy(state: QueueState, channel: string, requested: RetentionPolicy | null): ErrorCode | null {
+  if (requested === null) return null
+  const { channels, queues, level } = state
+  const { policies } = state.storage
+  const current = policies.channels.get(channel)
+  if (current !== undefined)
+    return !current.asked || isRepeat(current, requested) || lengthens(state, channel, requested) ? null : 'bad_request'
+  if (channels.has(channel) || queues.channels.has(channel)) return 'bad_request'
+  return policies.channels.size >= capacityOf({ level }).askedPolicies ? 'too_large' : null
 }
 
-/** Whether a request keeps at least as much by age and by size, and may replace the policy from level 18 on. */
-export function isLonger(policy: RetentionPolicy, asked: RetentionPolicy, byDefault: RetentionPolicy | null): boolean {
-  if (!policy.asked || isRepeat(policy, asked) || !isBetweenPrograms(policy, asked)) return false
-  // While the default applies, no size removes a line that is younger than the program's age. Its own size would.
-  const endsDefault = isOutweighed(policy, byDefault) && !isOutweighed(lengthened(policy, asked), byDefault)
-  if (endsDefault && asked.bytes > 0) return false
-  return asked.ms >= policy.ms && (asked.bytes === 0 || (policy.bytes > 0 && asked.bytes >= policy.bytes))
+/** Explains a `bad_request` of `checkPolicy`, with the command by which an operator could set the policy. */
+export function describePolicyRefusal({ storage }: QueueState, channel: string, requested: RetentionPolicy): string {
+  const current = storage.policies.channels.get(channel)
+  const command = keepCommand(channel, requested.ms, requested.bytes)
+  if (current === undefined || !areBothOfPrograms(current, requested)) return `${ONLY_OPERATOR}, with ${command}`
+  if (isLonger(current, requested, storage.policies.default))
+    return `${ONLY_OPERATOR} until level ${LEVELS.longerRetention} of the rules is in force, with ${command}`
+  const limits = `${current.ms} ms${current.bytes > 0 ? ` and ${current.bytes} bytes` : ''}`
+  return `keep_ms: the channel exists already with a retention of ${limits}, and only an operator can shorten that, with ${command}`
 }
 
-export function lengthens(
-  { level, storage: { policies } }: QueueState,
-  channel: string,
-  asked: RetentionPolicy | null,
-): boolean {
-  const policy = policies.channels.get(channel)
+/** Whether the requested policy would replace the channel's current one. */
+export function lengthens({ level, storage }: QueueState, channel: string, requested: RetentionPolicy | null): boolean {
+  const current = storage.policies.channels.get(channel)
   return (
     level >= LEVELS.longerRetention &&
-    policy !== undefined &&
-    asked !== null &&
-    isLonger(policy, asked, policies.default)
+    current !== undefined &&
+    requested !== null &&
+    isLonger(current, requested, storage.policies.default)
   )
 }
 
-/** The flags stay: with `countsJobs`, the size of an older policy would keep less. */
-export function lengthened(policy: RetentionPolicy, { ms, bytes }: RetentionPolicy): RetentionPolicy {
-  const earlier: RetentionPolicy['earlier'] = [...(policy.earlier ?? []), [policy.ms, policy.bytes]]
-  if (earlier.length > MOST_EARLIER) earlier.splice(1, 1)
-  return { ...policy, ms, bytes, earlier }
+/** A compaction that is under way goes on. It removes only what had expired when it was proposed (K13). */
+export function lengthenPolicy(state: QueueState, channel: string, requested: RetentionPolicy | null): void {
+  const { channels } = state.storage.policies
+  if (lengthens(state, channel, requested)) channels.set(channel, lengthened(channels.get(channel)!, requested!))
+}
+
+/** No program changes a policy of the AMQP listener, and the listener changes no policy of a program. */
+function areBothOfPrograms(current: RetentionPolicy, requested: RetentionPolicy): boolean {
+  const isOfListener = current.byListener || (current.deletable && isLikeListenerPolicy(current))
+  return !isOfListener && !requested.byListener && current.deletable === requested.deletable
+}
+
+/** Whether the request is the current policy, or an earlier one that an older version of the program still sends. */
+function isRepeat(current: RetentionPolicy, requested: RetentionPolicy): boolean {
+  const known = [[current.ms, current.bytes], ...(current.earlier ?? [])]
+  const isKnown = known.some(([ms, bytes]) => ms === requested.ms && bytes === requested.bytes)
+  return current.deletable === requested.deletable && isKnown
+}
+
+/** Whether a new request keeps at least as much as a program's current policy, both by age and by size. */
+function isLonger(current: RetentionPolicy, requested: RetentionPolicy, byDefault: RetentionPolicy | null): boolean {
+  if (!current.asked || isRepeat(current, requested) || !areBothOfPrograms(current, requested)) return false
+  // A more generous default policy applies in place of the program's, and then no size limit removes a message that is
+  // younger than the program's age limit. If the request ended that, its own size limit could remove such messages.
+  const endsDefault = isOutweighed(current, byDefault) && !isOutweighed(lengthened(current, requested), byDefault)
+  if (endsDefault && requested.bytes > 0) return false
+  const keepsAsManyBytes = requested.bytes === 0 || (current.bytes > 0 && requested.bytes >= current.bytes)
+  return requested.ms >= current.ms && keepsAsManyBytes
+}
+
+/** The flags stay as they are. If an older policy gained `countsJobs`, the same size would keep fewer messages. */
+function lengthened(current: RetentionPolicy, { ms, bytes }: RetentionPolicy): RetentionPolicy {
+  const earlier: RetentionPolicy['earlier'] = [...(current.earlier ?? []), [current.ms, current.bytes]]
+  if (earlier.length > MAX_EARLIER_REQUESTS) earlier.splice(1, 1)
+  return { ...current, ms, bytes, earlier }
 }
 
 /** The command with which an operator sets this policy. */
-export function keepCommand(channel: string, ms: number, bytes = 0): string {
+function keepCommand(channel: string, ms: number, bytes: number): string {
   const age = ms % DAY_MS === 0 ? `${ms / DAY_MS}d` : ms % HOUR_MS === 0 ? `${ms / HOUR_MS}h` : `${ms}ms`
   const size = bytes > 0 ? ` --size ${bytes}B` : ''
   const name = shellWord(channel)

@@ -1,48 +1,46 @@
-/** The settings of a queue: which ones fit together, and what a change does to its jobs. */
-import type { Data } from '../../protocol/envelope.ts'
+/**
+ * How the settings of a queue change: which ones a request names, which ones fit together, and what a change does to
+ * the queue's jobs. The settings themselves are declared in the table of protocol/queue-settings.ts, and set.ts has the
+ * service `queue.set`, which calls these functions. Stored events are applied by them, so their results may change only
+ * with a new feature level.
+ */
+import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
+import { SETTINGS } from '../../protocol/queue-settings.ts'
 import { isWaiting, letWait, rearrange } from './jobs.ts'
 import { wakeKey } from './keys/order.ts'
 import { findOvertakers } from './keys/overtakers.ts'
 import type { Queue, QueueState, Queues, Settings } from './types.ts'
 
-export const DEFAULTS: Settings = {
-  lease_ms: 30_000,
-  attempts: 15,
-  backoff_ms: 1000,
-  serial: false,
-  limit: 0,
-  paused: false,
-}
+/** The settings of a new queue. */
+export const DEFAULTS = Object.fromEntries<unknown>(
+  SETTINGS.flatMap((setting) => ('default' in setting ? [[setting.name, setting.default]] : [])),
+) as Settings
 
-/** The settings that a queue may lack, each with its first level, and the value that removes it. */
-export const OPTIONAL = [
-  { name: 'timeout_ms', since: LEVELS.fullJobs, none: 0 },
-  { name: 'rate', since: LEVELS.fullJobs, none: { max: 0 } },
-  { name: 'concurrency', since: LEVELS.fullJobs, none: 0 },
-  { name: 'per_key', since: LEVELS.fairJobs, none: 0 },
-  { name: 'dead_to', since: LEVELS.fairJobs, none: '' },
-  { name: 'dead_keep_ms', since: LEVELS.ageing, none: 0 },
-] as const
+/** The settings that a queue may lack. Each has its first feature level, and the `empty` value that removes it. */
+export const OPTIONAL_SETTINGS = SETTINGS.filter((setting) => 'since' in setting)
 
-/** The settings that a request names. Others stay as they are, so a program's start does not undo a pause. */
+/** The settings that a request names. The others stay as they are, so a program's start does not undo a pause. */
 export function settingsOf(request: Data): Partial<Settings> {
-  const given = [...Object.keys(DEFAULTS), ...OPTIONAL.map(({ name }) => name)].filter((name) => request[name] != null)
-  return Object.fromEntries(given.map((name) => [name, request[name]]))
+  return Object.fromEntries(SETTINGS.flatMap(({ name }) => (request[name] == null ? [] : [[name, request[name]]])))
 }
 
-/** What `replace` adds to a request. */
+/** The values that a request with `replace` gives to the settings that it omits. It does not end a pause. */
 export function resetsAt(level: number): Partial<Settings> {
-  const removals = OPTIONAL.flatMap(({ name, since, none }) => (level >= since ? [[name, none]] : []))
+  const removals = OPTIONAL_SETTINGS.flatMap(({ name, since, empty }) => (level >= since ? [[name, empty]] : []))
   return settingsOf({ ...DEFAULTS, paused: null, ...Object.fromEntries(removals) })
 }
 
-export function merged(old: Settings, given: Partial<Settings>): Settings {
+/** The result has no optional setting whose value is empty. */
+export function mergeSettings(old: Settings, given: Partial<Settings>): Settings {
   const settings = { ...old, ...given }
-  for (const { name } of OPTIONAL) if (!(name === 'rate' ? settings.rate?.max : settings[name])) delete settings[name]
+  for (const { name } of OPTIONAL_SETTINGS) if (isEmpty(settings[name])) delete settings[name]
   return settings
 }
+
+/** A rate is the only map among the values. */
+const isEmpty = (value: unknown): boolean => !(isMap(value) ? value.max : value)
 
 /** Why a queue on this channel cannot have these settings, or null. */
 export function checkSettings({ queues, channels }: QueueState, channel: string, settings: Settings): Refusal | null {
@@ -50,7 +48,7 @@ export function checkSettings({ queues, channels }: QueueState, channel: string,
   if (serial && perKey !== undefined)
     return refuse('bad_request', 'per_key: a serial queue runs all jobs in order; set serial to false, or per_key to 0')
   if (deadTo === undefined) return null
-  if (leadsTo(queues, deadTo, channel))
+  if (reportsReach(queues, deadTo, channel))
     return refuse('bad_request', `dead_to: reports in channel ${quote(deadTo)} would come back to this queue as jobs`)
   if (channels.has(deadTo)) return null
   return refuse(
@@ -60,21 +58,23 @@ export function checkSettings({ queues, channels }: QueueState, channel: string,
   )
 }
 
-function leadsTo({ channels }: Queues, from: string, to: string): boolean {
+/** Whether two channels are the same, or a chain of `dead_to` settings leads from the first to the second. */
+function reportsReach({ channels }: Queues, from: string, to: string): boolean {
   const reached = new Set([from])
   for (const name of reached)
     for (const { settings } of channels.get(name)?.queues ?? []) if (settings.dead_to) reached.add(settings.dead_to)
   return reached.has(to)
 }
 
-/** @param n the position of the event */
+/** @param n the position of the event that changes them */
 export function changeSettings(queue: Queue, settings: Settings, n: number, now: number, level: number): void {
   const old = queue.settings
   queue.settings = settings
   if (settings.rate === undefined) queue.recentTakes = []
-  // A report that is under way names the old channel, and must not count.
+  // A report of dead jobs that is under way names the old channel. With the new `n`, that report has no effect.
   if (settings.dead_to !== old.dead_to)
     queue.deaths = settings.dead_to === undefined ? undefined : { n, unreported: queue.deaths?.unreported ?? [] }
+  // Only these two settings decide which jobs wait for others of their key, so only they require sorting jobs anew.
   if (settings.per_key === old.per_key && settings.serial === old.serial) return
   if (level >= LEVELS.revivals) findOvertakers(queue)
   if (settings.per_key !== old.per_key) rearrange(queue, now)

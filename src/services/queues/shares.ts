@@ -6,9 +6,10 @@
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
+import type { LineFields } from './job-request.ts'
 import { hasJobOfKey } from './keys/order.ts'
 import { countExhausted } from './listeners/lineup.ts'
-import { isUrgentLine, keyOf, type LineFields } from './message.ts'
+import { isUrgentLine, keyOf } from './message.ts'
 import {
   hasRoomToPack,
   lackOfRoom,

@@ -7,28 +7,16 @@ import { FROZEN } from '../../protocol/frozen.ts'
 import { createActivity } from './activity.ts'
 import { createMarks } from './backlog.ts'
 import { Dedupe } from './dedupe.ts'
-import { addJob, addLease, addLineup, addQueue } from './jobs.ts'
+import { addLease, addLineup, addQueue } from './jobs.ts'
 import { KeyHolds } from './keys/held-keys.ts'
 import type { StoredLineup } from './listeners/lineup.ts'
-import { MESSAGE_NUMBERS, putMessage, readMessage } from './message.ts'
 import { createUptime } from './outages.ts'
 import { PackedJobs } from './packing/packed-jobs.ts'
 import type { Reader } from './packing/page.ts'
 import type { Table } from './packing/table.ts'
 import { createSchedules, restoreSchedules, type StoredSchedules, storeSchedules } from './schedules/state.ts'
-import { transition } from './transitions.ts'
-import {
-  type Channel,
-  type Counts,
-  DEAD,
-  type Job,
-  type JobState,
-  type Queue,
-  type Queues,
-  READY,
-  type Settings,
-  type Sizes,
-} from './types.ts'
+import { countExtensionColumns, encodeJobs, restoreJob } from './stored-jobs.ts'
+import { type Channel, type Counts, DEAD, type Queue, type Queues, type Settings, type Sizes } from './types.ts'
 import { restoreUploads, type StoredUploads, storeUploads } from './uploads/state.ts'
 import { recountWaits } from './wait-shares.ts'
 import type { Target } from './waits/shelf.ts'
@@ -72,11 +60,9 @@ type Head = {
   workflows?: StoredWorkflows | undefined
   uploads?: StoredUploads | undefined
   ages?: Queues['ages']
+  /** How many more columns the row of each job has (stored-jobs.ts). */
+  extensionColumns?: number | undefined
 }
-
-const JOB_NUMBERS = MESSAGE_NUMBERS + 5
-/** One number has a job's state, and its priority times this. */
-const STORED_STATES = 8
 
 export function createQueues(sizes: Sizes = SIZES): Queues {
   const all: Queues = {
@@ -102,8 +88,8 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
   // Jobs refer to each other, so states are compared by this.
   const toJSON = (): unknown => {
     const { head, numbers } = storeWorkflows(all)
-    const tables = tablesOf(all).map((table) => Buffer.concat(table.show()).toString('base64'))
-    return [headOf(all, head), [...jobsOf(all), ...numbers], [...(all.dedupe?.show() ?? [])], ...tables]
+    const tables = tablesOf(all).map((table) => Buffer.concat(table.encode()).toString('base64'))
+    return [headOf(all, head), [...encodeJobs(all), ...numbers], [...(all.dedupe?.show() ?? [])], ...tables]
   }
   return Object.defineProperty(all, 'toJSON', { value: toJSON })
 }
@@ -146,6 +132,7 @@ function headOf(
     workflows,
     uploads: storeUploads(uploads),
     ...(ages.length > 0 && { ages }),
+    extensionColumns: countExtensionColumns(byName) || undefined,
   }
 }
 
@@ -177,22 +164,6 @@ function countsOf(queue: Queue): StoredCounts {
   return queue.urgentAt === undefined ? counts : { ...counts, urgentAt: queue.urgentAt }
 }
 
-function jobsOf({ byName, entries }: Queues): Float64Array {
-  const numbers = new Float64Array(entries * JOB_NUMBERS)
-  let at = 0
-  for (const { jobs } of byName.values())
-    for (const job of jobs.inMemory()) {
-      putMessage(numbers, at, job)
-      at += MESSAGE_NUMBERS
-      numbers[at++] = job.state + STORED_STATES * job.priority
-      numbers[at++] = job.attempt
-      numbers[at++] = job.lease
-      numbers[at++] = job.failedAt
-      numbers[at++] = job.lastLine
-    }
-  return numbers
-}
-
 const tablesOf = ({ byName }: Queues): Table[] =>
   [...byName.values()].flatMap(({ jobs, marks, keyHolds, waits }) => [
     ...(jobs.packed?.tables ?? []),
@@ -210,9 +181,9 @@ export function showQueueParts(all: Queues): (Uint8Array | Uint8Array[])[] {
   const bytesOf = ({ buffer }: Float64Array): Uint8Array => new Uint8Array(buffer)
   return [
     Buffer.from(`${JSON.stringify(headOf(all, links.head))}\n`),
-    bytesOf(jobsOf(all)),
+    bytesOf(encodeJobs(all)),
     bytesOf(links.numbers),
-    tablesOf(all).flatMap((table) => table.show()),
+    tablesOf(all).flatMap((table) => table.encode()),
     bytesOf(all.dedupe?.show() ?? new Float64Array()),
   ]
 }
@@ -264,7 +235,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     for (const n of stored.purged ?? []) queue.leases.get(n)!.isPurged = true
     for (const n of stored.withWaits ?? []) queue.leases.get(n)!.hasWaits = true
     const readyOrders = stored.turns?.reverse() ?? []
-    for (let left = jobs; left > 0; left--) readJob(all, queue, next, readyOrders)
+    for (let left = jobs; left > 0; left--) restoreJob(all, queue, next, head.extensionColumns ?? 0, readyOrders)
     if (queue.keySlots !== undefined) queue.keySlots.lastReadyOrder = readyOrders.pop()!
     if (stored.isPacked) queue.jobs.packed = new PackedJobs()
     queue.overtakers = stored.overtakers && new Map(stored.overtakers)
@@ -286,15 +257,4 @@ function readTables(all: Queues, reader: Reader): void {
     queue.dead += queue.jobs.packed?.count(DEAD) ?? 0
     recountWaits(all, queue)
   }
-}
-
-function readJob(all: Queues, queue: Queue, next: () => number, readyOrders: number[]): void {
-  const message = readMessage(next)
-  const both = next()
-  message.priority = Math.floor(both / STORED_STATES)
-  const state = (both - STORED_STATES * message.priority) as JobState
-  const job: Job = addJob(all, queue, message)
-  Object.assign(job, { attempt: next(), lease: next(), failedAt: next(), lastLine: next() })
-  if (queue.keySlots !== undefined && state === READY) queue.keySlots.lastReadyOrder = readyOrders.pop()! - 1
-  transition(queue, job, state)
 }

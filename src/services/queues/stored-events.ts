@@ -1,12 +1,26 @@
 /**
- * The schemas by which `apply` reads events. They are frozen (protocol/frozen.ts), and so is the order of their fields,
- * which reaches the state's bytes. A new field of a request has no effect until it is listed here.
+ * The schemas by which servers read the stored events of `queue.set`, schedules, uploads, waits and signals. A server
+ * applies old events again at each start, and they must have the same effect as before. So these schemas are *frozen*:
+ * unlike those of requests, they never become stricter (protocol/frozen.ts). The order of their fields reaches the
+ * bytes of the state, so a new field goes at the end.
  */
 import { z } from 'zod'
 import { parseJson } from '../../protocol/envelope.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
+import type { SettingName, SettingValues } from '../../protocol/queue-settings.ts'
 import { storedName, storedText, storedWhole } from '../stored-fields.ts'
 import { authorSchema } from './schedules/owners.ts'
+
+/**
+ * The fields that a request may have if this schema reads its event. Any other field would be stored without having an
+ * effect, so the schema of a request `satisfies` this type. `Unstored` names the fields that only `prepare` reads.
+ */
+export type FieldsStoredIn<Event extends z.ZodObject, Unstored extends string = never> = {
+  [Field in keyof Event['shape'] | Unstored]?: z.ZodType
+}
+
+/** A schema for every entry of the table of settings, and for any other fields. */
+type WithAllSettings = { [Name in SettingName]: z.ZodType<SettingValues[Name] | null | undefined> } & z.ZodRawShape
 
 const flag = z.boolean().nullish()
 
@@ -34,9 +48,9 @@ export const queueEvent = z.object({
   dead_to: z.literal('').or(storedName).nullish(),
   replace: flag,
   dead_keep_ms: storedWhole(0, FROZEN.storage.mostMs).nullish(),
-})
+} satisfies WithAllSettings)
 
-/** The payload is a text in the line, because `apply` gets a parsed line, in which it would not be exact. */
+/** `json` is the payload as text. Events are applied in parsed form, and parsing could change the payload's numbers. */
 export const scheduleEvent = z.object({
   schedule: storedName,
   channel: storedName,

@@ -2,6 +2,7 @@
 
 import type { Data } from '../../protocol/envelope.ts'
 import type { Large } from '../../protocol/large.ts'
+import type { Settings } from '../../protocol/queue-settings.ts'
 import type { StorageState } from '../../protocol/storage.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import type { Ages } from './ages.ts'
@@ -17,6 +18,7 @@ import type { Table } from './packing/table.ts'
 import type { Schedules } from './schedules/state.ts'
 import type { Waits } from './waits/tables.ts'
 
+export type { Settings } from '../../protocol/queue-settings.ts'
 export { BLOCKED, CLOSED, DEAD, DETACHED, EXPIRED, type Job, type JobState, LEASED, READY, TIMED } from './job.ts'
 
 /**
@@ -37,22 +39,6 @@ export type Lease = {
   /** From level 18 on: whether its take had `waits`, which no worker before version 0.4.0 sends (Q78). */
   hasWaits: boolean
   heapIndex: number
-}
-
-/** For `attempts` and `limit`, 0 means no limit. The optional ones are missing instead, as in earlier releases. */
-export type Settings = {
-  lease_ms: number
-  attempts: number
-  backoff_ms: number
-  serial: boolean
-  limit: number
-  paused: boolean
-  timeout_ms?: number
-  rate?: { max: number; per_ms: number }
-  concurrency?: number
-  per_key?: number
-  dead_to?: string
-  dead_keep_ms?: number
 }
 
 /** The rows of `dropped` have a job's number, and those of `retried` also that of its last retry. @internal */

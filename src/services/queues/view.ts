@@ -1,5 +1,6 @@
 /** What clients see of a queue. A lease that has run out counts as ended, although no `take` has ended it. */
 
+import { type ExtensionsInReply, SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
 import { backoffOf, isDead } from './attempts.ts'
 import { openJobs } from './feed.ts'
 import { NEVER } from './job.ts'
@@ -104,7 +105,7 @@ export type OpenJob = {
   /** The beginning of its payload's JSON, or of its text. */
   preview?: string
   meta?: Record<string, unknown>
-}
+} & ExtensionsInReply
 
 export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
   const { n, attempt, time: timestamp, state } = job
@@ -112,6 +113,7 @@ export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
   const isOver = lease !== undefined && hasRunOut(queue, lease, now)
   const seen: OpenJob = { n, state: 'waiting', attempt, timestamp }
   if (job.priority > 0) seen.priority = job.priority
+  for (const { field, name } of SENDER_EXTENSIONS) if (job[field] !== 0) Object.assign(seen, { [name]: job[field] })
   if (isOver || job.failedAt === EXPIRED) seen.error = LEASE_RAN_OUT
   if (lease !== undefined && !isOver)
     return { ...seen, state: 'leased', until: lease.until, ...(lease.worker !== '' && { worker: lease.worker }) }

@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { PayloadBytes } from '../../../src/protocol/payload/payload.ts'
 import { jobField, listOf, mapOf } from '../../../src/services/queues/fields.ts'
+import { followUpFields, jobFields } from '../../../src/services/queues/job-request.ts'
 import { quickListOf } from '../../../src/services/queues/lists.ts'
-import { job, message } from '../../../src/services/queues/message.ts'
 
 const payload = new PayloadBytes(Buffer.from('1'))
 const tooLarge = new PayloadBytes(Buffer.alloc(LIMITS.payloadBytes + 1, '1'))
@@ -28,9 +28,9 @@ const VALUES = [
 ]
 
 for (const [name, shape, valid] of [
-  ['jobs', job, { payload }],
-  ['follow-ups', message, { channel: 'q', payload }],
-  ['results', { n: jobField, result: job.payload.optional() }, { n: 1 }],
+  ['jobs', jobFields, { payload }],
+  ['follow-ups', followUpFields, { channel: 'q', payload }],
+  ['results', { n: jobField, result: jobFields.payload.optional() }, { n: 1 }],
 ] as const)
   test(`the quick check of ${name} accepts the same lists as the full one, with the same values`, () => {
     const [quick, full] = [quickListOf(shape), listOf(mapOf(shape), '')]

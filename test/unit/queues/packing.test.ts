@@ -26,7 +26,7 @@ test('a table has the rows of a sorted list, and a snapshot does not change with
   const values = [0, -1, 255, 256, 0.5, 2 ** 48, 2 ** 53 - 1]
   const rows = new Map<number, number[]>()
   for (const adds of [0.9, 0.1, 0.6, 0]) {
-    const shown = table.show()
+    const shown = table.encode()
     const bytes = Buffer.concat(shown)
     for (let i = 0; i < 3000; i++) {
       const n = random.between(1, 1500)

@@ -4,6 +4,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
 import { type Data, isMap, parseJson } from '../../../protocol/envelope.ts'
+import { type ExtensionOptions, SENDER_EXTENSIONS } from '../../../protocol/job-fields.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Payload } from '../../../protocol/payload/payload.ts'
 import { readTime } from '../../../protocol/time.ts'
@@ -30,7 +31,7 @@ type Options = {
   id?: string
   deadline?: number
   json?: true
-}
+} & ExtensionOptions
 
 const HELP = `
 It prints the job's number once the job is on the disks of a majority of the servers. The payload is JSON, so a text
@@ -49,7 +50,7 @@ Examples:
 `
 
 export function addEnqueue(program: Command): void {
-  program
+  const command = program
     .command('enqueue')
     .description('Add a job to the queues of a channel.')
     .argument('<channel>', 'a channel that has a queue; usually both have the same name')
@@ -70,6 +71,9 @@ export function addEnqueue(program: Command): void {
     )
     .option('--priority <0-255>', 'a job with a higher priority is handed out first', wholeBetween(0, LIMITS.priority))
     .option('--meta <json>', 'a JSON object to store beside the payload', readMeta)
+  for (const { name, max, description } of SENDER_EXTENSIONS)
+    command.option(`--${name.replaceAll('_', '-')} <number>`, description, wholeBetween(0, max))
+  command
     .addOption(new Option('--together', `add all jobs or none; at most ${LIMITS.leaseJobs}`).conflicts('dedupe'))
     .option('--wait', 'wait until the job is done, and print its result')
     .option(...ID_OPTION)
@@ -100,6 +104,7 @@ async function enqueue(channel: string, typed: string | undefined, options: Opti
   const none = misuse('there is no payload — give one, or JSON on standard input')
   if (!isTyped && process.stdin.isTTY) throw none
   const payloads: Iterable<Payload> | AsyncIterable<Payload> = isTyped ? [readPayload(typed)] : payloadsOfInput('job')
+  const extensions = Object.fromEntries(SENDER_EXTENSIONS.map(({ field, name }) => [name, (options as Data)[field]]))
   await withClient(async (client) => {
     const queue = wait === true ? await queueOf(client, channel) : ''
     const numbers: number[] = []
@@ -123,6 +128,7 @@ async function enqueue(channel: string, typed: string | undefined, options: Opti
           dedupe_until: options.dedupeUntil,
           priority,
           meta,
+          ...extensions,
         }
         if (!together) await send(job)
         else if (jobs.push(job) > LIMITS.leaseJobs)

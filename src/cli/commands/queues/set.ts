@@ -1,8 +1,12 @@
-/** `compasso queue set`: makes a queue, or changes its settings. */
-import { type Command, InvalidArgumentError } from 'commander'
+/**
+ * `compasso queue set`: creates a queue, or changes its settings. The flags of the settings are derived from the table
+ * in protocol/queue-settings.ts.
+ */
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { RequestOf } from '../../../client/client.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
+import { rangeOf, SETTINGS, type Setting } from '../../../protocol/queue-settings.ts'
 import { secondsBetween, wholeBetween } from '../../arguments/numbers.ts'
 import { request } from '../../cluster/session.ts'
 import { JSON_OPTION, print, printJson } from '../../terminal/output.ts'
@@ -11,25 +15,18 @@ import { readAge } from '../storage/amounts.ts'
 
 type Rate = { max: number; per_ms?: number }
 
+/** Commander adds a member for each flag of a setting. */
 type Options = {
   channel?: string
   from?: number | 'last'
-  lease?: number
-  attempts?: number
-  backoff?: number
-  serial?: boolean
-  limit?: number
-  paused?: boolean
   keep?: string
-  timeout?: number
-  rate?: Rate
-  concurrency?: number
-  perKey?: number
-  deadTo?: string
-  deadKeep?: string
   replace?: true
   json?: true
+  [flag: string]: unknown
 }
+
+/** The largest number that `wholeBetween` can read. */
+const MAX_WHOLE = 1e15 - 1
 
 const HELP = `
 It creates the channel too, and is safe to repeat. Without --replace, settings that you leave out stay as they are.
@@ -47,51 +44,17 @@ Examples:
 export const asMs = (seconds: number | undefined): number | undefined => seconds && Math.round(seconds * 1000)
 
 export function addSet(queue: Command): void {
-  const { least, most } = LIMITS.leaseMs
-  queue
+  const command = queue
     .command('set')
     .description('Create a queue, or change its settings.')
     .argument('<queue>')
     .option('--channel <channel>', "the channel whose messages are its jobs (default: the queue's name)")
     .option('--from <position>', 'where a new queue begins: after a position, or "last" (default: 0)', readFrom)
-    .option(
-      '--lease <seconds>',
-      'a worker that is silent for this long loses its jobs (for a new queue: 30)',
-      secondsBetween(least / 1000, most / 1000),
-    )
-    .option(
-      '--attempts <number>',
-      'after so many attempts a job is dead; 0 for no limit (for a new queue: 15)',
-      wholeBetween(0, 1_000_000),
-    )
-    .option(
-      '--backoff <seconds>',
-      'the pause after a failure, doubled each time (for a new queue: 1)',
-      secondsBetween(0, 3600),
-    )
-    .option('--limit <jobs>', 'refuse further jobs while so many are open; 0 for no limit', wholeBetween(0, 1e15 - 1))
-    .option(
-      '--timeout <seconds>',
-      'an attempt fails after this time; 0 for no limit',
-      secondsBetween(0, LIMITS.timeoutMs.most / 1000),
-    )
-    .option(
-      '--rate <jobs/time>',
-      'hand out at most so many jobs in that time, such as 10/1s or 500/1h; 0 for no limit',
-      readRate,
-    )
-    .option('--concurrency <jobs>', 'lease at most so many jobs at once; 0 for no limit', wholeBetween(0, 1e15 - 1))
-    .option(
-      '--per-key <jobs>',
-      'let keys take turns, each with up to so many jobs at once; 0 turns it off',
-      wholeBetween(0, 1_000_000),
-    )
-    .option('--dead-to <channel>', 'report each dead job as a job in this channel; "" turns it off')
-    .option('--dead-keep <age>', 'drop a dead job this long after its death, such as 30d; 0 or "forever" turns it off')
-    .option('--serial', 'run all jobs one after the other, in order')
-    .option('--no-serial', 'run jobs with different keys at the same time')
-    .option('--paused', 'give workers no jobs')
-    .option('--no-paused', 'give workers jobs again')
+  for (const setting of SETTINGS) if (setting.kind !== 'switch') command.addOption(optionOf(setting))
+  for (const setting of SETTINGS)
+    if (setting.kind === 'switch')
+      command.addOption(optionOf(setting)).option(setting.flag.replace('--', '--no-'), setting.helpForOff)
+  command
     .option('--keep <age>', 'how long the channel keeps its messages, such as 7d; for a new one, or to lengthen that')
     .option('--replace', 'reset the settings that you leave out, except for a pause')
     .option(...JSON_OPTION)
@@ -103,22 +66,41 @@ export function addSet(queue: Command): void {
     })
 }
 
+function optionOf(setting: Setting): Option {
+  const initial = 'default' in setting ? setting.default : 0
+  const shownInitial = setting.kind === 'duration' ? Number(initial) / 1000 : initial
+  const option = new Option(setting.flag, initial ? `${setting.help} (for a new queue: ${shownInitial})` : setting.help)
+  if (setting.kind === 'rate') return option.argParser(readRate)
+  if (setting.kind !== 'count' && setting.kind !== 'duration') return option
+  const { least, most, orZero } = rangeOf(setting)
+  const min = orZero ? 0 : least
+  return option.argParser(
+    setting.kind === 'count' ? wholeBetween(min, Math.min(most, MAX_WHOLE)) : secondsBetween(min / 1000, most / 1000),
+  )
+}
+
+/** What the request has for a flag that was given. */
+function requestValueOf({ kind }: Setting, given: unknown): unknown {
+  if (kind === 'duration') return asMs(given as number)
+  if (kind === 'age') return given === '0' || given === 'forever' ? 0 : readAge(given as string)
+  return given
+}
+
 export function readSet(name: string, options: Options): RequestOf<'queue.set'> {
-  const { lease, backoff, timeout, keep, perKey, deadTo, deadKeep, json: _, ...settings } = options
+  const { channel, from, keep, replace } = options
+  const settings = SETTINGS.flatMap((setting) => {
+    const given = options[new Option(setting.flag).attributeName()]
+    return given === undefined ? [] : [[setting.name, requestValueOf(setting, given)]]
+  })
   return {
     queue: name,
-    ...settings,
-    lease_ms: asMs(lease),
-    backoff_ms: asMs(backoff),
-    timeout_ms: asMs(timeout),
-    per_key: perKey,
-    dead_to: deadTo,
-    dead_keep_ms: deadKeep === undefined ? undefined : readDeadKeep(deadKeep),
+    channel,
+    from,
+    replace,
+    ...Object.fromEntries(settings),
     keep_ms: keep === undefined ? undefined : readAge(keep),
   }
 }
-
-const readDeadKeep = (text: string): number => (text === '0' || text === 'forever' ? 0 : readAge(text))
 
 function readFrom(text: string): number | 'last' {
   if (text === 'last') return text

@@ -11,9 +11,10 @@ import { Job } from './job.tsx'
 import { Jobs, type Shown } from './jobs.tsx'
 import type { QueueOverview, SeenQueue } from './list.ts'
 import { Schedules } from './schedules.tsx'
+import { factsOfSettings } from './settings.tsx'
 import { Trends } from './trends.tsx'
 import { Troubles } from './troubles.tsx'
-import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, parkedNamed, periodOf, statesNamed, toneOf } from './words.ts'
+import { countOf, leaseAgeOf, OPEN_STATES, oldestOf, parkedNamed, statesNamed, toneOf } from './words.ts'
 
 export function Queue({ queue, overview, job }: { queue: SeenQueue; overview: QueueOverview; job: number | null }) {
   const counts = [
@@ -133,8 +134,7 @@ function HoldUps({ queue }: { queue: SeenQueue }) {
 }
 
 function factsOf(queue: SeenQueue): Fact[] {
-  const { channel, workers, limit, timeout_ms: timeoutMs, rate, concurrency, oldest_lease: lease } = queue
-  const { per_key: perKey, dead_to: deadTo, dead_keep_ms: deadKeepMs } = queue
+  const { channel, workers, oldest_lease: lease } = queue
   return [
     [t('longest wait', 'maior espera'), oldestOf(queue)],
     [
@@ -144,18 +144,6 @@ function factsOf(queue: SeenQueue): Fact[] {
     ['workers', workers.length === 0 ? '–' : list(workers)],
     [t('dropped', 'descartadas'), number(queue.dropped)],
     [t('channel', 'canal'), <a href={linkTo('messages', 'channel', channel)}>#{shownName(channel)}</a>],
-    [t('lease', 'reserva'), periodOf(queue.lease_ms)],
-    [t('attempts', 'tentativas'), queue.attempts === 0 ? t('no limit', 'sem limite') : number(queue.attempts)],
-    [t('time limit', 'tempo máximo'), timeoutMs === undefined ? null : periodOf(timeoutMs)],
-    [t('rate', 'taxa'), rate === undefined ? null : `${number(rate.max)} ${t('in', 'em')} ${periodOf(rate.per_ms)}`],
-    [t('concurrency', 'concorrência'), concurrency === undefined ? null : number(concurrency)],
-    [t('per key', 'por chave'), perKey === undefined ? null : number(perKey)],
-    [
-      t('reports dead jobs to', 'informa tarefas mortas em'),
-      deadTo === undefined ? null : <a href={linkTo('messages', 'channel', deadTo)}>#{shownName(deadTo)}</a>,
-    ],
-    [t('keeps dead jobs for', 'guarda tarefas mortas por'), deadKeepMs === undefined ? null : periodOf(deadKeepMs)],
-    [t('limit', 'limite'), limit > 0 ? number(limit) : null],
-    [t('order', 'ordem'), queue.serial ? t('serial', 'em série') : null],
+    ...factsOfSettings(queue),
   ]
 }

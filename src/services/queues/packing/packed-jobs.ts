@@ -1,7 +1,14 @@
-/** The packed jobs of one queue, by number, by key and by due time. */
+/**
+ * The packed jobs of one queue. A job that cannot run now may be *packed*: it is then a row of a few bytes in a sorted
+ * table instead of an object, so a server can keep millions. There is one table for each such state: *timed* jobs wait
+ * for their due time, *blocked* ones wait behind other jobs of their key, and *dead* ones have failed for good. Further
+ * tables index them by key and by due time, and list the *woken* jobs, which are blocked but may be able to run now.
+ * Reads return copies; policy.ts decides which jobs are packed and unpacked.
+ */
 
+import { EXTENSIONS, JOB_FIELD_NAMES, type JobField } from '../../../protocol/job-fields.ts'
 import { firstWhere } from '../../../protocol/search.ts'
-import { BLOCKED, DEAD, type Job, type JobState, TIMED } from '../job.ts'
+import { BLOCKED, COLUMNS, DEAD, type Job, type JobState, jobOfPackedRow, PACKED_COPY, TIMED } from '../job.ts'
 import type { Row } from './page.ts'
 import { Table } from './table.ts'
 
@@ -10,40 +17,24 @@ export const NO_JOB = Number.POSITIVE_INFINITY
 
 export const PACKED_STATES: readonly JobState[] = [TIMED, BLOCKED, DEAD]
 
-/** The `heapIndex` of a copy of a packed job. */
-const IN_TABLE = -1
-const COLUMNS = { n: 0, bytes: 1, time: 2, key: 3, due: 4, priority: 5, attempt: 6, lease: 7, failedAt: 8, lastLine: 9 }
-/** Deleting one row costs as much as visiting so many. */
+/** Deleting one row costs as much as visiting this many rows. */
 const VISITS_PER_DELETION = 16
 
 /** Whether this is only a copy for reading. `unpack` gives the job that may be changed. */
-export const isPacked = (job: Job): boolean => job.heapIndex === IN_TABLE
+export const isPacked = (job: Job): boolean => job.heapIndex === PACKED_COPY
 
-const rowOf = (job: Job): Row => {
+/**
+ * The row has the fixed fields of protocol/job-fields.ts, and the later ones only up to the last that is not 0. So
+ * tables without such a job have the bytes of earlier releases.
+ * @param minColumns the width of the table that gets the row
+ */
+function rowOf(job: Job, minColumns: number): Row {
   const { n, bytes, time, key, due, priority, attempt, lease, failedAt, lastLine } = job
-  return [n, bytes, time, key, due, priority, attempt, lease, failedAt, lastLine]
-}
-
-function jobOf(row: Row, state: JobState): Job {
-  // V8 would keep a small integer that was read as a float in 16 more bytes, and then that of every job.
-  const value = (column: number): number => ((row[column]! | 0) === row[column] ? row[column]! | 0 : row[column]!)
-  return {
-    n: value(COLUMNS.n),
-    bytes: value(COLUMNS.bytes),
-    time: value(COLUMNS.time),
-    key: value(COLUMNS.key),
-    due: value(COLUMNS.due),
-    priority: value(COLUMNS.priority),
-    state,
-    attempt: value(COLUMNS.attempt),
-    lease: value(COLUMNS.lease),
-    failedAt: value(COLUMNS.failedAt),
-    lastLine: value(COLUMNS.lastLine),
-    before: null,
-    after: null,
-    readyOrder: 0,
-    heapIndex: IN_TABLE,
-  }
+  const row = [n, bytes, time, key, due, priority, attempt, lease, failedAt, lastLine]
+  let columns = minColumns
+  for (const field of EXTENSIONS) if (job[field] !== 0) columns = Math.max(columns, COLUMNS[field] + 1)
+  while (row.length < columns) row.push(job[JOB_FIELD_NAMES[row.length]!])
+  return row
 }
 
 const isAmong = (sorted: Float64Array, n: number): boolean =>
@@ -60,6 +51,7 @@ export class PackedJobs {
   /** Negated priority and number of the blocked jobs that may be able to run. */
   readonly #woken = new Table()
 
+  /** In the order in which the state file stores them. */
   get tables(): Table[] {
     return [this.#timed, this.#blocked, this.#dead, this.#byKey, this.#byDue, this.#woken]
   }
@@ -68,6 +60,7 @@ export class PackedJobs {
     return this.#timed.size + this.#blocked.size + this.#dead.size
   }
 
+  /** The timed job that is due first. */
   get firstTimer(): Pick<Job, 'due' | 'n'> | undefined {
     const row = this.#byDue.first
     return row && { due: row[0]!, n: row[1]! }
@@ -90,22 +83,23 @@ export class PackedJobs {
     // An event of a faulty server may name anything.
     for (const state of typeof n === 'number' ? PACKED_STATES : []) {
       const row = this.#tableOf(state).find([n])
-      if (row !== undefined) return jobOf(row, state)
+      if (row !== undefined) return jobOfPackedRow(row, state)
     }
     return undefined
   }
 
+  /** The lowest number above `n` of a job in one of these states, or NO_JOB. */
   numberAfter(n: number, states = PACKED_STATES): number {
     return Math.min(...states.map((state) => this.#tableOf(state).from([n + 1])?.[0] ?? NO_JOB))
   }
 
-  /** The jobs must not change meanwhile. */
+  /** The jobs in a state whose `due` is at most this time. The tables must not change during the iteration. */
   *dueBy(state: JobState, time: number): Generator<Job> {
-    for (const row of this.#tableOf(state).upTo(COLUMNS.due, time)) yield jobOf(row, state)
+    for (const row of this.#tableOf(state).upTo(COLUMNS.due, time)) yield jobOfPackedRow(row, state)
   }
 
   /** One field of the jobs in a state, in the order of their numbers. */
-  values(state: JobState, field: keyof typeof COLUMNS): Float64Array {
+  values(state: JobState, field: JobField): Float64Array {
     return this.#tableOf(state).values(COLUMNS[field])
   }
 
@@ -126,7 +120,7 @@ export class PackedJobs {
     return Math.min(...states.map((state) => this.#byKey.find([key, state])?.[2] ?? NO_JOB))
   }
 
-  /** With `per_key`: the oldest of the key's blocked jobs with the highest priority. */
+  /** For a queue with `per_key`: the key's next job, which is the oldest blocked one with the highest priority. */
   nextForSlot(key: number): Pick<Job, 'n' | 'priority'> | undefined {
     const first = this.#byKey.find([key])
     if (first !== undefined && first[1]! < 0) return { n: first[2]!, priority: -first[1]! }
@@ -141,7 +135,10 @@ export class PackedJobs {
   }
 
   add(job: Job, state: JobState): void {
-    this.#tableOf(state).add(rowOf(job))
+    const table = this.#tableOf(state)
+    const row = rowOf(job, table.columns)
+    table.widen(row.length)
+    table.add(row)
     if (job.key !== 0) this.#byKey.add([job.key, state, job.n])
     if (job.key !== 0 && state === BLOCKED && job.priority > 0) this.#byKey.add([job.key, -job.priority, job.n])
     if (state === TIMED) this.#byDue.add([job.due, job.n])
@@ -159,7 +156,7 @@ export class PackedJobs {
     if (state === BLOCKED) this.#woken.delete([0 - priority, n])
   }
 
-  /** @returns the numbers of the key's jobs, for each state */
+  /** Removes all jobs of a key. @returns their numbers, for each state */
   deleteKey(key: number): Float64Array[] {
     const numbersIn = (state: JobState): Float64Array => this.#byKey.values(2, [key, state], [key, state + 1])
     const timed = numbersIn(TIMED)
@@ -168,8 +165,8 @@ export class PackedJobs {
     if ((timed.length + blocked.length + dead.length) * VISITS_PER_DELETION < this.size)
       for (const n of [...timed, ...blocked, ...dead]) this.delete(this.get(n)!)
     else {
-      for (const state of PACKED_STATES) this.#tableOf(state).deleteWhere(COLUMNS.key, (one) => one === key)
-      this.#byKey.deleteWhere(0, (one) => one === key)
+      for (const state of PACKED_STATES) this.#tableOf(state).deleteWhere(COLUMNS.key, (rowKey) => rowKey === key)
+      this.#byKey.deleteWhere(0, (rowKey) => rowKey === key)
       this.#byDue.deleteWhere(1, (n) => isAmong(timed, n))
       this.#woken.deleteWhere(1, (n) => isAmong(blocked, n))
     }

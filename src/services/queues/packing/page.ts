@@ -1,16 +1,22 @@
-/** Some rows of numbers. Each column stores the differences from its least value, in as few bytes as they need. */
+/**
+ * One page of a table (table.ts): a short list of rows of numbers, compressed into one buffer. Each column has a
+ * *base*, which is its lowest value when the page is built. A row stores only its difference from that base, in as few
+ * bytes as the column's largest difference needs, so a column of equal values takes none. A page is rebuilt when a new
+ * row does not fit. A snapshot shares the buffer, and the page copies it before its next change.
+ */
 
 export type Row = readonly number[]
 
 /** Gives the parts of a state file in their order. */
 export type Reader = { number(): number; bytes(length: number): Buffer }
 
-/** A column that has fractions, or whose values are far apart, stores them as floats. */
-const WIDEST = 6
-const FLOAT = 8
-const RANGES = Array.from({ length: WIDEST + 1 }, (_, width) => 256 ** width)
-/** A page grows by room for so many rows. */
-const GROWTH = 32
+/** A column whose differences need more bytes than this, or that has fractions, stores its values as floats. */
+const MAX_INTEGER_BYTES = 6
+const FLOAT_BYTES = 8
+/** How many different values fit into 0 bytes, 1 byte, and so on. */
+const VALUES_BY_WIDTH = Array.from({ length: MAX_INTEGER_BYTES + 1 }, (_, width) => 256 ** width)
+/** A full buffer grows by this many rows. */
+const GROWTH_ROWS = 32
 
 export class Page {
   size: number
@@ -35,11 +41,11 @@ export class Page {
     const starts = [0]
     for (let column = 0; column < rows[0]!.length; column++) {
       const values = rows.map((row) => row[column]!)
-      const least = Math.min(...values)
-      const most = Math.max(...values)
-      const width = values.every(Number.isSafeInteger) ? RANGES.findIndex((range) => most - least < range) : -1
-      bases.push(least)
-      starts.push(starts.at(-1)! + (width === -1 ? FLOAT : width))
+      const min = Math.min(...values)
+      const max = Math.max(...values)
+      const width = values.every(Number.isSafeInteger) ? VALUES_BY_WIDTH.findIndex((range) => max - min < range) : -1
+      bases.push(min)
+      starts.push(starts.at(-1)! + (width === -1 ? FLOAT_BYTES : width))
     }
     const page = new Page(rows.length, bases.slice(), starts.slice(), Buffer.alloc(rows.length * starts.at(-1)!))
     for (const [at, row] of rows.entries()) page.#write(at, row)
@@ -54,11 +60,15 @@ export class Page {
     return new Page(size, bases, starts, reader.bytes(size * starts.at(-1)!))
   }
 
-  /** The rows are not copied until the page changes. */
-  show(): Uint8Array[] {
+  /** The page's part of the state file, which `read` reads. The rows are not copied until the page changes. */
+  encode(): Uint8Array[] {
     this.#isShared = true
     const head = new Float64Array([this.size, ...this.#bases, ...this.#starts])
     return [new Uint8Array(head.buffer), this.#bytes.subarray(0, this.size * this.#rowBytes)]
+  }
+
+  get columns(): number {
+    return this.#bases.length
   }
 
   get bytes(): number {
@@ -73,7 +83,7 @@ export class Page {
   value(at: number, column: number): number {
     const width = this.#widthOf(column)
     const start = at * this.#rowBytes + this.#starts[column]!
-    if (width === FLOAT) return this.#bytes.readDoubleLE(start)
+    if (width === FLOAT_BYTES) return this.#bytes.readDoubleLE(start)
     let difference = 0
     for (let byte = width - 1; byte >= 0; byte--) difference = difference * 256 + this.#bytes[start + byte]!
     return this.#bases[column]! + difference
@@ -87,11 +97,20 @@ export class Page {
     return Array.from({ length: this.size }, (_, at) => this.row(at))
   }
 
-  /** @returns this page, or a new one if the row needs wider columns */
+  /** A page to replace this one, with further columns of zeros. They take no bytes, so it takes over the buffer. */
+  widened(columns: number): Page {
+    const zeros = Array.from({ length: columns - this.columns }, () => 0)
+    const starts = [...this.#starts, ...zeros.map(() => this.#rowBytes)]
+    const page = new Page(this.size, [...this.#bases, ...zeros], starts, this.#bytes)
+    page.#isShared = this.#isShared
+    return page
+  }
+
+  /** Inserts a row. @returns this page, or a new one if the row does not fit its bases and widths */
   with(at: number, row: Row): Page {
     if (!row.every((value, column) => this.#fits(value, column))) return Page.of(this.rows().toSpliced(at, 0, row))
     const length = this.#rowBytes
-    if (this.#isShared || this.#bytes.length === this.size * length) this.#resize(this.size + GROWTH)
+    if (this.#isShared || this.#bytes.length === this.size * length) this.#resize(this.size + GROWTH_ROWS)
     this.#bytes.copyWithin((at + 1) * length, at * length, this.size++ * length)
     this.#write(at, row)
     return this
@@ -99,7 +118,7 @@ export class Page {
 
   remove(at: number): void {
     const length = this.#rowBytes
-    if (this.#isShared || this.#bytes.length > (this.size + 2 * GROWTH) * length) this.#resize(this.size)
+    if (this.#isShared || this.#bytes.length > (this.size + 2 * GROWTH_ROWS) * length) this.#resize(this.size)
     this.#bytes.copyWithin(at * length, (at + 1) * length, this.size-- * length)
   }
 
@@ -123,18 +142,22 @@ export class Page {
   #fits(value: number, column: number): boolean {
     const width = this.#widthOf(column)
     const difference = value - this.#bases[column]!
-    return difference >= 0 && (width === FLOAT || (Number.isSafeInteger(value) && difference < RANGES[width]!))
+    return (
+      difference >= 0 &&
+      (width === FLOAT_BYTES || (Number.isSafeInteger(value) && difference < VALUES_BY_WIDTH[width]!))
+    )
   }
 
   #write(at: number, row: Row): void {
     for (let column = 0; column < row.length; column++) {
       const width = this.#widthOf(column)
       const start = at * this.#rowBytes + this.#starts[column]!
-      if (width === FLOAT) this.#bytes.writeDoubleLE(row[column]!, start)
+      if (width === FLOAT_BYTES) this.#bytes.writeDoubleLE(row[column]!, start)
       else if (width > 0) this.#bytes.writeUIntLE(row[column]! - this.#bases[column]!, start, width)
     }
   }
 
+  /** Moves the rows into a new buffer with space for this many. */
   #resize(rows: number): void {
     const bytes = Buffer.alloc(rows * this.#rowBytes)
     this.#bytes.copy(bytes)

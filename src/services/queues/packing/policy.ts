@@ -1,4 +1,10 @@
-/** Decides which jobs are packed, and which come back into memory. */
+/**
+ * Decides which jobs of a queue are packed, and which are unpacked again. A *packed* job is a row of a few bytes in a
+ * table, and a job *in memory* is an object; only those can be handed out. A job is *idle* while it is dead, delayed,
+ * or blocked behind other jobs of its key, and a queue packs its idle jobs once it has too many. It unpacks the *timer*
+ * (delayed job) that is due first, and the *woken* jobs, which are blocked but may be able to run now. All servers make
+ * these decisions alike while they apply an event, so a change needs a new feature level.
+ */
 
 import { LEVELS } from '../../../protocol/levels.ts'
 import { pack, unpack } from '../jobs.ts'
@@ -7,19 +13,19 @@ import { hasRoomToUnpack, idleInMemory, type MemoryState, mostReady, roomFor } f
 import { BLOCKED, DEAD, type Job, type Queue, type Queues, TIMED } from '../types.ts'
 import { NO_JOB } from './packed-jobs.ts'
 
-/** The queues share room in memory for so many idle jobs. */
+/** All queues together may keep this many idle jobs in memory without packing them. */
 const SHARED_IDLE = 10_000
 /** Packing visits all jobs in memory, so it waits until this part of them is idle. */
 const IDLE_SHARE = 1 / 8
 
-/** Q14: a take must see every urgent job that is due. */
+/** A delayed job with a priority and no key stays in memory, so that it overtakes others as soon as it is due (Q14). */
 const isIdle = (job: Job): boolean =>
   job.state === DEAD || job.state === BLOCKED || (job.state === TIMED && !isUrgent(job))
 
-function packIfCrowded(all: Queues, queue: Queue): void {
-  const share = Math.min(all.sizes.load / 4, SHARED_IDLE / all.byName.size)
+function packIfCrowded(queues: Queues, queue: Queue): void {
+  const share = Math.min(queues.sizes.load / 4, SHARED_IDLE / queues.byName.size)
   if (idleInMemory(queue) <= Math.max(1, share, IDLE_SHARE * queue.jobs.sizeInMemory)) return
-  for (const job of queue.jobs.inMemory()) if (isIdle(job)) pack(all, queue, job)
+  for (const job of queue.jobs.inMemory()) if (isIdle(job)) pack(queues, queue, job)
 }
 
 /** Whether a packed timer comes before all that are in memory. */
@@ -28,59 +34,64 @@ export function hasEarlierPackedTimer({ jobs, timers: { first } }: Queue): boole
   return packed !== undefined && (first === undefined || (first.due - packed.due || first.n - packed.n) > 0)
 }
 
-/** Unpacks the earliest packed timer, unless an earlier one is in memory. @returns whether it has */
-export function unpackTimer(all: Queues, queue: Queue): boolean {
+/** Unpacks the earliest packed timer, unless an earlier one is in memory. @returns whether it has unpacked one */
+export function unpackTimer(queues: Queues, queue: Queue): boolean {
   if (!hasEarlierPackedTimer(queue)) return false
-  // Q10: or each take would lease one more. Such a queue has ready or leased jobs, so further events will come.
-  if (roomFor({ queues: all, level: LEVELS.ageing }, queue) < 0) return false
-  // Only a take makes a timer ready.
-  unpack(all, queue, queue.jobs.packed!.firstTimer!.n, Number.NEGATIVE_INFINITY)
+  // A queue above its memory limit unpacks nothing, or each take would add one more job to memory (Q10). Such a queue
+  // has ready or leased jobs, so later events will try again.
+  if (roomFor({ queues, level: LEVELS.ageing }, queue) < 0) return false
+  // Only a take makes a timer ready, so the job is unpacked as if its time had not come.
+  unpack(queues, queue, queue.jobs.packed!.firstTimer!.n, Number.NEGATIVE_INFINITY)
   return true
 }
 
 /**
- * For a take of up to `most` jobs. Packed timers that come due must not fill the memory, nor wait behind ready jobs.
+ * During a take of at most `maxJobs` jobs, unpacks the next timer for each one that has come due. So due jobs do not
+ * wait behind ready ones. It stops at a limit, so that a flood of due jobs does not fill the memory.
  * @returns the function to call with each job that the take has moved away from the timers
  */
-export function createTimerUnpacker(state: MemoryState, queue: Queue, most: number): (moved: Job) => void {
-  let ready = Math.min(Math.max(most, mostReady(state, true) - queue.ready.size), roomFor(state, queue))
-  let blocked = state.queues.sizes.ready
+export function createTimerUnpacker(state: MemoryState, queue: Queue, maxJobs: number): (moved: Job) => void {
+  let readyLeft = Math.min(Math.max(maxJobs, mostReady(state, true) - queue.ready.size), roomFor(state, queue))
+  let blockedLeft = state.queues.sizes.ready
   return (moved) => {
-    if (ready <= 0 || blocked <= 0 || !unpackTimer(state.queues, queue)) return
-    if (moved.state === BLOCKED) blocked--
-    else ready--
+    if (readyLeft <= 0 || blockedLeft <= 0 || !unpackTimer(state.queues, queue)) return
+    if (moved.state === BLOCKED) blockedLeft--
+    else readyLeft--
   }
 }
 
-function unpackWoken(all: Queues, queue: Queue, now: number): boolean {
+function unpackWoken(queues: Queues, queue: Queue, now: number): boolean {
   const job = queue.jobs.packed?.firstWoken
-  if (job === undefined || !hasRoomToUnpack(all, queue, job)) return false
-  unpack(all, queue, job.n, now)
+  if (job === undefined || !hasRoomToUnpack(queues, queue, job)) return false
+  unpack(queues, queue, job.n, now)
   return true
 }
 
 /** A serial queue packs nothing, but may have packed jobs from before it became serial. */
-function unpackOldest(all: Queues, queue: Queue, now: number): void {
+function unpackOldest(queues: Queues, queue: Queue, now: number): void {
   const oldest = (): number => queue.jobs.packed?.numberAfter(0) ?? NO_JOB
   if (oldest() === NO_JOB || oldest() > (queue.jobs.first?.n ?? NO_JOB)) return
-  for (let left = all.sizes.load; left > 0 && oldest() <= queue.loaded; left--) unpack(all, queue, oldest(), now)
+  for (let left = queues.sizes.load; left > 0 && oldest() <= queue.loaded; left--) unpack(queues, queue, oldest(), now)
 }
 
 /**
- * Call this after an event. Then few idle jobs are in memory (Q55), but as far as there is room, the woken jobs (Q56)
- * and the earliest timer (Q57) are.
+ * Call this after each event that concerns the queue. Afterwards few idle jobs are in memory (Q55), but the woken jobs
+ * (Q56) and the earliest timer (Q57) are there, as far as the memory limits allow.
  */
-export function repack({ queues: all, level }: MemoryState, queue: Queue, now: number): void {
+export function repack({ queues, level }: MemoryState, queue: Queue, now: number): void {
   if (level < LEVELS.ageing) return
-  if (queue.settings.serial) unpackOldest(all, queue, now)
+  if (queue.settings.serial) unpackOldest(queues, queue, now)
   else {
-    do packIfCrowded(all, queue)
-    while (unpackWoken(all, queue, now) || unpackTimer(all, queue))
+    do packIfCrowded(queues, queue)
+    while (unpackWoken(queues, queue, now) || unpackTimer(queues, queue))
   }
   if (queue.jobs.packed?.size === 0) queue.jobs.packed = undefined
 }
 
-/** Call this when the level has risen to `ageing`. Earlier levels do not record when a job has died. */
+/**
+ * Call this when the feature level has risen to `ageing`, the first with packing. Earlier levels do not record when a
+ * job has died, so the dead jobs count as having died now.
+ */
 export function beginPacking(state: MemoryState, now: number): void {
   for (const queue of state.queues.byName.values()) {
     for (const job of queue.jobs.inMemory()) if (job.state === DEAD) job.due = Math.max(job.due, job.time, now)

@@ -1,7 +1,10 @@
 /**
- * Rows of numbers in ascending order, in pages. A *prefix* is the first values of a row.
+ * A sorted set of rows of numbers that takes little memory. All rows have the same length, and are ordered by their
+ * first value, then by their second, and so on. Lookups take a *prefix*, which is the first values of a row. The rows
+ * are kept in compressed pages (page.ts), and are found by binary search.
  *
- * A state file has the pages as they are. So the points at which they split and merge belong to the rules.
+ * The state file has the pages as they are, and must be equal on all servers. So the sizes at which pages split and
+ * merge may change only with a new feature level.
  */
 
 import { firstWhere } from '../../../protocol/search.ts'
@@ -9,8 +12,10 @@ import { Page, type Reader, type Row } from './page.ts'
 
 const PAGE_ROWS = 256
 
+/** The place of a row: the index of its page, and its index within that page. */
 type Cursor = { index: number; at: number }
 
+/** Negative if the row is before the prefix, 0 if it begins with the prefix, and positive if it is after it. */
 function compare(page: Page, at: number, prefix: Row): number {
   for (let column = 0; column < prefix.length; column++) {
     const difference = page.value(at, column) - prefix[column]!
@@ -21,11 +26,16 @@ function compare(page: Page, at: number, prefix: Row): number {
 
 export class Table {
   size = 0
-  /** None is empty. */
+  /** No page is empty. */
   #pages: Page[] = []
 
   get first(): Row | undefined {
     return this.#pages[0]?.row(0)
+  }
+
+  /** The length of the rows, or 0 if the table is empty. */
+  get columns(): number {
+    return this.#pages[0]?.columns ?? 0
   }
 
   get bytes(): number {
@@ -55,6 +65,7 @@ export class Table {
     return this.#pages[index]?.row(at)
   }
 
+  /** The last row that is before the prefix. */
   lastBefore(prefix: Row): Row | undefined {
     const { index, at } = this.#seek(prefix)
     const page = this.#pages[at > 0 ? index : index - 1]
@@ -82,10 +93,16 @@ export class Table {
   }
 
   /** The rows that have at most this value in a column. The table must not change meanwhile. */
-  *upTo(column: number, most: number): Generator<Row> {
+  *upTo(column: number, max: number): Generator<Row> {
     for (const page of this.#pages)
-      if (page.lowerBound(column) <= most)
-        for (let at = 0; at < page.size; at++) if (page.value(at, column) <= most) yield page.row(at)
+      if (page.lowerBound(column) <= max)
+        for (let at = 0; at < page.size; at++) if (page.value(at, column) <= max) yield page.row(at)
+  }
+
+  /** Appends zeros to all rows, if they have fewer values than this. */
+  widen(columns: number): void {
+    if (this.columns < columns)
+      for (const [index, page] of this.#pages.entries()) this.#pages[index] = page.widened(columns)
   }
 
   /** Does nothing if the table has the row. */
@@ -120,15 +137,16 @@ export class Table {
     if (index > 0) this.#mergeIfSmall(index - 1)
   }
 
-  /** Visits every row, so it pays only if many go. */
+  /** Visits every row, so it is quicker than `delete` only if it removes many. */
   deleteWhere(column: number, test: (value: number) => boolean): void {
     for (const page of this.#pages) page.removeWhere(column, test)
     this.#setPages(this.#pages.filter(({ size }) => size > 0))
   }
 
-  show(): Uint8Array[] {
-    const head = Float64Array.of(this.#pages.length, this.first?.length ?? 0)
-    return [new Uint8Array(head.buffer), ...this.#pages.flatMap((page) => page.show())]
+  /** The table's part of the state file, which `restore` reads. Later changes of the table do not affect it. */
+  encode(): Uint8Array[] {
+    const head = Float64Array.of(this.#pages.length, this.columns)
+    return [new Uint8Array(head.buffer), ...this.#pages.flatMap((page) => page.encode())]
   }
 
   restore(reader: Reader): void {
@@ -142,9 +160,10 @@ export class Table {
     this.size = pages.reduce((sum, { size }) => sum + size, 0)
   }
 
+  /** The place of the first row that is not before the prefix. */
   #seek(prefix: Row): Cursor {
     const pages = this.#pages
-    const index = firstWhere(pages.length, (one) => compare(pages[one]!, pages[one]!.size - 1, prefix) >= 0)
+    const index = firstWhere(pages.length, (at) => compare(pages[at]!, pages[at]!.size - 1, prefix) >= 0)
     const page = pages[index]
     return { index, at: page === undefined ? 0 : firstWhere(page.size, (at) => compare(page, at, prefix) >= 0) }
   }

@@ -5,7 +5,7 @@
 
 import { applyReport, reportDeaths } from '../deaths.ts'
 import type { Feature } from '../feature.ts'
-import { changeSettings, merged } from '../settings.ts'
+import { changeSettings, mergeSettings } from '../settings.ts'
 import type { Queue } from '../types.ts'
 
 /** @internal */
@@ -23,7 +23,7 @@ export const REPORTS = {
     if (subject.kind !== 'channel') return
     for (const queue of queues.byName.values())
       if (queue.settings.dead_to === subject.channel)
-        changeSettings(queue, merged(queue.settings, { dead_to: '' }), 0, 0, level)
+        changeSettings(queue, mergeSettings(queue.settings, { dead_to: '' }), 0, 0, level)
   },
   server: { replies: [], tasks: ['reportDeaths'] },
 } as const satisfies Feature<Pick<Queue, 'deaths'>>

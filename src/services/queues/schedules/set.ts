@@ -12,10 +12,10 @@ import { untilLevel } from '../../levels.ts'
 import { name, omissible, optional, optionalText } from '../../schema.ts'
 import { checkChain } from '../chain.ts'
 import { flag } from '../fields.ts'
+import { channelField, jobFields, untilField } from '../job-request.ts'
 import { checkKeyPriority } from '../key-priority.ts'
 import { QUEUES_LOG } from '../logs.ts'
-import { channelField, job, untilField } from '../message.ts'
-import { scheduleEvent } from '../stored-events.ts'
+import { type FieldsStoredIn, scheduleEvent } from '../stored-events.ts'
 import type { QueueEvent, QueueState } from '../types.ts'
 import { authorOf, authorSchema, mayChange, notYours, ownerAfter } from './owners.ts'
 import { type Ambiguity, ambiguityOf } from './problems.ts'
@@ -45,16 +45,16 @@ const settings = {
   ),
   every_ms: optional(everyMs.least, everyMs.most, 'instead of cron: its period, ms'),
   timezone: optionalText(64, "the expression's time zone, as an IANA name; UTC by default"),
-  key: job.key,
-  priority: job.priority,
+  key: jobFields.key,
+  priority: jobFields.priority,
   paused: flag('whether it adds no jobs; by default that stays as it is'),
-}
+} satisfies FieldsStoredIn<typeof scheduleEvent>
 
 const overlap = flag('with false, it adds no job until its last one is finished or dead')
 const naming = {
-  dedupe: job.dedupe.describe("with dedupe_until: its jobs' name; the schedule's name by default"),
+  dedupe: jobFields.dedupe.describe("with dedupe_until: its jobs' name; the schedule's name by default"),
   dedupe_until: untilField.describe('its jobs hold a name until they are taken or closed, and it adds none meanwhile'),
-}
+} satisfies FieldsStoredIn<typeof scheduleEvent>
 const ignored = z
   .unknown()
   .optional()
@@ -65,7 +65,14 @@ const ignored = z
 
 /** JSON-RPC also takes the fields by position, so new ones go last. */
 const schema = z
-  .object({ ...settings, payload: job.payload, overlap, owner: ignored, problem: ignored, ...naming })
+  .object({
+    ...settings,
+    payload: jobFields.payload,
+    overlap,
+    owner: ignored,
+    problem: ignored,
+    ...naming,
+  } satisfies FieldsStoredIn<typeof scheduleEvent, 'payload' | 'owner' | 'problem'>)
   .check(({ value, issues }) => {
     const wrong = (message: string): void => void issues.push({ code: 'custom', input: value, message })
     if ((value.cron == null) === (value.every_ms == null)) wrong('give either cron or every_ms')

@@ -7,11 +7,11 @@ import { name, omissible } from '../../schema.ts'
 import { prepareMany } from '../enqueue.ts'
 import { isAtLimit } from '../feed.ts'
 import { jobField, leaseField, listOf, mapOf } from '../fields.ts'
-import { channelField, job } from '../message.ts'
+import { channelField, jobFields } from '../job-request.ts'
 import type { QueueState } from '../types.ts'
 import { wouldStoreSteps } from '../workflows/add.ts'
 
-const { key, dedupe, delay_ms, due, priority } = job
+const { key, dedupe, delay_ms, due, priority } = jobFields
 const PLACEHOLDER = new Payload('null')
 
 const schema = z

@@ -14,7 +14,7 @@ import { NOTHING, orderedService } from '../../define.ts'
 import { name, omissible, optionalText, refusing, shown, whole } from '../../schema.ts'
 import { awaitsSweep, SWEEPING } from '../erased.ts'
 import { findQueue, flag, jobField, lacksQueue, leaseField } from '../fields.ts'
-import { uploadEvent } from '../stored-events.ts'
+import { type FieldsStoredIn, uploadEvent } from '../stored-events.ts'
 import type { QueueState, Upload, Uploads } from '../types.ts'
 import { describeLostParent } from '../workflows/add.ts'
 import { holdsParent } from '../workflows/line.ts'
@@ -46,7 +46,7 @@ const opening = z.object({
   job: omissible(jobField.describe("with queue: that job's number")),
   lease: omissible(leaseField),
   follow_up: flag('for a payload: whether a queue.finish will send it, which a full disk does not stop'),
-})
+} satisfies FieldsStoredIn<typeof uploadEvent, 'follow_up'>)
 
 /** H4: nothing more is stored for a job that may have been erased. */
 function refuseForJob(state: QueueState, { queue: name, job: n, lease }: Partial<Upload>): Refusal | null {

@@ -17,9 +17,9 @@ import { applyAdd, noQueueOn, prepareMany } from '../enqueue.ts'
 import { awaitsSweep, SWEEPING } from '../erased.ts'
 import { refill } from '../feed.ts'
 import { findQueue, jobField, lacksQueue, leaseField, listOf, mapOf } from '../fields.ts'
+import { jobFields, type SentJob } from '../job-request.ts'
 import { checkKeyPriority } from '../key-priority.ts'
 import { QUEUES_LOG } from '../logs.ts'
-import { job, type SentJob } from '../message.ts'
 import { findDedupe } from '../names.ts'
 import { hasRoomForUrgent } from '../shares.ts'
 import { DEAD, type Queue, type QueueEvent, type QueueState, type Step } from '../types.ts'
@@ -38,7 +38,7 @@ export const describeLostParent = ({ queue, n, lease }: { queue: string; n: numb
   `job ${n} of queue ${quote(queue)} is not in lease ${lease}: it was finished, taken again, dropped or retried`
 
 /** The name of a step lasts for as long as its parent may ask for it. */
-const { dedupe_until: _, ...stepFields } = job
+const { dedupe_until: _, ...stepFields } = jobFields
 
 const schema = z.object({
   ...PARENT_FIELDS,
