@@ -1,5 +1,7 @@
 /** A job's history. Its payload and result are shown as the JSON text of the files, so no digit is lost. */
+
 import { useLayoutEffect, useRef } from 'preact/hooks'
+import type { ExtensionName } from '../../../protocol/job-fields.ts'
 import type { Steps as FoundSteps, JobEvent, JobHistory } from '../../../services/queues/reads/job-history.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { ApiError, call } from '../api.ts'
@@ -15,7 +17,15 @@ import { Waits } from './waits.tsx'
 import { isClosed, outlookOf, shownState, stateNamed, toneOf } from './words.ts'
 
 type ShownJob = Answer & JobHistory & { result?: string; progress?: string; steps: FoundSteps }
-type Item = Message & { key?: string; dedupe?: string; priority?: number; parent?: number; parent_queue?: string }
+type LineField = 'id' | 'key' | 'dedupe' | 'priority' | ExtensionName
+type Item = Message & { [Field in LineField]?: string | number } & {
+  dedupe?: string
+  parent?: number
+  parent_queue?: string
+}
+
+/** The fields that are shown below the payload. The type requires each one that is added to protocol/job-fields.ts. */
+const LINE_FIELDS: Record<LineField, true> = { id: true, key: true, dedupe: true, priority: true }
 
 /** The `dedupe` of a step: its parent's number and queue, and its name. */
 const STEP = /^(\d{1,15})\/([^/]+)\/(.*)$/s
@@ -167,7 +177,7 @@ function Sent({ item }: { item: Item }) {
       ) : (
         <Text title="Payload" text={payload} />
       )}
-      {(['id', 'key', 'dedupe', 'priority'] as const).map(
+      {(Object.keys(LINE_FIELDS) as LineField[]).map(
         (field) =>
           item[field] !== undefined && (
             <p key={field} class="faint">
