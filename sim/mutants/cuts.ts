@@ -182,7 +182,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'K23: a channel ends that was used during the cut',
     file: 'services/ends.js',
-    find: ' && !cut.used?.[index]',
+    find: ' && !compaction.used?.[index]',
     replace: '',
     profile: 'calm, cuts',
     seeds: 30,

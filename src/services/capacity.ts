@@ -1,25 +1,36 @@
-/** The limits that depend on the level of rules. Events check them, so all servers must have the same ones. */
+/**
+ * How many queues and retention policies a cluster may have. Every server checks these limits when it applies an event,
+ * so all must use the same ones. A limit can therefore rise only with the cluster's feature level, which rises when all
+ * servers have been upgraded.
+ */
 
 import { FROZEN } from '../protocol/frozen.ts'
 import { LEVELS, type LevelState } from '../protocol/levels.ts'
 
+/** `askedPolicies` is the number of policies from which programs can add none, so that an operator still can. */
 type Capacity = Record<'queues' | 'policies' | 'askedPolicies', number>
 
 export const EARLIER_CAPACITY: Capacity = { queues: 1000, policies: 10_000, askedPolicies: 9000 }
-const CAPACITY: Capacity = { ...FROZEN.storage, queues: FROZEN.queues }
+const MANY_QUEUES_CAPACITY: Capacity = { ...FROZEN.storage, queues: FROZEN.queues }
 
-/** A deleted queue keeps its policy until its lines have expired, which may take a month. */
-const LATER_CAPACITY: Capacity = {
-  ...CAPACITY,
-  policies: 10 * CAPACITY.policies,
-  askedPolicies: 10 * CAPACITY.askedPolicies,
+/**
+ * It has ten times the policies, because a deleted queue keeps its policy until its lines have expired, which may take
+ * a month.
+ */
+const CURRENT_CAPACITY: Capacity = {
+  ...MANY_QUEUES_CAPACITY,
+  policies: 10 * MANY_QUEUES_CAPACITY.policies,
+  askedPolicies: 10 * MANY_QUEUES_CAPACITY.askedPolicies,
 }
 
 export const capacityOf = ({ level }: LevelState): Capacity =>
-  level < LEVELS.manyQueues ? EARLIER_CAPACITY : level < LEVELS.ageing ? CAPACITY : LATER_CAPACITY
+  level < LEVELS.manyQueues ? EARLIER_CAPACITY : level < LEVELS.ageing ? MANY_QUEUES_CAPACITY : CURRENT_CAPACITY
 
-/** It names all limits, because the refusal of an event is described without the state. */
+/**
+ * Describes a limit for an error message. It names the value at every level, because the caller does not know the
+ * level.
+ */
 export function describeCapacity(limit: keyof Capacity, unit: string): string {
-  const between = limit === 'queues' ? '' : `${CAPACITY[limit]} below level ${LEVELS.ageing}, and `
-  return `${LATER_CAPACITY[limit]} ${unit} (${between}${EARLIER_CAPACITY[limit]} below level ${LEVELS.manyQueues})`
+  const middleLimit = limit === 'queues' ? '' : `${MANY_QUEUES_CAPACITY[limit]} below level ${LEVELS.ageing}, and `
+  return `${CURRENT_CAPACITY[limit]} ${unit} (${middleLimit}${EARLIER_CAPACITY[limit]} below level ${LEVELS.manyQueues})`
 }

@@ -1,4 +1,9 @@
-/** The caps of the state. server/caps.ts and amqp/listener/caps.ts have the others. */
+/**
+ * The list of the caps of the replicated state. A cap is a limit that fills up over time, such as the number of queues.
+ * Each entry says how to measure its use and its limit, who uses how much of it (`users`), and what an operator can do.
+ * The server's warnings, its metrics, `compasso doctor` and the reference are made from this list, while the services
+ * themselves enforce the limits. server/caps.ts and amqp/listener/caps.ts have the other caps.
+ */
 import { byPattern, type Cap } from '../protocol/caps.ts'
 import { FROZEN } from '../protocol/frozen.ts'
 import { LEVELS } from '../protocol/levels.ts'
@@ -19,13 +24,16 @@ const byQueue =
   ({ queues }: State): [string, number][] =>
     Array.from(queues.byName, ([name, queue]) => [`queue ${name}`, amountOf(queue)])
 
-/** For a limit that each queue has. */
+/** Measures a limit that applies to each queue apart, by the queue that uses most of it. */
 const ofLargestQueue = (amountOf: (queue: Queue) => number): Pick<Cap<State>, 'used' | 'users'> => ({
   used: ({ queues }) => Math.max(0, ...Array.from(nonEmptyQueues(queues), amountOf)),
   users: byQueue(amountOf),
 })
 
-/** A backlog makes way as the memory fills, so it is no reason for a warning. */
+/**
+ * Counts the jobs in memory, without the ready jobs of ordinary priority. A queue leaves those in the files as memory
+ * fills, so they are no reason for a warning.
+ */
 function countInMemory({ queues, level }: State): number {
   let count = queues.entries
   for (const queue of level < LEVELS.ageing ? [] : nonEmptyQueues(queues))
@@ -59,7 +67,7 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     what: 'jobs behind the keys of one queue',
     ...ofLargestQueue(countBlocked),
     limit: ({ queues }) => mostIdle(queues),
-    remedy: 'start workers, raise --per-key, or retry or drop the dead jobs that hold them back',
+    remedy: 'start workers, raise --per-key, or retry or drop the dead jobs that block them',
   },
   {
     name: 'delayed_jobs',
@@ -155,7 +163,7 @@ export const STATE_CAPS: readonly Cap<State>[] = [
   {
     name: 'erasures',
     what: 'open erasures',
-    // Those of operators and those of users each have the limit.
+    // The limit applies to the erasures of operators and to those of users apart, so the larger count matters.
     used({ storage: { open } }) {
       const byUsers = open.filter(({ byUser }) => byUser).length
       return Math.max(byUsers, open.length - byUsers)

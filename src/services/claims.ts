@@ -1,9 +1,11 @@
 /**
- * Anybody can write under a name without a password, and anybody can give it one. A *claim* says from where on the
- * name's lines are certainly its owner's, and those are all that the owner may erase (K13).
+ * Records since when a user name has had its password. Anybody can write under a name without a password, and anybody
+ * can give it one. A *claim* has the positions in the order of events from which the name's lines are certainly its
+ * owner's, and a user who erases the account may erase only those (K13).
  *
- * A claim takes three events: a marked login, the hash, and the same hash again. The server makes the third when no
- * server accepts writes without the password any more, and gives no token before it.
+ * A claim takes three events: a login that is marked `claim`, the password's hash, and the same hash again as a
+ * confirmation. The server makes the third when no server accepts writes without the password any more, and gives no
+ * token before it. A position of 0 means that the event has not happened.
  */
 import type { Belonging, Claim, ClaimState, Own, StorageState } from '../protocol/storage.ts'
 
@@ -15,15 +17,23 @@ const newClaim = (login: number, isNew: boolean): Claim => ({
   changed: [],
 })
 
-/** A name without a password logs in at position `n`. Only the last login before the hash can be its owner's. */
+/**
+ * Records the login of a name without a password at position `n`. Only the last login before the hash can be the
+ * owner's, so each one replaces the claim of an earlier one.
+ * @param isMarked whether the login is about to set a password
+ * @param isNew whether the login creates the user
+ */
 export function noteLogin({ claims }: ClaimState, user: string, n: number, isMarked: boolean, isNew: boolean): void {
-  // The claim of an erased account is needed until its compaction.
+  // A name without a password whose claim has a hash has just been erased. The compaction still needs that claim.
   if (claims.get(user)?.hash) return
   if (isMarked) claims.set(user, newClaim(n, isNew))
   else claims.delete(user)
 }
 
-/** `found` is a claim of the first level of rules, which a server has read from its files. */
+/**
+ * A change of a password. Null stands for none. `found` is the claim of a password that was set before the state
+ * recorded claims, which a server has reconstructed from its files.
+ */
 type HashChange = {
   user: string
   hash: string | null
@@ -31,6 +41,7 @@ type HashChange = {
   found?: Omit<Claim, 'confirmed'>
 }
 
+/** Updates the claim when the event at position `n` removes a password, sets the first one, or confirms it. */
 export function noteHash(state: ClaimState & StorageState, n: number, change: HashChange): void {
   const { user, hash, replaces, found } = change
   const { claims } = state
@@ -40,15 +51,19 @@ export function noteHash(state: ClaimState & StorageState, n: number, change: Ha
   else if (claim === undefined && found != null) claims.set(user, { ...found, confirmed: found.hash })
   else if (hash === replaces && claim?.confirmed === 0) {
     claims.set(user, { ...claim, confirmed: n, changed: [] })
+    // From here on, an event counts only if its server knew of the password.
     state.barrier = Math.max(state.barrier, claim.hash)
   }
 }
 
-export function noteChange({ claims }: ClaimState, user: string, what: Belonging): void {
+/** Records that the owner has changed the playlists or the profile, so that the owner's erasure removes them. */
+export function noteChange({ claims }: ClaimState, user: string, belonging: Belonging): void {
   const claim = claims.get(user)
-  if (claim?.changed.includes(what) === false) claims.set(user, { ...claim, changed: [...claim.changed, what] })
+  if (claim?.changed.includes(belonging) === false)
+    claims.set(user, { ...claim, changed: [...claim.changed, belonging] })
 }
 
+/** Returns which lines a user may erase: logins and hashes from `from` on, and all other lines after `since`. */
 export function ownLinesOf({ claims }: ClaimState, user: string): Own {
   const { login = 0, hash = 0, confirmed = 0 } = claims.get(user) ?? {}
   return { from: login, since: confirmed || hash }

@@ -1,4 +1,10 @@
-/** Until a compaction has taken an erasure up, it would remove whatever else names its subject. Such writes wait. */
+/**
+ * Refuses writes whose lines would be deleted right after they were confirmed. An erasure removes all lines that name
+ * its subject (a user, channel, key or schedule) up to the start of the next compaction. Until that compaction is
+ * proposed, the subject is *closed*, and writes that name it are answered `unavailable`, so that clients try again. The
+ * same applies to a channel that the AMQP listener is about to delete. application.ts wraps the built-in services in
+ * this check.
+ */
 
 import type { Data } from '../protocol/envelope.ts'
 import { refuse } from '../protocol/errors.ts'
@@ -9,7 +15,7 @@ import type { Storage } from '../protocol/storage.ts'
 import { CATALOG } from './logs.ts'
 import type { QueueState } from './queues/types.ts'
 
-/** The description names nothing, because clients log it. */
+/** The description does not name the subject, because clients would write the erased name into their logs. */
 export const CLOSED = {
   refusal: refuse(
     'unavailable',
@@ -21,6 +27,7 @@ export const CLOSED = {
 export function isClosed({ open }: Storage, log: string, fields: Data): boolean {
   const { users, channel, key, schedule } = namedIn(CATALOG.of(log), fields)
   return open.some(({ subject, upTo }) => {
+    // `upTo` is 0 until a compaction includes the erasure. The erasure of one message closes no name.
     if (subject === null || upTo !== 0 || subject.kind === 'message') return false
     if (subject.kind === 'user') return users.includes(subject.user)
     if (subject.kind === 'schedule') return schedule === subject.schedule && channel === (subject.channel ?? channel)
@@ -28,13 +35,16 @@ export function isClosed({ open }: Storage, log: string, fields: Data): boolean 
   })
 }
 
-/** Q26: whether a line is a message for a channel that the listener is about to delete if it finds no new message. */
+/**
+ * Whether a line is a message for a channel that the AMQP listener has announced it will delete. The listener deletes
+ * the channel only if it finds no new message, so none may arrive after that check (Q26).
+ */
 function isClosing({ term, queues }: QueueState, log: string, { channel }: Data): boolean {
   if (log !== CATALOG.publications || typeof channel !== 'string' || queues.channels.has(channel)) return false
   return term.closing?.includes(hashOf(channel)) === true
 }
 
-/** Lets a write service refuse closed names. Other services stay as they are. */
+/** Wraps a write service so that it refuses closed names. Other services are returned as they are. */
 export function unlessClosed<State extends QueueState>(service: Service<State>): Service<State> {
   if (!('log' in service)) return service
   const prepare = (request: Data, state: State, occasion: Occasion): Prepared => {
@@ -48,7 +58,11 @@ export function unlessClosed<State extends QueueState>(service: Service<State>):
   return { ...service, prepare }
 }
 
-/** A request that is refused because the subject is gone has no body. `send` has the follow-ups of `queue.finish`. */
+/**
+ * Returns the lines that a request would write, including follow-ups, which are further events of the same request. A
+ * request that was refused, perhaps because its subject is gone, has no lines. Its own fields are then checked instead,
+ * with the messages in `send` of a `queue.finish`.
+ */
 function linesOf(log: string, request: Data, prepared: Prepared): readonly FollowUp[] {
   if ('body' in prepared) return [{ log, body: prepared.body }, ...(prepared.followUps ?? [])]
   const sent = (request.send as Data[] | null | undefined) ?? []

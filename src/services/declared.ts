@@ -1,6 +1,9 @@
 /**
- * A11 of server/accounts: which channels hold the messages of AMQP queues. Nearly all have a policy that says so. The
- * state lists the others: those that a native program had first, and those whose policy an operator has replaced.
+ * Tracks which channels are *declared*, which means that they store the messages of an AMQP queue (A11 of
+ * server/accounts). With ACCESS=passwords, anonymous clients may use every name except the declared ones. Nearly all
+ * declared channels are recognised by their retention policy, which the AMQP listener has set. The set
+ * `policies.declared` has the others: those that a native (non-AMQP) program had first, and those whose policy an
+ * operator has replaced. In stored fields, an anonymous client is called `outsider`.
  */
 import type { Data } from '../protocol/envelope.ts'
 import { LEVELS } from '../protocol/levels.ts'
@@ -8,26 +11,29 @@ import type { StorageState } from '../protocol/storage.ts'
 import { isPlain, lookOf, spellingOf } from './look-alikes.ts'
 import type { QueueState } from './queues/types.ts'
 
-/** The form of the names that the listener makes (platform/text/amqp-names.ts). */
-const HASHED = /^amqp\..*~[0-9a-f]{16}$/
+/** The form of the channel names that the listener derives from AMQP names (platform/text/amqp-names.ts). */
+const HASHED_NAME = /^amqp\..*~[0-9a-f]{16}$/
 
 export function isDeclaredChannel({ storage: { policies } }: StorageState, channel: string): boolean {
   const policy = policies.channels.get(channel) ?? policies.ended?.channels.get(channel)
-  return policy?.byListener === true || policies.declared?.has(channel) === true || HASHED.test(channel)
+  return policy?.byListener === true || policies.declared?.has(channel) === true || HASHED_NAME.test(channel)
 }
 
-/** Whether a name, in any spelling, is that of such a channel or of a queue that reads one. */
+/** Whether a name, in any Unicode spelling, is that of a declared channel, or of a queue that reads one. */
 export function isDeclared(state: QueueState, name: string): boolean {
-  const isExactly = (one: string): boolean => {
-    const queue = state.queues.byName.get(one)
-    return isDeclaredChannel(state, one) || (queue !== undefined && isDeclaredChannel(state, queue.channel.name))
+  const isDeclaredAsSpelt = (spelling: string): boolean => {
+    const queue = state.queues.byName.get(spelling)
+    return isDeclaredChannel(state, spelling) || (queue !== undefined && isDeclaredChannel(state, queue.channel.name))
   }
-  if (isExactly(name) || isExactly(state.channels.spelt(name))) return true
-  // The twin of a hashed name would keep the listener from using that name.
-  return !isPlain(name) && ([name.normalize(), spellingOf(name)].some(isExactly) || HASHED.test(lookOf(name)))
+  if (isDeclaredAsSpelt(name) || isDeclaredAsSpelt(state.channels.spelt(name))) return true
+  // A name that only looks like a hashed one counts too, because a channel with it would keep the listener from
+  // creating the real one.
+  return (
+    !isPlain(name) && ([name.normalize(), spellingOf(name)].some(isDeclaredAsSpelt) || HASHED_NAME.test(lookOf(name)))
+  )
 }
 
-/** The mark ends with its channel. */
+/** Records that an existing channel is declared. It stays so until it is removed or erased. */
 export function noteDeclared(state: Pick<QueueState, 'channels'> & StorageState, channel: unknown): void {
   if (state.level < LEVELS.declaredChannels || typeof channel !== 'string') return
   if (isDeclaredChannel(state, channel) || !state.channels.has(channel)) return
@@ -37,8 +43,9 @@ export function noteDeclared(state: Pick<QueueState, 'channels'> & StorageState,
 }
 
 /**
- * Call this when an event has set a queue or a schedule. What an outsider has set up would go on reading or feeding
- * the channel. Any other channel becomes declared when the listener sets its queue without asking for a policy.
+ * Call this when an event has set up a queue or a schedule on a channel. If an anonymous client did that, the channel
+ * is marked so that AMQP never shares it, because that queue or schedule would go on reading or feeding it. Any other
+ * channel becomes declared when the listener, whose events have a `term`, sets its queue without asking for a policy.
  */
 export function noteSetUp(state: QueueState, channel: unknown, { outsider, dead_to, term, keep_ms }: Data): void {
   if (state.level < LEVELS.declaredChannels || typeof channel !== 'string') return
@@ -55,7 +62,10 @@ export function forgetDeclared({ storage: { policies } }: StorageState, channel:
     if (policies[marks]?.delete(channel) && policies[marks].size === 0) delete policies[marks]
 }
 
-/** A12: whether an outsider's event names something that was declared while the event was on its way. */
+/**
+ * Whether an anonymous client's event names something that became declared after its request was checked. Such an event
+ * must have no effect (A12).
+ */
 export const isTooLate = ({ outsider, queue, channel, dead_to }: Data, state: QueueState): boolean =>
   outsider === true &&
   state.level >= LEVELS.declaredChannels &&

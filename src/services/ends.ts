@@ -1,13 +1,17 @@
 /**
- * K22, K23: how the channel of a deleted queue ends.
+ * Removes the channels of deleted queues from the replicated state, so that temporary queues leave nothing behind. A
+ * channel *ends* when a queue has created it, nothing uses it any more, and all its lines have expired (K22). That
+ * happens during a compaction, which rewrites the log files, and must not lose a message that arrives meanwhile (K23):
  *
- * 1. A build finds the channels that may end (compaction/channels.ts). Events name them by their indexes in `channels`,
- *    so that no erasure has to find those lines.
- * 2. When the compaction is agreed, those that nobody has used since its proposal end.
+ * 1. The compaction finds the channels that may end (compaction/channels.ts). Its events name them by their indexes in
+ *    `channels`, so that these lines contain no name that might have to be erased.
+ * 2. When the servers agree on the compaction, the channels that nobody has used since its proposal move to
+ *    `policies.ended`.
  * 3. A server that did not know of that may have accepted a message. It brings the channel back, with its policy.
- * 4. Once a proposal says that all servers know, the state forgets the channels.
+ * 4. When a later proposal says that all servers know of the end, the state forgets the channels.
  *
- * A `publish` shows that a program uses the channel without a queue, so that channel stays.
+ * A `publish` after the last queue was deleted shows that a program uses the channel without a queue. The channel then
+ * moves from the set `queueless` to `published`, and never ends.
  */
 import { LEVELS } from '../protocol/levels.ts'
 import type { ChannelFacts, PendingCompaction, StorageState } from '../protocol/storage.ts'
@@ -18,6 +22,7 @@ import { forgetDedupes } from './queues/names.ts'
 import type { QueueState, RouteState } from './queues/types.ts'
 import { visitLinks } from './queues/waits/shelving.ts'
 
+/** Tells a compaction which channels exist and which are in use, and the oldest workflow step that each must keep. */
 export function channelFactsOf({ channels, queues, storage: { policies } }: QueueState): ChannelFacts {
   const firstSteps = new Map<string, number>()
   visitLinks(queues, (n, _, queue) => {
@@ -28,6 +33,7 @@ export function channelFactsOf({ channels, queues, storage: { policies } }: Queu
   for (const { settings } of queues.byName.values()) if (settings.dead_to) inUse.add(settings.dead_to)
   for (const { channel } of queues.schedules.byId.values()) inUse.add(channel)
   for (const { channel } of queues.uploads.open.values()) inUse.add(channel)
+  // A policy that no program has asked for is an operator's.
   for (const [channel, { asked }] of policies.channels) if (!asked) inUse.add(channel)
   for (const channel of policies.published ?? []) inUse.add(channel)
   return {
@@ -39,7 +45,7 @@ export function channelFactsOf({ channels, queues, storage: { policies } }: Queu
   }
 }
 
-/** Whether `noteMessage` may have anything to do. */
+/** Whether any channel may be about to end, so that messages must be passed to `noteMessage`. */
 export const mayEndChannels = ({ level, storage }: StorageState): boolean =>
   level >= LEVELS.ageing &&
   (storage.pending !== null || storage.policies.ended !== undefined || storage.policies.queueless !== undefined)
@@ -71,6 +77,7 @@ export function noteUse(state: QueueState, channel: string): void {
   cancelEnd(state, channel)
 }
 
+/** Keeps the pending compaction from ending a channel, and takes it off the list of those that have just ended. */
 function cancelEnd(state: QueueState, channel: string): void {
   const { pending, policies } = state.storage
   policies.ended?.channels.delete(channel)
@@ -80,8 +87,9 @@ function cancelEnd(state: QueueState, channel: string): void {
 }
 
 /**
- * Call this for each message of a channel without a queue.
- * @param isFollowUp whether another event has caused it; a reply or a scheduled job may just have come too late
+ * Call this for each message of a channel without a queue. It brings back a channel that has just ended.
+ * @param isFollowUp whether another event has caused the message. A reply or a scheduled job may just have come late,
+ *   so it does not show that a program still uses the channel.
  */
 export function noteMessage(state: QueueState, channel: unknown, isFollowUp: boolean): void {
   if (typeof channel !== 'string') return
@@ -96,18 +104,21 @@ export function noteMessage(state: QueueState, channel: unknown, isFollowUp: boo
   policies.published.add(channel)
 }
 
-/** @param n the position at which the compaction is agreed */
+/**
+ * Ends those of the channels with these indexes that are still unused.
+ * @param n the position of the event with which the compaction is agreed
+ */
 export function endChannels(
   state: QueueState & RouteState,
-  cut: PendingCompaction,
+  compaction: PendingCompaction,
   indexes: readonly number[],
   n: number,
 ): void {
   const { channels, storage } = state
-  // The erasure of a channel has shifted the indexes.
-  if (storage.open.some((erasure) => erasure.kind === 'channel' && erasure.n > cut.n)) return
+  // If a channel was erased since the proposal, the indexes have shifted and cannot be trusted.
+  if (storage.open.some((erasure) => erasure.kind === 'channel' && erasure.n > compaction.n)) return
   const { inUse } = channelFactsOf(state)
-  const unused = indexes.filter((index) => index < channels.size && !cut.used?.[index])
+  const unused = indexes.filter((index) => index < channels.size && !compaction.used?.[index])
   const names = new Set(unused.map((index) => channels.at(index)).filter((name) => !inUse.has(name)))
   if (names.size === 0) return
   const { policies } = storage
@@ -118,12 +129,15 @@ export function endChannels(
     forgetDedupes(state.queues, name)
   }
   for (const [route, { channel }] of state.routes) if (names.has(channel!)) removeRoute(state, route)
-  // A snapshot may be reading the old set.
+  // The set is replaced and not changed, because a snapshot may be reading it.
   state.channels = new SpeltNames()
   for (const name of channels.toJSON()) if (!names.has(name)) state.channels.add(name)
 }
 
-/** @param known every server that can write has ordered this position */
+/**
+ * Forgets the ended channels once no server can still accept a message for them.
+ * @param known a position that every server which can write has reached
+ */
 export function settleEnds(state: StorageState, known: number): void {
   const { policies } = state.storage
   if (policies.ended === undefined || policies.ended.n > known) return

@@ -1,6 +1,8 @@
 /**
- * Protects the server from errors in plug-ins. If a plug-in's function throws, or returns something that cannot be sent
- * or stored, the request is refused with `internal`. A function that never returns still blocks the server.
+ * Protects the server from errors in plug-ins, which are services that a user has written. Each function of such a
+ * service is wrapped, so that it sees only the plug-in's own state, and its result is checked and copied. If it throws,
+ * or returns something that cannot be sent or stored, the request is refused with the code `internal`. A function that
+ * never returns still blocks the server.
  */
 
 import { z } from 'zod'
@@ -15,7 +17,7 @@ import type { PluginService, PluginWrite } from './kit.ts'
 import { returned } from './plugins.ts'
 
 /** The fields of a public line that belong to Compasso, not to the service. */
-const RESERVED = ['n', 'clock', 'origin', 'seq', 'id', 'time', 'log', 'skipped']
+const RESERVED_FIELDS = ['n', 'clock', 'origin', 'seq', 'id', 'time', 'log', 'skipped']
 const position = z.number().int().min(0).nullable()
 const QUERY = z.strictObject({
   log: z.string(),
@@ -34,13 +36,13 @@ const NEEDS = z.partialRecord(z.enum(RIGHTS), z.array(z.string())).nullable()
 export const guard = <State>(service: PluginService, stateOf: (state: State) => unknown): Service<State> =>
   Object.assign(wrap(service, stateOf), { [OF_PLUGIN]: true }, service.needs && { needs: guardNeeds(service) })
 
-/** A misspelt right, or a promise, would otherwise pass as needing nothing. */
+/** Checks what `needs` returns. A misspelt right, or a promise, would otherwise count as needing no rights. */
 const guardNeeds =
   ({ needs }: PluginService) =>
   (request: Data): Needs | null => {
-    const said = returned((needs as (request: Data) => unknown)(request))
-    const { success, data } = NEEDS.safeParse(said)
-    if (success && !(said instanceof Promise)) return data
+    const result = returned((needs as (request: Data) => unknown)(request))
+    const { success, data } = NEEDS.safeParse(result)
+    if (success && !(result instanceof Promise)) return data
     throw new Error(`needs must return null, or lists of names under ${RIGHTS.join(', ')}`)
   }
 
@@ -50,12 +52,12 @@ function wrap<State>(service: PluginService, stateOf: (state: State) => unknown)
     return {
       ...service,
       answer: (request, host) =>
-        trying(name, () => readAnswer(returned(service.answer(request, host)))) as { data: Data },
+        refusingErrors(name, () => readAnswer(returned(service.answer(request, host)))) as { data: Data },
     }
   if (service.ack === 'read')
     return {
       ...service,
-      read: (request, state) => trying(name, () => readAnswer(returned(service.read(request, stateOf(state))))),
+      read: (request, state) => refusingErrors(name, () => readAnswer(returned(service.read(request, stateOf(state))))),
     }
   return guardWrites(service, stateOf)
 }
@@ -66,22 +68,22 @@ function guardWrites<State>(service: PluginWrite<unknown>, stateOf: (state: Stat
     ...rest,
     name,
     prepare: (request, state) =>
-      trying(name, () => {
+      refusingErrors(name, () => {
         const prepared = readPrepared(returned(service.prepare(request, stateOf(state))))
         // The publication is made later, when the request can no longer be refused. So it is checked now.
         if ('body' in prepared) checkPublication(service, prepared.body)
         return prepared
       }),
   }
-  if (apply !== undefined) guarded.apply = (event, state) => applying(() => apply(event, stateOf(state)))
-  if (describe !== undefined) guarded.describe = (code, request) => wordsFor(code, () => describe(code, request))
+  if (apply !== undefined) guarded.apply = (event, state) => applySafely(() => apply(event, stateOf(state)))
+  if (describe !== undefined) guarded.describe = (code, request) => describeSafely(code, () => describe(code, request))
   const { publication } = service
   if (publication !== undefined)
     guarded.publication = { ...publication, map: (body) => asPublished(publication.map(body)) }
   return guarded
 }
 
-function trying<T>(name: string, work: () => T): T | { refusal: Refusal } {
+function refusingErrors<T>(name: string, work: () => T): T | { refusal: Refusal } {
   try {
     return work()
   } catch (error) {
@@ -93,7 +95,7 @@ function trying<T>(name: string, work: () => T): T | { refusal: Refusal } {
  * Calls `apply`. The result is the same on every replica. If `apply` throws, the event counts as having no effect, so
  * `apply` must check everything before it changes anything.
  */
-function applying(apply: () => unknown): ErrorCode | null {
+function applySafely(apply: () => unknown): ErrorCode | null {
   try {
     const code = returned(apply()) ?? null
     return code === null ? null : (readCode(code) ?? 'internal')
@@ -102,30 +104,30 @@ function applying(apply: () => unknown): ErrorCode | null {
   }
 }
 
-function wordsFor(code: ErrorCode, describe: () => unknown): string {
+function describeSafely(code: ErrorCode, describe: () => unknown): string {
   try {
-    const words = returned(describe())
-    return typeof words === 'string' ? words : code
+    const description = returned(describe())
+    return typeof description === 'string' ? description : code
   } catch {
     return code
   }
 }
 
-function readAnswer(said: unknown): Answer | { refusal: Refusal } {
-  const refusal = refusalIn(said)
+function readAnswer(result: unknown): Answer | { refusal: Refusal } {
+  const refusal = refusalIn(result)
   if (refusal !== null) return { refusal }
-  if (isMap(said) && isMap(said.data)) return { data: captureMap(said.data, 'data') }
-  if (isMap(said) && said.query !== undefined) return { query: QUERY.parse(said.query) }
+  if (isMap(result) && isMap(result.data)) return { data: captureMap(result.data, 'data') }
+  if (isMap(result) && result.query !== undefined) return { query: QUERY.parse(result.query) }
   throw new Error('it must return { data }, { query } or { refusal }, and not a promise')
 }
 
-function readPrepared(said: unknown): Prepared {
-  const refusal = refusalIn(said)
+function readPrepared(result: unknown): Prepared {
+  const refusal = refusalIn(result)
   if (refusal !== null) return { refusal }
-  if (!isMap(said) || !isMap(said.body))
+  if (!isMap(result) || !isMap(result.body))
     throw new Error('prepare must return { body } or { refusal }, and not a promise')
-  const body = captureMap(said.body, 'body')
-  const reserved = RESERVED.find((field) => Object.hasOwn(body, field))
+  const body = captureMap(result.body, 'body')
+  const reserved = RESERVED_FIELDS.find((field) => Object.hasOwn(body, field))
   if (reserved !== undefined) throw new Error(`the body must not have a field ${reserved}`)
   // The body is converted to JSON and back, so that `apply` gets the same here as on every other replica.
   const text = JSON.stringify(body, onlyFinite)
@@ -140,14 +142,17 @@ function onlyFinite(field: string, value: unknown): unknown {
   throw new Error(`the body has ${value} in ${quote(field)}, which JSON would store as null`)
 }
 
-/** A reply is encoded later, when `apply` may have changed the state that it shows. */
+/** Copies a map, because a reply is encoded later, when `apply` may have changed the state to which the map refers. */
 function captureMap(map: Data, name: string): Data {
   const copy = captureOfPlugin(map, name)
   if (isMap(copy)) return copy
   throw new Error(`${name} must be a map`)
 }
 
-/** An event that a server of another release has accepted cannot be refused here, and is published as it is. */
+/**
+ * Copies a publication if it can. An event that a server of another release has accepted can no longer be refused, so a
+ * map that fails the check is published as it is.
+ */
 function asPublished(map: Data): Data {
   try {
     return captureMap(map, 'publication')
@@ -156,16 +161,16 @@ function asPublished(map: Data): Data {
   }
 }
 
-function refusalIn(said: unknown): Refusal | null {
-  if (!isMap(said) || !isMap(said.refusal)) return null
-  const { description, reason } = said.refusal
-  const code = readCode(said.refusal.code)
+function refusalIn(result: unknown): Refusal | null {
+  if (!isMap(result) || !isMap(result.refusal)) return null
+  const { description, reason } = result.refusal
+  const code = readCode(result.refusal.code)
   if (code === null || typeof description !== 'string')
     throw new Error('a refusal must have a code of the protocol and a description')
   return refuse(
     code,
     description,
-    REASONS.find((one) => one === reason),
+    REASONS.find((known) => known === reason),
   )
 }
 

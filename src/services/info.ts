@@ -1,3 +1,7 @@
+/**
+ * The service `info`, which reports the name, software versions and uptime of the server that happens to answer. It
+ * uses no replicated state, and every access key may call it.
+ */
 import { NOTHING, statelessService } from './define.ts'
 import { nothing } from './schema.ts'
 

@@ -1,3 +1,7 @@
+/**
+ * The service `key:rights`, which tells a client the rights of the access key with which it has connected. The reply
+ * has null unless that key is limited. That includes an anonymous client under ACCESS=passwords, which has no key.
+ */
 import { z } from 'zod'
 import { isOutsider, KEY_RIGHTS } from '../protocol/rights.ts'
 import { NOTHING, readService } from './define.ts'

@@ -1,6 +1,7 @@
 /**
- * The kit: everything that a plug-in needs to define its services, so that it need not import Compasso or zod. Its
- * types are public, and offer a part of protocol/service.ts. guard.ts turns such a service into one of that contract.
+ * The kit: the object that a plug-in receives to define its services, so that it need not import Compasso or zod. A
+ * plug-in is a user's file that adds services to the servers. The kit's types are public, and offer only a part of what
+ * built-in services can do (protocol/service.ts). guard.ts turns a plug-in's service into a full one.
  */
 
 import { z } from 'zod'

@@ -1,4 +1,9 @@
-/** The declarations of all logs. This file loads no service, so tools and threads can import it cheaply. */
+/**
+ * Collects every module's declarations of its logs. A log is a public file with one JSON line for each event, and its
+ * declaration says when those lines expire, which of their fields name something that can be erased, and which are
+ * indexed. Compaction and the store know the services only through this catalogue. This file loads no service, so tools
+ * and threads can import it cheaply.
+ */
 import { RULES_LOG } from '../protocol/levels.ts'
 import { CUSTOMARY, type LogCatalog, type LogDeclaration } from '../protocol/logs.ts'
 import { ACCOUNT_LOGS } from './accounts/logs.ts'
@@ -24,6 +29,7 @@ export const DECLARED_LOGS: ReadonlyMap<string, LogDeclaration> = new Map(
 )
 
 export const CATALOG: LogCatalog = {
+  // The log of a plug-in has no declaration, and gets the customary one.
   of: (log) => DECLARED_LOGS.get(log) ?? CUSTOMARY,
   publications: PUBLICATIONS,
   jobs: { ...JOB_LINES, log: QUEUES_LOG },

@@ -1,19 +1,23 @@
-/** Pages of names, for the services `users` and `channels`. */
+/**
+ * Splits a set of names into pages, for the services `users` and `channels`. A page ends at the requested number of
+ * names, or when the reply would no longer fit into a frame. Its `next` is the name after which the following page
+ * begins.
+ */
 import { LIMITS } from '../protocol/limits.ts'
 import type { Names } from './names.ts'
 import { name, optional } from './schema.ts'
 
-const AFTER = 'the value of `next` in the previous page: only names added later'
+const AFTER_DESCRIPTION = 'the value of `next` in the previous page: only names added later'
 
 /** The fields of a request for a page. */
 export const pageOfNames = {
   limit: optional(1, LIMITS.historyItems, 'the maximum number of names; by default, as many as fit into one reply'),
-  after: name('after', AFTER).nullish().describe(AFTER),
+  after: name('after', AFTER_DESCRIPTION).nullish().describe(AFTER_DESCRIPTION),
 }
 
 export type NamesPage = { names: readonly string[]; next: string | null }
 
-/** The maximum size of all names in a reply, bytes. It leaves room in the frame for the rest. */
+/** The maximum size of all names in a reply. It leaves space in the frame for the other fields. */
 const MAX_BYTES = 1_000_000
 /** The maximum size of MessagePack's header of a name. */
 const HEADER_BYTES = 2
@@ -27,31 +31,31 @@ const firstPages = new WeakMap<Names, NamesPage & { size: number }>()
 /**
  * Reads a page of names, in the order in which they were added. So a client that continues after the last name finds
  * all new ones. Each page is sorted.
- * @param lists how many times the reply contains the names
- * @param isShown without it, all names are
+ * @param listsInReply how many times the reply contains the names
+ * @param isVisible says which names the caller may see; by default, all
  * @returns null if the name `after` does not exist
  */
 export function readNames(
   names: Names,
   { limit, after }: { limit?: number | null | undefined; after?: string | null | undefined },
-  lists = 1,
-  isShown?: (name: string) => boolean,
+  listsInReply = 1,
+  isVisible?: (name: string) => boolean,
 ): NamesPage | null {
   const from = after == null ? 0 : names.indexOf(after) + 1
-  if (after != null && (from === 0 || isShown?.(after) === false)) return null
-  const isFirst = from === 0 && limit == null && isShown === undefined
-  const before = isFirst ? firstPages.get(names) : undefined
-  if (before !== undefined && (before.size === names.size || before.next !== null)) return before
-  const most = limit ?? Number.POSITIVE_INFINITY
+  if (after != null && (from === 0 || isVisible?.(after) === false)) return null
+  const isFirst = from === 0 && limit == null && isVisible === undefined
+  const cached = isFirst ? firstPages.get(names) : undefined
+  if (cached !== undefined && (cached.size === names.size || cached.next !== null)) return cached
+  const maxNames = limit ?? Number.POSITIVE_INFINITY
   const found: string[] = []
-  let room = MAX_BYTES / lists
+  let freeBytes = MAX_BYTES / listsInReply
   let index = from
-  for (; index < names.size && found.length < most; index++) {
-    const one = names.at(index)
-    if (isShown?.(one) === false) continue
-    room -= names.bytes(index) + HEADER_BYTES
-    if (room < 0) break
-    found.push(one)
+  for (; index < names.size && found.length < maxNames; index++) {
+    const candidate = names.at(index)
+    if (isVisible?.(candidate) === false) continue
+    freeBytes -= names.bytes(index) + HEADER_BYTES
+    if (freeBytes < 0) break
+    found.push(candidate)
   }
   const next = index < names.size ? found.at(-1)! : null
   const page = { names: found.sort(), next, size: names.size }

@@ -1,34 +1,35 @@
 /**
- * Stores millions of names and texts with little memory, for a server that runs for years.
- *
- * Problem: a Map of a million names takes 80 MB and blocks the server for a second when it grows, and the garbage
- * collector visits every entry. Idea: the texts are stored one after another in blocks of bytes, and an open-addressing
- * hash table finds names in them. A name takes 20 to 30 bytes in addition to its text.
+ * Stores millions of names and texts with little memory, for the replicated state of a server that runs for years. A
+ * Map of a million names takes 80 MB, blocks the server for a second when it grows, and makes the garbage collector
+ * visit every entry. So `Texts` stores texts one after another in blocks of bytes, and `Names` adds open-addressing
+ * hash tables that find a name's index. A name takes 20 to 30 bytes in addition to its text.
  */
 
 const BLOCK_BYTES = 1 << 16
-/** The unit of space, bytes. Each text takes whole units, so that a free place fits any text with as many units. */
-const UNIT = 8
-const unitsOf = (bytes: number): number => Math.ceil(bytes / UNIT)
+/** Each text takes whole units of this size, so that a freed place fits any text with the same number of units. */
+const UNIT_BYTES = 8
+const INITIAL_CAPACITY = 64
+const INITIAL_TABLE_SIZE = 8
+const unitsOf = (bytes: number): number => Math.ceil(bytes / UNIT_BYTES)
 
 /** A list of texts. They can be changed but not removed. None may be larger than a block. */
 export class Texts {
   readonly #blocks: Buffer[] = []
   /** The beginning of each text, in units, and its length in bytes. */
-  #starts = new Uint32Array(64)
-  #lengths = new Uint32Array(64)
+  #starts = new Uint32Array(INITIAL_CAPACITY)
+  #lengths = new Uint32Array(INITIAL_CAPACITY)
   #size = 0
   /** The beginning of the unused space, in units. */
   #end = 0
   /** The free places, by their size in units. */
-  readonly #left = new Map<number, number[]>()
+  readonly #freePlaces = new Map<number, number[]>()
 
   get size(): number {
     return this.#size
   }
 
   at(index: number): string {
-    const start = this.#starts[index]! * UNIT
+    const start = this.#starts[index]! * UNIT_BYTES
     const from = start % BLOCK_BYTES
     return this.#blocks[Math.floor(start / BLOCK_BYTES)]!.toString('utf8', from, from + this.#lengths[index]!)
   }
@@ -41,19 +42,19 @@ export class Texts {
   /** Changes a text, or adds one. @param index the index of an existing text, or the next free index */
   set(index: number, text: string): void {
     if (index === this.#starts.length) {
-      this.#starts = extended(this.#starts)
-      this.#lengths = extended(this.#lengths)
+      this.#starts = doubled(this.#starts)
+      this.#lengths = doubled(this.#lengths)
     }
     const length = Buffer.byteLength(text)
     const units = unitsOf(length)
-    const before = index < this.#size ? unitsOf(this.#lengths[index]!) : null
-    if (before !== units) {
-      if (before !== null) this.#leave(before, this.#starts[index]!)
-      this.#starts[index] = this.#left.get(units)?.pop() ?? this.#newPlace(units)
+    const oldUnits = index < this.#size ? unitsOf(this.#lengths[index]!) : null
+    if (oldUnits !== units) {
+      if (oldUnits !== null) this.#release(oldUnits, this.#starts[index]!)
+      this.#starts[index] = this.#freePlaces.get(units)?.pop() ?? this.#newPlace(units)
     }
     this.#lengths[index] = length
     if (index === this.#size) this.#size++
-    const start = this.#starts[index]! * UNIT
+    const start = this.#starts[index]! * UNIT_BYTES
     this.#blocks[Math.floor(start / BLOCK_BYTES)]!.write(text, start % BLOCK_BYTES)
   }
 
@@ -64,12 +65,12 @@ export class Texts {
   /** Makes this empty list a copy of another one without the text at an index. */
   copyWithout(from: Texts, index: number): void {
     for (const block of from.#blocks) this.#blocks.push(Buffer.from(block))
-    for (const [units, places] of from.#left) this.#left.set(units, [...places])
+    for (const [units, places] of from.#freePlaces) this.#freePlaces.set(units, [...places])
     this.#starts = from.#starts.slice().copyWithin(index, index + 1)
     this.#lengths = from.#lengths.slice().copyWithin(index, index + 1)
     this.#size = from.#size - 1
     this.#end = from.#end
-    this.#leave(unitsOf(from.#lengths[index]!), from.#starts[index]!)
+    this.#release(unitsOf(from.#lengths[index]!), from.#starts[index]!)
   }
 
   /** All entries, to compare states. */
@@ -77,18 +78,19 @@ export class Texts {
     return Array.from({ length: this.#size }, (_, index) => this.at(index))
   }
 
-  #leave(units: number, start: number): void {
-    const places = this.#left.get(units)
-    if (places === undefined) this.#left.set(units, [start])
+  #release(units: number, start: number): void {
+    const places = this.#freePlaces.get(units)
+    if (places === undefined) this.#freePlaces.set(units, [start])
     else places.push(start)
   }
 
   #newPlace(units: number): number {
-    const room = BLOCK_BYTES / UNIT
+    const unitsPerBlock = BLOCK_BYTES / UNIT_BYTES
     // No text crosses the end of a block.
-    if ((this.#end % room) + units > room) this.#end = Math.ceil(this.#end / room) * room
+    if ((this.#end % unitsPerBlock) + units > unitsPerBlock)
+      this.#end = Math.ceil(this.#end / unitsPerBlock) * unitsPerBlock
     const start = this.#end
-    this.#blocks[Math.floor(start / room)] ??= Buffer.allocUnsafeSlow(BLOCK_BYTES)
+    this.#blocks[Math.floor(start / unitsPerBlock)] ??= Buffer.allocUnsafeSlow(BLOCK_BYTES)
     this.#end += units
     return start
   }
@@ -97,28 +99,34 @@ export class Texts {
 /** A random value that only this process knows, so that nobody can choose names with equal hashes. */
 const SALT = Math.floor(Math.random() * 2 ** 32)
 
+/** Knuth's constant for multiplicative hashing. */
+const HASH_MULTIPLIER = 2654435761
+
 function hashOf(name: string): number {
   let hash = SALT
   for (let i = 0; i < name.length; i++) {
-    hash = Math.imul(hash ^ name.charCodeAt(i), 2654435761)
+    hash = Math.imul(hash ^ name.charCodeAt(i), HASH_MULTIPLIER)
     hash ^= hash >>> 15
   }
   return hash >>> 0
 }
 
-/** An entry holds a name's index + 1; 0 marks an empty entry. At least half of the entries are empty. */
+/** An entry contains a name's index + 1; 0 marks an empty entry. At least half of the entries are empty. */
 type Table = { places: Uint32Array; used: number }
 
 /**
  * The number of hash tables. There are many small ones instead of a large one, so that growing one never takes long.
  */
-const TABLES = 64
+const TABLE_COUNT = 64
 
 /** A set of names in the order in which they were added. It only grows, and its readers rely on that. */
 export class Names {
   readonly #names = new Texts()
-  #hashes = new Uint32Array(64)
-  readonly #tables = Array.from({ length: TABLES }, (): Table => ({ places: new Uint32Array(8), used: 0 }))
+  #hashes = new Uint32Array(INITIAL_CAPACITY)
+  readonly #tables = Array.from(
+    { length: TABLE_COUNT },
+    (): Table => ({ places: new Uint32Array(INITIAL_TABLE_SIZE), used: 0 }),
+  )
 
   get size(): number {
     return this.#names.size
@@ -141,14 +149,14 @@ export class Names {
     const table = this.#tableOf(hash)
     const place = this.#find(table.places, name, hash)
     const known = table.places[place]! - 1
-    return known === -1 ? this.#enter(name, hash, table, place) : known
+    return known === -1 ? this.#insert(name, hash, table, place) : known
   }
 
   /** Adds a name of a snapshot, which is known to be new. */
   push(name: string): void {
     const hash = hashOf(name)
     const table = this.#tableOf(hash)
-    this.#enter(name, hash, table, emptyPlace(table.places, hash))
+    this.#insert(name, hash, table, emptyPlace(table.places, hash))
   }
 
   /** A new set without a name, or this one if it lacks the name. No text is decoded, so this is fast. */
@@ -169,9 +177,9 @@ export class Names {
     return this
   }
 
-  #enter(name: string, hash: number, table: Table, place: number): number {
+  #insert(name: string, hash: number, table: Table, place: number): number {
     const index = this.size
-    if (index === this.#hashes.length) this.#hashes = extended(this.#hashes)
+    if (index === this.#hashes.length) this.#hashes = doubled(this.#hashes)
     this.#names.set(index, name)
     this.#hashes[index] = hash
     table.places[place] = index + 1
@@ -195,7 +203,7 @@ export class Names {
   }
 
   #tableOf(hash: number): Table {
-    return this.#tables[hash % TABLES]!
+    return this.#tables[hash % TABLE_COUNT]!
   }
 
   /** Finds the entry of a name, or the empty entry where it belongs. */
@@ -208,12 +216,12 @@ export class Names {
 
   #grow(table: Table): void {
     const places = new Uint32Array(table.places.length * 2)
-    for (const one of table.places) if (one !== 0) places[emptyPlace(places, this.#hashes[one - 1]!)] = one
+    for (const entry of table.places) if (entry !== 0) places[emptyPlace(places, this.#hashes[entry - 1]!)] = entry
     table.places = places
   }
 }
 
-const firstPlace = (places: Uint32Array, hash: number): number => Math.floor(hash / TABLES) % places.length
+const firstPlace = (places: Uint32Array, hash: number): number => Math.floor(hash / TABLE_COUNT) % places.length
 
 function emptyPlace(places: Uint32Array, hash: number): number {
   let place = firstPlace(places, hash)
@@ -222,8 +230,8 @@ function emptyPlace(places: Uint32Array, hash: number): number {
 }
 
 /** A copy with twice the length. */
-function extended(array: Uint32Array): Uint32Array<ArrayBuffer> {
-  const more = new Uint32Array(array.length * 2)
-  more.set(array)
-  return more
+function doubled(array: Uint32Array): Uint32Array<ArrayBuffer> {
+  const larger = new Uint32Array(array.length * 2)
+  larger.set(array)
+  return larger
 }

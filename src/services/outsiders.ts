@@ -1,4 +1,9 @@
-/** A12 of server/accounts: an outsider has every right, except for the names that AMQP clients have declared. */
+/**
+ * Decides what an anonymous client may do. With ACCESS=passwords, that is a client from beyond loopback without a
+ * login. It has every right, except for *declared* names, which are the channels and queues that store the messages of
+ * AMQP queues (A12 of server/accounts). A name may become declared while a request is on its way. So a request is
+ * checked when it arrives (rights.ts), again when it runs, and for some events once more when they are applied.
+ */
 import type { Data } from '../protocol/envelope.ts'
 import type { Refusal } from '../protocol/errors.ts'
 import { PIECES_LOG } from '../protocol/large.ts'
@@ -13,44 +18,69 @@ import { ROUTES_LOG } from './queues/listeners/logs.ts'
 import { QUEUES_LOG } from './queues/logs.ts'
 import type { QueueState } from './queues/types.ts'
 
-/** It names nothing, because the needs of a request may have a name that its sender does not know. */
+/** The refusal names no channel, because the request may concern one whose name its sender does not know. */
 export const NEEDS_LOGIN = noRight(
   'with ACCESS=passwords, only AMQP users and programs on a host of the cluster may use what AMQP clients have declared',
 )
 
-/** These have no `needs`, and show nothing that is declared. Any other service without `needs` is refused. */
+/**
+ * These services reveal nothing that is declared, and so are open, although they have no `needs` that says which names
+ * a request uses. Any other service without `needs` is refused.
+ */
 const OPEN_SERVICES: ReadonlySet<string> = new Set([
   ...['login', 'account', 'account.erase', 'users', 'online', 'message', 'private_history', 'service:forget'],
   ...['playlist.create', 'playlist.delete', 'playlist.add', 'playlist.remove', 'playlist.list', 'playlist.get'],
   ...['profile.set', 'profile.get', 'play', 'plays', 'top'],
-  // Its pages pass `isLineShown`.
+  // Its pages are filtered by `isLineShown`.
   'publications',
 ])
 
-/** Any other event on its way only adds or ends a native job, as it could have done just before the declaration. */
-const FENCED: readonly unknown[] = ['set', 'delete', 'take', 'purge', 'retry', 'drop', 'schedule', 'unschedule']
+/**
+ * The events with these operations get the mark `outsider`, by which `apply` checks them again. Any other event only
+ * adds or ends a job, as the client could have done just before the name became declared.
+ */
+const RECHECKED_OPERATIONS: readonly unknown[] = [
+  'set',
+  'delete',
+  'take',
+  'purge',
+  'retry',
+  'drop',
+  'schedule',
+  'unschedule',
+]
 
-/** A state below that level cannot tell what is declared, so everything counts. */
+/**
+ * Whether a name is hidden from anonymous clients. Without a state, or below the feature level that records what is
+ * declared, every name is.
+ */
 export const isHidden = (state: QueueState | null, name: string): boolean =>
   state === null || state.level < LEVELS.declaredChannels || isDeclared(state, name)
 
-export function outsiderRights(stateNow: () => QueueState | null): OutsiderRights {
-  return { send: ['*'], work: ['*'], read: ['*'], manage: ['*'], except: (name) => isHidden(stateNow(), name) }
+export function outsiderRights(currentState: () => QueueState | null): OutsiderRights {
+  return { send: ['*'], work: ['*'], read: ['*'], manage: ['*'], except: (name) => isHidden(currentState(), name) }
 }
 
-/** A plug-in has only its own state, and its queries pass `isLineShown`. */
+/**
+ * A plug-in's services are open, because they see only their own state, and their pages are filtered by `isLineShown`.
+ */
 export const isOpenToOutsiders = <State>(service: Service<State>): boolean =>
   isOfPlugin(service) || OPEN_SERVICES.has(service.name)
 
-/** For a service with `needs`. @param request as its schema has read it */
+/**
+ * Returns the refusal of an anonymous client's request to a service with `needs`, or null.
+ * @param request as its schema has read it
+ */
 export function checkOutsider<State>(
   service: Service<State>,
   request: Data,
   state: State,
   rights: Rights,
 ): Refusal | null {
+  // Only the AMQP listener writes with a term.
   if ('log' in service && request.term != null) return NEEDS_LOGIN
-  // Apart from a term, only direct messages need all rights.
+  // Null means that a limited key is refused. Without a term, that happens only for direct messages, which are open
+  // here.
   const needs = service.needs!(request, state, rights) ?? {}
   return RIGHTS.every((right) => needs[right]?.every((name) => allows(rights, right, name)) ?? true)
     ? null
@@ -58,7 +88,8 @@ export function checkOutsider<State>(
 }
 
 /**
- * A request may wait for a newer state than that of its first check. This checks it against the state that it meets.
+ * Wraps a service so that an anonymous client's request is checked against the state in which it runs. That state may
+ * be newer than the one of its first check.
  */
 export function checkingOutsiders<State>(service: Service<State>): Service<State> {
   if (service.needs === undefined || service.ack === 'stateless') return service
@@ -77,17 +108,18 @@ export function checkingOutsiders<State>(service: Service<State>): Service<State
     const refusal = check(request, state, rights)
     if (refusal !== null) return { refusal }
     const prepared = service.prepare(request, state, occasion)
-    if (isOutsider(rights) && 'body' in prepared && FENCED.includes(prepared.body.op)) prepared.body.outsider = true
+    if (isOutsider(rights) && 'body' in prepared && RECHECKED_OPERATIONS.includes(prepared.body.op))
+      prepared.body.outsider = true
     return prepared
   }
   return { ...service, prepare }
 }
 
-const CLOSED_LOGS: readonly string[] = [ROUTES_LOG, CUTS_LOG, 'skipped']
-const NAMING_LOGS: readonly string[] = [PUBLICATIONS, QUEUES_LOG, PIECES_LOG, 'channels']
+const HIDDEN_LOGS: readonly string[] = [ROUTES_LOG, CUTS_LOG, 'skipped']
+const FILTERED_LOGS: readonly string[] = [PUBLICATIONS, QUEUES_LOG, PIECES_LOG, 'channels']
 
-/** Whether an outsider may see a line that a query has found. */
+/** Whether an anonymous client may see a line that a query has found in a log. */
 export function isLineShown(rights: Rights, log: string, { channel, queue }: Data): boolean {
-  if (!NAMING_LOGS.includes(log)) return !CLOSED_LOGS.includes(log)
+  if (!FILTERED_LOGS.includes(log)) return !HIDDEN_LOGS.includes(log)
   return [channel, queue].every((name) => typeof name !== 'string' || allows(rights, 'read', name))
 }

@@ -1,7 +1,8 @@
 /**
- * Reads plug-ins, which contain the user's own services. Each file of `SERVICES_DIR` exports a function `plugin`, which
- * receives the kit and returns `{ services, create? }`. This result is checked here; errors name the file and the
- * field. What the plug-in's functions return later is checked in guard.ts.
+ * Reads plug-ins, which are files with the user's own services. Each file of `SERVICES_DIR` exports a function
+ * `plugin`, which receives the kit (kit.ts) and returns `{ services, create? }`. This file checks that result when the
+ * server starts, and that no two plug-ins share the name of a service or a log. Its errors name the file and the field.
+ * What the plug-in's functions return later is checked in guard.ts.
  */
 import { z } from 'zod'
 import { isMap } from '../protocol/envelope.ts'
@@ -20,43 +21,49 @@ export type Plugin = {
   create(): unknown
 }
 
-type AnyFunction = (...given: never[]) => unknown
-const fn = z.custom<AnyFunction>((value) => typeof value === 'function', 'must be a function')
-const json = z.custom<Record<string, unknown>>(isMap, 'must be a map')
-const base = {
+type AnyFunction = (...args: never[]) => unknown
+const aFunction = z.custom<AnyFunction>((value) => typeof value === 'function', 'must be a function')
+const aMap = z.custom<Record<string, unknown>>(isMap, 'must be a map')
+const commonFields = {
   name: z
     .string()
     .regex(/^[a-z][a-z0-9_.-]{0,63}$/, 'must be 1 to 64 lower-case letters, digits, dots, hyphens, underscores'),
   summary: z.string('must be text').min(1, 'must say what the service does'),
   schema: z.custom((value) => isMap(value) && '_zod' in value && 'safeParse' in value, 'must be a zod schema'),
-  needs: fn.optional(),
+  needs: aFunction.optional(),
 }
 const log = z
   .string('must be the name of a public file, without .jsonl')
   .regex(/^[a-z][a-z_]{0,63}$/, 'must be 1 to 64 lower-case letters and underscores')
 const actor = z.array(z.string(), "must be a list of fields, such as ['user']").optional()
-const written = {
-  ...base,
+const writeFields = {
+  ...commonFields,
   actor,
   log,
-  prepare: fn,
-  apply: fn.optional(),
-  describe: fn.optional(),
-  success: json,
-  publication: z.strictObject({ topic: fn, map: fn }).optional(),
+  prepare: aFunction,
+  apply: aFunction.optional(),
+  describe: aFunction.optional(),
+  success: aMap,
+  publication: z.strictObject({ topic: aFunction, map: aFunction }).optional(),
 }
 const SERVICE = z.discriminatedUnion(
   'ack',
   [
-    z.strictObject({ ...base, ack: z.literal('stateless'), answer: fn }),
-    z.strictObject({ ...base, ack: z.literal('read'), actor, read: fn, largeReplies: z.literal(true).optional() }),
-    z.strictObject({ ...written, ack: z.literal(['durable', 'ordered']) }),
+    z.strictObject({ ...commonFields, ack: z.literal('stateless'), answer: aFunction }),
+    z.strictObject({
+      ...commonFields,
+      ack: z.literal('read'),
+      actor,
+      read: aFunction,
+      largeReplies: z.literal(true).optional(),
+    }),
+    z.strictObject({ ...writeFields, ack: z.literal(['durable', 'ordered']) }),
   ],
   "must be 'stateless', 'read', 'durable' or 'ordered'",
 )
 const PLUGIN = z.strictObject({
   services: z.array(SERVICE, 'must be a list of services').min(1, 'must have at least one service'),
-  create: fn.optional(),
+  create: aFunction.optional(),
 })
 
 /**
@@ -80,19 +87,20 @@ export function readPlugins(
       if (!('log' in service)) continue
       if (logs.get(service.log) !== file)
         claim(logs, service.log, file, `services.${index}.log: file ${quote(service.log)}`)
-      const sharing = plugin.services.find((one) => 'log' in one && one.log === service.log)
-      if (sharing !== undefined && 'apply' in sharing && sharing.apply !== service.apply)
+      const firstWriter = plugin.services.find((other) => 'log' in other && other.log === service.log)
+      if (firstWriter !== undefined && 'apply' in firstWriter && firstWriter.apply !== service.apply)
         throw new PluginError(
-          `${file}: services.${index}.apply must be the same function as in ${sharing.name}, because both write ${service.log}.jsonl`,
+          `${file}: services.${index}.apply must be the same function as in ${firstWriter.name}, because both write ${service.log}.jsonl`,
         )
     }
     return plugin
   })
 }
 
-function claim(owners: Map<string, string>, name: string, file: string, what: string): void {
+/** Reserves a name for a file. @throws {PluginError} if the name has an owner already */
+function claim(owners: Map<string, string>, name: string, file: string, description: string): void {
   const owner = owners.get(name)
-  if (owner !== undefined) throw new PluginError(`${file}: ${what} is taken by ${owner}`)
+  if (owner !== undefined) throw new PluginError(`${file}: ${description} is taken by ${owner}`)
   owners.set(name, file)
 }
 
@@ -101,13 +109,13 @@ function readPlugin({ file, sha256, exports }: Module): Plugin {
     throw new PluginError(
       `${file}: the file must export a function named plugin: export const plugin = (kit) => ({ services: [ … ] })`,
     )
-  let made: unknown
+  let definition: unknown
   try {
-    made = returned(exports.plugin(KIT))
+    definition = returned(exports.plugin(KIT))
   } catch (error) {
     throw new PluginError(`${file}: plugin failed: ${firstLine(error)}`)
   }
-  const checked = PLUGIN.safeParse(made)
+  const checked = PLUGIN.safeParse(definition)
   if (!checked.success) {
     const { path, message } = checked.error.issues[0]!
     throw new PluginError(`${file}: ${['plugin', ...path].join('.')}: ${message}`)

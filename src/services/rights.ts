@@ -1,4 +1,9 @@
-/** Decides whether a key may make a request. Each service declares its `needs`. */
+/**
+ * Decides whether a caller may make a request, before the server passes it on. A caller has all rights, has an access
+ * key with limited rights, or is an anonymous client under ACCESS=passwords. Each service has a function `needs`, which
+ * says which rights a request requires for which names. This file compares those with the caller's, and refuses a
+ * limited key if the service has no such function.
+ */
 
 import type { Data } from '../protocol/envelope.ts'
 import { type Refusal, refuse } from '../protocol/errors.ts'
@@ -12,11 +17,14 @@ import { isPlain, spellingOf } from './look-alikes.ts'
 import { checkOutsider, isOpenToOutsiders, NEEDS_LOGIN } from './outsiders.ts'
 import { findServed } from './served/state.ts'
 
+/** A request as it was sent (`data`), and as its schema has read it (`checked`). */
 export type Asked = { service: string; data: Data; checked?: Data | undefined }
 
 /**
- * The needs come from the request as its schema has read it, so every name of a field counts.
- * @param asked its `data` gets the fields that it implies. Otherwise it gets `checked`, which spares a second reading.
+ * The needs are taken from the request as its schema has read it, so a field counts under each of its alternative
+ * names.
+ * @param asked is changed. If the service takes a name from the state, `data` gets that name as a field, so that the
+ *   request cannot act on another name later. Otherwise `checked` is set, which spares a second reading.
  * @returns null if the request may go on
  */
 export function checkRights(app: Application, caller: Caller, asked: Asked, state: State): Refusal | null {
@@ -24,7 +32,8 @@ export function checkRights(app: Application, caller: Caller, asked: Asked, stat
   if (caller.rights === null) return null
   if (isOutsider(caller.rights)) return checkWithoutLogin(app, caller.rights, asked, state)
   const service = app.services.get(name)
-  // A broker that has workers for this name checks the same. Any other name is refused as unknown.
+  // The name may be that of a worker's RPC service, for which a broker checks the same right. Any other name is refused
+  // later, as unknown.
   if (service === undefined)
     return findServed(state, name) === undefined ? null : refuseLacking(caller, { send: [name] })
   const notForLimited = (): Refusal =>
@@ -43,10 +52,10 @@ export function checkRights(app: Application, caller: Caller, asked: Asked, stat
   }
 }
 
-/** It implies no fields, because the request is checked again when it meets the state. */
+/** Checks an anonymous client's request. It needs no names from the state, because it is checked again when it runs. */
 function checkWithoutLogin(app: Application, rights: Rights, asked: Asked, state: State): Refusal | null {
-  const early = untilLevel(state, LEVELS.declaredChannels, 'a request without a login under ACCESS=passwords')
-  if (early !== null) return early.refusal
+  const tooEarly = untilLevel(state, LEVELS.declaredChannels, 'a request without a login under ACCESS=passwords')
+  if (tooEarly !== null) return tooEarly.refusal
   const service = app.services.get(asked.service)
   if (service === undefined || isOpenToOutsiders(service)) return null
   if (service.needs === undefined) return NEEDS_LOGIN
@@ -56,7 +65,10 @@ function checkWithoutLogin(app: Application, rights: Rights, asked: Asked, state
   return checkOutsider(service, checked.request, state, rights)
 }
 
-/** The state may be behind. A name that it lacks may still come to stand for a channel without its invisible parts. */
+/**
+ * Adds the canonical Unicode spelling of each unknown name to the needs. This server's state may be behind, so by the
+ * time the request runs, such a name may stand for a channel that has that spelling.
+ */
 function withLaterSpellings(needs: Needs, { channels }: State): Needs {
   const spellings = (name: string): string[] =>
     isPlain(name) || channels.has(name) ? [name] : [name, spellingOf(name)]

@@ -1,4 +1,8 @@
-/** Building blocks for the schemas of requests, with the protocol's error messages and with descriptions for people. */
+/**
+ * Building blocks for the zod schemas that check the requests of services. Each block refuses a bad value with one of
+ * the protocol's error messages, and has a description, from which the reference and the help texts are made. "nil" is
+ * MessagePack's null. Stored events have their own blocks, in stored-fields.ts.
+ */
 import { z } from 'zod'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from '../protocol/errors.ts'
@@ -32,7 +36,7 @@ const issueOf = (input: unknown, code: ErrorCode, message: string) =>
 
 export const ANY_TYPE = ['object', 'array', 'string', 'number', 'boolean', 'null']
 
-/** For `check` of a field whose value stays as it is. */
+/** Turns one of the protocol's checks into an argument for zod's `check`, for a field of any type. */
 export const refusing =
   (check: (value: unknown) => Refusal | null) =>
   ({ value, issues }: z.core.ParsePayload): void => {
@@ -40,13 +44,16 @@ export const refusing =
     if (refusal !== null) issues.push(issueOf(value, refusal.code, refusal.description))
   }
 
-/** A field with a payload. nil is one. A server's intake has made it from the bytes; any other value is encoded. */
-export const payloadField = (field: string, description: string, mostBytes: number = LIMITS.payloadBytes) =>
+/**
+ * A field with a payload, which is any value, including nil. A server has usually made a `Payload` from the request's
+ * bytes already. Any other value is encoded here.
+ */
+export const payloadField = (field: string, description: string, maxBytes: number = LIMITS.payloadBytes) =>
   z
     .unknown()
     .transform((value, { issues }): Payload => {
       const payload = value === undefined || value instanceof Payload ? value : asPayload(value)
-      const refusal = checkPayload(payload, mostBytes)
+      const refusal = checkPayload(payload, maxBytes)
       if (refusal === null) return payload as Payload
       issues.push(issueOf(value, refusal.code, `${field} ${refusal.description}`))
       return z.NEVER
@@ -59,12 +66,12 @@ function asPayload(value: unknown): Payload | BadPayload {
   return toPayload(bytes, 0, bytes.length)
 }
 
-function checkPayload(payload: Payload | BadPayload | undefined, mostBytes: number): Refusal | null {
+function checkPayload(payload: Payload | BadPayload | undefined, maxBytes: number): Refusal | null {
   if (payload === undefined) return refuse('bad_request', 'is missing; it may be any value, also nil')
   if (payload instanceof BadPayload) return payload.refusal
   const bytes = bytesOfPayload(payload)
-  if (bytes <= mostBytes) return null
-  return refuse('too_large', `must have at most ${mostBytes} bytes as JSON, got ${bytes}`)
+  if (bytes <= maxBytes) return null
+  return refuse('too_large', `must have at most ${maxBytes} bytes as JSON, got ${bytes}`)
 }
 
 const DECIMAL = /^\s*[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?\s*$/i
@@ -74,30 +81,30 @@ export const number = (description: string) =>
   z
     .union([z.number(), z.string()], { error: ({ input }) => notNumber(input) })
     .transform((value, { issues }) => {
-      const read = typeof value === 'number' || DECIMAL.test(value) ? Number(value) : Number.NaN
-      if (!Number.isFinite(read)) issues.push({ code: 'custom', input: value, message: notNumber(value) })
-      return read
+      const parsed = typeof value === 'number' || DECIMAL.test(value) ? Number(value) : Number.NaN
+      if (!Number.isFinite(parsed)) issues.push({ code: 'custom', input: value, message: notNumber(value) })
+      return parsed
     })
     .describe(description)
 
 const notNumber = (value: unknown): string => `must be a number, got ${shown(value)}`
-/** Shows a received value at the end of an error message. */
+/** Describes a received value, for the end of an error message. */
 export const shown = (value: unknown): string => (value === undefined ? 'nothing' : quote(value))
 
 /** A whole number in a range. */
-export const whole = (least: number, most: number, description: string) =>
+export const whole = (min: number, max: number, description: string) =>
   z
     .number({ error: ({ input }) => `must be a whole number, got ${shown(input)}` })
     .int('must be a whole number')
-    .min(least, `must be at least ${least}`)
-    .max(most, `must be at most ${most}`)
+    .min(min, `must be at least ${min}`)
+    .max(max, `must be at most ${max}`)
     .describe(description)
 
 /** An optional text with a maximum length, in code points. */
-export const optionalText = (most: number, description: string) =>
+export const optionalText = (maxLength: number, description: string) =>
   z
     .string({ error: ({ input }) => `must be text, got ${shown(input)}` })
-    .max(most, `must have at most ${most} characters`)
+    .max(maxLength, `must have at most ${maxLength} characters`)
     .refine(isWellFormed, 'is not well-formed Unicode')
     .nullish()
     .describe(description)
@@ -122,11 +129,13 @@ export const omissible = <Field extends z.ZodType>(field: Field) => field.nullis
 export const nothing = z.object({})
 
 /** An optional whole number in a range. */
-export const optional = (least: number, most: number, description: string) =>
-  whole(least, most, description).nullish().describe(description)
+export const optional = (min: number, max: number, description: string) =>
+  whole(min, max, description).nullish().describe(description)
 const position = (description: string) => optional(0, Number.MAX_SAFE_INTEGER, description)
 
-/** The fields of a request for a page of a public file. */
+const DEFAULT_PAGE_ITEMS = 50
+
+/** The fields of a request for a page of a log. A position is an event's number in the order of all events. */
 export const page = {
   limit: optional(1, LIMITS.historyItems, 'the maximum number of items; 50 by default'),
   before: position('the newest items before this position'),
@@ -137,7 +146,7 @@ type PageRequest = { [Field in keyof typeof page]?: number | null | undefined }
 
 /** Translates the fields of a page into those of a query. */
 export const pageOf = ({ limit, before, after }: PageRequest): Pick<Query, 'limit' | 'before' | 'after'> => ({
-  limit: limit ?? 50,
+  limit: limit ?? DEFAULT_PAGE_ITEMS,
   before: before ?? null,
   after: after ?? null,
 })
@@ -187,9 +196,9 @@ function asSent(issue: z.core.$ZodIssue, sent: readonly [other: string, own: str
  */
 function describeNames(fields: z.ZodObject, names: readonly [other: string, own: string][]) {
   const { $schema: _, ...json } = z.toJSONSchema(fields, { io: 'input' })
-  const more = names.map(([other, own]) => [
+  const alternatives = names.map(([other, own]) => [
     other,
     { ...Object(json.properties?.[own]), description: `the same as ${own}`, deprecated: true, 'x-same-as': own },
   ])
-  return { ...json, properties: { ...json.properties, ...Object.fromEntries(more) } }
+  return { ...json, properties: { ...json.properties, ...Object.fromEntries(alternatives) } }
 }

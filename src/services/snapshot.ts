@@ -1,7 +1,9 @@
 /**
- * The built-in services' state as bytes. The fields follow each other in the order of `FIELDS`. Each is a row of
- * pieces, with four bytes of length (little-endian) before each, and ends with a length of 0. In format 1, the last
- * field is left out while it has no pieces.
+ * Encodes the replicated state of the built-in services for a snapshot, and restores it. `FIELDS` lists every field of
+ * the state with its codec, and the fields are stored in that order. Each field is a sequence of pieces, with four
+ * bytes of length (little-endian) before each, and ends with a length of 0. In format 1, the last field is left out
+ * while it has no pieces. Servers compare the hashes of their snapshots, so the bytes of an existing format must never
+ * change.
  */
 
 import { LEVELS, type LevelState } from '../protocol/levels.ts'
@@ -18,8 +20,8 @@ import { type Codec, encoded, list, map, names, small, speltNames } from './snap
 import { readStorage, showStorage } from './storage/snapshot.ts'
 
 /**
- * U4: the format follows the level in force, so that servers of different releases make the same bytes. Each format has
- * the fields up to `last`. None is ever removed, because the state file of a snapshot cannot be made again.
+ * The format follows the cluster's feature level and not the release, so that all servers make the same bytes (U4).
+ * Each format has the fields up to `last`. No format is ever removed, because an old snapshot cannot be made again.
  */
 const FORMATS: readonly { since: number; last: keyof OwnState }[] = [
   { since: LEVELS.first, last: 'storage' },
@@ -71,13 +73,14 @@ const formatOf = ({ level }: LevelState): number => FORMATS.findLastIndex(({ sin
 const fieldsOf = (state: LevelState): (keyof OwnState)[] =>
   SNAPSHOT_FIELDS.slice(0, SNAPSHOT_FIELDS.indexOf(FORMATS[formatOf(state) - 1]!.last) + 1)
 
+/** Captures the state as it is now. The pieces are encoded when they are read, and later events do not change them. */
 export function captureState(state: OwnState): Capture {
   const releases: (() => void)[] = []
-  const show = <Field extends keyof OwnState>(field: Field): Iterable<Uint8Array> =>
-    FIELDS[field].show(state[field], (release) => releases.push(release))
+  const encodeField = <Field extends keyof OwnState>(field: Field): Iterable<Uint8Array> =>
+    FIELDS[field].encode(state[field], (release) => releases.push(release))
   return {
     format: formatOf(state),
-    pieces: framed(fieldsOf(state).map(show), formatOf(state) === 1),
+    pieces: framed(fieldsOf(state).map(encodeField), formatOf(state) === 1),
     release() {
       for (const release of releases) release()
     },
@@ -87,7 +90,7 @@ export function captureState(state: OwnState): Capture {
 /** The payloads of schedules count as one entry for this many bytes. */
 const ENTRY_BYTES = 100
 
-/** A measure of the work of `captureState`. */
+/** Estimates the work of `captureState`, as the number of jobs, names and other entries in the state. */
 export function countEntries(state: OwnState): number {
   const { entries, byName, channels, dedupe, workflows, schedules } = state.queues
   let count = entries + state.queues.packed + byName.size + (dedupe?.size ?? 0) + workflows.steps.size
@@ -122,25 +125,26 @@ export function stateBytes(state: OwnState): Buffer {
 }
 
 /** Fills a new state. @throws if the bytes are not those of a state */
-export function restoreState(shown: Uint8Array, state: OwnState): void {
-  const bytes = Buffer.from(shown.buffer, shown.byteOffset, shown.length)
-  let at = 0
-  const next = (): Buffer => {
-    const from = at + LENGTH_BYTES
-    at = from > bytes.length ? from : from + bytes.readUInt32LE(at)
-    if (at > bytes.length) throw new Error('the state is incomplete')
-    return bytes.subarray(from, at)
+export function restoreState(stored: Uint8Array, state: OwnState): void {
+  const bytes = Buffer.from(stored.buffer, stored.byteOffset, stored.length)
+  let offset = 0
+  const nextPiece = (): Buffer => {
+    const from = offset + LENGTH_BYTES
+    offset = from > bytes.length ? from : from + bytes.readUInt32LE(offset)
+    if (offset > bytes.length) throw new Error('the state is incomplete')
+    return bytes.subarray(from, offset)
   }
-  const read = <Field extends keyof OwnState>(field: Field): void => {
+  const readField = <Field extends keyof OwnState>(field: Field): void => {
     const pieces: Buffer[] = []
-    for (let piece = next(); piece.length > 0; piece = next()) pieces.push(piece)
+    for (let piece = nextPiece(); piece.length > 0; piece = nextPiece()) pieces.push(piece)
     state[field] = FIELDS[field].read(pieces, state[field])
   }
   for (const field of SNAPSHOT_FIELDS) {
-    // Format 1 ends before one of these. In later formats, the level says which fields follow.
-    const isThere = field === 'storage' || field === 'level' ? at < bytes.length : fieldsOf(state).includes(field)
-    if (!isThere) break
-    read(field)
+    // The bytes of format 1 end before `storage` or `level`. In later formats, the level says which further fields
+    // follow.
+    const isStored = field === 'storage' || field === 'level' ? offset < bytes.length : fieldsOf(state).includes(field)
+    if (!isStored) break
+    readField(field)
   }
-  if (at < bytes.length) throw new Error('there are bytes after the state')
+  if (offset < bytes.length) throw new Error('there are bytes after the state')
 }

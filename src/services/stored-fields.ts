@@ -1,14 +1,17 @@
-/** Building blocks for the schemas of events. They are frozen (protocol/frozen.ts), unlike those of requests. */
+/**
+ * Building blocks for the zod schemas that check stored events before they are applied. Every release must accept
+ * exactly the same events, or a replay of an old log would give another state. So these checks never change
+ * (protocol/frozen.ts), unlike those of requests in schema.ts.
+ */
 import { z } from 'zod'
 import { isStoredName } from '../protocol/frozen.ts'
 
 export const storedName: z.ZodString = z.string().refine(isStoredName)
 
-export const storedText = (most: number): z.ZodString =>
+export const storedText = (maxLength: number): z.ZodString =>
   z
     .string()
-    .max(most)
+    .max(maxLength)
     .refine((text) => text.isWellFormed())
 
-export const storedWhole = (least: number, most: number = Number.MAX_SAFE_INTEGER): z.ZodInt =>
-  z.int().min(least).max(most)
+export const storedWhole = (min: number, max: number = Number.MAX_SAFE_INTEGER): z.ZodInt => z.int().min(min).max(max)

@@ -1,4 +1,9 @@
-/** One listener is active at a time (queues/listeners). Each of its writes names its term, and counts only in that. */
+/**
+ * Fences off the writes of an AMQP listener that has been replaced. Several listeners may run, but only one is active
+ * at a time, and each change of the active one begins a new numbered *term*, as with leaders in Raft. A listener names
+ * its term in each write, and the write has an effect only if that term is still the current one (Q19). Requests
+ * without a term are not affected.
+ */
 import type { Data } from '../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../protocol/errors.ts'
 import { LEVELS, type LevelState } from '../protocol/levels.ts'
@@ -10,21 +15,24 @@ type TermState = LevelState & { term: { n: number } }
 
 export const termField = optional(1, Number.MAX_SAFE_INTEGER, 'for a listener: its term, which must be the current one')
 
-/** Q19: whether an event names a term that is not the current one. */
+/** Whether an event names a term that is not the current one. */
 export const isOfOldTerm = ({ term }: Data, state: TermState): boolean =>
   term !== undefined && state.level >= LEVELS.terms && term !== state.term.n
 
 const describeOldTerm = (term: unknown): string => `term ${term} is not the current one; nothing was changed`
 
-/** Lets a write check the `term` of its request, and pass it on to its event. Its `apply` must check it again. */
+/**
+ * Wraps a write service so that it checks the `term` of a request, and copies it into the event. The service's `apply`
+ * must call `isOfOldTerm`, because the term may end before the event is applied.
+ */
 export function withTerm<State extends TermState, Service extends WriteService<State>>(
   service: Service & WriteService<State>,
 ): Service {
   const prepare = (request: Data, state: State, occasion: Occasion): Prepared => {
     const { term } = request
     if (term == null) return service.prepare(request, state, occasion)
-    const early = untilLevel(state, LEVELS.terms, 'term')
-    if (early !== null) return early
+    const tooEarly = untilLevel(state, LEVELS.terms, 'term')
+    if (tooEarly !== null) return tooEarly
     if (term !== state.term.n) return { refusal: refuse('lease_lost', describeOldTerm(term)) }
     const prepared = service.prepare(request, state, occasion)
     return 'body' in prepared ? { ...prepared, body: { ...prepared.body, term } } : prepared

@@ -1,6 +1,6 @@
 /**
- * The types of all requests and replies, derived from the services' definitions. This file has only types, so importing
- * it costs nothing at run time.
+ * Derives the types of all requests and replies from the definitions of the built-in services. The client library uses
+ * them to type `client.call`. This file has only types, so importing it costs nothing at run time.
  */
 import type { InputOf, Schema } from '../protocol/service.ts'
 import type { Typed } from './define.ts'

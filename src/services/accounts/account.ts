@@ -1,3 +1,9 @@
+/**
+ * Two services for users' passwords. `account` tells a client whether a user has a password, and so lets the gateway
+ * and the AMQP listener test a user's token. `storeHash` is internal: the server calls it to store, replace or remove
+ * the hash of a password. The hashing and the checks of tokens are in src/server/accounts, so no password reaches this
+ * file or the replicated log.
+ */
 import { z } from 'zod'
 import { isStoredName } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
@@ -9,16 +15,21 @@ import { skeletonOf } from '../look-alikes.ts'
 import { name } from '../schema.ts'
 import type { AccountState } from './state.ts'
 
-/** A14 of server/accounts: this stands before the hash of an account that an outsider has made. */
+/**
+ * The prefix of the hash of an account that an anonymous client has made. That is a client from beyond loopback without
+ * a login, which the stored and public names call an outsider. Unless ACCESS is `open`, such an account opens neither
+ * the console nor the AMQP listener (A14 of server/accounts).
+ */
 export const BY_OUTSIDER = 'outsider:'
 
+/** Returns the field by which a reply says that an anonymous client has made the account. */
 export const markOfAccount = (hash: string | null | undefined): { outsider?: true } =>
   hash?.startsWith(BY_OUTSIDER) ? { outsider: true } : {}
 
 const user = name('user', "the user's name")
 
 /**
- * The token is checked when the answer leaves, in `server/outcomes.ts`.
+ * The server checks the token just before it sends the reply (server/accounts/reader.ts).
  *
  * @contract account
  * Send the user's `token` too. `protected` is true if the token is valid, and false if the name has no password.
@@ -36,9 +47,16 @@ export const account = readService({
   }),
 })
 
+/**
+ * Since when the user has had the password, for a password that was set before the state recorded that (../claims.ts).
+ */
 const found = z.object({ login: z.int(), hash: z.int(), isNew: z.boolean(), changed: z.array(z.enum(BELONGINGS)) })
 
-/** Only the server itself calls this. A hash that replaces itself confirms a claim (claims.ts). */
+/**
+ * Sets the hash, but only if the current hash is still the one in `replaces`. Null stands for no password. An event in
+ * which a hash replaces itself changes no password: it confirms the time from which the name is protected
+ * (../claims.ts).
+ */
 export const storeHash = writeService({
   name: STORE_HASH,
   summary: "Replaces the hash of a user's password.",
@@ -54,7 +72,7 @@ export const storeHash = writeService({
   apply(event, state) {
     const { user, hash, replaces } = event.body
     if (!isStoredName(user) || (hash !== null && typeof hash !== 'string')) return 'bad_request'
-    // The loser of a race gets no error code: its login looks at the hash that has won.
+    // The second of two racing changes has no effect, but is no error. Its login then checks the hash that has won.
     if (!state.users.has(user) || (state.passwords.get(user) ?? null) !== replaces) return null
     if (state.level >= LEVELS.safeDeletion) {
       noteHash(state, event.n, event.body)

@@ -1,3 +1,9 @@
+/**
+ * The service `login`, which records a login and creates the user if the name is new. A new name is refused if it looks
+ * like that of another user. `prepare` checks a request and makes its event, and every server runs `apply` on that
+ * event in the same order. This file handles only the name. The server deals with the password fields before the
+ * request arrives here, and adds the token to the reply (src/server/accounts).
+ */
 import { z } from 'zod'
 import { refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
@@ -10,22 +16,21 @@ import { name } from '../schema.ts'
 import type { AccountState } from './state.ts'
 import { checkLook, looksTaken } from './user-names.ts'
 
-const { least, most } = LIMITS.passwordLength
+const { least: minLength, most: maxLength } = LIMITS.passwordLength
 
-/** Unlike other errors, this one never quotes the value. */
-const LENGTH = `must be text of ${least} to ${most} characters`
-const newPassword = z.string(LENGTH).min(least).max(most).nullish()
+/** Unlike other errors, this one never quotes the value, which is a password. */
+const LENGTH_ERROR = `must be text of ${minLength} to ${maxLength} characters`
+const newPassword = z.string(LENGTH_ERROR).min(minLength).max(maxLength).nullish()
 /** Clients with a form send an empty password for none. */
 const password = z
-  .string(LENGTH)
-  .max(most)
-  .refine((text) => text === '' || text.length >= least, LENGTH)
+  .string(LENGTH_ERROR)
+  .max(maxLength)
+  .refine((text) => text === '' || text.length >= minLength, LENGTH_ERROR)
   .transform((text) => text || null)
   .nullish()
 
 /**
- * Course rule ◆: logs a user in. Every login is stored with its time, also if the user already exists. All fields but
- * `user` are handled in src/server/accounts, which also adds the token to the reply.
+ * This service is part of the course's protocol.
  *
  * @contract login
  * Each login is recorded in `logins.jsonl`. With a [password](../operate/accounts.md#names-and-passwords), the reply
@@ -57,10 +62,11 @@ export const login = writeService({
   prepare({ user, claim }, state: AccountState & { level: number }) {
     const isNew = !state.users.has(user)
     if (isNew && state.users.hasTwin(user)) return { refusal: refuse('already_exists', looksTaken(user)) }
-    // Only marked events are checked in `apply`, so that the names in older files stay valid. A malformed name
-    // comes this far only if it is in such a file (`checkActor`).
-    const isChecked = isNew && !isAscii(user) && checkLook(user, state)?.code !== 'bad_request'
-    const body: { user: string; first?: true; claim?: true } = isChecked ? { user, first: true } : { user }
+    // `apply` checks the look of a name only if the event is marked `first`, so that the names in older files stay
+    // valid. A malformed name comes this far only if such a file has it, and so its event gets no mark.
+    const needsLookCheck = isNew && !isAscii(user) && checkLook(user, state)?.code !== 'bad_request'
+    const body: { user: string; first?: true; claim?: true } = needsLookCheck ? { user, first: true } : { user }
+    // The mark `claim` says that this login is about to give the name its first password (../claims.ts).
     if (claim === true && state.level >= LEVELS.safeDeletion) body.claim = true
     return { body }
   },

@@ -1,4 +1,9 @@
-/** Who is online. No connection belongs to a user, so the answer comes from the ends of the public files. */
+/**
+ * The service `online`, which lists the users who have logged in or sent a message in the last five minutes. The
+ * cluster does not know which connection belongs to which user, so the answer comes from the newest lines of three log
+ * files. A service cannot read files. It therefore returns a special query, which the server recognises and answers by
+ * calling `findOnline` (server/outcomes.ts).
+ */
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -8,17 +13,19 @@ import { readService } from '../define.ts'
 import type { AccountState } from './state.ts'
 
 export const ONLINE_MS = 5 * 60_000
-/** The public files whose lines count, and the field that names the user who acted. */
-const ACTORS = { logins: 'user', publications: 'user', [MESSAGES_LOG]: 'src' }
-/** The most pages that one request reads of each file. */
+/** For each log that counts, the field of a line that names the user who acted. */
+const USER_FIELD_BY_LOG = { logins: 'user', publications: 'user', [MESSAGES_LOG]: 'src' }
+/** One request reads at most this many pages of each log. */
 const MAX_PAGES = 50
-/** The most users in a reply. With the longest names, they still fit into a frame. */
+/** A reply has at most this many users. With the longest names, they still fit into a frame. */
 const MAX_USERS = 4000
 
-/** A plug-in cannot make such a query, because its queries are copied. */
-const NEWEST: Query = { log: 'logins', anyOf: [{}], limit: LIMITS.historyItems, before: null, after: null }
+/**
+ * It is recognised by its identity. A plug-in cannot return this object, because the queries of plug-ins are copied.
+ */
+const ONLINE_QUERY: Query = { log: 'logins', anyOf: [{}], limit: LIMITS.historyItems, before: null, after: null }
 
-export const isOnlineQuery = (query: Query): boolean => query === NEWEST
+export const isOnlineQuery = (query: Query): boolean => query === ONLINE_QUERY
 
 /**
  * @contract online
@@ -32,33 +39,32 @@ export const online = readService({
   summary: 'The users who have logged in or sent a message in the last five minutes.',
   largeReplies: true,
   schema: z.object({}),
-  read: (_, __: AccountState) => ({ query: NEWEST }),
+  read: (_, __: AccountState) => ({ query: ONLINE_QUERY }),
 })
 
-/** `seen` is the time of the user's last line. The list holds everybody who has acted after `since`. */
+/** `seen` is the time of the user's last line. The list contains everybody who has acted after `since`. */
 export type Online = { users: { user: string; seen: number }[]; since: number; complete: boolean; stale?: boolean }
 
 /**
- * Reads the public files backwards until their lines are older than ONLINE_MS.
- * @param look reads a page
- * @param now the cluster's time, ms since 1970
+ * Reads each log backwards, page by page, until its lines are older than ONLINE_MS.
+ * @param now the cluster's time, in ms since 1970
  */
-export async function findOnline(look: (query: Query) => Promise<Data>, now: number): Promise<Online> {
-  const from = now - ONLINE_MS
+export async function findOnline(readPage: (query: Query) => Promise<Data>, now: number): Promise<Online> {
+  const windowStart = now - ONLINE_MS
   const lastSeen = new Map<string, number>()
-  let since = from
+  let since = windowStart
   let stale = false
-  for (const [log, field] of Object.entries(ACTORS)) {
+  for (const [log, field] of Object.entries(USER_FIELD_BY_LOG)) {
     let before: number | null = null
     for (let pages = 1; ; pages++) {
-      const page = await look({ ...NEWEST, log, before })
+      const page = await readPage({ ...ONLINE_QUERY, log, before })
       const items = page.items as (Data & { timestamp: number })[]
       stale ||= page.stale === true
       for (const { [field]: user, timestamp } of items)
-        if (typeof user === 'string' && user !== '' && timestamp > (lastSeen.get(user) ?? from))
+        if (typeof user === 'string' && user !== '' && timestamp > (lastSeen.get(user) ?? windowStart))
           lastSeen.set(user, timestamp)
-      const oldest = items[0]?.timestamp ?? from
-      if (typeof page.next !== 'number' || oldest <= from) break
+      const oldest = items[0]?.timestamp ?? windowStart
+      if (typeof page.next !== 'number' || oldest <= windowStart) break
       if (pages === MAX_PAGES) {
         since = Math.max(since, oldest)
         break
@@ -67,7 +73,7 @@ export async function findOnline(look: (query: Query) => Promise<Data>, now: num
     }
   }
   const latestFirst = [...lastSeen].map(([user, seen]) => ({ user, seen })).sort((a, b) => b.seen - a.seen)
-  since = Math.max(since, latestFirst[MAX_USERS]?.seen ?? from)
+  since = Math.max(since, latestFirst[MAX_USERS]?.seen ?? windowStart)
   const users = latestFirst.slice(0, MAX_USERS).sort((a, b) => (a.user < b.user ? -1 : 1))
-  return { users, since, complete: since === from, stale }
+  return { users, since, complete: since === windowStart, stale }
 }

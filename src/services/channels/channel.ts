@@ -1,3 +1,9 @@
+/**
+ * The service `channel`, which creates a channel: a named stream to which clients publish messages. A name is refused
+ * if it exists, or has a twin, which is an existing name that looks the same. `prepare` checks that on the server that
+ * has received the request. `apply` checks it again on every server, in the agreed order of events, so only the first
+ * of two simultaneous requests succeeds.
+ */
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
 import type { StorageState } from '../../protocol/storage.ts'
@@ -10,10 +16,10 @@ import type { ChannelState } from './state.ts'
 const fields = z.object({ channel: name('channel', "the channel's name") })
 type Fields = z.output<typeof fields>
 
-const taken = (channel: string): string => `channel ${quote(channel)} already exists${orTwin(channel)}`
+const describeTaken = (channel: string): string => `channel ${quote(channel)} already exists${orTwin(channel)}`
 
 /**
- * Course rule ◆.
+ * This service is part of the course's protocol.
  *
  * @contract channel
  * If the name, or one that looks like it, is in use, the answer is `already_exists`. Of two simultaneous requests for
@@ -27,18 +33,20 @@ export const channel = writeService({
   log: 'channels',
   needs: ({ channel }) => ({ manage: [channel] }),
   prepare({ channel }, state: ChannelState & StorageState) {
-    if (state.channels.hasTwin(channel)) return { refusal: refuse('already_exists', taken(channel)) }
+    if (state.channels.hasTwin(channel)) return { refusal: refuse('already_exists', describeTaken(channel)) }
     return { body: { channel, ...markOf(channel) } }
   },
   apply({ body: { channel, first } }, state) {
     if (typeof channel !== 'string') return 'bad_request'
+    // Old files may contain twins, so the check for them begins with the first event that is marked `first`.
     const checksTwins = state.checksChannels || first === true
     if (checksTwins ? state.channels.hasTwin(channel) : state.channels.has(channel)) return 'already_exists'
     state.checksChannels = checksTwins
     state.channels.add(channel)
+    // An earlier channel of this name may have been removed as unused. The new one inherits nothing from it.
     forgetEnd(state, channel)
     return null
   },
-  describe: (_, { channel }) => taken(channel),
+  describe: (_, { channel }) => describeTaken(channel),
   success: { status: 'sucesso' },
 })

@@ -1,3 +1,9 @@
+/**
+ * The service `history`, which returns the stored messages of a channel, or the direct messages of a user, in pages.
+ * Messages are only in log files, which a service cannot read. So this file checks the names against the replicated
+ * state, and returns a query, by which the server reads the page from the file. A name may be sent in any Unicode
+ * spelling, and the query has the spelling that is stored.
+ */
 import { z } from 'zod'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
@@ -46,7 +52,7 @@ export const history = readService({
   read: readHistory,
 })
 
-/** No right opens direct messages. */
+/** Returns the rights that a limited access key needs. For direct messages it is null, which refuses every such key. */
 export function needsOfHistory({ channel }: z.output<typeof schema>, { channels }: ChannelState): Needs | null {
   return channel == null ? null : { read: [channels.spelt(channel)] }
 }
@@ -62,16 +68,16 @@ export function readHistory(
     return { query: { log: 'publications', anyOf: [{ channel }], ...pageOf(request) } }
   }
   const user = request.user && state.users.find(request.user)
-  // Only another Unicode form stands for the reader, as for every acting user.
+  // The reader's token was checked for this name, so it may differ from the stored one only in its Unicode normal form.
   if (user == null || user.normalize() !== request.user?.normalize())
     return { refusal: refuse('unknown_user', `there is no user ${quote(request.user)}`) }
-  // A sender need not be a user, so a plain name stays as it is.
+  // A sender need not have logged in, so a plain ASCII name is used as it is, and is never taken for another user's.
   const other =
     request.with && (isPlain(request.with) ? request.with : (state.users.find(request.with) ?? request.with))
-  return { query: { log: MESSAGES_LOG, anyOf: between(user, other ?? undefined), ...pageOf(request) } }
+  return { query: { log: MESSAGES_LOG, anyOf: conversationFilter(user, other ?? undefined), ...pageOf(request) } }
 }
 
-const between = (user: string, other: string | undefined): Query['anyOf'] =>
+const conversationFilter = (user: string, other: string | undefined): Query['anyOf'] =>
   other === undefined
     ? [{ src: user }, { dst: user }]
     : [

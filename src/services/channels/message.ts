@@ -1,3 +1,8 @@
+/**
+ * The service `message`, which sends a direct message from one user to another. The recipient must have logged in at
+ * some time. The message is appended to `messages.jsonl`, confirmed when a quorum of servers has it on disk, and
+ * published to the subscribers of the recipient's name. It does not change the replicated state.
+ */
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
@@ -5,7 +10,7 @@ import type { AccountState } from '../accounts/state.ts'
 import { writeService } from '../define.ts'
 import { alsoNamed, name, text } from '../schema.ts'
 
-const missing = (user: string): string => `there is no user ${quote(user)}`
+const describeUnknown = (user: string): string => `there is no user ${quote(user)}`
 
 const fields = z.object({
   src: name('src', 'the sender'),
@@ -14,7 +19,7 @@ const fields = z.object({
 })
 
 /**
- * Course rule ◆.
+ * This service is part of the course's protocol.
  *
  * @contract message
  * The message goes to the subscribers of the topic `dst`, and into `messages.jsonl`.
@@ -27,14 +32,15 @@ export const message = writeService({
   ack: 'durable',
   log: MESSAGES_LOG,
   prepare({ src, dst, message }, state: AccountState) {
-    const found = state.users.find(dst)
-    if (found === undefined) return { refusal: refuse('unknown_user', missing(dst)) }
-    return { body: { src, dst: found, message } }
+    const recipient = state.users.find(dst)
+    if (recipient === undefined) return { refusal: refuse('unknown_user', describeUnknown(dst)) }
+    return { body: { src, dst: recipient, message } }
   },
-  describe: (_, { dst }) => missing(dst),
+  describe: (_, { dst }) => describeUnknown(dst),
   success: { status: 'OK' },
   publication: {
     topic: ({ dst }) => dst,
+    // The course's clients read the sender and the recipient under different names, so the publication has all of them.
     map: ({ src, dst, message }) => ({ type: 'message', src, dst, from: src, to: dst, user: src, message }),
   },
 })

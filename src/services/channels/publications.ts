@@ -1,3 +1,8 @@
+/**
+ * The service `publications`, which returns the stored messages of all channels together, in pages. It returns only a
+ * query without a filter, by which the server reads the page from `publications.jsonl`. In the reply, `floor` is the
+ * low-water mark: the position of the newest message that a retention policy has removed.
+ */
 import { z } from 'zod'
 import { readService } from '../define.ts'
 import { page, pageOf } from '../schema.ts'

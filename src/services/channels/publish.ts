@@ -1,3 +1,9 @@
+/**
+ * The service `publish`, which appends a message to an existing channel and sends it to the channel's subscribers. A
+ * request has either a user and a text, as in a chat, or a payload of any type. The reply comes when a quorum of
+ * servers has the message on disk. If the channel has job queues, each message is also a job, and ../index.ts adds
+ * their checks to this service.
+ */
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -7,7 +13,7 @@ import { PUBLICATIONS, publicationOf } from '../publication.ts'
 import { name, optionalText, payloadField, text } from '../schema.ts'
 import type { ChannelState } from './state.ts'
 
-const missing = (channel: string): string => `there is no channel ${quote(channel)}`
+const describeUnknown = (channel: string): string => `there is no channel ${quote(channel)}`
 
 const withMessage = z.object({
   user: name('user', 'the user who publishes'),
@@ -15,22 +21,25 @@ const withMessage = z.object({
   message: text('message', 'the text of the message'),
 })
 
-const PAYLOAD = 'any value, instead of message; in JSON, bytes are {"$bin": Base64}'
+const PAYLOAD_DESCRIPTION = 'any value, instead of message; in JSON, bytes are {"$bin": Base64}'
 const withPayload = z.object({
   user: withMessage.shape.user.nullish(),
   channel: withMessage.shape.channel,
   key: optionalText(LIMITS.keyLength, 'only with a payload: jobs with the same key run one at a time, in order'),
-  payload: payloadField('payload', PAYLOAD),
+  payload: payloadField('payload', PAYLOAD_DESCRIPTION),
 })
 
 type Forms = typeof withMessage | typeof withPayload
 
-/** Parameters by position need this order, and none that is optional may come first. So `message` may be nil. */
+/**
+ * The fields of both forms, for help texts and OpenRPC. Callers may pass them by position, and then no optional field
+ * may come before a required one. That is why `message` may be nil, but is not optional.
+ */
 const described = z.object({
   user: withMessage.shape.user.describe('the user who publishes; with a payload, it may be left out'),
   channel: withMessage.shape.channel,
   message: withMessage.shape.message.nullable().describe('the text of the message; with a payload, nil or left out'),
-  payload: withPayload.shape.payload.optional().describe(PAYLOAD),
+  payload: withPayload.shape.payload.optional().describe(PAYLOAD_DESCRIPTION),
   key: withPayload.shape.key,
 })
 
@@ -40,7 +49,7 @@ const schema = customSchema<z.input<Forms>, z.output<Forms>>(described, (data) =
 )
 
 /**
- * Course rule ◆.
+ * This service is part of the course's protocol.
  *
  * @contract publish
  * The message goes to the channel's subscribers and into `publications.jsonl`. If a queue of the channel is at its
@@ -59,13 +68,14 @@ export const publish = writeService({
   needs: ({ channel }, { channels }: ChannelState) => ({ send: [channels.spelt(channel)] }),
   prepare(request, state: ChannelState) {
     const channel = state.channels.find(request.channel)
-    if (channel === undefined) return { refusal: refuse('unknown_channel', missing(request.channel)) }
+    if (channel === undefined) return { refusal: refuse('unknown_channel', describeUnknown(request.channel)) }
     if ('message' in request) return { body: channel === request.channel ? request : { ...request, channel } }
     const { user, key, payload } = request
     return { body: { user: user ?? undefined, channel, key: key ?? undefined, payload } }
   },
-  describe: (_, { channel }) => missing(channel),
+  describe: (_, { channel }) => describeUnknown(channel),
   success: { status: 'OK' },
+  // The text is only passed on, so the server may copy its bytes without decoding them.
   verbatim: 'message',
   publication: { topic: ({ channel }) => channel, map: publicationOf },
 })

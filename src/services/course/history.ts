@@ -1,4 +1,9 @@
-/** `history` under the names that some of the course's clients call. Their replies have the page as `messages`. */
+/**
+ * The services `get_history` and `private_history`, which some clients of the distributed-systems course call in place
+ * of `history`. They return the same pages of stored messages, but accept other names for the fields of a request. Each
+ * returns a query that is marked with a `reader`. By that mark, the server knows that it must put the page into the
+ * field `messages`.
+ */
 import { z } from 'zod'
 import type { AccountState } from '../accounts/state.ts'
 import type { CourseQuery } from '../channels/course-query.ts'

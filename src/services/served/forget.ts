@@ -1,4 +1,8 @@
-/** Frees recorded names of workers. */
+/**
+ * The service `service:forget`, which removes names from the register of RPC services. Users' worker programs record a
+ * name there when they first serve it, and the number of names is limited. A request has one name, or a prefix followed
+ * by `*`. Its event goes into `services.jsonl`, whose `apply` in serve.ts calls `applyForget`.
+ */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'

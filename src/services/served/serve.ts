@@ -1,3 +1,10 @@
+/**
+ * The servers' half of the service `serve`, by which a user's program becomes a worker of an RPC service. The broker
+ * does the actual work: it passes calls to the worker and answers back, and reads the fields from `wait_ms` on. The
+ * servers get only the first `serve` of a connection, and only if the broker allows it. They record the service's name,
+ * summary and JSON Schema in the replicated state, so that clients can list it. A request that changes nothing makes no
+ * event.
+ */
 import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
@@ -10,13 +17,14 @@ import { ANY_TYPE, checked, optional, optionalText, refusing } from '../schema.t
 import { applyForget } from './forget.ts'
 import { findServed, type ServedState } from './state.ts'
 
-const { names, schemaBytes, schemaDepth, summaryLength, waitMs } = SERVED_LIMITS
-const TOO_MANY = `a cluster records at most ${names} names of workers; service:forget frees unused ones`
+const { names: maxNames, schemaBytes, schemaDepth, summaryLength, waitMs } = SERVED_LIMITS
+const TOO_MANY = `a cluster records at most ${maxNames} names of workers; service:forget frees unused ones`
 const SUCCESS: Data = { status: 'OK', [RECORDED]: true }
 
 const checkServedName = (name: unknown): Refusal | null =>
   isServedName(name) ? null : refuse('bad_request', `name must be ${SERVED_NAME_FORM}; got ${quote(name)}`)
 
+/** Checks the schema of a stored event, against limits that never change, so that every release applies it alike. */
 const isStoredSchema = (schema: unknown): boolean =>
   isMap(schema) &&
   checkJson(
@@ -33,20 +41,17 @@ function checkSchema(schema: unknown): Refusal | null {
 }
 
 /** JSON with sorted keys, because some languages write a map in another order each time. */
-const canonical = (value: unknown): string =>
-  JSON.stringify(value, (_, one: unknown) =>
-    isMap(one) ? Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1))) : one,
+const canonicalJson = (value: unknown): string =>
+  JSON.stringify(value, (_, part: unknown) =>
+    isMap(part) ? Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1))) : part,
   )
 
 const schema = z.unknown().check(refusing(checkSchema)).optional()
 
 /** A field that the broker checks. */
-const anything = (description: string, type: string[]) => z.unknown().optional().meta({ description, type })
+const brokerField = (description: string, type: string[]) => z.unknown().optional().meta({ description, type })
 
 /**
- * Records the name of a worker. The servers get only the first `serve` of a connection, and only if the broker allows
- * it (server/clients/served.ts). The broker reads the fields from `wait_ms` on, and writes the worker's reply.
- *
  * @contract serve
  * Each `serve` answers one call and asks for the next, as [the protocol](protocol.md#rpc-workers) shows. If a call
  * arrives within `wait_ms` (0 by default), the reply has `call`, the caller's `id` if any, and `request`. `request` is
@@ -75,13 +80,13 @@ export const serve = orderedService({
   schema: z.object({
     name: checked(checkServedName).describe('the name of the service'),
     summary: optionalText(summaryLength, 'one sentence that says what the service does')
-      // `apply` counts so.
+      // `apply` counts UTF-16 code units, while `optionalText` counts code points.
       .refine((text) => (text ?? '').length <= summaryLength, `must have at most ${summaryLength} UTF-16 code units`),
     schema: schema.meta({ description: 'the JSON Schema of its requests', type: ['object', 'null'] }),
     wait_ms: optional(0, waitMs, 'how long to wait for a call'),
-    call: anything('the call that is answered', ['string', 'null']),
-    reply: anything('its reply', ANY_TYPE),
-    error: anything('why it has failed: a text, or code and description', ['string', 'object', 'null']),
+    call: brokerField('the call that is answered', ['string', 'null']),
+    reply: brokerField('its reply', ANY_TYPE),
+    error: brokerField('why it has failed: a text, or code and description', ['string', 'object', 'null']),
     last: z.boolean().nullish().describe('whether the worker takes no further calls'),
   }),
   log: 'services',
@@ -89,12 +94,12 @@ export const serve = orderedService({
   needs: NOTHING,
   prepare(request, state: ServedState) {
     const { name } = request
-    const known = findServed(state, name)
-    if (known === undefined && state.served.length >= names) return { refusal: refuse('too_large', TOO_MANY) }
-    // What a worker does not say stays as it is.
-    const summary = request.summary ?? known?.summary ?? ''
-    const schema = (request.schema as Data | null | undefined) ?? known?.schema ?? null
-    const isSame = known?.summary === summary && canonical(known.schema) === canonical(schema)
+    const recorded = findServed(state, name)
+    if (recorded === undefined && state.served.length >= maxNames) return { refusal: refuse('too_large', TOO_MANY) }
+    // A field that the request omits keeps its recorded value.
+    const summary = request.summary ?? recorded?.summary ?? ''
+    const schema = (request.schema as Data | null | undefined) ?? recorded?.schema ?? null
+    const isSame = recorded?.summary === summary && canonicalJson(recorded.schema) === canonicalJson(schema)
     return isSame ? { data: SUCCESS } : { body: { name, summary, schema } }
   },
   apply({ body: { name, summary, schema, forget } }, state) {
@@ -104,7 +109,7 @@ export const serve = orderedService({
     if (schema != null && !isStoredSchema(schema)) return 'bad_request'
     const others = state.served.filter((entry) => entry.name !== name)
     if (others.length >= FROZEN.served.names) return 'too_large'
-    // Through JSON, the state is the same as after a start, which reads it from the file.
+    // The copy through JSON makes the entry the same as after a restart, which reads it from the file.
     const entry = JSON.parse(JSON.stringify({ name, summary, schema: schema ?? null }))
     state.served = [...others, entry].sort((a, b) => (a.name < b.name ? -1 : 1))
     return null

@@ -1,3 +1,8 @@
+/**
+ * The service `services`, which lists the RPC services that users' workers have registered, in pages that are sorted by
+ * name. The servers do not see the workers' connections, so they report 0 `workers`. A broker that has workers fills in
+ * that number as the reply passes through it.
+ */
 import { z } from 'zod'
 import { LIMITS } from '../../protocol/limits.ts'
 import { LIST_SERVED, SERVED_LIMITS, type ServedEntry } from '../../protocol/served.ts'
@@ -5,12 +10,12 @@ import { NOTHING, readService } from '../define.ts'
 import { optional, optionalText } from '../schema.ts'
 import type { ServedState } from './state.ts'
 
-/** A page ends when it has this many characters of JSON, so that it fits into a frame in any language. */
-const PAGE_LENGTH = 128 * 1024
+/**
+ * A page ends when it has this many characters of JSON, so that it fits into a frame even if each takes several bytes.
+ */
+const MAX_PAGE_CHARACTERS = 128 * 1024
 
 /**
- * Lists the recorded names. The servers do not see the workers: a broker that has any fills in `workers`.
- *
  * @contract services
  * The reply has `services`, sorted by name, and `next`. Each service has `name`, `summary`, `schema` and `workers`,
  * which counts the connections to the broker that was asked.
@@ -25,14 +30,14 @@ export const listServed = readService({
   largeReplies: true,
   needs: NOTHING,
   read({ limit, after }, { served }: ServedState) {
-    const rest = served.filter(({ name }) => name > (after ?? ''))
+    const remaining = served.filter(({ name }) => name > (after ?? ''))
     const page: (ServedEntry & { workers: number })[] = []
-    let length = 0
-    for (const entry of rest) {
-      if (page.length === limit || length >= PAGE_LENGTH) break
+    let characters = 0
+    for (const entry of remaining) {
+      if (page.length === limit || characters >= MAX_PAGE_CHARACTERS) break
       page.push({ ...entry, workers: 0 })
-      length += JSON.stringify(entry).length
+      characters += JSON.stringify(entry).length
     }
-    return { data: { services: page, next: page.length < rest.length ? page.at(-1)!.name : null } }
+    return { data: { services: page, next: page.length < remaining.length ? page.at(-1)!.name : null } }
   },
 })

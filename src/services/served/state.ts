@@ -1,6 +1,10 @@
+/**
+ * The part of the replicated state that registers the RPC services which users' own worker programs offer. Each entry
+ * has a name, a summary and a JSON Schema. The workers' connections are not in it, because only the broker knows them.
+ */
 import type { ServedEntry } from '../../protocol/served.ts'
 
-/** The recorded names of workers, sorted. This is plain data, which JSON can hold. */
+/** The entries are sorted by name. They must stay plain data, because a snapshot stores them as JSON. */
 export type ServedState = { served: ServedEntry[] }
 
 export const createServed = (): ServedState => ({ served: [] })

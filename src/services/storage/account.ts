@@ -1,4 +1,9 @@
-/** Lets a user with a password erase that user. */
+/**
+ * The service `account.erase`, by which a user who has a password erases that account. An erasure hides all lines about
+ * its subject at once, and a later compaction removes them from the log files. Anybody could write under the name
+ * before it had a password, so the user erases only the lines from that time on, and the rest needs an operator. This
+ * file only makes the event, and erase.ts applies it.
+ */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
@@ -8,15 +13,17 @@ import { orderedService } from '../define.ts'
 import { name } from '../schema.ts'
 import { describeErase, eraseEvent, hasRoomFor } from './erase.ts'
 
-/** Unlike other errors, this one never quotes the value. */
+/** Unlike other errors, this one never quotes the value, which is a secret. */
 const token = z.string('must be text').nullish().describe("the user's token, from `login`")
 
-/** Only a compaction reads all files, so the reply cannot say yet whether there are such lines. */
+/**
+ * Every reply has this note, because only the compaction, which reads all files, finds out whether such lines exist.
+ */
 const NOTE =
   'lines from before the password, and those that others have written, stay; the receipt counts them as kept, ' +
   'and they need an operator: compasso erase --user'
 
-const FULL = refuse('unavailable', describeErase('full'))
+const TOO_MANY_ERASURES = refuse('unavailable', describeErase('full'))
 
 const describe = (code: ErrorCode, { user }: { user: string }): string =>
   code === 'unauthorised'
@@ -24,8 +31,8 @@ const describe = (code: ErrorCode, { user }: { user: string }): string =>
     : describeErase(code)
 
 /**
- * The server checks the token, and removes one that it cannot check because the name has no password (A9 in
- * server/accounts). A retry gets its first answer from its id, and never comes to `prepare`.
+ * The server has checked the token before `prepare` runs. If the name has no password, the server removes the token
+ * instead, so that the request erases nothing (A9 of server/accounts). A retry gets the stored answer for its id.
  *
  * @contract account.erase
  * The reply has the number for [`erasure`](#erasure), and a `note` on [the lines that only an operator can
@@ -43,9 +50,11 @@ export const eraseAccount = orderedService({
   prepare({ user, token }, state: StorageState & ClaimState & { passwords: Map<string, string> }, { now }) {
     if (token == null || !state.passwords.has(user))
       return { refusal: refuse('unauthorised', describe('unauthorised', { user }), 'operator_only') }
-    const isLimited = state.level >= LEVELS.safeDeletion
-    if (!hasRoomFor(state.storage, isLimited)) return { refusal: FULL }
-    return { body: eraseEvent({ kind: 'user', user, ...(isLimited && { own: ownLinesOf(state, user) }) }, now) }
+    const erasesOnlyOwnLines = state.level >= LEVELS.safeDeletion
+    if (!hasRoomFor(state.storage, erasesOnlyOwnLines)) return { refusal: TOO_MANY_ERASURES }
+    return {
+      body: eraseEvent({ kind: 'user', user, ...(erasesOnlyOwnLines && { own: ownLinesOf(state, user) }) }, now),
+    }
   },
   reasons: { unauthorised: 'operator_only' },
   describe,

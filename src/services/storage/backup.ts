@@ -1,6 +1,7 @@
 /**
- * The mark of a finished backup. Its event comes after the backup's position, so a cluster that has the mark has had
- * every write of that backup (E3 of src/backup).
+ * The internal service by which a finished backup leaves a mark in the replicated state. A mark has the digest of the
+ * events that the backup contains, and the backup's time. Its event is ordered after the last event of the backup. So a
+ * cluster that has the mark is known to have had every write of that backup (E3 of src/backup).
  */
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
@@ -9,12 +10,13 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { CUTS_LOG, type StorageState } from '../../protocol/storage.ts'
 import { orderedService } from '../define.ts'
 
-const KEPT_MARKS = 100
+const MAX_MARKS = 100
 
 /**
- * `replaces` is the digest of the backup that its folder had, so a frequent backup pushes out no mark of a rare one.
+ * `replaces` is the digest of the previous backup in the same folder. Its mark is dropped, so that a frequent backup
+ * does not push out the mark of a rare one.
  */
-const marked = z.object({ digest: z.string(), replaces: z.string().optional(), now: z.int().min(0) })
+const markEvent = z.object({ digest: z.string(), replaces: z.string().optional(), now: z.int().min(0) })
 
 export const markBackup = orderedService({
   name: '(backup)',
@@ -26,9 +28,9 @@ export const markBackup = orderedService({
 })
 
 export function applyBackup(body: Data, { storage, level }: StorageState): ErrorCode | null {
-  const { data } = marked.safeParse(body)
+  const { data } = markEvent.safeParse(body)
   if (data === undefined || level < LEVELS.backupMarks) return 'bad_request'
   const others = (storage.backups ?? []).filter(({ digest }) => digest !== data.replaces && digest !== data.digest)
-  storage.backups = [...others, { digest: data.digest, time: data.now }].slice(-KEPT_MARKS)
+  storage.backups = [...others, { digest: data.digest, time: data.now }].slice(-MAX_MARKS)
   return null
 }

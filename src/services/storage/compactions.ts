@@ -1,4 +1,10 @@
-/** The servers' agreement on a compaction: one proposes it, and a majority builds the same snapshot. */
+/**
+ * How the servers agree on a compaction, which rewrites the log files without their expired and erased lines and yields
+ * a snapshot. Compactions are numbered, and the stored fields call a compaction `cut` and its snapshot a base. One
+ * server proposes a compaction with the event `cut`, which makes it pending. Each server then builds the snapshot, and
+ * reports its SHA-256 with the event `built`. The compaction is agreed when a majority has reported the same hash. An
+ * event that comes too late has no effect, but is no error, because errors are written to `skipped.jsonl`.
+ */
 
 import { z } from 'zod'
 import { dateCompaction } from '../../protocol/calendar.ts'
@@ -11,12 +17,15 @@ import { endChannels, settleEnds } from '../ends.ts'
 import { beginCompaction, type ErasableState, forgetAgain, forgetUploads } from '../forget.ts'
 import { giveReceipts } from './receipts.ts'
 
-/** A server that is fewer snapshots behind builds them, and need not fetch. */
+/**
+ * The state lists this many agreed snapshots. A server that is fewer behind builds them itself, and need not fetch one.
+ */
 const KEPT_SNAPSHOTS = 16
 
 const count = z.int().min(0)
 const ranks = z.array(z.int().min(1)).min(1)
-const proposed = z.object({
+/** `Proposal` in protocol/storage.ts describes these fields. A rank is the number of a server. */
+const proposalEvent = z.object({
   cut: count,
   after: count,
   now: count,
@@ -27,21 +36,25 @@ const proposed = z.object({
   eager: z.boolean(),
   elapsed: z.object({ since: count, seen: count, ran: count }).exactOptional(),
 })
-const built = z.object({
+const builtEvent = z.object({
   cut: count,
   now: count,
   sha256: z.string(),
+  /** For each erasure that the build has finished: its number, and how many lines it has removed. */
   erasures: z.array(z.tuple([count, count])).default([]),
+  /** For each erasure by a user: its number, and how many lines stay because only an operator may erase them. */
   kept: z.array(z.tuple([count, count])).default([]),
+  /** The indexes of the channels that may be removed, because their queues are deleted and their lines have expired. */
   ending: z.array(count).optional(),
 })
 
+/** Whether a proposal has the next number, and starts from the newest agreed snapshot. */
 const isNext = ({ cuts, bases }: Storage, { cut, after }: Data): boolean =>
   cut === cuts + 1 && after === (bases.at(-1)?.cut ?? 0)
 
 export const compact = orderedService({
   name: '(cut)',
-  summary: "Proposes a cut, or reports a server's progress with one.",
+  summary: "Proposes a compaction, or reports a server's progress with one.",
   schema: z.custom<Data>(),
   log: CUTS_LOG,
   prepare(body, { storage }: StorageState) {
@@ -50,10 +63,9 @@ export const compact = orderedService({
   },
 })
 
-// An event that comes too late has no effect, but is no error: its line would only fill `skipped.jsonl`.
-
+/** Makes the proposed compaction the pending one, in place of any other. @param n the position of the event */
 export function applyProposal(n: number, body: Data, state: ErasableState): ErrorCode | null {
-  const { data } = proposed.safeParse(body)
+  const { data } = proposalEvent.safeParse(body)
   if (data === undefined) return 'bad_request'
   const { storage } = state
   if (!isNext(storage, data)) return null
@@ -62,6 +74,8 @@ export function applyProposal(n: number, body: Data, state: ErasableState): Erro
   storage.pending = { ...data, n, built: [] }
   beginCompaction(state)
   settleEnds(state, data.known)
+  // The compaction includes each waiting erasure that all servers know of, and removes its lines up to this position.
+  // The barrier then refuses events from a server that had not yet seen the erasure.
   for (const erasure of storage.open) {
     if (erasure.upTo !== 0 || erasure.n > data.known) continue
     erasure.upTo = n
@@ -72,17 +86,18 @@ export function applyProposal(n: number, body: Data, state: ErasableState): Erro
   return null
 }
 
+/** Records the hash that the server `rank` has built, and completes the compaction if a majority has that hash. */
 export function applyBuilt(position: number, rank: number, body: Data, state: ErasableState): ErrorCode | null {
   const { storage } = state
-  const { data } = built.safeParse(body)
+  const { data } = builtEvent.safeParse(body)
   if (data === undefined) return 'bad_request'
   const { pending } = storage
-  if (pending?.cut !== data.cut || pending.built.some((one) => one.rank === rank)) return null
+  if (pending?.cut !== data.cut || pending.built.some((report) => report.rank === rank)) return null
   const { sha256, now: time } = data
   pending.built.push({ rank, sha256, time })
-  const same = pending.built.filter((one) => one.sha256 === sha256 && pending.ranks.includes(one.rank))
-  if (2 * same.length <= pending.ranks.length) return null
-  const times = same.map((one) => one.time)
+  const agreeing = pending.built.filter((report) => report.sha256 === sha256 && pending.ranks.includes(report.rank))
+  if (2 * agreeing.length <= pending.ranks.length) return null
+  const times = agreeing.map((report) => report.time)
   const { cut, after, n } = pending
   storage.pending = null
   storage.misses = 0

@@ -1,4 +1,10 @@
-/** Lets a program erase a channel that it has created for that, so that queues which come and go leave nothing. */
+/**
+ * The service `channel.delete`, by which a program erases a channel with all its messages, so that temporary queues
+ * leave nothing behind. Erasing is normally for operators. So the channel must have been created as `deletable`, must
+ * have no queue, and must not be covered by an operator's retention policy. A channel that the AMQP listener has made
+ * can be deleted only by the active listener, whose requests carry its term. This file makes the event, and erase.ts
+ * applies it.
+ */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
@@ -10,14 +16,18 @@ import { termField, withTerm } from '../terms.ts'
 import { describeErase, eraseEvent, hasRoomFor, whyNotDeletable } from './erase.ts'
 
 function describe(code: ErrorCode, { channel }: { channel: string }): string {
-  const it = `channel ${quote(channel)}`
-  if (code === 'unknown_channel') return `there is no ${it}`
-  if (code === 'already_exists') return `${it} has a queue; queue.delete deletes that`
+  const named = `channel ${quote(channel)}`
+  if (code === 'unknown_channel') return `there is no ${named}`
+  if (code === 'already_exists') return `${named} has a queue; queue.delete deletes that`
   if (code !== 'unauthorised') return describeErase(code)
-  return `${it} was not made deletable, or an operator's rule applies to it; so it needs compasso erase`
+  return `${named} was not made deletable, or an operator's retention policy applies to it; so it needs compasso erase`
 }
 
-/** K13: no client has chosen that such a channel is deletable, and native programs may have come to use it. */
+/**
+ * Whether the AMQP listener has made the channel. No client has chosen that such a channel is deletable, and other
+ * programs may have come to use it, so they must not erase it (K13). An old policy does not say who has set it, and is
+ * recognised by its values and by an AMQP route to the channel.
+ */
 function isOfListener({ storage, routes }: ErasableState, channel: string): boolean {
   const policy = storage.policies.channels.get(channel)!
   if (policy.byListener) return true
@@ -36,7 +46,7 @@ export const deleteChannel = withTerm(
     since: LEVELS.terms,
     schema: z.object({ channel: name('channel', 'the channel'), term: termField }),
     log: CUTS_LOG,
-    // A term is easy to guess, and a listener has all rights.
+    // A request with a term needs all rights, as a listener has them, because a term is easy to guess.
     needs: ({ channel, term }, { channels }: ErasableState) =>
       term == null ? { manage: [channels.spelt(channel)] } : null,
     prepare(request, state: ErasableState, { now }) {

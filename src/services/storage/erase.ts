@@ -1,4 +1,10 @@
-/** Opens an erasure, and says where it stands. */
+/**
+ * Opens erasures, and reports their progress. An erasure destroys everything about one subject: a message, a key of a
+ * channel, a channel, a schedule or a user. Its event removes the subject from the replicated state and hides its lines
+ * at once, and the event's position is the erasure's number. A later compaction removes the lines from the log files,
+ * and turns the open erasure into a receipt. The internal service `(erase)` is for operators, and the public service
+ * `erasure` returns the progress.
+ */
 
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
@@ -26,7 +32,7 @@ import { isOfOldTerm } from '../terms.ts'
 /** The files may have names that are no longer allowed, and those can be erased too. */
 const text = z.string().min(1).max(Math.max(FROZEN.nameLength, FROZEN.keyLength))
 
-const others = [
+const namedKinds = [
   z.object({ kind: z.literal('key'), channel: text, key: text }),
   z.object({ kind: z.literal('channel'), channel: text }),
   z.object({ kind: z.literal('schedule'), schedule: text, channel: text.exactOptional() }),
@@ -34,20 +40,23 @@ const others = [
 const user = z.object({ kind: z.literal('user'), user: text })
 const own = z.object({ from: z.int().min(0), since: z.int().min(0) })
 
-/** A subject as a tool names it. */
+/** The subject as an operator's command sends it to a server. */
 export const namedSubject = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('message'), message: whole(1, Number.MAX_SAFE_INTEGER, "the message's position") }),
-  ...others,
+  ...namedKinds,
   user,
 ])
-/** Only servers send `(erase)`, so its request is its event. */
-const subject = z.discriminatedUnion('kind', [
+/** The subject as it is stored. Only servers call `(erase)`, so the same schema checks its request and its event. */
+const subjectOfEvent = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('message'), message: storedWhole(1), request: z.string().exactOptional() }),
-  ...others,
+  ...namedKinds,
   user.extend({ own: own.exactOptional() }),
 ])
 
-/** K13: users cannot use up the room of operators. */
+/**
+ * Whether another erasure may be opened. Users and operators each have their own limit, so that users cannot delay an
+ * operator's erasure (K13).
+ */
 export const hasRoomFor = ({ open }: Storage, isByUser: boolean): boolean =>
   open.filter(({ byUser = false }) => byUser === isByUser).length < FROZEN.storage.openErasures
 
@@ -56,11 +65,12 @@ export const describeErase = (code: ErrorCode): string =>
     ? `${FROZEN.storage.openErasures} erasures are open; wait until some are done`
     : 'the cluster has not reached that position'
 
-export const eraseEvent = (what: Subject, now: number): Data => ({ op: 'erase', now, ...what })
+export const eraseEvent = (subject: Subject, now: number): Data => ({ op: 'erase', now, ...subject })
 
-export function untilErasable(state: StorageState, what: Subject): Refused | null {
-  if (what.kind !== 'schedule') return null
-  return what.channel === undefined
+/** Returns a refusal while the cluster's feature level is too low for erasing this subject, and otherwise null. */
+export function untilErasable(state: StorageState, subject: Subject): Refused | null {
+  if (subject.kind !== 'schedule') return null
+  return subject.channel === undefined
     ? untilLevel(state, LEVELS.workflows, 'erasing a schedule')
     : untilLevel(state, LEVELS.fairJobs, 'erasing the schedule of one channel')
 }
@@ -68,31 +78,36 @@ export function untilErasable(state: StorageState, what: Subject): Refused | nul
 export const erase = orderedService({
   name: '(erase)',
   summary: 'Erases a message, a key, a channel, a schedule or a user.',
-  schema: subject,
+  schema: subjectOfEvent,
   log: CUTS_LOG,
-  prepare: (what, state: StorageState, { now }) => untilErasable(state, what) ?? { body: eraseEvent(what, now) },
+  prepare: (subject, state: StorageState, { now }) =>
+    untilErasable(state, subject) ?? { body: eraseEvent(subject, now) },
   describe: describeErase,
   successAt: (n) => ({ status: 'OK', erasure: n }),
 })
 
-/** K13: why a program may not erase a channel, or null. Any default policy promises to keep its newest messages. */
+/**
+ * Returns the code with which a program's `channel.delete` is refused, or null. A default retention policy is the
+ * operator's promise to keep every channel's newest messages, so with one no program may erase a channel (K13).
+ */
 export function whyNotDeletable({ channels, queues, storage }: ErasableState, channel: string): ErrorCode | null {
   if (!channels.has(channel)) return 'unknown_channel'
   if (!storage.policies.channels.get(channel)?.deletable || storage.policies.default !== null) return 'unauthorised'
   return queues.channels.has(channel) ? 'already_exists' : null
 }
 
+/** Opens the erasure of an operator, a user (`own`) or a program (`asked`). @param n the position of the event */
 export function applyErase(n: number, now: number, body: Data, state: ErasableState): ErrorCode | null {
-  const { data } = subject.safeParse(body)
+  const { data } = subjectOfEvent.safeParse(body)
   if (data === undefined || (data.kind === 'message' && data.message >= n)) return 'bad_request'
   if (untilErasable(state, data) !== null) return 'bad_request'
-  const isAsked = data.kind === 'channel' && body.asked === true && state.level >= LEVELS.terms
-  const code = isOfOldTerm(body, state) ? 'lease_lost' : isAsked ? whyNotDeletable(state, data.channel) : null
+  const isByProgram = data.kind === 'channel' && body.asked === true && state.level >= LEVELS.terms
+  const code = isOfOldTerm(body, state) ? 'lease_lost' : isByProgram ? whyNotDeletable(state, data.channel) : null
   if (code !== null) return code
-  const isOwn = data.kind === 'user' && data.own !== undefined
-  const byUser = isOwn || isAsked
-  // The account may have gone since the token was checked, as it has after another such erasure.
-  if (isOwn && !(state.passwords.has(data.user) && ownLinesOf(state, data.user).from === data.own!.from))
+  const isSelfErasure = data.kind === 'user' && data.own !== undefined
+  const byUser = isSelfErasure || isByProgram
+  // The account may have been erased, or made again, between the check of the token and this event.
+  if (isSelfErasure && !(state.passwords.has(data.user) && ownLinesOf(state, data.user).from === data.own!.from))
     return 'unauthorised'
   if (!hasRoomFor(state.storage, byUser)) return 'full'
   state.storage.open.push({ n, time: now, kind: data.kind, subject: data, upTo: 0, ...(byUser && { byUser }) })
@@ -107,13 +122,14 @@ export type ErasureStatus = {
   kind: Subject['kind']
   /** Since when its lines are hidden. */
   time: number
-  /** `hidden` until a compaction has removed the lines, and `cleaning` until all servers are clean. */
+  /** `hidden` until a compaction has removed the lines, and `cleaning` until every server has deleted its old files. */
   state: 'hidden' | 'cleaning' | 'complete'
   lines: number | null
   /** Only after the compaction of a user's own erasure: how many lines stay, and need an operator. */
   kept?: number
+  /** The ranks (numbers) of the servers that have removed every trace. */
   clean: number[]
-  /** When each server of `clean` became so. */
+  /** The time at which each server of `clean` reported that. */
   clean_at: number[]
   waiting: number[]
   forgotten: number[]
@@ -123,8 +139,8 @@ export const stateOfErasure = (found: Erasure | Receipt): ErasureStatus['state']
   'waiting' in found ? (found.waiting.length > 0 ? 'cleaning' : 'complete') : 'hidden'
 
 function statusOfErasure({ open, receipts }: Storage, n: number): ErasureStatus | null {
-  const receipt = receipts.find((one) => one.n === n)
-  const found = receipt ?? open.find((one) => one.n === n)
+  const receipt = receipts.find((entry) => entry.n === n)
+  const found = receipt ?? open.find((entry) => entry.n === n)
   if (found === undefined) return null
   const { lines = null, clean = [], waiting = [], forgotten = [] } = receipt ?? {}
   return {
@@ -158,8 +174,8 @@ export const erasure = readService({
   needs: NOTHING,
   read({ erasure: n }, { storage }: StorageState, _now, rights) {
     const data = statusOfErasure(storage, n)
-    const isLimited = rights !== undefined && !isOutsider(rights)
-    if (isLimited && data !== null && (data.kind !== 'channel' || rights.manage.length === 0))
+    const hasLimitedKey = rights !== undefined && !isOutsider(rights)
+    if (hasLimitedKey && data !== null && (data.kind !== 'channel' || rights.manage.length === 0))
       return { refusal: noRight('a limited key may read only the receipts of channels, and needs --manage for that') }
     const why = `there is no erasure ${n}; the last ${FROZEN.storage.receipts} receipts are kept`
     return data === null ? { refusal: refuse('not_found', why) } : { data: { ...data } }

@@ -1,4 +1,8 @@
-/** The services of storage, and the one `apply` for all events of `cuts.jsonl`. */
+/**
+ * The module `storage`: retention policies, erasures, and the servers' agreement on compactions, which remove expired
+ * and erased lines from the log files. All its events go into one log, `cuts.jsonl`, and their field `op` says what
+ * they do. A log has only one `apply`, so this file attaches it to one of the services, and dispatches by `op`.
+ */
 
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { readOrigin } from '../../protocol/replica.ts'

@@ -1,4 +1,9 @@
-/** Sets or removes the policy of a channel or a file, the default, or the fallback. */
+/**
+ * The internal service `(keep)`, by which an operator sets or removes a retention policy. A policy limits the age of
+ * lines (`ms`) and their total size (`bytes`), and 0 means no limit. It is for one of four targets: a channel, a log
+ * file, the `default` for channels without their own policy, or the `fallback` for everything that no other policy
+ * covers. The event only stores the policy in the replicated state, and later compactions remove the lines.
+ */
 import { z } from 'zod'
 import { beginPolicy } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -31,6 +36,7 @@ const amount = (unit: string) =>
     .min(0)
     .default(0)
 
+/** The request, whose checks may change between releases. */
 const schema = z
   .object({
     channel: name('channel', 'the channel').optional(),
@@ -44,6 +50,7 @@ const schema = z
   .refine(hasOneTarget, 'give one of channel, default, fallback and file')
   .refine(({ ms }) => ms === 0 || ms >= STORAGE_LIMITS.leastMs, 'an age must be at least an hour')
 
+/** The stored event, whose checks must never change, because old events are applied again. */
 const event = z
   .object({
     channel: storedName.optional(),
@@ -56,7 +63,7 @@ const event = z
   })
   .refine(hasOneTarget)
 
-function check(
+function refusalOf(
   { channels, level, storage: { policies } }: State,
   { channel, fallback, unset }: z.output<typeof event>,
 ): ErrorCode | null {
@@ -68,7 +75,7 @@ function check(
 
 const describe = (code: ErrorCode, { channel }: z.output<typeof event>): string =>
   code === 'too_large'
-    ? `at most ${describeCapacity('policies', 'channels')} may have a rule of their own; the default covers all others`
+    ? `at most ${describeCapacity('policies', 'channels')} may have a policy of their own; the default covers all others`
     : `there is no channel ${quote(channel)}`
 
 export const keep = orderedService({
@@ -80,20 +87,23 @@ export const keep = orderedService({
     const early = request.fallback && untilLevel(state, LEVELS.ageing, 'a fallback policy')
     if (early) return early
     const channel = request.channel && (state.channels.find(request.channel) ?? request.channel)
-    const code = check(state, { ...request, channel })
+    const code = refusalOf(state, { ...request, channel })
     if (code !== null) return { refusal: refuse(code, describe(code, request)) }
     return { body: { op: 'keep', now, ...request, channel } }
   },
   describe,
 })
 
-/** The claim of a password from the first level is only in the files (server/accounts/self-erasure.ts). */
+/**
+ * Makes a policy the fallback. If the state does not know since when some user has had a password, only the oldest
+ * lines of the files can tell, and that user's own erasure needs them. `sparesState` then exempts those logs.
+ */
 export const asFallback = ({ passwords, claims }: State, policy: RetentionPolicy): RetentionPolicy =>
   [...passwords.keys()].every((user) => claims.has(user)) ? policy : { ...policy, sparesState: true }
 
 export function applyKeep(n: number, now: number, body: Data, state: State): ErrorCode | null {
   const { data } = event.safeParse(body)
-  const code = data === undefined ? 'bad_request' : check(state, data)
+  const code = data === undefined ? 'bad_request' : refusalOf(state, data)
   if (data === undefined || code !== null) return code
   const { channel, file, ms, bytes, unset } = data
   const { storage } = state
@@ -106,9 +116,10 @@ export function applyKeep(n: number, now: number, body: Data, state: State): Err
   else if (file === undefined) policies.default = unset ? null : { ms, bytes }
   else if (unset) delete policies.files[file]
   else policies.files[file] = { ms, bytes }
+  // The old policy was the only sign that the channel belongs to an AMQP queue, so that is now recorded apart.
   if (wasDeclared) noteDeclared(state, channel)
   storage.ruledAt = n
-  // The policy may have been taken back just in time.
+  // A pending compaction is cancelled, because it may remove lines that the new policy keeps.
   storage.pending = null
   return null
 }

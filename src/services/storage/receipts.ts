@@ -1,72 +1,91 @@
-/** The receipts of erasures: an agreed compaction gives them, and they are complete when every server is clean. */
+/**
+ * The receipts of erasures, which let an operator prove that erased data is gone. An erasure gets its receipt when the
+ * servers agree on the compaction that removes its lines from the log files. Each server then deletes its own old
+ * files, and reports that with the event `clean`. A receipt is complete when no server is left in its list `waiting`. A
+ * rank is the number of a server, and `cut` is the number of a compaction.
+ */
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import type { PendingCompaction, Receipt, StorageState } from '../../protocol/storage.ts'
 
-type Counts = ReadonlyMap<number, number>
+type LinesByErasure = ReadonlyMap<number, number>
 
-const cleaned = z.object({
+const cleanEvent = z.object({
   cut: z.int().min(0),
   now: z.int().min(0),
+  /** The servers that the cluster has now. */
   ranks: z.array(z.int().min(1)).min(1),
+  /** For each rank, the id of its running process, which changes with every start. */
   instances: z.array(z.tuple([z.int(), z.string()])).optional(),
 })
 
-/** @param lines for each erasure that the compaction has finished, how many lines it has removed */
+/**
+ * Replaces the erasures that an agreed compaction has finished by their receipts.
+ * @param lines the number of removed lines, for each finished erasure
+ * @param kept the number of lines that stay, for each erasure that a user has asked for
+ */
 export function giveReceipts(
   { storage }: StorageState,
   { cut, ranks }: PendingCompaction,
-  lines: Counts,
-  kept: Counts,
+  lines: LinesByErasure,
+  kept: LinesByErasure,
 ): void {
   for (const erasure of storage.open.filter(({ n }) => lines.has(n))) {
     const { n, time, kind, byUser } = erasure
     const receipt = { n, time, kind, cut, lines: lines.get(n)!, clean: [], waiting: [...ranks], forgotten: [] }
     storage.receipts.push(byUser ? { ...receipt, byUser, kept: kept.get(n) ?? 0 } : receipt)
+    // This server's own files still have the lines, so it must go on hiding them.
     if (erasure.subject !== null) storage.lingering.push({ ...erasure, cut })
   }
   storage.open = storage.open.filter(({ n }) => !lines.has(n))
-  // K13: the receipts of users do not push those of operators out.
-  const oldest = (byUser?: true): Receipt[] =>
+  // Users and operators each have their own limit, so that the receipts of users push out none of an operator (K13).
+  const beyondLimit = (byUser?: true): Receipt[] =>
     storage.receipts.filter((receipt) => receipt.byUser === byUser).slice(0, -FROZEN.storage.receipts)
-  const dropped = new Set([...oldest(), ...oldest(true)])
+  const dropped = new Set([...beyondLimit(), ...beyondLimit(true)])
   storage.receipts = storage.receipts.filter((receipt) => !dropped.has(receipt))
 }
 
-/** The event also says which ranks count now. A server that has joined meanwhile may have copied the lines. */
+/**
+ * Records that the server `rank` is clean up to a compaction. A receipt then waits for all servers that the event
+ * lists, because one that has joined since may have copied the lines. Servers that have left count as `forgotten`.
+ */
 export function applyClean(rank: number, body: Data, { storage }: StorageState): ErrorCode | null {
-  const { data } = cleaned.safeParse(body)
+  const { data } = cleanEvent.safeParse(body)
   if (data === undefined) return 'bad_request'
   for (const receipt of storage.receipts) {
     if (receipt.waiting.length === 0 || receipt.cut > data.cut) continue
-    const isClean = (one: number): boolean => receipt.clean.some(([clean]) => clean === one)
+    const isClean = (other: number): boolean => receipt.clean.some(([clean]) => clean === other)
     if (!isClean(rank))
       receipt.clean = [...receipt.clean, [rank, data.now] as [number, number]].sort(([a], [b]) => a - b)
     if (data.instances !== undefined) {
       const instances = new Map(data.instances)
       receipt.reporters = { ...receipt.reporters, [rank]: instances.get(rank) ?? '' }
       if (data.ranks.every(isClean))
-        askAgain(
+        dropReportsOfStopped(
           receipt,
-          data.ranks.filter((one) => one !== rank),
+          data.ranks.filter((other) => other !== rank),
           instances,
         )
     }
-    const missing = [...receipt.forgotten, ...receipt.waiting].filter((one) => !isClean(one))
-    receipt.forgotten = missing.filter((one) => !data.ranks.includes(one))
-    receipt.waiting = data.ranks.filter((one) => !isClean(one))
+    const missing = [...receipt.forgotten, ...receipt.waiting].filter((other) => !isClean(other))
+    receipt.forgotten = missing.filter((other) => !data.ranks.includes(other))
+    receipt.waiting = data.ranks.filter((other) => !isClean(other))
     if (receipt.waiting.length === 0) delete receipt.reporters
   }
   return null
 }
 
 /**
- * K15: a server that has stopped since its report may have lost its disk, and copied the lines from one that was not
- * clean yet. So it must report again, and a receipt is complete only if all servers were clean at the same time.
+ * A server that has stopped since its report may have lost its disk, and copied the lines from one that was not clean
+ * yet. So it must report again, and a receipt is complete only if all servers were clean at the same time (K15).
  */
-function askAgain(receipt: Receipt, others: readonly number[], instances: ReadonlyMap<number, string>): void {
+function dropReportsOfStopped(
+  receipt: Receipt,
+  others: readonly number[],
+  instances: ReadonlyMap<number, string>,
+): void {
   const hasStopped = (rank: number): boolean => !instances.has(rank) || instances.get(rank) !== receipt.reporters![rank]
   receipt.clean = receipt.clean.filter(([rank]) => !(others.includes(rank) && hasStopped(rank)))
 }

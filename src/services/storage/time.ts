@@ -1,4 +1,9 @@
-/** An operator confirms the time, so that lines also age by what no server has measured (protocol/calendar.ts). */
+/**
+ * The internal service by which an operator confirms the current time. Retention policies remove lines by their age,
+ * but a wrong clock must never destroy data. So lines age only by time that a running server has measured
+ * (protocol/calendar.ts), which leaves out any time in which the whole cluster was stopped. After this confirmation,
+ * that time counts too.
+ */
 import { z } from 'zod'
 import { confirmed } from '../../protocol/calendar.ts'
 import { LEVELS } from '../../protocol/levels.ts'
@@ -14,6 +19,7 @@ export const confirmTime = orderedService({
   prepare: ({ time }, _: StorageState) => ({ body: { op: 'time', now: time } }),
 })
 
+/** Also cancels a pending compaction, which was proposed with the old ages. @param n the position of the event */
 export function applyTime(n: number, now: number, { storage }: StorageState): null {
   if (hasLimits(storage.policies)) Object.assign(storage, confirmed(storage, n, now), { ruledAt: n, pending: null })
   return null

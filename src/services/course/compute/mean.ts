@@ -1,3 +1,7 @@
+/**
+ * The service `mean`, which returns the arithmetic mean of a list of numbers. It is one of the course's examples of
+ * RPC, and needs no state, so any server answers it at once.
+ */
 import { z } from 'zod'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { NOTHING, statelessService } from '../../define.ts'
@@ -9,10 +13,7 @@ const values = z
   .max(LIMITS.meanValues, `must have at most ${LIMITS.meanValues} numbers`)
   .describe('the numbers')
 
-/**
- * Returns the arithmetic mean. Clients of the older RabbitMQ project call it `media`, with `valores`, and read
- * `resultado`.
- */
+/** Clients of the older RabbitMQ project call it `media`, send `valores`, and read `resultado`. */
 export const mean = statelessService({
   name: 'mean',
   summary: 'The arithmetic mean of numbers.',
@@ -25,8 +26,8 @@ export const mean = statelessService({
 })
 
 function meanOf(values: readonly number[]): number {
-  const sum = values.reduce((all, one) => all + one, 0)
-  // The sum may be too large for a number, but the mean never is.
+  const sum = values.reduce((total, value) => total + value, 0)
+  // The sum may overflow although the mean does not. Each value is then divided before it is added.
   if (Number.isFinite(sum)) return sum / values.length
-  return values.reduce((all, one) => all + one / values.length, 0)
+  return values.reduce((total, value) => total + value / values.length, 0)
 }

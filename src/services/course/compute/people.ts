@@ -1,4 +1,7 @@
-/** The people that `search` can find. They are fictional. */
+/**
+ * The fictional people that the service `search` can find. That service is one of the course's examples of RPC, and
+ * this fixed list is all its data.
+ */
 export type Person = { name: string; age: number; city: string; instrument: string }
 
 type Row = [name: string, age: number, city: string, instrument: string]

@@ -1,15 +1,18 @@
+/**
+ * The service `search`, which finds a person by name in a fixed list of fictional people. It is one of the course's
+ * examples of RPC, and needs no state, so any server answers it at once.
+ */
 import { z } from 'zod'
 import { quote, refuse } from '../../../protocol/errors.ts'
 import { NOTHING, statelessService } from '../../define.ts'
 import { alsoNamed, name } from '../../schema.ts'
-import { wordsOf } from '../../words.ts'
+import { wordsOf } from '../words.ts'
 import { PEOPLE, type Person } from './people.ts'
 
-const TABLE = PEOPLE.map((person) => ({ person, words: wordsOf(person.name) }))
+const PEOPLE_WITH_WORDS = PEOPLE.map((person) => ({ person, words: wordsOf(person.name) }))
 
 /**
- * Finds a person by name. Clients of the older RabbitMQ project call it `busca`, with `nome`, and read the Portuguese
- * fields.
+ * Clients of the older RabbitMQ project call it `busca`, send `nome`, and read the Portuguese fields.
  *
  * @contract search
  * The people are fictional. The reply has the first person whose name has all the words, or is `not_found`.
@@ -21,7 +24,9 @@ export const search = statelessService({
   needs: NOTHING,
   answer({ name }) {
     const wanted = wordsOf(name)
-    const found = TABLE.find(({ words }) => wanted.length > 0 && wanted.every((word) => words.includes(word)))
+    const found = PEOPLE_WITH_WORDS.find(
+      ({ words }) => wanted.length > 0 && wanted.every((word) => words.includes(word)),
+    )
     if (found === undefined) return { refusal: refuse('not_found', `there is nobody called ${quote(name)}`) }
     return { data: { status: 'sucesso', ...found.person, ...inPortuguese(found.person) } }
   },

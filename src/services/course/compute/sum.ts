@@ -1,10 +1,14 @@
+/**
+ * The service `sum`, which adds two numbers. It is one of the course's examples of RPC, and needs no state, so any
+ * server answers it at once.
+ */
 import { z } from 'zod'
 import { refuse } from '../../../protocol/errors.ts'
 import { NOTHING, statelessService } from '../../define.ts'
 import { number } from '../../schema.ts'
 
 /**
- * Adds two numbers. Clients of the older RabbitMQ project call it `soma`, and read `resultado`.
+ * Clients of the older RabbitMQ project call it `soma`, and read `resultado`.
  *
  * @contract sum
  * Numbers may be decimal text. NaN and infinities are refused.

@@ -1,4 +1,7 @@
-/** Request fields that several music services share. */
+/**
+ * The request fields that several of the course's music services share, as zod schemas. A track is named by its id in
+ * the built-in catalogue, or by any id that begins with `external:`.
+ */
 import { z } from 'zod'
 import { quote, refuse } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'

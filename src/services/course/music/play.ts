@@ -1,3 +1,8 @@
+/**
+ * The service `play` of the course's music library, which records that a user has played a track. Each play is a line
+ * of `plays.jsonl`. Every server applies that line by raising the track's count, from which `top` makes its chart.
+ * Tracks from outside the catalogue are recorded but not counted.
+ */
 import { z } from 'zod'
 import { writeService } from '../../define.ts'
 import { note, noted, track, user } from './fields.ts'

@@ -1,3 +1,8 @@
+/**
+ * The service `playlist.get` of the course's music library, which returns one playlist with the details of its tracks.
+ * It only reads the replicated state. The names of the user and of the playlist may be sent in any Unicode spelling,
+ * and the reply has the stored ones.
+ */
 import { refuse } from '../../../protocol/errors.ts'
 import { readService } from '../../define.ts'
 import { noted, ofPlaylist } from './fields.ts'
@@ -5,7 +10,6 @@ import { describePlaylist, findPlaylist } from './playlists.ts'
 import { findOwner, type OwnedMusic } from './state.ts'
 import { describeTrack } from './tracks.ts'
 
-/** Returns a playlist with its tracks. */
 export const getPlaylist = readService({
   name: 'playlist.get',
   summary: 'The tracks of a playlist, in the order in which they were added.',
@@ -13,10 +17,10 @@ export const getPlaylist = readService({
   read(request, state: OwnedMusic) {
     const user = findOwner(state, request.user)
     const name = findPlaylist(state, user, request.name)
-    const list = state.playlists.get(user)?.get(name)
-    if (list === undefined)
+    const playlist = state.playlists.get(user)?.get(name)
+    if (playlist === undefined)
       return { refusal: refuse('not_found', describePlaylist('not_found', { operation: 'delete', user, name })) }
-    const tracks = [...list.tracks].map(([id, note]) => ({ ...describeTrack(id), ...noted(note) }))
-    return { data: { user, name, created: list.created, tracks, ...noted(list.note) } }
+    const tracks = [...playlist.tracks].map(([id, note]) => ({ ...describeTrack(id), ...noted(note) }))
+    return { data: { user, name, created: playlist.created, tracks, ...noted(playlist.note) } }
   },
 })

@@ -1,3 +1,8 @@
+/**
+ * The service `playlist.list` of the course's music library, which lists a user's playlists in the order of their
+ * names. It only reads the replicated state. `findOwner` finds the Unicode spelling of the user's name under which the
+ * data is stored.
+ */
 import { readService } from '../../define.ts'
 import { ofUser } from './fields.ts'
 import { findOwner, type OwnedMusic, type Playlist, sorted } from './state.ts'

@@ -1,7 +1,9 @@
 /**
- * The operations on playlists: four services share the file `playlists.jsonl` and one `apply`. `refusalOf` decides
- * twice: before an event is made, and again when the event has its position. Only the second decision counts, so two
- * servers never accept conflicting operations.
+ * The four services that change playlists in the course's music library: create, delete, add a track and remove one.
+ * They write to one log, `playlists.jsonl`, and share the `apply` that every server runs on its events. `refusalOf`
+ * checks each operation twice: before its event is made, and again when the event has its position in the agreed order.
+ * Only the second check is final, so two servers never accept conflicting operations. A twin is a name that looks the
+ * same as an existing one.
  */
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
 import { FROZEN } from '../../../protocol/frozen.ts'
@@ -20,6 +22,7 @@ export type PlaylistBody =
   | ({ operation: 'add'; track: string } & Named)
   | ({ operation: 'remove'; track: string } & Named)
 
+/** Defines one of the four services. `bodyOf` turns its request into the body of its event. */
 const playlistService = <const Name extends string, S extends RequestSchema>({
   bodyOf,
   ...service
@@ -40,7 +43,6 @@ const playlistService = <const Name extends string, S extends RequestSchema>({
     success: { status: 'sucesso' },
   })
 
-/** Creates a playlist. */
 export const createPlaylist = playlistService({
   name: 'playlist.create',
   summary: 'Creates an empty playlist for a user.',
@@ -48,7 +50,6 @@ export const createPlaylist = playlistService({
   bodyOf: ({ user, name, note }) => ({ operation: 'create', user, name, ...noted(note) }),
 })
 
-/** Deletes a playlist. */
 export const deletePlaylist = playlistService({
   name: 'playlist.delete',
   summary: 'Deletes a playlist and its content.',
@@ -56,7 +57,6 @@ export const deletePlaylist = playlistService({
   bodyOf: ({ user, name }) => ({ operation: 'delete', user, name }),
 })
 
-/** Adds a track to the end of a playlist. */
 export const addToPlaylist = playlistService({
   name: 'playlist.add',
   summary: 'Adds a track to the end of a playlist that does not contain it yet.',
@@ -64,7 +64,6 @@ export const addToPlaylist = playlistService({
   bodyOf: ({ user, name, track, note }) => ({ operation: 'add', user, name, track, ...noted(note) }),
 })
 
-/** Removes a track from a playlist. */
 export const removeFromPlaylist = playlistService({
   name: 'playlist.remove',
   summary: 'Removes a track from a playlist.',
@@ -73,13 +72,14 @@ export const removeFromPlaylist = playlistService({
 })
 
 /** Makes the event's body, or refuses the request because of the current state. */
-function preparePlaylist(asked: PlaylistBody, state: MusicState): { body: PlaylistBody } | Refused {
-  const body = asked.operation === 'create' ? { ...asked, ...markOf(asked.name) } : asStored(asked, state)
+function preparePlaylist(requested: PlaylistBody, state: MusicState): { body: PlaylistBody } | Refused {
+  const body =
+    requested.operation === 'create' ? { ...requested, ...markOf(requested.name) } : asStored(requested, state)
   const code = refusalOf(body, state, true)
-  return code === null ? { body } : { refusal: refuse(code, describePlaylist(code, asked)) }
+  return code === null ? { body } : { refusal: refuse(code, describePlaylist(code, requested)) }
 }
 
-/** The name of a user's playlist, which may have another spelling. */
+/** Returns the stored Unicode spelling of a playlist's name, or the given name if the user has no such playlist. */
 export function findPlaylist({ playlists }: MusicState, user: string, name: string): string {
   return findAmong(playlists.get(user)?.keys() ?? [], name) ?? name
 }
@@ -92,7 +92,7 @@ function asStored(body: PlaylistBody, state: MusicState): PlaylistBody {
   return { ...body, name, track: findAmong(tracks?.keys() ?? [], body.track) ?? body.track }
 }
 
-/** The reason why an operation has no effect on a state, or null. */
+/** Returns the code with which an operation is refused in this state, or null if it is allowed. */
 function refusalOf(body: PlaylistBody, { playlists }: MusicState, checksTwins: boolean): ErrorCode | null {
   const lists = playlists.get(body.user)
   const list = lists?.get(body.name)
@@ -116,12 +116,14 @@ function applyPlaylist({ body, time }: AppliedEvent<PlaylistBody>, state: MusicS
   const { operation, user, name } = body
   const texts = operation === 'create' || operation === 'delete' ? [user, name] : [user, name, body.track]
   if (!texts.every((text) => typeof text === 'string')) return 'bad_request'
+  // Old files may contain twins, so the check for them begins with the first event that is marked `first`.
   const checksTwins = state.checksPlaylists || (body.operation === 'create' && body.first === true)
   const code = refusalOf(body, state, checksTwins)
   if (code !== null) return code
   state.checksPlaylists = checksTwins
   noteWriter(state, user)
   noteChange(state, user, 'playlists')
+  // A snapshot that is being written still needs the playlists as they were.
   state.playlists.old.keep(user)
   const lists: Map<string, Playlist> = state.playlists.get(body.user) ?? new Map()
   const tracks = lists.get(body.name)?.tracks

@@ -1,3 +1,8 @@
+/**
+ * The service `plays` of the course's music library, which lists the tracks that a user has played, in pages. Single
+ * plays are only in `plays.jsonl`, so the service returns a query by which the server reads that file. `findOwner`
+ * finds the Unicode spelling of the user's name under which the data is stored.
+ */
 import { z } from 'zod'
 import { readService } from '../../define.ts'
 import { page, pageOf } from '../../schema.ts'

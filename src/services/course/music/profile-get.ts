@@ -1,3 +1,8 @@
+/**
+ * The service `profile.get` of the course's music library, which returns a user's profile and number of playlists. It
+ * only reads the replicated state. `findOwner` finds the Unicode spelling of the user's name under which the data is
+ * stored.
+ */
 import { quote, refuse } from '../../../protocol/errors.ts'
 import { readService } from '../../define.ts'
 import { ofUser } from './fields.ts'

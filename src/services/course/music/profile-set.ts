@@ -1,3 +1,8 @@
+/**
+ * The service `profile.set` of the course's music library, which changes some or all fields of a user's profile. The
+ * request is stored as a line of `profiles.jsonl`, and every server applies those lines in the same order. A missing
+ * field keeps its value, and null removes it.
+ */
 import { z } from 'zod'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { noteChange } from '../../claims.ts'
@@ -25,8 +30,8 @@ export const setProfile = writeService({
   actor: ['user'],
   ack: 'ordered',
   log: 'profiles',
-  // The event contains only the fields that the request contains. What they change is decided when the event is
-  // applied.
+  // The event has only the fields of the request. `apply` merges them, so that simultaneous changes of different fields
+  // both take effect.
   prepare: (request, _: MusicState) => ({ body: request }),
   apply({ body, time }, state) {
     const { profiles } = state
@@ -34,8 +39,9 @@ export const setProfile = writeService({
     const isOptional = (value: unknown): boolean => value == null || typeof value === 'string'
     if (typeof user !== 'string' || ![about, city, genre].every(isOptional)) return 'bad_request'
     noteWriter(state, user)
+    // If the user later erases the account, this says that the profile is the user's own work.
     noteChange(state, user, 'profile')
-    const before = profiles.get(user) ?? EMPTY
+    const before = profiles.get(user) ?? EMPTY_PROFILE
     profiles.set(user, {
       about: about === undefined ? before.about : about,
       city: city === undefined ? before.city : city,
@@ -47,4 +53,4 @@ export const setProfile = writeService({
   success: { status: 'sucesso' },
 })
 
-const EMPTY: Profile = { about: null, city: null, genre: null, updated: 0 }
+const EMPTY_PROFILE: Profile = { about: null, city: null, genre: null, updated: 0 }

@@ -3,14 +3,14 @@
  * JSON row. A snapshot is written bit by bit while further events change the state, so `freeze` gives the values as
  * they were when the snapshot began.
  */
-import { type Codec, readRows, showRows } from '../../snapshot-codecs.ts'
+import { type Codec, encodeRows, readRows } from '../../snapshot-codecs.ts'
 import { type Playlists, type Profiles, readLists } from './state.ts'
 
 export const profiles: Codec<Profiles> = {
-  show(profiles, onRelease) {
+  encode(profiles, onRelease) {
     const { at, release } = profiles.old.freeze()
     onRelease(release)
-    return showRows(profiles.size, at)
+    return encodeRows(profiles.size, at)
   },
   read(pieces, profiles) {
     readRows<[string, unknown]>(pieces, ([user, fields]) => profiles.push(user, JSON.stringify(fields)))
@@ -19,11 +19,11 @@ export const profiles: Codec<Profiles> = {
 }
 
 export const playlists: Codec<Playlists> = {
-  show(playlists, onRelease) {
+  encode(playlists, onRelease) {
     const users = [...playlists.keys()]
     const { at, release } = playlists.old.freeze()
     onRelease(release)
-    return showRows(users.length, (index) => `[${JSON.stringify(users[index])},${at(users[index]!)}]`)
+    return encodeRows(users.length, (index) => `[${JSON.stringify(users[index])},${at(users[index]!)}]`)
   },
   read(pieces, playlists) {
     readRows<[string, Parameters<typeof readLists>[0]]>(pieces, ([user, lists]) =>

@@ -1,7 +1,9 @@
 /**
- * The playlists and profiles, and how often each track was played, at a position of the order. They follow from
- * `playlists.jsonl`, `profiles.jsonl` and `plays.jsonl`. The size of a user's data is limited (protocol/limits.ts), and
- * only tracks of the catalogue are counted. So the state grows with the number of users, not with the number of plays.
+ * The part of the replicated state that the course's music services use: playlists, profiles, and the number of plays
+ * of each track. Every server computes it by applying `playlists.jsonl`, `profiles.jsonl` and `plays.jsonl` in the same
+ * order. The size of a user's data is limited, and only tracks of the catalogue are counted, so the state grows with
+ * the number of users and not with the number of plays. A snapshot is written bit by bit while the state changes, so
+ * both collections keep the `old` values that it still needs.
  */
 
 import { FROZEN } from '../../../protocol/frozen.ts'
@@ -16,7 +18,7 @@ export type Playlist = {
   note?: string
   /** Time of creation, ms. */
   created: number
-  /** Track's id → its note, in the order in which the tracks were added. */
+  /** The note of each track, by its id, in the order in which the tracks were added. */
   tracks: Map<string, string | null>
 }
 
@@ -24,14 +26,20 @@ export type Profile = { about: string | null; city: string | null; genre: string
 
 export type MusicState = ClaimState & {
   playlists: Playlists
-  /** User → how many playlists the user has created, including deleted ones. */
+  /** The number of playlists that each user has created, including deleted ones. */
   playlistsCreated: Map<string, number>
   profiles: Profiles
-  /** Track → how often it was played. */
+  /** The number of plays of each track, by its id. */
   plays: Map<string, number>
-  /** Who has written to these files, with or without a login. Plain names are left out. */
+  /**
+   * The names that have written to these logs, with or without a login. Plain ASCII names have only one spelling, and
+   * are left out.
+   */
   writers: SpeltNames
-  /** Whether a marked event has created a playlist; see `markOf`. */
+  /**
+   * Whether a new playlist is refused if its name looks like an existing one. That begins with the first event marked
+   * `first`.
+   */
   checksPlaylists: boolean
 }
 
@@ -52,37 +60,39 @@ export function noteWriter({ writers }: MusicState, user: unknown): void {
 export const hasWritten = ({ writers, playlistsCreated, profiles }: MusicState, user: string): boolean =>
   writers.has(user) || playlistsCreated.has(user) || profiles.get(user) !== null
 
-/** The music, and the names that have logged in. */
+/** The music state, with the names of the users who have logged in. */
 export type OwnedMusic = MusicState & { users: Names }
 
 /**
- * The name under which a user's data is kept, which may have another spelling. A name that has logged in never gets the
- * data of a twin, because its password does not protect the twin's name.
+ * Returns the Unicode spelling of a name under which its data is stored. A name that has logged in always stands for
+ * itself, because its password does not protect the data of a name that only looks the same.
  */
 export function findOwner(state: OwnedMusic, user: string): string {
   if (isPlain(user) || state.users.has(user) || hasWritten(state, user)) return user
   return state.writers.find(user) ?? visible(user)
 }
 
-/** User → name → playlist. */
+/** The playlists of each user, by their names. */
 export class Playlists extends Map<string, Map<string, Playlist>> {
-  readonly #old = new OldValues((user: string) => JSON.stringify(showLists(this.get(user) ?? new Map())))
+  readonly #old = new OldValues((user: string) => JSON.stringify(encodeLists(this.get(user) ?? new Map())))
 
-  /** @internal For snapshots. It must be told before a user's playlists change. */
+  /** @internal For snapshots. Call its `keep` before a user's playlists change. */
   get old(): OldValues<string> {
     return this.#old
   }
 }
 
-type ShownLists = [name: string, playlist: Omit<Playlist, 'tracks'> & { tracks: [string, string | null][] }][]
+type EncodedLists = [name: string, playlist: Omit<Playlist, 'tracks'> & { tracks: [string, string | null][] }][]
 
-const showLists = (lists: ReadonlyMap<string, Playlist>): ShownLists =>
+const encodeLists = (lists: ReadonlyMap<string, Playlist>): EncodedLists =>
   [...lists].map(([name, list]) => [name, { ...list, tracks: [...list.tracks] }])
 
-export const readLists = (lists: ShownLists): Map<string, Playlist> =>
+export const readLists = (lists: EncodedLists): Map<string, Playlist> =>
   new Map(lists.map(([name, list]) => [name, { ...list, tracks: new Map(list.tracks) }]))
 
-/** User → profile. */
+/**
+ * The profile of each user. The profiles are stored as JSON in compact lists, so that millions of them fit into memory.
+ */
 export class Profiles {
   #users = new Names()
   readonly #profiles = new Texts()

@@ -1,8 +1,8 @@
 /**
- * The catalogue of tracks, nearly all fictional. Files and playlists contain the tracks' ids, so tracks may be added
- * but not removed.
+ * The built-in catalogue of the course's music library, whose tracks are nearly all fictional. A track's id is derived
+ * from its title. Stored playlists and plays contain those ids, so tracks may be added, but not removed or retitled.
  */
-import { wordsOf } from '../../words.ts'
+import { wordsOf } from '../words.ts'
 
 export type Track = { id: string; title: string; artist: string; genre: Genre; year: number; seconds: number }
 
