@@ -27,7 +27,7 @@ import type { RoleContext } from '../platform/process/role.ts'
 import { createInvoke } from '../rpc/calls.ts'
 import { createMethods } from '../rpc/methods.ts'
 import { openRpcOf } from '../rpc/openrpc.ts'
-import { createSemaphore } from '../rpc/semaphore.ts'
+import { Semaphore } from '../rpc/semaphore.ts'
 import { followServed } from '../rpc/served.ts'
 import { createApplication, NO_HOST } from '../services/index.ts'
 import { announceCluster } from './announce.ts'
@@ -74,7 +74,7 @@ export async function startConsole(context: RoleContext): Promise<void> {
   const methods = createMethods(app.services)
   const allMethods = followServed(client, methods)
   const openRpc = async (): Promise<object> => openRpcOf(await allMethods(), version())
-  const semaphore = createSemaphore(HTTP_LIMITS.callPages)
+  const semaphore = new Semaphore(HTTP_LIMITS.callPages)
   const stopping = new AbortController()
   let ready = false
   let why: string | undefined = 'the cluster has not been asked yet'

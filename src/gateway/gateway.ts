@@ -11,7 +11,7 @@ import type { Seal } from '../platform/keys/seal.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { type GuardOptions, refusalOf } from '../platform/process/http-guard.ts'
 import type { Reason } from '../protocol/errors.ts'
-import { Room } from '../rpc/large/room.ts'
+import { Semaphore } from '../rpc/semaphore.ts'
 import { passes } from './access/caller.ts'
 import { shareConnections } from './access/shares.ts'
 import { addEventsRoute, askToReconnect, isEventSource, STOPPING } from './events/events-route.ts'
@@ -65,16 +65,16 @@ export function createGateway(options: GatewayOptions): Gateway {
   })
   decodeRequests(app)
   const waits = createWaits()
-  const room = new Room(HTTP_LIMITS.large.bytes)
+  const largeMemory = new Semaphore(HTTP_LIMITS.large.bytes)
   addRpcRoute(app, {
-    room,
+    largeMemory,
     invokeFor,
     waits,
     onCalls: (count) => {
       calls += count
     },
   })
-  const events = addEventsRoute(app, client, logger, room)
+  const events = addEventsRoute(app, client, logger, largeMemory)
   for (const add of options.routes ?? []) add(app)
   const read = (url: string, handler: (request: FastifyRequest, reply: FastifyReply) => unknown): void => {
     app.route({ method: ['GET', 'HEAD'], url, handler: async (request, reply) => handler(request, reply) })

@@ -9,8 +9,9 @@ import { LARGE_JSON_BYTES } from '../protocol/payload/large-json.ts'
 import { type BeginWait, refusal } from '../rpc/calls.ts'
 import { answer, type Invoke, type RpcError } from '../rpc/json-rpc.ts'
 import { ABOVE_LARGE, readAnyMessage } from '../rpc/large/body.ts'
+import { NO_MEMORY } from '../rpc/large/memory.ts'
 import type { Hold } from '../rpc/large/replies.ts'
-import { NO_ROOM, type Room } from '../rpc/large/room.ts'
+import type { Semaphore } from '../rpc/semaphore.ts'
 import { busy, HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import { slicesOf, watchPace } from './pace.ts'
@@ -32,19 +33,20 @@ export type RpcRouteOptions = {
     beginWait: BeginWait,
     hold: Hold | undefined,
   ): Invoke
-  room: Room
+  /** Limits the bytes of the large values of all requests. */
+  largeMemory: Semaphore
   waits: Waits
   /** Called with the number of calls in each request. */
   onCalls(count: number): void
 }
 
-export function addRpcRoute(app: FastifyInstance, { invokeFor, room, waits, onCalls }: RpcRouteOptions): void {
+export function addRpcRoute(app: FastifyInstance, { invokeFor, largeMemory, waits, onCalls }: RpcRouteOptions): void {
   const used = noAmounts()
   const tickets = new WeakMap<FastifyRequest, Ticket>()
 
   const admit = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
     checkBodyHeaders(request)
-    const ticket = new Ticket(used, room)
+    const ticket = new Ticket(used, largeMemory)
     if (!ticket.take('requests', 1)) throw busy('requests')
     tickets.set(request, ticket)
     reply.raw.once('close', () => ticket.release())
@@ -65,7 +67,7 @@ export function addRpcRoute(app: FastifyInstance, { invokeFor, room, waits, onCa
     const hold: Hold = async (bytes) => {
       reply.raw.socket?.setTimeout(HTTP_LIMITS.large.silenceMs)
       await ticket.hold(bytes)
-      if (request.socket.destroyed) throw NO_ROOM
+      if (request.socket.destroyed) throw NO_MEMORY
     }
     const wantsWhole = !request.headers.prefer?.includes('large=preview')
     const invoke = invokeFor(key, () => ticket.noRoom, request, waits.of(reply.raw), wantsWhole ? hold : undefined)

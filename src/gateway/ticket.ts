@@ -1,6 +1,7 @@
 /** The limited resources that all requests to `/rpc` share, and what one request has taken of them. */
 import type { CallError } from '../client/client.ts'
-import { NO_ROOM, type Room } from '../rpc/large/room.ts'
+import { NO_MEMORY, reserveMemory } from '../rpc/large/memory.ts'
+import type { Semaphore } from '../rpc/semaphore.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
 const RESOURCES = ['requests', 'calls', 'bodyBytes', 'values', 'replies', 'largeRequests'] as const
@@ -23,12 +24,12 @@ export class Ticket {
   noRoom: CallError | null = null
   holders = 1
   readonly #used: Amounts
-  readonly #room: Room
+  readonly #largeMemory: Semaphore
   #released: AbortController | undefined
 
   /** @param used what all requests have taken together */
-  constructor(used: Amounts, room: Room) {
-    this.#room = room
+  constructor(used: Amounts, largeMemory: Semaphore) {
+    this.#largeMemory = largeMemory
     this.#used = used
   }
 
@@ -45,11 +46,11 @@ export class Ticket {
     return this.holders > 0 && (this.taken.largeRequests > 0 || this.take('largeRequests', 1))
   }
 
-  /** Waits for room for large values. @throws {CallError} if there is none */
+  /** Waits for free memory for large values. @throws {CallError} if there is none */
   async hold(bytes: number): Promise<void> {
-    if (!this.takeLarge()) throw NO_ROOM
+    if (!this.takeLarge()) throw NO_MEMORY
     this.#released ??= new AbortController()
-    await this.#room.hold(bytes, this.#released.signal, HTTP_LIMITS.large.waitMs)
+    await reserveMemory(this.#largeMemory, bytes, this.#released.signal, HTTP_LIMITS.large.waitMs)
   }
 
   giveBack(resource: Resource): void {

@@ -14,7 +14,7 @@ import type { Invocation, Invoke, RpcError } from './json-rpc.ts'
 import { ABOVE_FRAME, withCutPayloads } from './large/body.ts'
 import { createComplete, type Hold } from './large/replies.ts'
 import { dataOf, keepPayloads, type Methods } from './methods.ts'
-import { createSemaphore, type Semaphore } from './semaphore.ts'
+import { Semaphore } from './semaphore.ts'
 
 /** The method with which OpenRPC clients ask for the list of services. */
 const DISCOVER = 'rpc.discover'
@@ -109,7 +109,7 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
  */
 function createLargeCall({ client, semaphore }: CallsOptions, noRoom: NoRoom) {
   const begunAt = performance.now()
-  const own = createSemaphore(SLOTS_PER_REQUEST)
+  const own = new Semaphore(SLOTS_PER_REQUEST)
   let slotTimeout: AbortSignal | null = null
   const throwIfFull = (): void => {
     const full = noRoom()

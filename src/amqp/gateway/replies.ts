@@ -4,7 +4,7 @@
  * came back are sent one at a time, which shows the guilty one.
  */
 import type { ConfirmChannel, Message } from 'amqplib'
-import { createSemaphore } from '../../rpc/semaphore.ts'
+import { Semaphore } from '../../rpc/semaphore.ts'
 import { keyOf, type Reply } from '../services/request.ts'
 import { publish } from './channels.ts'
 
@@ -18,7 +18,7 @@ const MAX_SUSPECTS = 1000
 const PROPERTY_BYTES = 255
 
 export function createSendReply(idSecret: Buffer): SendReply {
-  const alone = createSemaphore(1)
+  const alone = new Semaphore(1)
   const failuresOf = new Map<string, number>()
   return async (channel, closed, { content, fields, properties }, { text, contentType }) => {
     const { replyTo, correlationId } = properties

@@ -9,10 +9,10 @@ import { LARGE_JSON_BYTES } from '../../protocol/payload/large-json.ts'
 import { createInvoke, refusal } from '../../rpc/calls.ts'
 import { type Admit, answer, type Invoke, type RpcError, refused } from '../../rpc/json-rpc.ts'
 import { readAnyMessage } from '../../rpc/large/body.ts'
-import { Room } from '../../rpc/large/room.ts'
+import { reserveMemory } from '../../rpc/large/memory.ts'
 import type { Methods } from '../../rpc/methods.ts'
 import { openRpcOf } from '../../rpc/openrpc.ts'
-import { createSemaphore } from '../../rpc/semaphore.ts'
+import { Semaphore } from '../../rpc/semaphore.ts'
 import { followServed } from '../../rpc/served.ts'
 import { type Handler, JSON_TYPE, MAX_LOGGED, type Reply, type Request } from './request.ts'
 
@@ -29,8 +29,8 @@ const NO_ROOM = new CallError(
   false,
 )
 /** For long bodies and for the large values of replies, of all users. */
-const shared = perProcess(() => ({ room: new Room(64 << 20) }))
-/** A reply waits for room only so long, because its own body may be what takes it. */
+const shared = perProcess(() => ({ largeMemory: new Semaphore(64 << 20) }))
+/** A reply waits for memory only this long, because its own body may be what takes it. */
 const ROOM_WAIT_MS = 10_000
 
 type HoldFor = (bytes: number, waitMs?: number) => Promise<void>
@@ -38,7 +38,7 @@ type HoldFor = (bytes: number, waitMs?: number) => Promise<void>
 export function createRpcHandler(cluster: Client, methods: Methods, warn: ThrottledWarn): Handler {
   const allMethods = followServed(cluster, methods)
   const discover = async (): Promise<object> => openRpcOf(await allMethods(), version())
-  const semaphore = createSemaphore(LARGE_CALLS)
+  const semaphore = new Semaphore(LARGE_CALLS)
   const handle = async ({ body, key, wantsReply, signal }: Request, holdFor: HoldFor): Promise<Reply | null> => {
     if (body.length > LIMITS.frameBytes && body.length <= LARGE_JSON_BYTES) await holdFor(body.length)
     const read = readAnyMessage(body, () => true)!
@@ -79,7 +79,7 @@ export function createRpcHandler(cluster: Client, methods: Methods, warn: Thrott
     try {
       return await handle(request, (bytes, waitMs) => {
         held ??= endedBy(request.signal)
-        return shared.room.hold(bytes, held.signal, waitMs)
+        return reserveMemory(shared.largeMemory, bytes, held.signal, waitMs)
       })
     } finally {
       if (held !== undefined) void Promise.resolve(request.sent).then(() => held!.abort())

@@ -10,8 +10,7 @@ import type { Logger } from '../../platform/logger/logger.ts'
 import { createThrottledWarn, type ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { valueToJson } from '../../protocol/json.ts'
 import { checkName } from '../../protocol/names.ts'
-import type { Room } from '../../rpc/large/room.ts'
-import { createSemaphore } from '../../rpc/semaphore.ts'
+import { Semaphore } from '../../rpc/semaphore.ts'
 import { callerOf, tokenOf } from '../access/caller.ts'
 import { shareStreams } from '../access/shares.ts'
 import { visitors } from '../access/visitor.ts'
@@ -41,9 +40,9 @@ export type EventsRoute = {
   close(): void
 }
 
-export function addEventsRoute(app: FastifyInstance, own: Client, logger: Logger, room: Room): EventsRoute {
+export function addEventsRoute(app: FastifyInstance, own: Client, logger: Logger, largeMemory: Semaphore): EventsRoute {
   const feeds = createFeeds()
-  const semaphore = createSemaphore(HTTP_LIMITS.streamPages)
+  const semaphore = new Semaphore(HTTP_LIMITS.streamPages)
   const warn = createThrottledWarn(logger)
   const largeSenders = new Map<Client, SendLarge>()
   const share = shareReads<Page>()
@@ -54,7 +53,7 @@ export function addEventsRoute(app: FastifyInstance, own: Client, logger: Logger
     const { of, from } = readQuestion(request)
     const client = visitors.get(request)?.subscriber ?? own
     const readPage = createPages(client, warn)
-    const sendLarge = largeSenders.get(client) ?? createSendLarge(client.call, room)
+    const sendLarge = largeSenders.get(client) ?? createSendLarge(client.call, largeMemory)
     largeSenders.set(client, sendLarge)
     if (!findRoom(reply.raw, callerOf(request)))
       throw new HttpError(503, `there are already ${HTTP_LIMITS.streams} event streams, try again later`)

@@ -1,11 +1,12 @@
-/** Sends the events with large payloads. Readers that are at the same event share its bytes and their room. */
+/** Sends the events with large payloads. Readers that are at the same event share its bytes and their memory. */
 import type { ServerResponse } from 'node:http'
 import type { Requests } from '../../client/calls/requests.ts'
 import { wholeItem } from '../../client/large/whole-item.ts'
 import { aborted, endedBy } from '../../platform/base/waiting.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { Large } from '../../protocol/large.ts'
-import { type Room, roomFor } from '../../rpc/large/room.ts'
+import { memoryToSend, reserveMemory } from '../../rpc/large/memory.ts'
+import type { Semaphore } from '../../rpc/semaphore.ts'
 import { slicesOf, watchPace } from '../pace.ts'
 import { drained } from './event-stream.ts'
 import { itemOf } from './feeds.ts'
@@ -14,11 +15,11 @@ export type SendLarge = (map: Data, response: ServerResponse, signal: AbortSigna
 
 type Shared = { bytes: Promise<Buffer | null>; readers: number; unused: AbortController }
 
-export function createSendLarge(call: Requests['call'], room: Room): SendLarge {
+export function createSendLarge(call: Requests['call'], largeMemory: Semaphore): SendLarge {
   /** By position. Nobody joins once the bytes are there, because the message may have been erased since (H4). */
   const loading = new Map<unknown, Shared>()
   const load = async (map: Data, signal: AbortSignal): Promise<Buffer | null> => {
-    await room.hold(roomFor((map.large as Large).bytes), signal)
+    await reserveMemory(largeMemory, memoryToSend((map.large as Large).bytes), signal)
     const whole = await wholeItem(call, map, { signal })
     return whole && Buffer.from(itemOf(whole).text)
   }

@@ -9,7 +9,7 @@ import { asExact } from '../../protocol/msgpack/payload-values.ts'
 import { IN_REPLIES, mapHolders, placesOf } from '../../protocol/payload/fields.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import type { Result } from '../json-rpc.ts'
-import { roomFor } from './room.ts'
+import { memoryToSend } from './memory.ts'
 
 /** `isPart`: the gateway makes this call as a part of another one, so it does not count against the caller's rate. */
 export type PartOptions = WaitOptions & { isPart?: boolean }
@@ -27,7 +27,7 @@ export function createComplete(call: Call, hold: Hold): Complete {
   const makeRoom = async (bytes: number): Promise<void> => {
     if (bytes > left) throw TOO_MANY
     left -= bytes
-    await hold(roomFor(bytes))
+    await hold(memoryToSend(bytes))
   }
   return (service, data, reply) => {
     const bytes = largeBytesIn(service, reply)

@@ -8,7 +8,7 @@ import type { Page } from '../../../src/client/subscriptions/pages.ts'
 import { type Sink, streamEvents } from '../../../src/gateway/events/event-stream.ts'
 import { createFeed, type Feed, itemOf, type Open } from '../../../src/gateway/events/feeds.ts'
 import { onAbort } from '../../../src/platform/base/waiting.ts'
-import { createSemaphore, type Semaphore } from '../../../src/rpc/semaphore.ts'
+import { Semaphore } from '../../../src/rpc/semaphore.ts'
 
 const PAGE_ITEMS = 3
 
@@ -78,7 +78,7 @@ function createReader(
   feed: Feed,
   from: number,
   pace: number,
-  semaphore: Semaphore = createSemaphore(2),
+  semaphore: Semaphore = new Semaphore(2),
 ) {
   const ids: number[] = []
   const abort = new AbortController()
@@ -144,7 +144,7 @@ test('every reader gets all events after its position, once and in order', async
         newest: async () => history.position(),
         onFailure: (error) => failures.push(error),
       })
-      const semaphore = createSemaphore(2)
+      const semaphore = new Semaphore(2)
       const readers = [createReader(history, feed, 0, 2, semaphore)]
       for (const one of acts) {
         if ('say' in one) history.say(one.say, one.others)
@@ -187,7 +187,7 @@ test('a reader catches up by pages, and then joins the feed without its own subs
   // Of the last positions nothing is in the channel.
   history.others(5)
   const feed = await createLateFeed(history)
-  const semaphore = createSemaphore(1)
+  const semaphore = new Semaphore(1)
   const reader = createReader(history, feed, 0, 1000, semaphore)
   while (reader.ids.length < 10 || semaphore.taken > 0) await turn()
   const pages = history.pages()
@@ -209,7 +209,7 @@ test('stalled readers hold no turn, so a later reader gets all events, and they 
   const history = createHistory()
   for (let i = 0; i < 20; i++) history.say(10, 0)
   const feed = await createLateFeed(history)
-  const semaphore = createSemaphore(2)
+  const semaphore = new Semaphore(2)
   const mute = Array.from({ length: 9 }, () => createReader(history, feed, 0, 2, semaphore))
   const eager = createReader(history, feed, 0, 1000, semaphore)
   const isOver = async (until: () => boolean): Promise<void> => {
@@ -239,7 +239,7 @@ test('a reader that disconnects releases the turn that it holds or waits for', a
   const history = createHistory()
   for (let i = 0; i < 10; i++) history.say(10, 0)
   const feed = await createLateFeed(history)
-  const semaphore = createSemaphore(1)
+  const semaphore = new Semaphore(1)
   const [holder, waiter, last] = [2, 1000, 1000].map((pace) => createReader(history, feed, 0, pace, semaphore))
   while (holder!.ids.length < 2) await turn()
   waiter!.end()
@@ -260,7 +260,7 @@ test('a permanent refusal of history ends the stream with the reason, and releas
   const history = createHistory()
   history.say(10, 0)
   const feed = await createLateFeed(history)
-  const semaphore = createSemaphore(1)
+  const semaphore = new Semaphore(1)
   const refusal = new Error('unknown channel')
   const source = { feed, semaphore, read: () => Promise.reject(refusal) }
   const sink = { write: () => true, writeLarge: async () => {}, drained: async () => {} }
@@ -350,12 +350,7 @@ test('a reader gets from the history what the feed had before it came, because t
   const abort = new AbortController()
   const texts: string[] = []
   const sink: Sink = { write: (text) => texts.push(text) > 0, writeLarge: async () => {}, drained: async () => {} }
-  const done = streamEvents(
-    { feed, cameAt: 3, semaphore: createSemaphore(2), read: history.read },
-    0,
-    sink,
-    abort.signal,
-  )
+  const done = streamEvents({ feed, cameAt: 3, semaphore: new Semaphore(2), read: history.read }, 0, sink, abort.signal)
   while (texts.length < 2) await turn()
   abort.abort()
   feed.close()
@@ -387,7 +382,7 @@ test('a feed whose position has expired begins again, and its readers hear it fr
     writeLarge: async () => {},
     drained: async () => {},
   }
-  const source = { feed, semaphore: createSemaphore(2), read: () => Promise.reject(expired) }
+  const source = { feed, semaphore: new Semaphore(2), read: () => Promise.reject(expired) }
   const done = streamEvents(source, 0, sink, new AbortController().signal)
   history.others(50)
   resume()

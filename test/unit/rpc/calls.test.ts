@@ -6,7 +6,7 @@ import { CallError, type CallOptions, type Client, type Data } from '../../../sr
 import { createInvoke } from '../../../src/rpc/calls.ts'
 import { answer, readMessage } from '../../../src/rpc/json-rpc.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
-import { createSemaphore } from '../../../src/rpc/semaphore.ts'
+import { Semaphore } from '../../../src/rpc/semaphore.ts'
 import { createApplication } from '../../../src/services/index.ts'
 
 const methods = createMethods(createApplication().services)
@@ -18,7 +18,7 @@ function createGateway(most: number) {
   const asked: Asked[] = []
   const call = (service: string, _: Data, { deadlineMs }: CallOptions = {}): Promise<Data> =>
     new Promise((resolve) => asked.push({ service, deadlineMs, answer: resolve }))
-  const semaphore = createSemaphore(most)
+  const semaphore = new Semaphore(most)
   const options = { client: { call } as Pick<Client, 'call'>, methods, discover: () => ({}), semaphore }
   return {
     asked,
@@ -117,7 +117,7 @@ test('wait_ms is taken as 0 in a batch, and where no wait is offered, as in the 
     client: { call } as Pick<Client, 'call'>,
     methods,
     discover: () => ({}),
-    semaphore: createSemaphore(1),
+    semaphore: new Semaphore(1),
   }
   const waitOf = (index: number | null, beginWait?: () => AbortSignal | null) =>
     createInvoke(options, null, () => null, beginWait)({ method: 'queue.take', params: { wait_ms: 500 }, index })
@@ -134,7 +134,7 @@ test('a worker gets all digits of an integer, and its reply keeps a time beside 
     client: { call } as Pick<Client, 'call'>,
     methods,
     discover: () => ({}),
-    semaphore: createSemaphore(1),
+    semaphore: new Semaphore(1),
   }
   const body = Buffer.from('{"jsonrpc":"2.0","id":1,"method":"echo","params":{"ids":[9007199254740993]}}')
   const { response } = answer(
@@ -150,7 +150,7 @@ test('a number that would reach a worker changed is refused', async () => {
     client: { call } as Pick<Client, 'call'>,
     methods,
     discover: () => ({}),
-    semaphore: createSemaphore(1),
+    semaphore: new Semaphore(1),
   }
   const invoke = createInvoke(options, null, () => null)
   const send = async (method: string, number: string) => {

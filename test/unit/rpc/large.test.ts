@@ -1,14 +1,13 @@
-/** Long bodies, and the room for large values. */
+/** Long bodies, and the replies with large values. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setImmediate } from 'node:timers/promises'
 import { type Data, parseJson } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { parsePayload } from '../../../src/protocol/msgpack/json-input.ts'
 import { isValidJson } from '../../../src/protocol/payload/valid-json.ts'
 import { ABOVE_FRAME, readAnyMessage } from '../../../src/rpc/large/body.ts'
+import { NO_MEMORY } from '../../../src/rpc/large/memory.ts'
 import { createComplete } from '../../../src/rpc/large/replies.ts'
-import { NO_ROOM, Room } from '../../../src/rpc/large/room.ts'
 
 const LONG = `[${'{},'.repeat(LIMITS.frameBytes / 2)}1.0]`
 const read = (method: string, params: string) =>
@@ -35,29 +34,12 @@ test('only payloads and results may make a body long, and they are not parsed', 
   assert.match(JSON.stringify(read('enqueue', `{"payload":[${LONG} 1]}`)), /-32700/)
 })
 
-test('room is given in order, and a waiter that leaves takes none', async () => {
-  const [room, outcomes] = [new Room(10), [] as number[]]
-  const [first, second] = [6, 7, 3, 5, 4].map((bytes) => {
-    const held = new AbortController()
-    void room.hold(bytes, held.signal).then(
-      () => outcomes.push(bytes),
-      () => outcomes.push(-bytes),
-    )
-    return held
-  })
-  await assert.rejects(room.hold(1, new AbortController().signal, 0), NO_ROOM)
-  second!.abort()
-  first!.abort()
-  await setImmediate()
-  assert.deepEqual(outcomes, [6, -7, 3, 5])
-})
-
-test('a take for whose payload there is no room fetches nothing, and releases its job', async () => {
+test('a take for whose payload there is no memory fetches nothing, and releases its job', async () => {
   const calls: unknown[] = []
   const call = async (service: string, data: Data): Promise<Data> => ({ count: calls.push([service, data]) })
-  const complete = createComplete(call, () => Promise.reject(NO_ROOM))
+  const complete = createComplete(call, () => Promise.reject(NO_MEMORY))
   const reply = { lease: 9, lease_ms: 30_000, jobs: [{ n: 5, large: { upload: 'u', bytes: 1, pieces: [3] } }] }
-  await assert.rejects(async () => complete('queue.take', { queue: 'q' }, reply), NO_ROOM)
+  await assert.rejects(async () => complete('queue.take', { queue: 'q' }, reply), NO_MEMORY)
   assert.deepEqual(calls, [['queue.finish', { queue: 'q', lease: 9, released: [5] }]])
 })
 

@@ -1,10 +1,11 @@
-/** Slots limit concurrency, are granted in order of arrival, and are not lost when a task fails or aborts. */
+/** A semaphore grants its capacity in order of arrival, and loses none of it when a task fails or aborts. */
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import fc from 'fast-check'
-import { createSemaphore, type Semaphore } from '../../../src/rpc/semaphore.ts'
+import { NO_MEMORY, reserveMemory } from '../../../src/rpc/large/memory.ts'
+import { Semaphore } from '../../../src/rpc/semaphore.ts'
 
 /** Work that ends when it is told to. `result`: what became of it, also of what failed. */
 function createWork(semaphore: Semaphore, name: number, begun: number[]) {
@@ -26,7 +27,7 @@ function createWork(semaphore: Semaphore, name: number, begun: number[]) {
 }
 
 test('a limited number of tasks run at once, and the others wait in order of arrival', async () => {
-  const semaphore = createSemaphore(2)
+  const semaphore = new Semaphore(2)
   const begun: number[] = []
   const works = [0, 1, 2, 3, 4].map((name) => createWork(semaphore, name, begun))
   await turn()
@@ -46,7 +47,7 @@ test('a limited number of tasks run at once, and the others wait in order of arr
 })
 
 test('an aborted waiter gets no turn, rejects with the reason, and leaves no listener on the signal', async () => {
-  const semaphore = createSemaphore(1)
+  const semaphore = new Semaphore(1)
   const begun: number[] = []
   const works = [0, 1, 2].map((name) => createWork(semaphore, name, begun))
   const [first, second, third] = works
@@ -70,7 +71,7 @@ test('the number of turns stays constant when tasks end, fail or abort', async (
   const act = fc.record({ act: fc.constantFrom('come', 'come', 'end', 'fail', 'leave', 'turn'), who: fc.nat(30) })
   await fc.assert(
     fc.asyncProperty(fc.integer({ min: 1, max: 4 }), fc.array(act, { maxLength: 80 }), async (most, acts) => {
-      const semaphore = createSemaphore(most)
+      const semaphore = new Semaphore(most)
       const begun: number[] = []
       const works: ReturnType<typeof createWork>[] = []
       for (const { act, who } of acts) {
@@ -92,4 +93,54 @@ test('the number of turns stays constant when tasks end, fail or abort', async (
       )
     }),
   )
+})
+
+test('memory is reserved in order, and a waiter that leaves takes none', async () => {
+  const memory = new Semaphore(10)
+  /** The bytes of each request that was granted, or their negative if it was refused. */
+  const outcomes: number[] = []
+  const [first, second] = [6, 7, 3, 5, 4].map((bytes) => {
+    const reservation = new AbortController()
+    void reserveMemory(memory, bytes, reservation.signal).then(
+      () => outcomes.push(bytes),
+      () => outcomes.push(-bytes),
+    )
+    return reservation
+  })
+  await assert.rejects(reserveMemory(memory, 1, new AbortController().signal, 0), NO_MEMORY)
+  second!.abort()
+  first!.abort()
+  await turn()
+  assert.deepEqual(outcomes, [6, -7, 3, 5])
+  assert.equal(memory.taken, 3 + 5)
+})
+
+test('the time limit of a reservation ends only its wait', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  const waitMs = 100
+  const memory = new Semaphore(10)
+  const reservation = new AbortController()
+  await reserveMemory(memory, 6, reservation.signal, waitMs)
+  t.mock.timers.tick(2 * waitMs)
+  assert.equal(memory.taken, 6)
+  reservation.abort()
+  assert.equal(memory.taken, 0)
+  await assert.rejects(reserveMemory(memory, 6, reservation.signal), NO_MEMORY)
+  assert.equal(memory.taken, 0)
+})
+
+test('a task does not overtake a heavier request, and begins when that is withdrawn', async () => {
+  const semaphore = new Semaphore(3)
+  const begun: number[] = []
+  semaphore.request(1, () => {})
+  const withdrawHeavy = semaphore.request(3, () => assert.fail('it does not fit'))
+  const task = createWork(semaphore, 0, begun)
+  await turn()
+  assert.deepEqual(begun, [])
+  withdrawHeavy()
+  await turn()
+  assert.deepEqual(begun, [0])
+  task.end()
+  await task.result
+  assert.equal(semaphore.taken, 1)
 })

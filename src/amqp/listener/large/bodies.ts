@@ -7,7 +7,7 @@ import type { LargeValue } from '../../../client/large/value.ts'
 import { fitMemory } from '../../../platform/base/memory.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Large } from '../../../protocol/large.ts'
-import { createSemaphore } from '../../../rpc/semaphore.ts'
+import { Semaphore } from '../../../rpc/semaphore.ts'
 import type { Budget } from '../budget.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Term } from '../term.ts'
@@ -24,7 +24,7 @@ export class LargeBodies {
   readonly #memory: Budget
   readonly #buffers: Budget
   /** F5: dead letters do not wait behind publishes. */
-  readonly #uploads = { publish: createSemaphore(AT_ONCE), letter: createSemaphore(AT_ONCE) }
+  readonly #uploads = { publish: new Semaphore(AT_ONCE), letter: new Semaphore(AT_ONCE) }
   /** For how many queues each body is on its way. */
   readonly #copies = new WeakMap<Buffer, number>()
   readonly #ask: Ask = (service, data) => this.#term.read(service, data, { isCopy: true, alone: true })

@@ -1,4 +1,8 @@
-/** Gives out bytes in the order of the requests. Unlike a `Budget`, it wakes only as many waiters as have room. */
+/**
+ * A soft limit on bytes, which are given out in the order of the requests. Unlike a `Semaphore` (rpc/semaphore.ts), it
+ * may be exceeded: a request of any size is granted while something is free, a granted share may grow, and bytes that
+ * cannot wait are counted at once. Unlike a `Budget`, it wakes only the waiters that it grants.
+ */
 
 /** A part of a quota. */
 export type Share = {

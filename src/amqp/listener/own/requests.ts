@@ -7,7 +7,7 @@ import type { Client } from '../../../client/client.ts'
 import { endedBy } from '../../../platform/base/waiting.ts'
 import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import type { Methods } from '../../../rpc/methods.ts'
-import { createSemaphore, type Semaphore } from '../../../rpc/semaphore.ts'
+import { Semaphore } from '../../../rpc/semaphore.ts'
 import { createHandlers, SERVICE_QUEUES } from '../../services/index.ts'
 import { type Handler, keyOf, type Reply } from '../../services/request.ts'
 import { RPC_QUEUE } from '../../services/rpc-handler.ts'
@@ -50,7 +50,7 @@ export class OwnRequests {
   readonly #vhost: OwnHost
   readonly #answers: Answers
   readonly #ended: AbortSignal
-  readonly #semaphores = new Map([...OWN_QUEUES].map((queue): [string, Semaphore] => [queue, createSemaphore(AT_ONCE)]))
+  readonly #semaphores = new Map([...OWN_QUEUES].map((queue): [string, Semaphore] => [queue, new Semaphore(AT_ONCE)]))
   /** Of the requests that are not done. They are not in the budget for messages, because they wait for room in that. */
   #bytes = 0
 
