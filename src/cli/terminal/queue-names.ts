@@ -1,6 +1,6 @@
 /** Shows a queue or channel with a hashed name by its virtual host and its name in AMQP. */
 
-import { readBack } from '../../platform/text/amqp-names.ts'
+import { decodeHashedName } from '../../platform/text/amqp-names.ts'
 import type { AmqpName } from '../../protocol/console/amqp.ts'
 import { quote } from '../../protocol/errors.ts'
 import { shellWord } from '../../protocol/shell.ts'
@@ -8,7 +8,7 @@ import { shellWord } from '../../protocol/shell.ts'
 /** By native name. cluster/amqp-names.ts fills it. A hash stands for one name, so no entry gets out of date. */
 export const amqpNames = new Map<string, AmqpName>()
 
-const amqpNameOf = (native: string): AmqpName | undefined => amqpNames.get(native) ?? readBack(native)
+const amqpNameOf = (native: string): AmqpName | undefined => amqpNames.get(native) ?? decodeHashedName(native)
 
 /** The native names of the queues that this command was given by their names in AMQP. */
 export const givenByAmqpName = new Set<string>()

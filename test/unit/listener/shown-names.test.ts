@@ -3,16 +3,16 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DELAY_QUEUE } from '../../../src/amqp/listener/queues/delays.ts'
 import { fullName } from '../../../src/amqp/listener/saved.ts'
-import { hashed, hashedNameOf, readBack } from '../../../src/platform/text/amqp-names.ts'
+import { decodeHashedName, hashed, hashedNameOf } from '../../../src/platform/text/amqp-names.ts'
 import { showPayload } from '../../../src/protocol/payload/shown.ts'
 
 test('a hashed name is read back exactly, or not at all', () => {
   for (const vhost of ['/', 'shop', '/shop', 'a/b'])
     for (const name of ['mail', 'b/mail', '/', 'a_b~', '_delayed', 'amq.delayed'])
-      assert.deepEqual(readBack(hashedNameOf({ vhost, name })), { vhost, name })
+      assert.deepEqual(decodeHashedName(hashedNameOf({ vhost, name })), { vhost, name })
   for (const name of ['é', 'a b', 'x'.repeat(50)])
-    assert.equal(readBack(hashedNameOf({ vhost: 'shop', name })), undefined)
-  assert.equal(readBack(hashed(fullName({ vhost: 'shop', name: DELAY_QUEUE })))?.name, 'amq.delayed')
+    assert.equal(decodeHashedName(hashedNameOf({ vhost: 'shop', name })), undefined)
+  assert.equal(decodeHashedName(hashed(fullName({ vhost: 'shop', name: DELAY_QUEUE })))?.name, 'amq.delayed')
 })
 
 test('a JSON body shows its accents, and keeps the escapes of all that could mislead', () => {
