@@ -1,13 +1,11 @@
 /**
- * The folder `archive/`, for reading: the manifest, state file and segments of the server's snapshot. Both engines use
- * it.
+ * Reads the folder `archive/`, which contains the server's snapshot, the result of the last compaction. A snapshot
+ * consists of segments (unchanging files with the older lines of each log), a state file, and a manifest with their
+ * checksums. Newer lines are in the live files `<log>.jsonl`; a reader that takes both in the same tick gets each line
+ * once. When the server switches to a newer snapshot (switch.ts), a read of a removed file throws a `MovedError`.
  *
- * - Readers take `files.archive.segments(log)` and `files.find(log)` in the same tick. Together they have each line
- *   once. A read that a switch overtakes throws a `MovedError`; `readAgainIfMoved` repeats it.
- * - directory/snapshot-store.ts has what changes the archive: building, fetching, switching and purging.
- *
- * Opening reads only the manifest. Every read of another file is compared with the manifest's checksums, and opens
- * the file for itself. So no descriptor outlives a read, and deleting a segment frees its room at once.
+ * Opening reads only the manifest. Every read of another file is compared with the manifest's checksums, and opens the
+ * file for itself, so that deleting a segment frees its disk space at once.
  */
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import {
@@ -30,38 +28,45 @@ import { MovedError } from '../files/moved.ts'
 import { checkedFile } from '../files/sums.ts'
 import { archivePath } from './paths.ts'
 
-/** Names a snapshot: its compaction, and the SHA-256 of its manifest. A checkpoint has this as `base`. */
+/**
+ * Identifies a snapshot. `cut` is the stored name for the number of its compaction, and `sha256` is the hash of its
+ * manifest. A checkpoint file stores this under the key `base`.
+ */
 export type SnapshotId = { cut: number; sha256: string }
 
 /** A manifest with the bytes that it was read from. */
 export type StoredManifest = SnapshotId & { manifest: Manifest; bytes: Buffer }
 
-/** @returns null if the bytes are not those of that snapshot  @throws if a newer version wrote them */
+/**
+ * Parses a snapshot's manifest.
+ * @returns null if the bytes do not have that snapshot's hash
+ * @throws if a newer version wrote them
+ */
 export function storedManifestOf({ cut, sha256 }: SnapshotId, bytes: Buffer): StoredManifest | null {
   return sha256Of(bytes) === sha256 ? { cut, sha256, manifest: readManifest(bytes), bytes } : null
 }
 
-/** The name of a file of the archive in messages, and in `Changes`. */
+/** The name of a file of the archive in messages and in reports of damage. */
 export const shownName = (name: string): string => `${ARCHIVE}/${name}`
 
-/** What a missing file, or a folder in its place, causes. */
-const NO_FILE = ['ENOENT', 'ENOTDIR', 'EISDIR']
+/** The errors that a missing file, or a folder in its place, causes. */
+const MISSING_FILE_CODES = ['ENOENT', 'ENOTDIR', 'EISDIR']
 
 function asDamage(name: string, error: unknown): unknown {
-  const isGone = NO_FILE.includes((error as NodeJS.ErrnoException).code ?? '')
+  const isGone = MISSING_FILE_CODES.includes((error as NodeJS.ErrnoException).code ?? '')
   return isGone ? new DamageError(`${shownName(name)} is missing`) : error
 }
 
 export class Archive implements ArchivedSegments {
   readonly directory: string
-  /** The names of the files in which a read has found damage. The guard takes them out, and repairs them. */
+  /** The names of the files in which a read has found damage. archive-guard.ts takes them out, and repairs them. */
   readonly suspects: Set<string> = new Set()
   /** Whether a switch is under way. Meanwhile a segment may be longer than the manifest says. */
   isSwitching = false
-  #stored: StoredManifest | null = null
-  #stated = new Map<string, Checksummed>()
+  #storedManifest: StoredManifest | null = null
+  #checksums = new Map<string, Checksummed>()
   #segments = new Map<string, ReadableSegment[]>()
-  #sums = new Map<string, BlockSums>()
+  #decodedSums = new Map<string, BlockSums>()
 
   /** An archive without a snapshot. It has no folder. */
   constructor(directory: string) {
@@ -93,11 +98,11 @@ export class Archive implements ArchivedSegments {
 
   /** Null without a snapshot. It changes in the same tick as the live files. */
   get manifest(): Manifest | null {
-    return this.#stored?.manifest ?? null
+    return this.#storedManifest?.manifest ?? null
   }
 
   get base(): SnapshotId | null {
-    return this.#stored && { cut: this.#stored.cut, sha256: this.#stored.sha256 }
+    return this.#storedManifest && { cut: this.#storedManifest.cut, sha256: this.#storedManifest.sha256 }
   }
 
   /** The lines after this position are all in the live files. It is 0 without a snapshot. */
@@ -107,7 +112,7 @@ export class Archive implements ArchivedSegments {
 
   /** Lengths and checksums of the state file and the segments, by name. */
   get stated(): ReadonlyMap<string, Checksummed> {
-    return this.#stated
+    return this.#checksums
   }
 
   /** The segments of a log, in the order of their positions. */
@@ -117,7 +122,7 @@ export class Archive implements ArchivedSegments {
       if (segments.length === 0) return []
       this.#segments.set(
         log,
-        segments.map((segment) => ({ ...this.#readable(segment.name, segment), log, segment })),
+        segments.map((segment) => ({ ...this.#checkedReader(segment.name, segment), log, segment })),
       )
     }
     return this.#segments.get(log)!
@@ -125,36 +130,36 @@ export class Archive implements ArchivedSegments {
 
   /** A segment, the state file or the manifest, by its name in the folder. Null for any other name. */
   readable(name: string): Readable | null {
-    const stated = this.#stated.get(name)
-    if (stated !== undefined) return this.#readable(name, stated)
-    if (this.#stored === null || name !== manifestName(this.#stored.cut)) return null
-    return inMemory(shownName(name), this.#stored.bytes)
+    const checksums = this.#checksums.get(name)
+    if (checksums !== undefined) return this.#checkedReader(name, checksums)
+    if (this.#storedManifest === null || name !== manifestName(this.#storedManifest.cut)) return null
+    return inMemory(shownName(name), this.#storedManifest.bytes)
   }
 
   /** The bytes of the snapshot's state file; null without a snapshot. @throws {DamageError} */
   async snapshot(): Promise<Buffer | null> {
-    const file = this.#stored && this.readable(stateFileName(this.#stored.cut))
+    const file = this.#storedManifest && this.readable(stateFileName(this.#storedManifest.cut))
     return file === null ? null : file.read(0, file.length)
   }
 
   /** Goes over to a snapshot whose files are in the folder. Only a switch calls this. */
   adopt(stored: StoredManifest): void {
-    this.#stored = stored
-    this.#stated = filesOf(stored.manifest)
+    this.#storedManifest = stored
+    this.#checksums = filesOf(stored.manifest)
     this.#segments = new Map()
-    this.#sums = new Map([...this.#sums].filter(([name]) => this.#stated.has(name)))
+    this.#decodedSums = new Map([...this.#decodedSums].filter(([name]) => this.#checksums.has(name)))
   }
 
-  #readable(name: string, stated: Checksummed): Readable {
-    const read: Readable['read'] = async (start, end, room) => {
+  #checkedReader(name: string, checksums: Checksummed): Readable {
+    const read: Readable['read'] = async (start, end, buffer) => {
       let handle: FileHandle | undefined
       try {
-        const sums = this.#sums.get(name) ?? BlockSums.from(stated)
-        if (this.#stated.has(name)) this.#sums.set(name, sums)
+        const sums = this.#decodedSums.get(name) ?? BlockSums.from(checksums)
+        if (this.#checksums.has(name)) this.#decodedSums.set(name, sums)
         handle = await reading(shownName(name), () => open(archivePath(this.directory, name)))
-        return await checkedFile(sums, shownName(name), handle.fd).read(start, end, room)
+        return await checkedFile(sums, shownName(name), handle.fd).read(start, end, buffer)
       } catch (thrown) {
-        if (!this.#stated.has(name)) throw new MovedError(`${shownName(name)} was replaced by a cut`)
+        if (!this.#checksums.has(name)) throw new MovedError(`${shownName(name)} was replaced by a cut`)
         const error = asDamage(name, thrown)
         if (error instanceof DamageError) this.suspects.add(name)
         throw error
@@ -162,6 +167,6 @@ export class Archive implements ArchivedSegments {
         await handle?.close()
       }
     }
-    return { log: shownName(name), length: stated.bytes, read }
+    return { log: shownName(name), length: checksums.bytes, read }
   }
 }

@@ -1,4 +1,10 @@
-/** Fetches an agreed snapshot from the other servers into its staging folder. */
+/**
+ * Downloads a snapshot, the files that a compaction has made, from the other servers. A server does this if it is new
+ * or far behind, or if its own build differs from the one that the majority has agreed on. The files are "staged":
+ * written to a private folder, from which switch.ts later moves them into place. A snapshot consists of a manifest, a
+ * state file, segments with older lines, and the "head" of each live file, which is that file's lines up to the
+ * compaction. Every byte is verified, and an interrupted download goes on where it stopped.
+ */
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -16,15 +22,14 @@ import { archivePath, clearStaging, LIVE_ENDING, stagedLivePath, stagingFolder, 
 
 /**
  * A manifest has 6 bytes for each 16 KiB of the archive, and about 50 for each channel in each segment. No build can
- * write a longer one than this, because V8 has no longer strings. So whatever the servers have agreed on can be
- * fetched.
+ * write one above this limit, because V8 has no longer strings. So whatever the servers have agreed on can be fetched.
  */
 export const MANIFEST_BYTES: number = 512 << 20
 
 /** Gives a live file at its current length; null if there is none. */
 export type LiveFiles = (log: string) => Pick<Readable, 'length'> | null
 
-/** The logs that need another live file under a new manifest: it begins later, or this server lacks lines of it. */
+/** The logs that need a new live file under the next manifest: it begins later, or this server lacks lines of it. */
 export const logsToMove = (archive: Archive, next: Manifest, live: LiveFiles): string[] =>
   Object.keys(next.files).filter((log) => {
     const { from, head } = archivedOf(next, log)
@@ -34,7 +39,7 @@ export const logsToMove = (archive: Archive, next: Manifest, live: LiveFiles): s
 /** The manifest of a snapshot that was built or fetched; null if it is not on this disk. */
 export async function stagedManifest(directory: string, snapshot: SnapshotId): Promise<StoredManifest | null> {
   const name = manifestName(snapshot.cut)
-  // A switch that was prepared and given up has moved it already.
+  // A switch that was prepared and given up has already moved the manifest into the archive.
   for (const path of [join(stagingFolder(directory, snapshot.cut), name), archivePath(directory, name)]) {
     const bytes = await readFile(path).catch(() => null)
     const stored = bytes && storedManifestOf(snapshot, bytes)
@@ -49,10 +54,14 @@ export async function fetchManifest(snapshot: SnapshotId, supply: BlockSupply): 
   for (let answers = 0; answers < WRONG_ANSWERS; answers++) {
     const chunks: Uint8Array[] = []
     // A manifest is one line.
-    for (let at = 0; at < MANIFEST_BYTES && chunks.at(-1)?.at(-1) !== NEWLINE; at += chunks.at(-1)!.length) {
-      const given = await ask(supply, name, at, at + CHUNK_BYTES)
-      if (given === null) return null
-      chunks.push(given)
+    for (
+      let offset = 0;
+      offset < MANIFEST_BYTES && chunks.at(-1)?.at(-1) !== NEWLINE;
+      offset += chunks.at(-1)!.length
+    ) {
+      const received = await ask(supply, name, offset, offset + CHUNK_BYTES)
+      if (received === null) return null
+      chunks.push(received)
     }
     if (chunks.at(-1)?.at(-1) !== NEWLINE) throw new Error(`${name} has more than ${MANIFEST_BYTES} bytes`)
     const stored = storedManifestOf(snapshot, Buffer.concat(chunks))
@@ -64,8 +73,7 @@ export async function fetchManifest(snapshot: SnapshotId, supply: BlockSupply): 
 
 /**
  * Stages the manifest, the state file, the segments that the archive lacks, and the head of each live file that must
- * move. It uses whatever an earlier attempt or a build has left, also for another compaction, and checks every byte.
- * @returns null if nobody has some of the bytes now, or the signal is aborted
+ * be replaced. It reuses what an earlier attempt or a build has left, also for another compaction, and checks it all.
  */
 export async function fetchSnapshot(
   archive: Archive,
@@ -79,46 +87,49 @@ export async function fetchSnapshot(
   if (stored === null) return null
   const { manifest } = stored
   await mkdir(folder, { recursive: true })
-  const earlier = (await stagingFolders(directory)).filter((other) => other !== folder)
+  const earlierFolders = (await stagingFolders(directory)).filter((other) => other !== folder)
   const wanted = [...filesOf(manifest)].filter(([name]) => !archive.stated.has(name))
-  const moving = logsToMove(archive, manifest, live)
-  const names = [...wanted.flatMap(([name]) => [name, `${name}.part`]), ...moving.map((log) => log + LIVE_ENDING)]
+  const logsWithNewFile = logsToMove(archive, manifest, live)
+  const names = [
+    ...wanted.flatMap(([name]) => [name, `${name}.part`]),
+    ...logsWithNewFile.map((log) => log + LIVE_ENDING),
+  ]
   for (const name of names) {
-    const left = earlier.map((other) => join(other, name)).find((path) => existsSync(path))
-    if (left !== undefined && !existsSync(join(folder, name))) await rename(left, join(folder, name))
+    const leftover = earlierFolders.map((other) => join(other, name)).find((path) => existsSync(path))
+    if (leftover !== undefined && !existsSync(join(folder, name))) await rename(leftover, join(folder, name))
   }
   await clearStaging(directory, snapshot.cut)
 
   // The state file and the heads come first: the other servers replace them at their next compaction, but most segments
   // stay.
   const [stateFile, ...segments] = wanted
-  if (stateFile !== undefined && !(await stage(directory, folder, ...stateFile, supply))) return null
-  for (const log of moving) {
+  if (stateFile !== undefined && !(await stageFile(directory, folder, ...stateFile, supply))) return null
+  for (const log of logsWithNewFile) {
     const head = wantedFile(log, archivedOf(manifest, log).head, [publicPath(directory, log)])
     if (!(await assemble(stagedLivePath(directory, snapshot.cut, log), head, supply))) return null
   }
-  for (const [name, stated] of segments.reverse())
-    if (!(await stage(directory, folder, name, stated, supply))) return null
+  for (const [name, checksums] of segments.reverse())
+    if (!(await stageFile(directory, folder, name, checksums, supply))) return null
   await replaceFile(join(folder, manifestName(snapshot.cut)), stored.bytes)
   await syncPath(folder)
   return manifest
 }
 
-async function stage(
+async function stageFile(
   directory: string,
   folder: string,
   name: string,
-  stated: Checksummed,
+  checksums: Checksummed,
   supply: BlockSupply,
 ): Promise<boolean> {
   const path = join(folder, name)
   // A switch that was prepared and given up has moved the file already. A build that was ended has not fsynced it.
-  const place = existsSync(path) ? path : archivePath(directory, name)
-  if (await isWhole(place, stated, supply.signal)) return syncPath(place).then(() => true)
+  const existingPath = existsSync(path) ? path : archivePath(directory, name)
+  if (await isWhole(existingPath, checksums, supply.signal)) return syncPath(existingPath).then(() => true)
   // A file that a build has staged may be a link to a live file, so it is never written to.
   const log = /^([a-z_]+)\./.exec(name)?.[1]
-  const nearby = [place, ...(log === undefined ? [] : [publicPath(directory, log)])]
-  if (!(await assemble(`${path}.part`, wantedFile(name, stated, nearby), supply))) return false
+  const nearby = [existingPath, ...(log === undefined ? [] : [publicPath(directory, log)])]
+  if (!(await assemble(`${path}.part`, wantedFile(name, checksums, nearby), supply))) return false
   await rename(`${path}.part`, path)
   return true
 }

@@ -1,7 +1,10 @@
 /**
- * The files as a build or a survey sees them, with blocking I/O for a worker thread:
+ * Gives the code that builds a snapshot access to a server's files, with blocking I/O for a worker thread. A
+ * compaction's build reads the log files and the previous snapshot in `archive/`, and writes ("stages") the new
+ * snapshot's files in a private folder; a survey only reads, to compute what would be removed. The main thread makes a
+ * plan, a plain object with the files' lengths and checksums, and every read is verified against it:
  *
- *     const plan = await snapshots.planBuild(cut)                     // on the main thread; it can be posted
+ *     const plan = await snapshots.planBuild(compaction)              // on the main thread; it can be posted
  *     const manifest = withFileAccess(plan, (access) => build(app, access, { previous: plan.previous, … }))
  */
 import {
@@ -28,11 +31,11 @@ import { stagingFolder } from './paths.ts'
 
 const COPY_BYTES = 1 << 20
 /** Written bytes are fsynced in portions of this size, because the journal's fsyncs may have to wait for them. */
-const UNSYNCED_BYTES = 4 << 20
+const MAX_UNSYNCED_BYTES = 4 << 20
 
 export type FileAccessPlan = {
   directory: string
-  /** The compaction whose staging folder is written; null for a survey. */
+  /** The number of the compaction whose staging folder is written; null for a survey. */
   cut: number | null
   /** The manifest of the server's snapshot. */
   previous: Manifest | null
@@ -71,20 +74,20 @@ export function withFileAccess<T>(plan: FileAccessPlan, work: (access: FileAcces
 class DiskAccess implements FileAccess {
   readonly logs: readonly string[]
   readonly #plan: FileAccessPlan
-  readonly #stated = new Map<string, Checksummed>()
-  /** The live files that have been read, and the last file of the archive. */
-  readonly #reading = new Map<string, { descriptor: number; sums: Sums }>()
-  #writing: { name: string; descriptor: number; unsynced: number } | null = null
-  /** The staged files, and whether each is a link. */
-  readonly #staged = new Map<string, boolean>()
-  /** For the reads that borrow. A chunk may begin and end inside a block. */
-  readonly #lent = Buffer.allocUnsafeSlow(CHUNK_BYTES + 2 * BLOCK_BYTES)
+  readonly #checksums = new Map<string, Checksummed>()
+  /** The open files: every `<log>.jsonl` that has been read, and the last file of the archive. */
+  readonly #openForReading = new Map<string, { descriptor: number; sums: Sums }>()
+  #writing: { name: string; descriptor: number; unsyncedBytes: number } | null = null
+  readonly #isLinkByStagedName = new Map<string, boolean>()
+  /** For reads whose bytes are needed only until the next such read. A chunk may begin and end inside a block. */
+  readonly #sharedBuffer = Buffer.allocUnsafeSlow(CHUNK_BYTES + 2 * BLOCK_BYTES)
 
   constructor(plan: FileAccessPlan) {
     this.#plan = plan
     this.logs = Object.keys(plan.live).sort()
-    for (const [log, stated] of Object.entries(plan.live)) this.#stated.set(`${log}.jsonl`, stated)
-    for (const [name, stated] of plan.previous ? filesOf(plan.previous) : []) this.#stated.set(shownName(name), stated)
+    for (const [log, checksums] of Object.entries(plan.live)) this.#checksums.set(`${log}.jsonl`, checksums)
+    for (const [name, checksums] of plan.previous ? filesOf(plan.previous) : [])
+      this.#checksums.set(shownName(name), checksums)
   }
 
   read(path: string, from: number, to: number, isBorrowed = false): Uint8Array {
@@ -93,17 +96,20 @@ class DiskAccess implements FileAccess {
     if (from >= stop) return Buffer.alloc(0)
     const start = from - (from % BLOCK_BYTES)
     const size = Math.min(Math.ceil(stop / BLOCK_BYTES) * BLOCK_BYTES, length) - start
-    const bytes = isBorrowed && size <= this.#lent.length ? this.#lent.subarray(0, size) : Buffer.allocUnsafeSlow(size)
+    const bytes =
+      isBorrowed && size <= this.#sharedBuffer.length
+        ? this.#sharedBuffer.subarray(0, size)
+        : Buffer.allocUnsafeSlow(size)
     try {
       const { descriptor, sums } = this.#open(path)
-      for (let done = 0; done < bytes.length; ) {
-        const count = readSync(descriptor, bytes, done, bytes.length - done, start + done)
-        if (count === 0) throw new DamagedFile(path, ` ends at byte ${start + done}; ${length} were written`)
-        done += count
+      for (let doneBytes = 0; doneBytes < bytes.length; ) {
+        const count = readSync(descriptor, bytes, doneBytes, bytes.length - doneBytes, start + doneBytes)
+        if (count === 0) throw new DamagedFile(path, ` ends at byte ${start + doneBytes}; ${length} were written`)
+        doneBytes += count
       }
-      const [wrong] = wrongBlocks(sums, bytes, start)
-      if (wrong !== undefined)
-        throw new DamagedFile(path, ` differs from what was written after byte ${wrong} (CRC-32)`)
+      const [wrongOffset] = wrongBlocks(sums, bytes, start)
+      if (wrongOffset !== undefined)
+        throw new DamagedFile(path, ` differs from what was written after byte ${wrongOffset} (CRC-32)`)
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
       throw code === 'ENOENT' || code === 'EIO' ? new DamagedFile(path, ` cannot be read (${code})`) : error
@@ -113,78 +119,84 @@ class DiskAccess implements FileAccess {
 
   write(name: string, bytes: Uint8Array): void {
     if (this.#writing?.name !== name) {
-      if (this.#staged.get(name) === true) throw new Error(`${name} is a link, and must not be written to`)
-      const path = this.#pathOf(name)
+      if (this.#isLinkByStagedName.get(name) === true) throw new Error(`${name} is a link, and must not be written to`)
+      const path = this.#stagedPathOf(name)
       this.#endWriting()
-      this.#writing = { name, descriptor: openSync(path, this.#staged.has(name) ? 'a' : 'wx'), unsynced: 0 }
-      this.#staged.set(name, false)
+      this.#writing = {
+        name,
+        descriptor: openSync(path, this.#isLinkByStagedName.has(name) ? 'a' : 'wx'),
+        unsyncedBytes: 0,
+      }
+      this.#isLinkByStagedName.set(name, false)
     }
     const file = this.#writing
-    for (let done = 0; done < bytes.length; ) done += writeSync(file.descriptor, bytes, done)
-    file.unsynced += bytes.length
-    if (file.unsynced < UNSYNCED_BYTES) return
+    for (let doneBytes = 0; doneBytes < bytes.length; ) doneBytes += writeSync(file.descriptor, bytes, doneBytes)
+    file.unsyncedBytes += bytes.length
+    if (file.unsyncedBytes < MAX_UNSYNCED_BYTES) return
     fdatasyncSync(file.descriptor)
-    file.unsynced = 0
+    file.unsyncedBytes = 0
   }
 
   rename(name: string, to: string): void {
     this.#endWriting()
-    renameSync(this.#pathOf(name), this.#pathOf(to))
-    this.#staged.set(to, false).delete(name)
+    renameSync(this.#stagedPathOf(name), this.#stagedPathOf(to))
+    this.#isLinkByStagedName.set(to, false).delete(name)
   }
 
+  /** Stages the first bytes of an existing file as a hard link, which is truncated after the switch to the snapshot. */
   share(path: string, name: string, bytes: number): void {
     if (bytes > this.#lengthOf(path)) throw new Error(`${path} has fewer than ${bytes} bytes`)
-    const staged = this.#pathOf(name)
+    const staged = this.#stagedPathOf(name)
     try {
       linkSync(join(this.#plan.directory, path), staged)
     } catch {
       // Some shared folders have no links. Any other cause makes the copy fail too.
-      for (let at = 0; at < bytes; at += COPY_BYTES)
-        this.write(name, this.read(path, at, Math.min(at + COPY_BYTES, bytes)))
+      for (let offset = 0; offset < bytes; offset += COPY_BYTES)
+        this.write(name, this.read(path, offset, Math.min(offset + COPY_BYTES, bytes)))
       return
     }
-    this.#staged.set(name, true)
+    this.#isLinkByStagedName.set(name, true)
     const { size } = statSync(staged)
     if (size < bytes) throw new DamagedFile(path, ` ends at byte ${size}; ${bytes} were written`)
     syncPathSync(staged)
   }
 
   finish(): void {
-    const { directory, cut } = this.#plan
+    const { directory, cut: compaction } = this.#plan
     this.#endWriting()
-    if (cut === null || this.#staged.size === 0) return
-    syncPathSync(stagingFolder(directory, cut))
+    if (compaction === null || this.#isLinkByStagedName.size === 0) return
+    syncPathSync(stagingFolder(directory, compaction))
     syncPathSync(privateFolder(directory))
   }
 
   close(): void {
     if (this.#writing !== null) closeSync(this.#writing.descriptor)
-    for (const { descriptor } of this.#reading.values()) closeSync(descriptor)
+    for (const { descriptor } of this.#openForReading.values()) closeSync(descriptor)
   }
 
   #lengthOf(path: string): number {
-    const stated = this.#stated.get(path)
-    if (stated === undefined && path.includes('/')) throw new Error(`${path} is not a file of this server's base`)
-    return stated?.bytes ?? 0
+    const checksums = this.#checksums.get(path)
+    if (checksums === undefined && path.includes('/')) throw new Error(`${path} is not a file of this server's base`)
+    return checksums?.bytes ?? 0
   }
 
   #open(path: string): { descriptor: number; sums: Sums } {
-    if (!this.#reading.has(path)) {
-      for (const [other, { descriptor }] of this.#reading)
-        if (path.includes('/') && other.includes('/') && this.#reading.delete(other)) closeSync(descriptor)
-      const sums = BlockSums.from(this.#stated.get(path)!).snapshot()
-      this.#reading.set(path, { descriptor: openSync(join(this.#plan.directory, path), 'r'), sums })
+    if (!this.#openForReading.has(path)) {
+      // The archive may have thousands of files, so only one of them stays open.
+      for (const [other, { descriptor }] of this.#openForReading)
+        if (path.includes('/') && other.includes('/') && this.#openForReading.delete(other)) closeSync(descriptor)
+      const sums = BlockSums.from(this.#checksums.get(path)!).snapshot()
+      this.#openForReading.set(path, { descriptor: openSync(join(this.#plan.directory, path), 'r'), sums })
     }
-    return this.#reading.get(path)!
+    return this.#openForReading.get(path)!
   }
 
-  #pathOf(name: string): string {
-    const { directory, cut } = this.#plan
-    if (cut === null) throw new Error('a survey cannot write files')
+  #stagedPathOf(name: string): string {
+    const { directory, cut: compaction } = this.#plan
+    if (compaction === null) throw new Error('a survey cannot write files')
     if (!isArchiveName(name)) throw new Error(`${name} cannot be in the archive`)
-    if (this.#staged.size === 0) mkdirSync(stagingFolder(directory, cut), { recursive: true })
-    return join(stagingFolder(directory, cut), name)
+    if (this.#isLinkByStagedName.size === 0) mkdirSync(stagingFolder(directory, compaction), { recursive: true })
+    return join(stagingFolder(directory, compaction), name)
   }
 
   #endWriting(): void {

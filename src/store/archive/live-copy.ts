@@ -1,6 +1,9 @@
 /**
- * The next live file of a log, in the staging folder: the manifest's head, followed by this server's lines after the
- * compaction. It is made while the server goes on appending, and then follows the old file in memory until the switch.
+ * Prepares a log's next live file (the file to which new lines are appended) for the switch to a compaction's snapshot.
+ * The new file lacks the older lines, which the compaction has archived or removed. It consists of the "head", the
+ * lines up to the compaction that the manifest leaves in the live file, followed by this server's later lines. It is
+ * written in the staging folder while the server goes on appending to the old file. Once the copy has caught up, it
+ * collects further lines in memory until the switch.
  */
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
@@ -14,28 +17,30 @@ import { offsetAfter, type Readable } from '../files/lines.ts'
 import { writeChunk } from '../files/source.ts'
 
 const CHUNK_BYTES = 1 << 20
+/** A line's position is within this many bytes of its beginning. */
+const POSITION_BYTES = 32
 /** Each portion waits for a few turns of the event loop. On a busy server, small ones would not overtake the writes. */
 const PORTION_BYTES = 8 << 20
-/** So many bytes of lines wait in memory for the switch. More are written to the new file. */
-const WAITING_BYTES = 1 << 20
+/** At most this many bytes of lines wait in memory for the switch. Then they are written to the new file. */
+const MAX_WAITING_BYTES = 1 << 20
 
 export class LiveCopy {
   readonly log: string
   readonly #files: PublicFiles
-  readonly #position: number
+  readonly #compactionPosition: number
   #descriptor: number | null = null
   /** The checksums of the whole lines in the new file. */
   #sums = new BlockSums()
-  /** The lines that the new file lacks, and how many bytes of the first it has. */
+  /** The lines that the new file lacks. A failed write may have left a part of the first one in it. */
   readonly #waiting: Uint8Array[] = []
   #waitingBytes = 0
-  #written = 0
+  #writtenBytesOfFirst = 0
 
   /** @param position that of the compaction */
   constructor(files: PublicFiles, log: string, position: number) {
     this.log = log
     this.#files = files
-    this.#position = position
+    this.#compactionPosition = position
   }
 
   /**
@@ -50,7 +55,7 @@ export class LiveCopy {
       await file.truncate(hasHead ? archived.head.bytes : 0)
       if (hasHead) this.#sums = BlockSums.from(archived.head)
       else await this.#copyHead(file, archived, signal)
-      await this.#copyRest(file, signal)
+      await this.#copyLaterLines(file, signal)
       await file.sync()
     } finally {
       await file.close()
@@ -61,12 +66,15 @@ export class LiveCopy {
   /** From now on, the server reads and writes the new file. This cannot fail on a full disk. */
   enter(): void {
     this.#files.follow(this.log, null)
-    const pending = this.#waiting.map((lines, index) => ({ lines, written: index === 0 ? this.#written : 0 }))
+    const pending = this.#waiting.map((lines, index) => ({
+      lines,
+      written: index === 0 ? this.#writtenBytesOfFirst : 0,
+    }))
     this.#files.move(this.log, this.#descriptor!, this.#sums, pending)
     this.#descriptor = null
   }
 
-  /** Gives the copy up, unless it was entered. */
+  /** Gives the copy up, unless it was activated. */
   abandon(): void {
     this.#files.follow(this.log, null)
     if (this.#descriptor !== null) closeSync(this.#descriptor)
@@ -83,73 +91,78 @@ export class LiveCopy {
       throw new DamageError(`${this.log}.jsonl lacks the lines that the manifest states for it`)
   }
 
-  async #copyRest(file: FileHandle, signal?: AbortSignal): Promise<void> {
-    // Until a line after the compaction is found, the place is unknown: a server that is behind may still add earlier
-    // ones.
-    let [at, isFound] = [0, false]
+  async #copyLaterLines(file: FileHandle, signal?: AbortSignal): Promise<void> {
+    // Until a line after the compaction is found, the offset of the first such line is unknown, because a server that
+    // is behind may still append earlier ones.
+    let offset = 0
+    let isFound = false
     for (let isLast = false; !isLast; ) {
       const old = this.#files.find(this.log)
-      isLast = old === null || old.length - at <= PORTION_BYTES
-      if (isLast) this.#files.follow(this.log, (lines) => this.#take(lines))
+      isLast = old === null || old.length - offset <= PORTION_BYTES
+      if (isLast) this.#files.follow(this.log, (lines) => this.#onAppended(lines))
       if (old === null) return
-      if (!isFound) at = await offsetFromEnd(old, this.#position)
-      isFound ||= at < old.length
-      await this.#copy(file, old, at, old.length, signal)
-      at = old.length
+      if (!isFound) offset = await offsetFromEnd(old, this.#compactionPosition)
+      isFound ||= offset < old.length
+      await this.#copy(file, old, offset, old.length, signal)
+      offset = old.length
     }
   }
 
   async #copy(file: FileHandle, old: Readable, from: number, to: number, signal?: AbortSignal): Promise<void> {
-    const room = Buffer.allocUnsafeSlow(Math.min(to - from, PORTION_BYTES) + 2 * BLOCK_BYTES)
-    for (let at = from; at < to; at += PORTION_BYTES) {
+    const buffer = Buffer.allocUnsafeSlow(Math.min(to - from, PORTION_BYTES) + 2 * BLOCK_BYTES)
+    for (let offset = from; offset < to; offset += PORTION_BYTES) {
       signal?.throwIfAborted()
-      const bytes = await old.read(at, Math.min(at + PORTION_BYTES, to), room)
+      const bytes = await old.read(offset, Math.min(offset + PORTION_BYTES, to), buffer)
       await writeChunk(file, bytes, this.#sums.length)
       this.#sums.update(bytes)
     }
   }
 
-  #take(appended: Uint8Array): void {
+  #onAppended(appended: Uint8Array): void {
     const lines = Buffer.from(appended)
-    const start = offsetIn(lines, this.#position)
+    const start = offsetIn(lines, this.#compactionPosition)
     if (start === lines.length) return
     this.#waiting.push(lines.subarray(start))
     this.#waitingBytes += lines.length - start
-    if (this.#waitingBytes >= WAITING_BYTES && this.#descriptor !== null) this.#writeWaiting(this.#descriptor)
+    if (this.#waitingBytes >= MAX_WAITING_BYTES && this.#descriptor !== null) this.#writeWaiting(this.#descriptor)
   }
 
   #writeWaiting(descriptor: number): void {
     this.#waitingBytes = 0
-    let done = 0
+    let writtenCount = 0
     try {
       for (const lines of this.#waiting) {
-        while (this.#written < lines.length) this.#written += writeSync(descriptor, lines, this.#written)
+        while (this.#writtenBytesOfFirst < lines.length)
+          this.#writtenBytesOfFirst += writeSync(descriptor, lines, this.#writtenBytesOfFirst)
         this.#sums.update(lines)
-        this.#written = 0
-        done++
+        this.#writtenBytesOfFirst = 0
+        writtenCount++
       }
     } catch {
       // The lines stay in memory. After the switch they are written like any others, and errors are reported then.
     }
-    this.#waiting.splice(0, done)
+    this.#waiting.splice(0, writtenCount)
   }
 }
 
-/** Like `offsetAfter`, but it reads no block before the compaction's line. Those are not needed, and may be bad. */
+/**
+ * Like `offsetAfter`, but it searches backwards from the end. The blocks before the compaction's line are not needed,
+ * and may be damaged.
+ */
 async function offsetFromEnd(file: Readable, n: number): Promise<number> {
-  let found = file.length
+  let firstLaterOffset = file.length
   for (let end = file.length, size = BLOCK_BYTES; end > 0; size = Math.min(2 * size, CHUNK_BYTES)) {
     const start = Math.max(0, Math.ceil((end - size) / BLOCK_BYTES) * BLOCK_BYTES)
     // A line's position is in its first bytes, which may reach beyond `end`.
-    const bytes = await file.read(start, end + 32)
-    for (let at = end - start; at > 0; ) {
-      at = at < 2 ? 0 : bytes.lastIndexOf(NEWLINE, at - 2) + 1
-      if (at === 0 && start > 0) break
-      if (positionAt(bytes, at) <= n) return found
-      found = start + at
+    const bytes = await file.read(start, end + POSITION_BYTES)
+    for (let offset = end - start; offset > 0; ) {
+      offset = offset < 2 ? 0 : bytes.lastIndexOf(NEWLINE, offset - 2) + 1
+      if (offset === 0 && start > 0) break
+      if (positionAt(bytes, offset) <= n) return firstLaterOffset
+      firstLaterOffset = start + offset
     }
     // The line that ends just before `start` is not known to end there, so the next chunk has that byte too.
     end = start === 0 ? 0 : start + 1
   }
-  return found
+  return firstLaterOffset
 }

@@ -1,4 +1,8 @@
-/** Where a snapshot's files are: in `archive/` once it counts, and in a staging folder `private/cut-<k>/` before. */
+/**
+ * The paths of a snapshot's files, which are the result of a compaction. Compactions are numbered. The files of
+ * compaction k are first written to the staging folder `private/cut-<k>/`, and are moved to `archive/` when the server
+ * switches to that snapshot.
+ */
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ARCHIVE } from '../../compaction/manifest.ts'
@@ -8,24 +12,25 @@ import { privateFolder } from '../../platform/disk/private-folder.ts'
 export const archiveFolder = (directory: string): string => join(directory, ARCHIVE)
 export const archivePath = (directory: string, name: string): string => join(directory, ARCHIVE, name)
 
-export const stagingFolder = (directory: string, cut: number): string => join(privateFolder(directory), `cut-${cut}`)
+export const stagingFolder = (directory: string, compaction: number): string =>
+  join(privateFolder(directory), `cut-${compaction}`)
 
 export const LIVE_ENDING = '.live'
-/** The next live file of a log. */
-export const stagedLivePath = (directory: string, cut: number, log: string): string =>
-  join(stagingFolder(directory, cut), log + LIVE_ENDING)
+/** The file that will replace `<log>.jsonl` at the switch. */
+export const stagedLivePath = (directory: string, compaction: number, log: string): string =>
+  join(stagingFolder(directory, compaction), log + LIVE_ENDING)
 
-/** While this file exists, private files may hold lines that were erased. */
+/** While this file exists, private files such as the journal may contain erased lines, and must be purged of them. */
 export const uncleanPath = (directory: string): string => join(privateFolder(directory), 'unclean')
 
 export async function stagingFolders(directory: string): Promise<string[]> {
-  const inside = privateFolder(directory)
-  const names = await readdir(inside).catch(ifMissing([]))
-  return names.filter((name) => /^cut-\d+$/.test(name)).map((name) => join(inside, name))
+  const privatePath = privateFolder(directory)
+  const names = await readdir(privatePath).catch(ifMissing([]))
+  return names.filter((name) => /^cut-\d+$/.test(name)).map((name) => join(privatePath, name))
 }
 
 /** Deletes all staging folders, except that of one compaction. */
-export async function clearStaging(directory: string, except = 0): Promise<void> {
+export async function clearStaging(directory: string, keptCompaction = 0): Promise<void> {
   for (const folder of await stagingFolders(directory))
-    if (folder !== stagingFolder(directory, except)) await rm(folder, { recursive: true, force: true })
+    if (folder !== stagingFolder(directory, keptCompaction)) await rm(folder, { recursive: true, force: true })
 }

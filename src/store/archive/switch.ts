@@ -1,14 +1,19 @@
 /**
- * Switches a running server to a snapshot whose files are staged. The engine's checkpoint is the commit.
+ * Switches a running server to a new snapshot, the result of a compaction, so that a crash leaves either the old
+ * snapshot or the new one. The snapshot's files have been built or downloaded into a staging folder. `prepare` moves
+ * its segments (unchanging files of older lines) into `archive/`, and makes new live files, to which lines will be
+ * appended. `activate` lets readers and writers use the new files. `commit` writes the checkpoint that names the
+ * snapshot, renames the live files into place, and deletes the old files.
  *
  * - W1: Before the commit, nothing that the old checkpoint names is changed or deleted, and the files of the new
  *   snapshot are durable under names that a start finds.
- * - W2: After it, a live file in the snapshot's staging folder counts, not the one at the top. A start renames it
- *   first.
- * - W3: Files are deleted or shortened only when those renames are durable: a segment may be a link to an old live
- *   file.
+ * - W2: After the commit, a live file in the snapshot's staging folder counts, not the one at the top of the directory.
+ *   A start renames it first.
+ * - W3: Files are deleted or truncated only when those renames are durable, because a segment may be a hard link to an
+ *   old live file.
  * - W4: Segments and live files change for readers in one tick, so no line is missing or doubled.
- * - W5: `private/unclean` is durable before a commit that completes an erasure.
+ * - W5: If the snapshot completes an erasure, the file `private/unclean` is durable before the commit. It says that
+ *   private files, such as the journal, must still be purged of the erased lines.
  */
 import { existsSync } from 'node:fs'
 import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat, truncate } from 'node:fs/promises'
@@ -32,17 +37,18 @@ import {
 } from './paths.ts'
 
 export class Switch {
+  /** The new snapshot's manifest. */
   readonly stored: StoredManifest
   readonly #archive: Archive
   readonly #files: PublicFiles
-  readonly #copies: LiveCopy[] = []
-  readonly #erases: boolean
+  readonly #liveCopies: LiveCopy[] = []
+  readonly #completesErasure: boolean
 
   private constructor(archive: Archive, files: PublicFiles, stored: StoredManifest) {
     this.stored = stored
     this.#archive = archive
     this.#files = files
-    this.#erases = stored.manifest.erasedAt > (archive.manifest?.erasedAt ?? 0)
+    this.#completesErasure = stored.manifest.erasedAt > (archive.manifest?.erasedAt ?? 0)
   }
 
   /**
@@ -60,7 +66,7 @@ export class Switch {
     const prepared = new Switch(archive, files, stored)
     try {
       await prepared.#copyLiveFiles(signal)
-      await moveIn(archive, stored)
+      await moveIntoArchive(archive, stored)
     } catch (error) {
       prepared.abandon()
       throw error
@@ -68,9 +74,12 @@ export class Switch {
     return prepared
   }
 
-  /** W4. The server must have all lines up to the compaction, or add none of them any more. */
+  /**
+   * Changes segments and live files in one tick (W4). The server must have all lines up to the compaction, or must not
+   * append any of them later.
+   */
   enter(): void {
-    for (const copy of this.#copies) copy.enter()
+    for (const copy of this.#liveCopies) copy.enter()
     this.#archive.adopt(this.stored)
     this.#files.indexArchive()
     this.#archive.isSwitching = true
@@ -79,7 +88,7 @@ export class Switch {
   /** @param write writes the checkpoint that names the snapshot, durably. The live files must be durable up to it. */
   async commit(write: () => Promise<void>, onFull: () => void): Promise<void> {
     const { directory } = this.#archive
-    if (this.#erases) await retryWhenFull(() => markUnclean(directory), onFull)
+    if (this.#completesErasure) await retryWhenFull(() => markPurgeDue(directory), onFull)
     await write()
     await retryWhenFull(() => placeLiveFiles(directory, this.stored), onFull)
     this.#files.settle()
@@ -87,37 +96,39 @@ export class Switch {
     this.#archive.isSwitching = false
   }
 
-  /** Gives up a switch that was not entered. */
+  /** Gives up a switch that was not activated. */
   abandon(): void {
-    for (const copy of this.#copies) copy.abandon()
+    for (const copy of this.#liveCopies) copy.abandon()
   }
 
   async #copyLiveFiles(signal?: AbortSignal): Promise<void> {
     const { directory } = this.#archive
-    const { cut, manifest } = this.stored
-    const folder = stagingFolder(directory, cut)
+    const { cut: compaction, manifest } = this.stored
+    const folder = stagingFolder(directory, compaction)
     await mkdir(folder, { recursive: true })
-    const moving = logsToMove(this.#archive, manifest, (log) => this.#files.find(log))
-    // W2: the server may have caught up with a head since it was fetched.
-    for (const log of await stagedLogs(folder)) if (!moving.includes(log)) await rm(stagedLivePath(directory, cut, log))
-    for (const log of moving) {
+    const logsWithNewFile = logsToMove(this.#archive, manifest, (log) => this.#files.find(log))
+    // The server may have caught up since a live file was downloaded. That file must go, or it would count (W2).
+    for (const log of await stagedLogs(folder))
+      if (!logsWithNewFile.includes(log)) await rm(stagedLivePath(directory, compaction, log))
+    for (const log of logsWithNewFile) {
       const copy = new LiveCopy(this.#files, log, manifest.position)
-      this.#copies.push(copy)
-      await copy.fill(stagedLivePath(directory, cut, log), archivedOf(manifest, log), signal)
+      this.#liveCopies.push(copy)
+      await copy.fill(stagedLivePath(directory, compaction, log), archivedOf(manifest, log), signal)
     }
     await syncPath(folder)
     await syncPath(privateFolder(directory))
   }
 }
 
-/** W1. Equal names have equal bytes, so nothing that the old manifest names is replaced. */
-async function moveIn(archive: Archive, { cut, manifest, bytes }: StoredManifest): Promise<void> {
+/** Files with equal names have equal bytes, so nothing that the old manifest names is replaced (W1). */
+async function moveIntoArchive(archive: Archive, { cut: compaction, manifest, bytes }: StoredManifest): Promise<void> {
   const { directory } = archive
-  const lengths = [...filesOf(manifest)].map(([name, stated]): [string, number] => [name, stated.bytes])
+  const lengths = [...filesOf(manifest)].map(([name, checksums]): [string, number] => [name, checksums.bytes])
   await mkdir(archiveFolder(directory), { recursive: true })
-  for (const [name, length] of [...lengths, [manifestName(cut), bytes.length] as const]) {
+  for (const [name, length] of [...lengths, [manifestName(compaction), bytes.length] as const]) {
     if (archive.stated.has(name)) continue
-    const [from, to] = [join(stagingFolder(directory, cut), name), archivePath(directory, name)]
+    const from = join(stagingFolder(directory, compaction), name)
+    const to = archivePath(directory, name)
     if (existsSync(from)) await rename(from, to)
     const size = (await stat(to).catch(ifMissing(null)))?.size ?? -1
     if (size < length) throw new Error(`${name} is not staged`)
@@ -126,7 +137,7 @@ async function moveIn(archive: Archive, { cut, manifest, bytes }: StoredManifest
   await syncPath(directory)
 }
 
-async function markUnclean(directory: string): Promise<void> {
+async function markPurgeDue(directory: string): Promise<void> {
   await (await open(uncleanPath(directory), 'w')).close()
   await syncPath(privateFolder(directory))
 }
@@ -136,7 +147,10 @@ async function stagedLogs(folder: string): Promise<string[]> {
   return names.filter((name) => name.endsWith(LIVE_ENDING)).map((name) => name.slice(0, -LIVE_ENDING.length))
 }
 
-/** W2. A start calls this with the checkpoint's snapshot, before it looks at the public files. */
+/**
+ * Renames the staged live files of a committed snapshot into place (W2). A start calls this with the checkpoint's
+ * snapshot, before it looks at the log files.
+ */
 export async function placeLiveFiles(directory: string, snapshot: SnapshotId | null | undefined): Promise<void> {
   if (snapshot == null) return
   const folder = stagingFolder(directory, snapshot.cut)
@@ -150,27 +164,28 @@ export async function placeLiveFiles(directory: string, snapshot: SnapshotId | n
 }
 
 /**
- * W3. Deletes the staging folders and the files of other snapshots, and shortens the segments that are links to longer
- * files. A start calls this when it has found the directory whole. Files with other names are left alone.
+ * Deletes the staging folders and the files of other snapshots, and truncates the segments that are links to longer
+ * files. The live files must be durably in place (W3). A start calls this when it has found the directory intact. Files
+ * with names that no snapshot can have are left alone.
  */
 export async function tidyArchive(archive: Archive): Promise<void> {
   const { directory, base: snapshot } = archive
   const folder = archiveFolder(directory)
   const names = await readdir(folder).catch(ifMissing(null))
-  const others = (names ?? []).filter((name) => isArchiveName(name) && archive.readable(name) === null)
-  for (const name of others) await rm(archivePath(directory, name), { force: true })
-  if (others.length > 0) await syncPath(folder)
+  const obsoleteNames = (names ?? []).filter((name) => isArchiveName(name) && archive.readable(name) === null)
+  for (const name of obsoleteNames) await rm(archivePath(directory, name), { force: true })
+  if (obsoleteNames.length > 0) await syncPath(folder)
   if (snapshot === null) {
     // A symbolic link is the operator's, and stays.
-    if (names?.length === others.length && (await lstat(folder)).isDirectory()) await rmdir(folder)
+    if (names?.length === obsoleteNames.length && (await lstat(folder)).isDirectory()) await rmdir(folder)
   } else if (existsSync(stagingFolder(directory, snapshot.cut)))
-    for (const [name, { bytes }] of archive.stated) await shorten(archivePath(directory, name), bytes)
+    for (const [name, { bytes }] of archive.stated) await truncateIfLonger(archivePath(directory, name), bytes)
   await clearStaging(directory)
 }
 
-async function shorten(path: string, bytes: number): Promise<void> {
-  const found = await stat(path).catch(ifMissing(null))
-  if (!found?.isFile() || found.size <= bytes) return
+async function truncateIfLonger(path: string, bytes: number): Promise<void> {
+  const stats = await stat(path).catch(ifMissing(null))
+  if (!stats?.isFile() || stats.size <= bytes) return
   await truncate(path, bytes)
   await syncPath(path)
 }

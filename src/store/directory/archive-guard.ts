@@ -1,6 +1,9 @@
 /**
- * Finds and repairs damage in `archive/` while the server runs. Each file is read once, slowly, and again when its
- * inode, length or time of change is another, or when a read has found damage in it. G2 and G4 of guard.ts hold.
+ * Finds and repairs damage in the folder `archive/` while the server runs. That folder contains the snapshot of the
+ * last compaction: unchanging files, and a manifest with their checksums. Each file is read once, slowly, and again
+ * when its inode, length or time of change differs, or when a query has found damage in it. A damaged file is rebuilt
+ * from its good blocks and from other servers. As for the files that guard.ts watches, every block of a repair must
+ * match its checksum (G2), and the damaged copy is kept for a person to examine (G4).
  */
 import { existsSync, lstatSync, mkdirSync, renameSync, type Stats } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
@@ -20,11 +23,11 @@ import type { CheckedFiles } from './checked.ts'
 import { type MendOptions, mendedPath } from './mend.ts'
 import type { Scrub } from './scrub.ts'
 
-/** So many files are looked at in one turn, which takes about a millisecond. */
-const FILES_PER_LOOK = 200
+/** The metadata of this many files is checked in one round, which takes about a millisecond. */
+const FILES_PER_ROUND = 200
 
 export type ArchiveGuard = {
-  /** Looks at the next files, or at all. Resolves when what was found is repaired, or cannot be repaired now. */
+  /** Checks the next files, or all. Resolves when the damage that was found is repaired, or cannot be repaired now. */
   look(isAll?: boolean): Promise<void>
   /** Resolves when nothing is running. The signal must be aborted. */
   ended(): Promise<unknown>
@@ -32,113 +35,124 @@ export type ArchiveGuard = {
 
 export type ArchiveWatch = {
   signal: AbortSignal
+  /** The files that are known to be intact from earlier runs. */
   checked: CheckedFiles
+  /** Reads such files once more, much later and slowly. */
   scrub: Scrub
-  /** Whether files may be repaired: the server's folder is still its own, and no switch is under way. */
+  /** Whether files may be repaired: the server's folder is still its own, and it is not switching to a new snapshot. */
   isSettled(): boolean
   withSource<T>(work: (source: RepairSource) => Promise<T>): Promise<T>
 }
 
-const stampOf = (found: Stats | undefined): string => (found ? `${found.ino} ${found.size} ${found.ctimeMs}` : '')
+const fingerprintOf = (stats: Stats | undefined): string => (stats ? `${stats.ino} ${stats.size} ${stats.ctimeMs}` : '')
 
 export function guardArchive(options: MendOptions, archive: Archive, watch: ArchiveWatch): ArchiveGuard {
   const { directory, logger, changes } = options
   const { signal, checked, scrub } = watch
-  const signs = new Map<string, string>()
-  const unread = new Set<string>()
+  const fingerprints = new Map<string, string>()
+  const neverRead = new Set<string>()
   /** What is wrong with each damaged file. */
   const damaged = new Map<string, string>()
-  let [names, cut, turn] = [[] as string[], 0, 0]
+  /** The files of the snapshot of this compaction, and which of them is checked next. */
+  let names: string[] = []
+  let compaction = 0
+  let nextIndex = 0
   let checking: Promise<void> | null = null
   let reading: Promise<void> | null = null
-  let failure = ''
-  const isKept = (name: string): boolean => archive.readable(name) !== null
+  let lastFailure = ''
+  const isInSnapshot = (name: string): boolean => archive.readable(name) !== null
   const statOf = (name: string): Stats | undefined => lstatSync(archivePath(directory, name), { throwIfNoEntry: false })
-  const warn = ({ message }: Error): void => {
-    if (message !== failure) logger.error(`${archiveFolder(directory)} cannot be checked or repaired yet: ${message}`)
-    failure = message
+  const logFailure = ({ message }: Error): void => {
+    if (message !== lastFailure)
+      logger.error(`${archiveFolder(directory)} cannot be checked or repaired yet: ${message}`)
+    lastFailure = message
   }
 
-  const found = (name: string, text: string): void => {
-    if (damaged.has(name) || !isKept(name)) return
+  const reportDamage = (name: string, text: string): void => {
+    if (damaged.has(name) || !isInSnapshot(name)) return
     damaged.set(name, text)
     checked.delete(name)
     changes.found(shownName(name), text)
     logger.warn(`${text}. Repairing it`)
   }
 
-  const lookAt = (name: string): void => {
-    const now = statOf(name)
-    const before = signs.get(name)
-    if (stampOf(now) === before) return
-    signs.set(name, stampOf(now))
+  const checkMetadata = (name: string): void => {
+    const stats = statOf(name)
+    const previous = fingerprints.get(name)
+    if (fingerprintOf(stats) === previous) return
+    fingerprints.set(name, fingerprintOf(stats))
     const { length } = archive.readable(name)!
-    if (now === undefined) found(name, `${shownName(name)} is missing`)
-    else if (now.size !== length) found(name, `${shownName(name)} has ${now.size} bytes instead of ${length}`)
-    else if (before === undefined && checked.has(name, now)) scrub.add(() => archive.readable(name), length)
-    else (before === undefined ? unread : archive.suspects).add(name)
+    if (stats === undefined) reportDamage(name, `${shownName(name)} is missing`)
+    else if (stats.size !== length)
+      reportDamage(name, `${shownName(name)} has ${stats.size} bytes instead of ${length}`)
+    else if (previous === undefined && checked.has(name, stats)) scrub.add(() => archive.readable(name), length)
+    else (previous === undefined ? neverRead : archive.suspects).add(name)
   }
 
-  const read = async (name: string): Promise<void> => {
+  const verify = async (name: string): Promise<void> => {
     const file = archive.readable(name)
     if (file === null || damaged.has(name)) return
+    // Only the manifest has no checksums of blocks. Its correct bytes are in memory.
     if (!archive.stated.has(name)) {
       const stored = await readAt(archivePath(directory, name), 0, file.length)
-      if (!stored.equals(await file.read(0, file.length))) found(name, `${shownName(name)} was changed`)
+      if (!stored.equals(await file.read(0, file.length))) reportDamage(name, `${shownName(name)} was changed`)
       return
     }
     const stats = statOf(name)
     await readRest(() => file, file.length, signal).catch((error: Error) => {
-      if (error instanceof DamageError) found(name, error.message)
+      if (error instanceof DamageError) reportDamage(name, error.message)
       else if (!(error instanceof MovedError)) throw error
     })
     if (stats !== undefined && !damaged.has(name) && !signal.aborted) checked.add(name, stats)
   }
 
-  const readAll = async (queue: Set<string>): Promise<void> => {
+  const verifyAll = async (queue: Set<string>): Promise<void> => {
     for (const name of queue) {
       if (signal.aborted) return
-      await read(name).finally(() => queue.delete(name))
+      await verify(name).finally(() => queue.delete(name))
     }
   }
 
   const repair = async (name: string): Promise<void> => {
-    const [path, mended] = [archivePath(directory, name), mendedPath(directory, name)]
-    const stated = archive.stated.get(name)
+    const path = archivePath(directory, name)
+    const repairCopy = mendedPath(directory, name)
+    const checksums = archive.stated.get(name)
     let donor = 'this server'
-    if (stated === undefined) await writeFile(mended, await archive.readable(name)!.read(0, Infinity), { flush: true })
+    if (checksums === undefined)
+      await writeFile(repairCopy, await archive.readable(name)!.read(0, Infinity), { flush: true })
     else {
-      const isWhole = await watch.withSource((source) => {
+      const isComplete = await watch.withSource((source) => {
         const onBytes = (): void => {
           donor = source.name
           changes.advanced(shownName(name))
         }
-        return assemble(mended, wantedFile(name, stated, [path]), { source, signal, onBytes })
+        return assemble(repairCopy, wantedFile(name, checksums, [path]), { source, signal, onBytes })
       })
-      if (!isWhole) return signal.aborted ? undefined : changes.stuck(shownName(name))
+      if (!isComplete) return signal.aborted ? undefined : changes.stuck(shownName(name))
     }
     const aside = statOf(name) === undefined ? null : await makeAside(directory)
-    // Nothing is awaited until the file is in its place, so a switch cannot have removed it meanwhile (K8).
-    if (!isKept(name) || !watch.isSettled() || !existsSync(mended)) return
+    // Nothing is awaited until the file is in place, so the repair cannot bring back a file that a new snapshot has
+    // removed, with its erased lines (K8).
+    if (!isInSnapshot(name) || !watch.isSettled() || !existsSync(repairCopy)) return
     mkdirSync(archiveFolder(directory), { recursive: true })
     if (aside !== null) renameSync(path, join(aside, asideName(name)))
-    renameSync(mended, path)
-    signs.set(name, stampOf(statOf(name)))
+    renameSync(repairCopy, path)
+    fingerprints.set(name, fingerprintOf(statOf(name)))
     damaged.delete(name)
     archive.suspects.delete(name)
     if (aside !== null) await syncPath(aside)
     for (const folder of [archiveFolder(directory), directory]) await syncPath(folder)
     changes.repaired(shownName(name))
-    const kept = aside === null ? '' : `; the changed file is kept in ${aside}`
-    logger.warn(`${shownName(name)} was repaired with bytes from ${donor}${kept}`)
+    const asideNote = aside === null ? '' : `; the changed file is kept in ${aside}`
+    logger.warn(`${shownName(name)} was repaired with bytes from ${donor}${asideNote}`)
   }
 
-  const check = async (): Promise<void> => {
-    await readAll(archive.suspects)
+  const verifyAndRepair = async (): Promise<void> => {
+    await verifyAll(archive.suspects)
     for (const name of [...damaged.keys()]) {
       if (signal.aborted) return
-      if (isKept(name) && watch.isSettled()) await repair(name).catch(warn)
-      if (isKept(name) || !damaged.delete(name)) continue
+      if (isInSnapshot(name) && watch.isSettled()) await repair(name).catch(logFailure)
+      if (isInSnapshot(name) || !damaged.delete(name)) continue
       await rm(mendedPath(directory, name), { force: true })
       changes.repaired(shownName(name))
     }
@@ -149,24 +163,24 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
       if (isAll) await checking
       const snapshot = archive.base
       if (snapshot === null || signal.aborted || !watch.isSettled()) return
-      if (snapshot.cut !== cut) {
-        cut = snapshot.cut
-        names = [manifestName(cut), ...archive.stated.keys()]
-        for (const name of signs.keys()) if (!isKept(name)) signs.delete(name)
+      if (snapshot.cut !== compaction) {
+        compaction = snapshot.cut
+        names = [manifestName(compaction), ...archive.stated.keys()]
+        for (const name of fingerprints.keys()) if (!isInSnapshot(name)) fingerprints.delete(name)
       }
       try {
-        for (let left = Math.min(names.length, isAll ? Infinity : FILES_PER_LOOK); left > 0; left--)
-          lookAt(names[turn++ % names.length]!)
+        for (let remaining = Math.min(names.length, isAll ? Infinity : FILES_PER_ROUND); remaining > 0; remaining--)
+          checkMetadata(names[nextIndex++ % names.length]!)
       } catch (error) {
-        warn(error as Error)
+        logFailure(error as Error)
       }
-      reading ??= readAll(unread)
-        .catch(warn)
+      reading ??= verifyAll(neverRead)
+        .catch(logFailure)
         .finally(() => {
           reading = null
         })
-      checking ??= check()
-        .catch(warn)
+      checking ??= verifyAndRepair()
+        .catch(logFailure)
         .finally(() => {
           checking = null
         })

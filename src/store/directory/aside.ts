@@ -1,4 +1,7 @@
-/** Sets files aside in a folder `private/damaged-<time>`, where a person can examine them. */
+/**
+ * Sets damaged or misplaced files aside instead of deleting them. They are moved to a folder `private/damaged-<time>`
+ * in the server's directory, where a person can examine them. No server reads them again.
+ */
 import { mkdir, readdir, rename } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { syncPath } from '../../platform/disk/atomic.ts'
@@ -7,23 +10,23 @@ import { privateFolder } from '../../platform/disk/private-folder.ts'
 
 export const isAside = (name: string): boolean => name.startsWith('damaged-')
 
-/** The name of a file that is set aside. Only public files end in `.jsonl`. */
+/** The name of a file that is set aside. The ending `.jsonl` is reserved for the log files that are in use. */
 export const asideName = (name: string): string => (name.endsWith('.jsonl') ? `${name}.damaged` : name)
 
-/** Makes such a folder in a server's directory. */
+/** Makes a new folder `private/damaged-<time>` in a server's directory. @returns its path */
 export async function makeAside(directory: string): Promise<string> {
-  const aside = join(privateFolder(directory), `damaged-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`)
-  await mkdir(aside, { recursive: true })
+  const asideFolder = join(privateFolder(directory), `damaged-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`)
+  await mkdir(asideFolder, { recursive: true })
   await syncPath(privateFolder(directory))
-  return aside
+  return asideFolder
 }
 
 /** Moves files of a server's directory into a new folder, durably. @returns that folder */
 export async function moveAside(directory: string, paths: readonly string[]): Promise<string> {
-  const aside = await makeAside(directory)
-  for (const path of paths) await rename(path, join(aside, asideName(basename(path))))
-  for (const folder of new Set([aside, ...paths.map(dirname)])) await syncPath(folder)
-  return aside
+  const asideFolder = await makeAside(directory)
+  for (const path of paths) await rename(path, join(asideFolder, asideName(basename(path))))
+  for (const folder of new Set([asideFolder, ...paths.map(dirname)])) await syncPath(folder)
+  return asideFolder
 }
 
 /** The paths of a folder's files, without locks and without what is set aside already. A missing folder has none. */

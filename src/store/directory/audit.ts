@@ -1,4 +1,10 @@
-/** Compares the public files in a data directory with their servers' checkpoints, for tools. It changes nothing. */
+/**
+ * Finds files in servers' folders that differ from what the servers wrote, for `compasso verify` and `doctor`. Live
+ * files, to which a server appends, are compared with the checksums in its last checkpoint. The files in `archive/`,
+ * the snapshot of the last compaction, are compared with that snapshot's manifest. For each changed file, the other
+ * folders are searched for good copies of its blocks, to tell whether data is lost. Nothing is written, and the servers
+ * may be running.
+ */
 import { ARCHIVE, archivedOf, filesOf, isArchiveName, manifestName } from '../../compaction/manifest.ts'
 import { BLOCK_BYTES, BlockSums, type Checksummed } from '../../core/records/sums.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
@@ -8,11 +14,11 @@ import { archiveNames, type Folder, manifestBytes, readRight, serversIn, steadil
 
 const CHUNK_BYTES = 256 * BLOCK_BYTES
 
-/** A file that does not hold what its server wrote. */
+/** A file that does not contain what its server wrote. */
 export type ChangedFile = {
   /** The name of the server's folder. */
   server: string
-  /** Empty for a manifest, a snapshot and a stray file. */
+  /** Empty for a manifest, a snapshot's state file and a stray file. */
   log: string
   /** Its path in the folder. Only a file of the archive has this. */
   file?: string
@@ -25,7 +31,8 @@ export type ChangedFile = {
 
 export const fileOf = ({ log, file }: ChangedFile): string => file ?? `${log}.jsonl`
 
-type Result = 'whole' | 'changed' | 'lost'
+/** `whole`: the file is intact. `changed`: other copies have the blocks that are wrong in it. `lost`: they do not. */
+type Verdict = 'whole' | 'changed' | 'lost'
 
 /**
  * @param servers the folders to check; all others are only searched for good copies
@@ -36,30 +43,30 @@ export async function findChangedFiles(
   servers: readonly string[],
   lastBytes: number = Number.POSITIVE_INFINITY,
 ): Promise<ChangedFile[]> {
-  // A segment never changes, so one that was whole is not read again after a switch.
-  const whole = new Set<string>()
-  const examine = async (all: readonly Folder[]): Promise<ChangedFile[]> => {
+  // A file of the archive never changes, so an intact one is not read again if the examination is repeated.
+  const intactPaths = new Set<string>()
+  const examine = async (folders: readonly Folder[]): Promise<ChangedFile[]> => {
     const changed: ChangedFile[] = []
-    for (const folder of all.filter(({ server }) => servers.includes(server))) {
-      const others = all.filter((other) => other !== folder)
+    for (const folder of folders.filter(({ server }) => servers.includes(server))) {
+      const others = folders.filter((other) => other !== folder)
       changed.push(...(await checkLive(folder, others, lastBytes)), ...(await checkManifest(folder)))
-      changed.push(...(await checkArchive(folder, others, lastBytes, whole)), ...findStrays(folder))
+      changed.push(...(await checkArchive(folder, others, lastBytes, intactPaths)), ...findStrays(folder))
     }
     return changed
   }
   return steadily(dataDir, await serversIn(dataDir), examine, (changed) => changed.length === 0)
 }
 
-/** A server with a newer snapshot makes up for what is lost: the others fetch that snapshot. */
+/** Missing bytes are no loss if another server has a newer snapshot, because this server will fetch that snapshot. */
 const isLostFor = ({ snapshotId }: Folder, others: readonly Folder[]): boolean =>
   !others.some((other) => other.manifest !== null && other.manifest.cut > (snapshotId?.cut ?? 0))
 
 async function checkLive(folder: Folder, others: readonly Folder[], lastBytes: number): Promise<ChangedFile[]> {
   const changed: ChangedFile[] = []
-  for (const [log, state] of Object.entries(folder.stated)) {
+  for (const [log, state] of Object.entries(folder.liveFileStates)) {
     if (!isLogName(log) || !('sums' in state)) continue
     const paths = [folder, ...others].map(({ live, path }) => live.get(log)?.path ?? publicPath(path, log))
-    const result = await check(paths, folder.live.get(log)?.bytes ?? 0, state, lastBytes)
+    const result = await checkCopies(paths, folder.live.get(log)?.bytes ?? 0, state, lastBytes)
     if (result === 'whole') continue
     changed.push({ server: folder.server, log, isLost: result === 'lost' && isLostFor(folder, others) })
   }
@@ -81,19 +88,24 @@ async function checkArchive(
   folder: Folder,
   others: readonly Folder[],
   lastBytes: number,
-  whole: Set<string>,
+  intactPaths: Set<string>,
 ): Promise<ChangedFile[]> {
   const { server, manifest, archive, isStaging } = folder
   const changed: ChangedFile[] = []
-  for (const [name, stated] of manifest === null ? [] : filesOf(manifest)) {
+  for (const [name, checksums] of manifest === null ? [] : filesOf(manifest)) {
     const file = `${ARCHIVE}/${name}`
-    if (whole.has(`${server}/${file}`)) continue
+    if (intactPaths.has(`${server}/${file}`)) continue
     const log = name.endsWith('.jsonl') ? name.slice(0, name.indexOf('.')) : ''
-    const isLast = log === '' || archivedOf(manifest, log).pieces.at(-1)?.name === name
+    const isNewestOfLog = log === '' || archivedOf(manifest, log).pieces.at(-1)?.name === name
     const size = archive.get(name)?.bytes ?? 0
     const paths = [folder, ...others].map(({ path }) => `${path}/${file}`)
-    const result = await check(paths, size, stated, isLast || lastBytes === Number.POSITIVE_INFINITY ? lastBytes : 0)
-    if (result === 'whole' && (size === stated.bytes || isStaging)) whole.add(`${server}/${file}`)
+    const result = await checkCopies(
+      paths,
+      size,
+      checksums,
+      isNewestOfLog || lastBytes === Number.POSITIVE_INFINITY ? lastBytes : 0,
+    )
+    if (result === 'whole' && (size === checksums.bytes || isStaging)) intactPaths.add(`${server}/${file}`)
     else {
       const isLost = result === 'lost' && isLostFor(folder, others)
       changed.push({ server, log, file, isLost, ...(!archive.has(name) && { isMissing: true }) })
@@ -113,12 +125,17 @@ function findStrays(folder: Folder): ChangedFile[] {
 }
 
 /** @param paths the file, and then its other copies */
-async function check(paths: readonly string[], size: number, stated: Checksummed, lastBytes: number): Promise<Result> {
-  const sums = BlockSums.from(stated).snapshot()
+async function checkCopies(
+  paths: readonly string[],
+  size: number,
+  checksums: Checksummed,
+  lastBytes: number,
+): Promise<Verdict> {
+  const sums = BlockSums.from(checksums).snapshot()
   const from = size < sums.length ? 0 : Math.max(0, sums.length - lastBytes)
   let isChanged = false
-  for (let at = from - (from % BLOCK_BYTES); at < sums.length; at += CHUNK_BYTES) {
-    const read = await readRight(paths, sums, at, Math.min(at + CHUNK_BYTES, sums.length))
+  for (let offset = from - (from % BLOCK_BYTES); offset < sums.length; offset += CHUNK_BYTES) {
+    const read = await readRight(paths, sums, offset, Math.min(offset + CHUNK_BYTES, sums.length))
     if (read === null) return 'lost'
     isChanged ||= read.isChanged
   }

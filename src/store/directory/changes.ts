@@ -1,4 +1,9 @@
-/** Remembers which public files of a server are damaged or were repaired, and says once that a repair cannot go on. */
+/**
+ * Tracks the damaged files of a server, so that its status can report them. A file is `repairing` from when the damage
+ * is found, `lost` if no server has supplied its bytes for a few seconds, and finally `repaired`, which is reported for
+ * five minutes. When a file is lost, one error is logged that tells the operator what to do. A file is named by its
+ * log, or by a path such as `archive/snapshot-3`.
+ */
 
 import type { Logger } from '../../platform/logger/logger.ts'
 import { KEEP_IT } from '../../protocol/advice.ts'
@@ -7,7 +12,7 @@ import { fileName } from '../files/lines.ts'
 
 /** How long the other servers get to start and answer before a file counts as lost. */
 const REPAIR_TIMEOUT_MS = 4000
-const REPORTED_MS = 5 * 60_000
+const REPORT_REPAIRED_MS = 5 * 60_000
 
 export const noGoodCopy = (log: string): string => `no server has a good copy of ${fileName(log)}`
 
@@ -17,6 +22,7 @@ export const wayOut = (): string =>
 
 export type Changes = {
   list(): FileChange[]
+  /** Call this when damage is found. @param text describes the damage */
   found(log: string, text: string): void
   /** Call this after each attempt at which nobody has supplied the next bytes. */
   stuck(log: string): void
@@ -26,29 +32,29 @@ export type Changes = {
 }
 
 export function createChanges(logger: Logger, timeoutMs: number = REPAIR_TIMEOUT_MS): Changes {
-  const changes = new Map<string, FileChange & { since: number; isSaid: boolean }>()
-  const move = (log: string, state: FileChange['state']): void => {
+  const changes = new Map<string, FileChange & { since: number; isLogged: boolean }>()
+  const setState = (log: string, state: FileChange['state']): void => {
     const change = changes.get(log)
     if (change !== undefined && change.state !== 'repaired') Object.assign(change, { state, since: performance.now() })
   }
   return {
     list: () =>
       [...changes.values()]
-        .filter(({ state, since }) => state !== 'repaired' || performance.now() - since < REPORTED_MS)
+        .filter(({ state, since }) => state !== 'repaired' || performance.now() - since < REPORT_REPAIRED_MS)
         .map(({ log, state, text }) => ({ log, state, text }))
         .sort((a, b) => (a.log < b.log ? -1 : 1)),
     found(log, text) {
       if ((changes.get(log)?.state ?? 'repaired') !== 'repaired') return
-      changes.set(log, { log, text, state: 'repairing', since: performance.now(), isSaid: false })
+      changes.set(log, { log, text, state: 'repairing', since: performance.now(), isLogged: false })
     },
     stuck(log) {
       const change = changes.get(log)
       if (change === undefined || performance.now() - change.since < timeoutMs) return
       change.state = 'lost'
-      if (!change.isSaid) logger.error(`${noGoodCopy(log)}. If a server is down, start it. Otherwise ${wayOut()}`)
-      change.isSaid = true
+      if (!change.isLogged) logger.error(`${noGoodCopy(log)}. If a server is down, start it. Otherwise ${wayOut()}`)
+      change.isLogged = true
     },
-    advanced: (log) => move(log, 'repairing'),
-    repaired: (log) => move(log, 'repaired'),
+    advanced: (log) => setState(log, 'repairing'),
+    repaired: (log) => setState(log, 'repaired'),
   }
 }

@@ -1,6 +1,7 @@
 /**
- * K19: the file `private/checked` lists the files that the guard has found whole, each with its inode, length and time
- * of modification. A start need not read those again. The list only saves work: every read is still compared with the
+ * Keeps the file `private/checked`, which lists the data files that this server has read completely and found intact.
+ * Each entry has the file's inode, length and time of modification. A start need not read such files again, so its
+ * duration does not grow with the history (K19). The list only saves work: every read is still compared with the
  * checksums, and without the list all files are read.
  */
 import { readFileSync, type Stats, statSync, writeFileSync } from 'node:fs'
@@ -23,27 +24,27 @@ export type CheckOptions = {
   checkedAtOnce?: number
 }
 
-/** Not the time of the last change, which a `chown` of the volume renews. */
-type Sign = [inode: number, bytes: number, modifiedAt: number]
-/** By the log of a live file, or the name of a file in `archive/`. */
-type Signs = Map<string, Sign>
+/** It has the time of modification, and not the ctime, which a `chown` of the volume renews. */
+type Fingerprint = [inode: number, bytes: number, modifiedAt: number]
+/** By the name of a log, for its file `<log>.jsonl`, or by the name of a file in `archive/`. */
+type Fingerprints = Map<string, Fingerprint>
 
-const signOf = ({ ino, size, mtimeMs }: Stats): Sign => [ino, size, mtimeMs]
+const fingerprintOf = ({ ino, size, mtimeMs }: Stats): Fingerprint => [ino, size, mtimeMs]
 
-const isUnchanged = (sign: Sign | undefined, now: Stats): boolean =>
-  signOf(now).every((value, at) => value === sign?.[at])
+const isUnchanged = (listed: Fingerprint | undefined, stats: Stats): boolean =>
+  fingerprintOf(stats).every((value, index) => value === listed?.[index])
 
 /** Whether a file is unchanged, or has grown. */
-const isContinued = (sign: Sign | undefined, now: Stats): boolean =>
-  isUnchanged(sign, now) || (sign?.[0] === now.ino && sign[1] < now.size)
+const isUnchangedOrGrown = (listed: Fingerprint | undefined, stats: Stats): boolean =>
+  isUnchanged(listed, stats) || (listed?.[0] === stats.ino && listed[1] < stats.size)
 
 const checkedPath = (directory: string): string => join(privateFolder(directory), 'checked')
 
-function readSigns(directory: string): Signs {
+function readFingerprints(directory: string): Fingerprints {
   try {
     const { format, files } = readChecked(readFileSync(checkedPath(directory), 'utf8')) as {
       format: number
-      files: [string, Sign][]
+      files: [string, Fingerprint][]
     }
     return new Map(format === FORMAT ? files : [])
   } catch {
@@ -54,49 +55,54 @@ function readSigns(directory: string): Signs {
 /** The list of a running server. */
 export class CheckedFiles {
   readonly #options: CheckOptions
-  readonly #signs: Signs
+  readonly #fingerprints: Fingerprints
   #isStored: boolean
-  #isOutdated = false
+  #needsStoring = false
 
   constructor(options: CheckOptions) {
     this.#options = options
-    this.#signs = readSigns(options.directory)
-    this.#isStored = this.#signs.size > 0
+    this.#fingerprints = readFingerprints(options.directory)
+    this.#isStored = this.#fingerprints.size > 0
   }
 
-  has(name: string, now: Stats): boolean {
-    return isUnchanged(this.#signs.get(name), now)
+  has(name: string, stats: Stats): boolean {
+    return isUnchanged(this.#fingerprints.get(name), stats)
   }
 
-  /** @param stats from before the file was found whole */
+  /** Lists a file as intact. @param stats from before the file was read */
   add(name: string, stats: Stats): void {
-    this.#isOutdated ||= !(this.#isStored ? isContinued : isUnchanged)(this.#signs.get(name), stats)
-    this.#signs.set(name, signOf(stats))
+    this.#needsStoring ||= !(this.#isStored ? isUnchangedOrGrown : isUnchanged)(this.#fingerprints.get(name), stats)
+    this.#fingerprints.set(name, fingerprintOf(stats))
   }
 
   delete(name: string): void {
-    if (this.#signs.delete(name)) this.#isOutdated = true
+    if (this.#fingerprints.delete(name)) this.#needsStoring = true
   }
 
-  /** That a live file has grown is stored only at the end. @param exists whether the server still has a file */
-  store(exists: (name: string) => boolean, isLast = false): void {
-    if (!this.#isOutdated && !isLast) return
+  /**
+   * Writes the list if it has changed. That a listed file has merely grown is stored only when the server stops.
+   * @param exists whether the server still has a file
+   */
+  store(exists: (name: string) => boolean, isStopping = false): void {
+    if (!this.#needsStoring && !isStopping) return
     const { directory, checkedAtOnce = CHECKED_AT_ONCE } = this.#options
-    this.#isOutdated = false
-    for (const name of this.#signs.keys()) if (!exists(name)) this.#signs.delete(name)
-    this.#isStored ||= [...this.#signs.values()].reduce((sum, [, bytes]) => sum + bytes, 0) > checkedAtOnce
+    this.#needsStoring = false
+    for (const name of this.#fingerprints.keys()) if (!exists(name)) this.#fingerprints.delete(name)
+    this.#isStored ||= [...this.#fingerprints.values()].reduce((sum, [, bytes]) => sum + bytes, 0) > checkedAtOnce
     if (!this.#isStored) return
-    const files = [...this.#signs].sort(([a], [b]) => (a < b ? -1 : 1))
+    const files = [...this.#fingerprints].sort(([a], [b]) => (a < b ? -1 : 1))
     writeFileSync(checkedPath(directory), showChecked({ format: FORMAT, files }))
   }
 }
 
 /**
- * For a server that would check its live files wholly before it starts.
- * @returns how much of a file to check: only the end, if the file is as it was listed, or has grown since
+ * For a server that would otherwise check its log files completely before it starts.
+ * @returns how many bytes of a log's file to check: only the end, if the file is as it was listed, or has grown since
  */
 export function unlessListed({ directory, checkedAtOnce = CHECKED_AT_ONCE }: CheckOptions): (log: string) => number {
-  const signs = readSigns(directory)
+  const fingerprints = readFingerprints(directory)
   return (log) =>
-    isContinued(signs.get(log), statSync(publicPath(directory, log))) ? checkedAtOnce : Number.POSITIVE_INFINITY
+    isUnchangedOrGrown(fingerprints.get(log), statSync(publicPath(directory, log)))
+      ? checkedAtOnce
+      : Number.POSITIVE_INFINITY
 }

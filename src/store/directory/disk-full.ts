@@ -1,4 +1,9 @@
-/** Watches the free disk space, so that writes can be refused before they are half done (src/server/disk). */
+/**
+ * Watches the free disk space, so that writes can be refused before they are half done. The state is `room` normally,
+ * and `full` when only a reserve is left, which serves to finish open jobs and to compact the files. It is `exhausted`
+ * when little more is left than a compaction needs. The space is read every second, and more often by a busy server
+ * near a limit. src/server/disk decides what is refused in each state.
+ */
 
 import { everySecond } from '../../platform/base/every-second.ts'
 import { readSpace } from '../../platform/disk/space.ts'
@@ -6,10 +11,10 @@ import { measure } from '../../platform/metrics/measure.ts'
 import type { DiskState } from '../../protocol/disk.ts'
 
 /** The fixed part of the reserve, or a twentieth of a small disk. A quarter of it is only for compactions. */
-const LEAST_FREE = 64 << 20
-/** No server writes faster. So a busy one looks again before it can have reached the next limit. */
-const BYTES_PER_MS = 200_000
-const SOONEST_MS = 50
+const FIXED_RESERVE_BYTES = 64 << 20
+/** No server writes faster. So a busy one reads the free space again before it can have reached the next limit. */
+const MAX_WRITE_BYTES_PER_MS = 200_000
+const MIN_INTERVAL_MS = 50
 
 /** The bytes for finishing the open jobs and a compaction that is under way, and those for beginning a compaction. */
 export type SpaceNeeds = { drain: number; compaction: number }
@@ -20,27 +25,30 @@ export type SpaceWatch = {
   /** Also true if it is exhausted. */
   readonly isFull: boolean
   readonly free: number
-  /** The bytes that producers may still fill, which are negative in the reserve. Null if they are not known. */
+  /** The free bytes beyond the reserve; negative if the reserve is in use. Null if they are not known. */
   readonly headroom: number | null
   /** Reads the free space now. It never rejects. */
   look(): Promise<void>
-  /** Call this after each step of the core. */
+  /** Call this after the server has processed an input. It reads the free space if a limit may have been reached. */
   stepDone(): void
-  /** Whether so many bytes may be taken for something that only saves time. */
+  /** Whether this many bytes may be used for something that only saves time, such as a preallocated file. */
   spare(bytes: number): boolean
   /** Call this when a write found the disk full. It counts as exhausted until the next check says otherwise. */
   full(): void
-  /** For the Lab: while this is set, the disk seems to have no free byte. */
+  /** For demonstrations of faults: while this is set, the disk seems to have no free byte. */
   pretendFull(isPretending: boolean): void
   stop(): void
 }
 
-/** F2: below how many free bytes each state holds. Leaving a state takes a little more room than entering it. */
+/**
+ * The numbers of free bytes below which the disk is `full` and `exhausted` (F2). Leaving a state takes a little more
+ * free space than entering it, so that the state does not flap.
+ */
 export function spaceLimits(total: number, { drain, compaction }: SpaceNeeds, state: DiskState) {
-  const least = Math.min(LEAST_FREE, total / 20)
+  const fixedReserve = Math.min(FIXED_RESERVE_BYTES, total / 20)
   return {
-    full: least + compaction + drain + (state === 'room' ? 0 : least / 4),
-    exhausted: least / 4 + compaction + (state === 'exhausted' ? least / 16 : 0),
+    full: fixedReserve + compaction + drain + (state === 'room' ? 0 : fixedReserve / 4),
+    exhausted: fixedReserve / 4 + compaction + (state === 'exhausted' ? fixedReserve / 16 : 0),
   }
 }
 
@@ -52,28 +60,29 @@ export function watchSpace(
   readNeeds: () => Promise<SpaceNeeds> = async () => NO_NEEDS,
 ): SpaceWatch {
   let state: DiskState = 'room'
-  let seemsFull = false
+  let pretendsFull = false
   let free: number | undefined
   let reserve: number | undefined
-  let lookAt = 0
+  let nextReadAt = 0
   measure(() => ({ disk_free_bytes: free, disk_reserve_bytes: reserve, disk_full: Number(state !== 'room') }))
-  const change = (next: DiskState, freeBytes: number): void => {
+  const setState = (next: DiskState, freeBytes: number): void => {
     if (next === state) return
     state = next
     onChange(next, freeBytes)
   }
   const read = async (): Promise<void> => {
-    lookAt = Number.POSITIVE_INFINITY
+    nextReadAt = Number.POSITIVE_INFINITY
     const needs = await readNeeds()
     const space = await readSpace(directory)
     const { full, exhausted } = spaceLimits(space.total, needs, state)
-    free = seemsFull ? 0 : space.free
+    free = pretendsFull ? 0 : space.free
     reserve = Math.round(full)
-    lookAt = performance.now() + Math.max(SOONEST_MS, (free - (free < full ? exhausted : full)) / BYTES_PER_MS)
-    change(free < exhausted ? 'exhausted' : free < full ? 'full' : 'room', free)
+    nextReadAt =
+      performance.now() + Math.max(MIN_INTERVAL_MS, (free - (free < full ? exhausted : full)) / MAX_WRITE_BYTES_PER_MS)
+    setState(free < exhausted ? 'exhausted' : free < full ? 'full' : 'room', free)
   }
   const look = (): Promise<void> => read().catch(onFailure)
-  const headroom = (): number | null => (free === undefined || seemsFull ? null : free - reserve!)
+  const headroom = (): number | null => (free === undefined || pretendsFull ? null : free - reserve!)
   const stop = everySecond(() => void look())
   void look()
   return {
@@ -91,14 +100,14 @@ export function watchSpace(
     },
     look,
     stepDone() {
-      if (performance.now() >= lookAt) void look()
+      if (performance.now() >= nextReadAt) void look()
     },
-    // The last such file may be newer than the last look.
+    // The factor allows for one such file that was made since the free space was last read.
     spare: (bytes) => 2 * bytes <= (headroom() ?? Number.POSITIVE_INFINITY),
-    full: () => change('exhausted', 0),
+    full: () => setState('exhausted', 0),
     pretendFull(isPretending) {
-      seemsFull = isPretending
-      if (isPretending) change('exhausted', 0)
+      pretendsFull = isPretending
+      if (isPretending) setState('exhausted', 0)
       else void look()
     },
     stop,

@@ -1,5 +1,9 @@
 /**
- * The format of `private/server.json`: a server's last checkpoint, and the journal files that must follow it.
+ * Reads and writes the checkpoint file `private/server.json`, and names the other files that say what a directory
+ * contains. A checkpoint is a position in the order of events up to which the log files are fsynced and checksummed.
+ * The file records that position, each log file's length and checksums, the current snapshot (the result of the last
+ * compaction), and the segments of the write-ahead journal that must follow. It is JSON with a CRC-32, and the keys of
+ * `StoredCheckpoint` are its format.
  */
 import { join } from 'node:path'
 import { z } from 'zod'
@@ -21,27 +25,28 @@ import type { Claim } from '../journal/segments.ts'
  * Format 6 is that of a marker (marker.ts), so the next one is 7.
  */
 export const FORMAT = 5
-/** The format of a checkpoint without a snapshot, and of a marker at the first level of rules. */
+/** The format of a checkpoint without a snapshot, and of a marker (marker.ts) at the first feature level. */
 export const PLAIN_FORMAT = 4
 
 export type Saved = {
   format: number
+  /** The number of the server to which the directory belongs. */
   rank: number
   checkpoint: Checkpoint
-  /** The compaction whose manifest says what is in `archive/`, and where the live files begin. */
+  /** The current snapshot, if any. Its manifest says what is in `archive/`, and where each `<log>.jsonl` begins. */
   base?: SnapshotId
   /** The state of each public file at the checkpoint. */
   files: Record<string, FileState>
-  /** The segments that existed when this was written, oldest first. Older segments are not needed. */
+  /** The journal segments that existed when this was written, oldest first. Older segments are not needed. */
   journal: Claim[]
-  /** After a clean stop: the checksum of the file `window`, which holds the id window at the checkpoint. */
+  /** After a clean stop: the checksum of the file `window`, which has the ids of the latest requests (window.ts). */
   window?: number
 }
 
 const count = z.number().int().min(0)
 const sha256 = z.string().regex(/^[0-9a-f]{64}$/)
 export const SNAPSHOT_ID: z.ZodType<SnapshotId> = z.strictObject({ cut: z.int().min(1), sha256 })
-const SAVED = z.strictObject({
+const STORED_CHECKPOINT = z.strictObject({
   format: z.int().min(1).max(FORMAT),
   rank: count,
   checkpoint: z.strictObject({
@@ -63,14 +68,15 @@ const SAVED = z.strictObject({
   window: count.optional(),
 })
 
+/** The checkpoint file of the built-in engine, with which the servers order the events themselves. */
 export const SAVED_FILE = 'server.json'
 export const savedPath = (directory: string): string => join(privateFolder(directory), SAVED_FILE)
 
 /** Replaces `server.json`, durably. */
-export const writeSaved = (directory: string, saved: Saved): Promise<void> =>
-  replaceFile(savedPath(directory), showChecked(saved))
+export const writeSaved = (directory: string, stored: Saved): Promise<void> =>
+  replaceFile(savedPath(directory), showChecked(stored))
 
-/** A directory of the log engine has this file instead. */
+/** The checkpoint file of a server that follows an external log on etcd or RabbitMQ. */
 export const FOLLOWER_FILE = 'log.json'
 export const followerPath = (directory: string): string => join(privateFolder(directory), FOLLOWER_FILE)
 
@@ -80,7 +86,7 @@ export const planPath = (dataDir: string): string => join(dataDir, 'new-log.json
 /** `compasso restore` fills the first of these folders and renames it to the second, which a server then takes. */
 export const restoringPath = (dataDir: string): string => join(dataDir, 'restoring')
 export const restoredPath = (dataDir: string): string => join(dataDir, 'restored')
-/** The rank in its checkpoint until then. */
+/** The rank in the checkpoint of a restored folder that no server has taken yet. */
 export const ANY_RANK = 0
 
 export type CheckpointFile = typeof SAVED_FILE | typeof FOLLOWER_FILE
@@ -101,7 +107,7 @@ export const firstSaved = (rank: number): Saved => ({
 })
 
 /**
- * Reads a `Saved` that `showChecked` wrote.
+ * Parses and validates the text of a checkpoint file.
  * @throws {StartError} if a newer version wrote it
  * @throws an error that says what is wrong with it
  */
@@ -109,7 +115,7 @@ export function readSaved(text: string, path: string): Saved {
   // Early versions kept the services' state in a file `registry.json`, and its digest here.
   const { registry: _, ...value } = readChecked(text) as Partial<Saved> & { registry?: unknown }
   refuseNewer(value.format, path)
-  const result = SAVED.safeParse(value)
+  const result = STORED_CHECKPOINT.safeParse(value)
   if (result.success)
     return { ...(result.data as Saved), format: result.data.base === undefined ? PLAIN_FORMAT : FORMAT }
   const issue = result.error.issues[0]!

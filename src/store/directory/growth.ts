@@ -1,6 +1,8 @@
 /**
- * Gives compaction/growth.ts each line after the snapshot once. Nothing is counted until the scheduler first asks. From
- * then on, the large logs are counted as they are written, and only the lines that this has missed are read.
+ * Tells the compaction scheduler whether a retention policy's size limit may be exceeded. For that, every line that was
+ * written since the last compaction must be passed exactly once to `Growth`, which counts the bytes of each channel.
+ * Nothing is counted until the scheduler first asks. From then on, the large logs are counted as they are written, and
+ * only the byte ranges that this has missed, the "gaps", are read from the files in the background.
  */
 import { asBuffer } from '../../compaction/file-access.ts'
 import { Growth } from '../../compaction/growth.ts'
@@ -14,16 +16,19 @@ const CHUNK_BYTES = 512 * 1024
 
 type Gap = { log: string; start: number; end: number }
 
-/** Serves one snapshot. Each byte from the head of a live file up to its entry in `#ends` is counted or in a gap. */
-class Counter {
+/**
+ * Counts the lines after one compaction. In each file, every byte from the compaction up to the file's entry in
+ * `#seenEnds` has been counted or is in a gap.
+ */
+class GrowthCounter {
   readonly #growth: Growth
   readonly #jobsLog: string
   readonly #files: PublicFiles
   readonly #signal: AbortSignal
-  readonly #ends = new Map<string, number>()
+  readonly #seenEnds = new Map<string, number>()
   readonly #gaps: Gap[] = []
   #isReading = false
-  /** Lines that cannot be read may be anybody's. */
+  /** Lines that cannot be read may belong to any channel, so after a failure every limit counts as exceeded. */
   #hasFailed = false
 
   constructor(catalog: LogCatalog, files: PublicFiles, signal: AbortSignal) {
@@ -37,14 +42,14 @@ class Counter {
     return this.#growth.manifest === this.#files.archive.manifest
   }
 
-  takeWritten(log: string, offset: number, lines: Uint8Array): void {
-    const end = this.#endOf(log)
+  countWritten(log: string, offset: number, lines: Uint8Array): void {
+    const end = this.#seenEndOf(log)
     if (offset < end || !this.#growth.isByChannel(log)) return
     // Lines about jobs are counted in their order, because only the first one of a queue names its channel.
     const mustWait = log === this.#jobsLog && (offset > end || this.#gaps.some((gap) => gap.log === log))
     if (mustWait) return
-    this.#skipTo(log, offset)
-    this.#ends.set(log, offset + lines.length)
+    this.#addGapUpTo(log, offset)
+    this.#seenEnds.set(log, offset + lines.length)
     try {
       this.#growth.add(log, asBuffer(lines))
     } catch {
@@ -58,21 +63,21 @@ class Counter {
     return false
   }
 
-  #endOf(log: string): number {
-    return this.#ends.get(log) ?? archivedOf(this.#growth.manifest, log).head.bytes
+  #seenEndOf(log: string): number {
+    return this.#seenEnds.get(log) ?? archivedOf(this.#growth.manifest, log).head.bytes
   }
 
-  #skipTo(log: string, end: number): void {
-    const start = this.#endOf(log)
+  #addGapUpTo(log: string, end: number): void {
+    const start = this.#seenEndOf(log)
     if (end <= start) return
     this.#gaps.push({ log, start, end })
-    this.#ends.set(log, end)
+    this.#seenEnds.set(log, end)
   }
 
   async #readGaps(): Promise<void> {
     this.#isReading = true
     try {
-      for (const { log, length } of this.#files.readable()) this.#skipTo(log, length)
+      for (const { log, length } of this.#files.readable()) this.#addGapUpTo(log, length)
       while (this.#gaps.length > 0 && this.isCurrent && !this.#signal.aborted) {
         const gap = this.#gaps[0]!
         const lines = await chunkAfter(this.#files.find(gap.log)!, gap, CHUNK_BYTES)
@@ -87,19 +92,19 @@ class Counter {
   }
 }
 
-/** @returns `exceedsLimit` of the scheduler's inputs. It answers by what was counted so far, and reads on meanwhile. */
+/** @returns the scheduler's `exceedsLimit`. It answers by what was counted so far, and starts to read the gaps. */
 export function watchGrowth(
   catalog: LogCatalog,
   files: PublicFiles,
   signal: AbortSignal,
 ): (policies: RetentionPolicies) => boolean {
-  let counter: Counter | null = null
-  const current = (): Counter => {
-    if (!counter?.isCurrent) counter = new Counter(catalog, files, signal)
+  let counter: GrowthCounter | null = null
+  const current = (): GrowthCounter => {
+    if (!counter?.isCurrent) counter = new GrowthCounter(catalog, files, signal)
     return counter
   }
   return (policies) => {
-    files.onWritten ??= (log, offset, lines) => current().takeWritten(log, offset, lines)
+    files.onWritten ??= (log, offset, lines) => current().countWritten(log, offset, lines)
     return current().exceeds(policies)
   }
 }

@@ -1,14 +1,17 @@
 /**
- * Notices when somebody changes a public file under a running server, and repairs it. Both engines use it.
+ * The guard notices when another program changes, replaces or deletes a log file `<log>.jsonl` of a running server, and
+ * repairs the file from its good blocks and from other servers. Once a second it compares each path with the open file,
+ * and rereads files that show a sign of a change. These are called public files, because they are the same on all
+ * servers. archive-guard.ts does the same for the files in `archive/`.
  *
- * - G1: Within seconds, the path of a public file names the open file again, and that holds exactly what was written.
- *   If no source has the bytes, the server says so once, keeps trying, and keeps every later line.
+ * - G1: Within seconds, the path of a public file names the open file again, and that contains exactly what was
+ *   written. If no source has the bytes, the server logs that once, keeps trying, and keeps every later line.
  * - G2: The checksums in memory decide what is right. Every block of a repair matches them, wherever it comes from.
  * - G3: A repair loses no line and doubles none, and a crash during it leaves the old file or the whole new one.
  * - G4: The changed copy is kept aside. A change that leaves the bytes alone is not reported.
  * - G5: An append makes no further system call, and a large file is read again only after a sign of a change.
- * - G6: A switch to a new snapshot ends the check or repair of a file that it replaces. The new file is looked at
- *   afresh once it has its name. archive-guard.ts looks after the segments.
+ * - G6: When a compaction replaces a file, the check or repair of that file ends. The new file is checked afresh once
+ *   it has been renamed into place.
  */
 import { type BigIntStats, type FSWatcher, fstatSync, rmSync, statSync } from 'node:fs'
 import { BLOCK_BYTES } from '../../core/records/sums.ts'
@@ -31,39 +34,40 @@ import { Scrub } from './scrub.ts'
 /** A file up to this size is read whenever its times have changed, which takes about a millisecond. */
 export const SMALL_BYTES = 1 << 20
 const CHUNK_BYTES = 1 << 20
-/** After a large file was read in vain, it rests this many times as long, whatever `touch` does to it. */
+/** After a large file was read and found intact, it is not read again for this many times as long as that took. */
 const REST_FACTOR = 3
-const AGAIN_MS = 500
-const REMEMBERED_LOOKS = 60
+const RETRY_MS = 500
+const MAX_OBSERVATIONS = 60
 /** How long a stop waits for repairs. The whole process has 5 s. */
 const STOP_MS = 1000
 
 export type Guard = {
-  /** Looks at all files now. Resolves when the checks and repairs are done, or after `limitMs`. */
+  /** Checks all files now. Resolves when the checks and repairs are done, or after `limitMs`. */
   look(limitMs: number): Promise<void>
-  /** Looks a last time, because an open file that has lost its name ends with the process. */
+  /** Checks a last time and stops. The bytes of an open file that was deleted would be lost when the process ends. */
   stop(limitMs?: number): Promise<void>
 }
 
-/** The time of a file's last change, and its length, at one look. */
-type Seen = { changedAt: bigint; end: number }
+/** The time of a file's last change, and its length, at one check. */
+type Observation = { changedAt: bigint; end: number }
 
 /** What the guard knows of one file. */
-type Watch = {
+type FileWatch = {
   log: string
   path: string
-  /** Aborted when a switch replaces the file. */
+  /** Aborted when a compaction replaces the file. */
   replaced: AbortSignal
-  /** Aborted then, or when the guard stops. */
-  leaving: AbortController
-  /** Null if the file has not been looked at yet. */
-  seen: Seen | null
-  /** The latest looks at which the file had grown, oldest first. */
-  growth: Seen[]
+  /** Aborted when a compaction replaces the file, or when the guard stops. */
+  cancellation: AbortController
+  /** The last observation; null if the file has not been checked yet. */
+  seen: Observation | null
+  /** The latest observations at which the file had grown, oldest first. */
+  growth: Observation[]
   /** Undefined while the file is small; null if the system cannot report other programs' writes. */
   watcher?: FSWatcher | null | undefined
-  /** Without a watcher, a large file that grows is read in turns, one chunk a second. This is the next one. */
-  turn: number
+  /** Without a watcher, a large file that grows is read one chunk a second. This is the offset of the next chunk. */
+  nextChunkOffset: number
+  /** The time before which the file is not read completely again. */
   restsUntil: number
   /** The check or repair that is running. */
   work: Promise<void> | null
@@ -77,62 +81,63 @@ export function guardFiles(
   archive?: Archive,
 ): Guard {
   const { directory, logger, changes } = options
-  const watches = new Map<string, Watch>()
+  const watches = new Map<string, FileWatch>()
   const stopping = new AbortController()
-  let room: Buffer | undefined
-  let repairs = 0
-  const folder = statSync(directory, { bigint: true }).ino
+  let spareBuffer: Buffer | undefined
+  let activeRepairs = 0
+  const folderInode = statSync(directory, { bigint: true }).ino
   /** A new folder of the same name may belong to another process, so nothing is repaired in it. */
-  const isOwnFolder = (): boolean => statSync(directory, { bigint: true, throwIfNoEntry: false })?.ino === folder
-  const said = new Set<string>()
-  const sayOnce = (text: string): void => {
-    if (!said.has(text)) logger.error(text)
-    said.add(text)
+  const isOwnFolder = (): boolean => statSync(directory, { bigint: true, throwIfNoEntry: false })?.ino === folderInode
+  const loggedErrors = new Set<string>()
+  const logOnce = (text: string): void => {
+    if (!loggedErrors.has(text)) logger.error(text)
+    loggedErrors.add(text)
   }
 
   const withSource = async <T>(work: (source: RepairSource) => Promise<T>): Promise<T> => {
-    repairs++
+    activeRepairs++
     try {
       return await work(source)
     } finally {
-      if (--repairs === 0) source.close()
+      if (--activeRepairs === 0) source.close()
     }
   }
   const isSettled = (): boolean => !archive?.isSwitching && isOwnFolder()
-  const [checked, scrub] = [new CheckedFiles(options), new Scrub()]
-  const storeChecked = (isLast?: boolean): void => {
+  const checked = new CheckedFiles(options)
+  const scrub = new Scrub()
+  const storeChecked = (isStopping?: boolean): void => {
     try {
-      if (isOwnFolder()) checked.store((name) => watches.has(name) || archive?.stated.has(name) === true, isLast)
+      if (isOwnFolder()) checked.store((name) => watches.has(name) || archive?.stated.has(name) === true, isStopping)
     } catch {
-      // After a full disk, for example, the next start reads more.
+      // The list only saves work. If it cannot be written, as on a full disk, the next start reads more.
     }
   }
   const archiveGuard =
     archive && guardArchive(options, archive, { signal: stopping.signal, isSettled, withSource, checked, scrub })
 
-  const watchOf = (log: string): Watch => {
+  const watchOf = (log: string): FileWatch => {
     const old = watches.get(log)
     if (old !== undefined && (!old.replaced.aborted || old.work !== null)) return old
     old?.watcher?.close()
-    const replaced = files.file(log).leaving.signal
-    const leaving = new AbortController()
-    replaced.addEventListener('abort', () => leaving.abort())
+    const replaced = files.file(log).replacement.signal
+    const cancellation = new AbortController()
+    replaced.addEventListener('abort', () => cancellation.abort())
     watches.set(log, {
       log,
       replaced,
-      leaving,
+      cancellation,
       path: publicPath(directory, log),
       seen: null,
       growth: [],
-      turn: 0,
+      nextChunkOffset: 0,
       restsUntil: 0,
       work: null,
     })
     return watches.get(log)!
   }
 
-  /** Starts to watch a file that is large. */
-  const listen = (watch: Watch): void => {
+  /** Asks the system to report other programs' writes to a file, once it is too large to reread after every change. */
+  const watchIfLarge = (watch: FileWatch): void => {
     const file = files.file(watch.log)
     if (watch.watcher !== undefined || file.end <= SMALL_BYTES) return
     const foreign = watchForeignWrites(watch.path, file.descriptor, () => {
@@ -140,119 +145,138 @@ export function guardFiles(
     })
     watch.watcher = foreign?.watcher ?? null
     if (foreign !== null) file.appender = foreign.appender
-    // Since the last look at the small file, nobody has watched it.
+    // A write since the last check of the small file would have gone unnoticed.
     if (watch.seen !== null) file.isSuspect = true
     watch.seen = null
   }
 
   /** Everything before the first `await` sees the file at one moment, because appends are synchronous. */
-  const examine = async (watch: Watch): Promise<void> => {
+  const examine = async (watch: FileWatch): Promise<void> => {
     const { log, path } = watch
     const file = files.file(log)
-    if (file.isMoving) return
+    if (file.isStaged) return
     if (!isOwnFolder()) {
       changes.found(log, `${log}.jsonl is gone with the server's folder`)
-      return sayOnce(
+      return logOnce(
         `${directory} was deleted or moved. Put it back, or restart this server to copy it from the others`,
       )
     }
-    // The folder is back.
+    // If the folder was reported as gone, it is back.
     changes.repaired(log)
-    listen(watch)
+    watchIfLarge(watch)
     if (files.hasUnconfirmed(log)) return
-    const own = fstatSync(file.descriptor, { bigint: true })
-    const named = statSync(path, { bigint: true, throwIfNoEntry: false })
-    if (named === undefined) return repair(watch, `${log}.jsonl was deleted`)
-    if (named.ino !== own.ino || named.dev !== own.dev) return replaced(watch, own, named)
-    const size = Number(own.size)
+    const openStats = fstatSync(file.descriptor, { bigint: true })
+    const pathStats = statSync(path, { bigint: true, throwIfNoEntry: false })
+    if (pathStats === undefined) return repair(watch, `${log}.jsonl was deleted`)
+    if (pathStats.ino !== openStats.ino || pathStats.dev !== openStats.dev)
+      return repairReplaced(watch, openStats, pathStats)
+    const size = Number(openStats.size)
     if (size !== file.end) return repair(watch, `${log}.jsonl has ${size} bytes instead of ${file.end}`)
     files.forgetLines(log)
     const stats = fstatSync(file.descriptor)
-    const damage = await read(watch, ...rangeToRead(watch, own))
+    const damage = await findDamage(watch, ...rangeToRead(watch, openStats))
     if (damage !== null) await repair(watch, damage)
-    else if (file.unread === 0 && !file.isSuspect && !watch.leaving.signal.aborted) checked.add(log, stats)
+    else if (file.uncheckedBytes === 0 && !file.isSuspect && !watch.cancellation.signal.aborted) checked.add(log, stats)
   }
 
-  /** Checks what the start has left out: soon, unless the file has not changed since it was found whole (K19). */
-  const checkUnread = async (): Promise<void> => {
-    const all = files.logs.map((log) => ({ log, file: files.file(log), signal: watchOf(log).leaving.signal }))
-    for (const { log, file, signal } of all) {
+  /**
+   * Checks the bytes that the start has not read. Files that are unchanged since they were found intact are left to the
+   * scrub, which reads them much later (K19).
+   */
+  const checkOldParts = async (): Promise<void> => {
+    const unchecked = files.logs.map((log) => ({
+      log,
+      file: files.file(log),
+      signal: watchOf(log).cancellation.signal,
+    }))
+    for (const { log, file, signal } of unchecked) {
       if (!checked.has(log, fstatSync(file.descriptor))) continue
-      scrub.add(() => (signal.aborted ? null : files.find(log)), file.unread)
-      file.unread = 0
+      scrub.add(() => (signal.aborted ? null : files.find(log)), file.uncheckedBytes)
+      file.uncheckedBytes = 0
     }
-    for (const { log, file, signal } of all) {
+    for (const { log, file, signal } of unchecked) {
       // A read that finds damage makes the file a suspect.
-      await readRest(() => files.find(log)!, file.unread, signal).catch((error: Error) => {
+      await readRest(() => files.find(log)!, file.uncheckedBytes, signal).catch((error: Error) => {
         if (!(error instanceof DamageError || signal.aborted)) files.fail(error)
       })
-      if (!signal.aborted) file.unread = 0
+      if (!signal.aborted) file.uncheckedBytes = 0
     }
   }
 
-  const rangeToRead = (watch: Watch, own: BigIntStats): [from: number, to: number] => {
+  /** Decides how much of a file to read in this round: all of a suspect file, one chunk, or nothing. */
+  const rangeToRead = (watch: FileWatch, openStats: BigIntStats): [from: number, to: number] => {
     const file = files.file(watch.log)
     const { end } = file
     const { seen } = watch
-    watch.seen = { changedAt: own.ctimeNs, end }
+    watch.seen = { changedAt: openStats.ctimeNs, end }
     const hasGrown = seen !== null && seen.end !== end
-    if (seen?.end !== end) watch.growth = [...watch.growth, watch.seen].slice(-REMEMBERED_LOOKS)
-    const isTouched = seen !== null && seen.changedAt !== own.ctimeNs
-    if (end <= SMALL_BYTES ? seen === null || hasGrown || isTouched : isTouched && !hasGrown) file.isSuspect = true
+    if (seen?.end !== end) watch.growth = [...watch.growth, watch.seen].slice(-MAX_OBSERVATIONS)
+    const isTouched = seen !== null && seen.changedAt !== openStats.ctimeNs
+    // Our own appends change a file's time too. So a large file is suspect only if its time changes without growth.
+    const mayBeChanged = end <= SMALL_BYTES ? seen === null || hasGrown || isTouched : isTouched && !hasGrown
+    if (mayBeChanged) file.isSuspect = true
     if (file.isSuspect && performance.now() >= watch.restsUntil) {
       file.isSuspect = false
       return [0, end]
     }
     if (watch.watcher !== null || !hasGrown) return [0, 0]
-    const from = watch.turn < end ? watch.turn : 0
-    watch.turn = from + CHUNK_BYTES
-    return [from, watch.turn]
+    const from = watch.nextChunkOffset < end ? watch.nextChunkOffset : 0
+    watch.nextChunkOffset = from + CHUNK_BYTES
+    return [from, watch.nextChunkOffset]
   }
 
   /** @returns the first damage in the range, if any */
-  const read = async (watch: Watch, from: number, to: number): Promise<string | null> => {
+  const findDamage = async (watch: FileWatch, from: number, to: number): Promise<string | null> => {
     if (from === to) return null
     const file = files.find(watch.log)!
-    const { signal } = watch.leaving
-    const began = performance.now()
+    const { signal } = watch.cancellation
+    const startedAt = performance.now()
     // The files are read at the same time, so whoever finds the buffer taken makes another one.
-    const buffer = room ?? Buffer.allocUnsafeSlow(CHUNK_BYTES + 2 * BLOCK_BYTES)
-    room = undefined
+    const buffer = spareBuffer ?? Buffer.allocUnsafeSlow(CHUNK_BYTES + 2 * BLOCK_BYTES)
+    spareBuffer = undefined
     try {
-      for (let at = from; at < to && !signal.aborted; at += CHUNK_BYTES) await file.read(at, at + CHUNK_BYTES, buffer)
+      for (let offset = from; offset < to && !signal.aborted; offset += CHUNK_BYTES)
+        await file.read(offset, offset + CHUNK_BYTES, buffer)
     } catch (error) {
       if (signal.aborted) return null
       if (error instanceof DamageError) return error.message
       throw error
     } finally {
-      room = buffer
+      spareBuffer = buffer
     }
-    if (to - from > CHUNK_BYTES) watch.restsUntil = performance.now() + REST_FACTOR * (performance.now() - began)
+    if (to - from > CHUNK_BYTES) watch.restsUntil = performance.now() + REST_FACTOR * (performance.now() - startedAt)
     return null
   }
 
-  /** A copy with the same bytes is harmless. It may lack the lines that were appended while it was made. */
-  const replaced = async (watch: Watch, own: BigIntStats, named: BigIntStats): Promise<void> => {
+  /**
+   * Handles a path that names another file than the open one. A copy with the same bytes is harmless, and is replaced
+   * without a warning. It may lack the lines that were appended while it was made.
+   */
+  const repairReplaced = async (watch: FileWatch, openStats: BigIntStats, pathStats: BigIntStats): Promise<void> => {
     const { log, path } = watch
-    const { signal } = watch.leaving
-    const good = files.find(log)!
-    const size = Number(named.size)
-    const begun = named.birthtimeNs
-    const before = own.mtimeNs < begun ? undefined : watch.growth.findLast(({ changedAt }) => changedAt <= begun)
-    const least = before?.end ?? good.length
-    let isSame = named.isFile() && size >= least && size <= good.length
-    for (let at = 0; isSame && at < size && !signal.aborted; at += CHUNK_BYTES) {
-      const to = Math.min(at + CHUNK_BYTES, size)
-      const bytes = await good.read(at, to).catch(() => null)
-      isSame = bytes?.equals(await readAt(path, at, to)) ?? false
+    const { signal } = watch.cancellation
+    const openFile = files.find(log)!
+    const size = Number(pathStats.size)
+    const createdAt = pathStats.birthtimeNs
+    const observedBefore =
+      openStats.mtimeNs < createdAt ? undefined : watch.growth.findLast(({ changedAt }) => changedAt <= createdAt)
+    const minBytes = observedBefore?.end ?? openFile.length
+    let isSame = pathStats.isFile() && size >= minBytes && size <= openFile.length
+    for (let offset = 0; isSame && offset < size && !signal.aborted; offset += CHUNK_BYTES) {
+      const to = Math.min(offset + CHUNK_BYTES, size)
+      const bytes = await openFile.read(offset, to).catch(() => null)
+      isSame = bytes?.equals(await readAt(path, offset, to)) ?? false
     }
     await repair(watch, isSame ? null : `${log}.jsonl was replaced by a different file`)
   }
 
-  /** @param text what is wrong; null if only the name has to be taken back */
-  const repair = async (watch: Watch, text: string | null): Promise<void> => {
+  /**
+   * Rebuilds a file, and retries until that succeeds or is cancelled.
+   * @param text what is wrong; null if the path only has to name this server's own file again
+   */
+  const repair = async (watch: FileWatch, text: string | null): Promise<void> => {
     const { log } = watch
-    const { signal } = watch.leaving
+    const { signal } = watch.cancellation
     if (signal.aborted) return
     checked.delete(log)
     if (text !== null) {
@@ -260,74 +284,74 @@ export function guardFiles(
       logger.warn(`${text}. Repairing it`)
     }
     const rebuild = new Rebuild(options, files, log)
-    const attempts = async (): Promise<void> => {
-      for (let failure = ''; !signal.aborted; await pause(AGAIN_MS, signal)) {
+    const repairUntilDone = async (): Promise<void> => {
+      for (let lastErrorCode = ''; !signal.aborted; await pause(RETRY_MS, signal)) {
         try {
           if (!isOwnFolder()) continue
           if ((await rebuild.fill(source, signal)) && isOwnFolder())
-            return finished(watch, text, rebuild, await rebuild.finish(text !== null, signal))
+            return onRepaired(watch, text, rebuild, await rebuild.finish(text !== null, signal))
           if (!signal.aborted) changes.stuck(log)
         } catch (error) {
           if (signal.aborted) return
           const { code = 'error', message } = error as NodeJS.ErrnoException
           changes.found(log, `${log}.jsonl was replaced`)
-          if (code !== failure) logger.error(`${log}.jsonl cannot be repaired yet: ${message}`)
-          failure = code
+          if (code !== lastErrorCode) logger.error(`${log}.jsonl cannot be repaired yet: ${message}`)
+          lastErrorCode = code
         }
       }
     }
-    await withSource(attempts).finally(() => rebuild.close())
+    await withSource(repairUntilDone).finally(() => rebuild.close())
     if (watch.replaced.aborted) rmSync(mendedPath(directory, log), { force: true })
   }
 
-  const finished = (watch: Watch, text: string | null, { donor }: Rebuild, aside: string | null): void => {
+  const onRepaired = (watch: FileWatch, text: string | null, { donor }: Rebuild, aside: string | null): void => {
     watch.watcher?.close()
     watch.watcher = undefined
     watch.seen = null
-    listen(watch)
+    watchIfLarge(watch)
     changes.repaired(watch.log)
     if (text === null) return
-    const kept = aside === null ? '' : `; the changed file is kept in ${aside}`
-    logger.warn(`${watch.log}.jsonl was repaired with bytes from ${donor ?? 'this server'}${kept}`)
+    const asideNote = aside === null ? '' : `; the changed file is kept in ${aside}`
+    logger.warn(`${watch.log}.jsonl was repaired with bytes from ${donor ?? 'this server'}${asideNote}`)
   }
 
-  const lookAtAll = (): void => {
+  const examineAll = (): void => {
     if (stopping.signal.aborted) return
     void archiveGuard?.look()
     for (const watch of files.logs.map(watchOf))
       watch.work ??= examine(watch)
-        .catch(({ message }: Error) => sayOnce(`${watch.log}.jsonl cannot be checked: ${message}`))
+        .catch(({ message }: Error) => logOnce(`${watch.log}.jsonl cannot be checked: ${message}`))
         .finally(() => {
           watch.work = null
         })
   }
   const allDone = (): Promise<unknown> => Promise.all([...watches.values()].map(({ work }) => work))
   const look = async (limitMs: number): Promise<void> => {
-    const lookAnew = async (watch: Watch): Promise<void> => {
+    const examineAgain = async (watch: FileWatch): Promise<void> => {
       // A check that is running has begun before the caller's question.
       await watch.work
-      lookAtAll()
+      examineAll()
       await watches.get(watch.log)!.work
     }
-    await isDoneWithin(Promise.all([...files.logs.map(watchOf).map(lookAnew), archiveGuard?.look(true)]), limitMs)
+    await isDoneWithin(Promise.all([...files.logs.map(watchOf).map(examineAgain), archiveGuard?.look(true)]), limitMs)
   }
 
-  // The start has found the files whole, so what an interrupted repair has left is of no use.
+  // The start has found the files intact, so what an interrupted repair has left is of no use.
   for (const log of files.logs) rmSync(mendedPath(directory, log), { force: true })
-  const checking = checkUnread()
-  lookAtAll()
-  const stopLooking = everySecond(() => {
-    lookAtAll()
+  const checking = checkOldParts()
+  examineAll()
+  const stopTimer = everySecond(() => {
+    examineAll()
     scrub.turn()
     storeChecked()
   })
   return {
     look,
     async stop(limitMs = STOP_MS) {
-      stopLooking()
+      stopTimer()
       await look(limitMs)
       stopping.abort()
-      for (const { leaving } of watches.values()) leaving.abort()
+      for (const { cancellation } of watches.values()) cancellation.abort()
       await Promise.all([allDone(), archiveGuard?.ended(), checking, scrub.ended()])
       storeChecked(true)
       for (const { watcher } of watches.values()) watcher?.close()

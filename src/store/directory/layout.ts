@@ -1,12 +1,12 @@
 /**
- * Gives a server's directory its layout, with either engine. At the top are the public files, `archive/` and the
- * marker, which are the same on all servers. The rest is in `private/`. Formats 1 to 3 are flat: all is at the top.
+ * Creates the layout of a server's directory, or migrates an old directory to it. At the top are the log files,
+ * `archive/` and the marker, which are the same on all servers, and the rest is in `private/`. Formats 1 to 3 are
+ * "flat": everything is at the top, also the checkpoint file, which records what the other files must contain. The
+ * marker (marker.ts) takes that file's place, so that an old version sees a newer format and refuses the directory.
  *
- * A version that knows only flat directories takes the marker (marker.ts) for a newer checkpoint, and refuses it.
- *
- * Whenever a kill or a power cut interrupts the work, these rules hold:
- * 1. While the checkpoint is at the top, the flat directory is whole, and it alone counts. Whatever `private/` holds
- *    then is from another time, as after a backup was restored over the directory.
+ * Whenever a kill or a power cut interrupts the migration, these invariants are true:
+ * 1. While the checkpoint is at the top, the flat directory is complete, and it alone counts. Whatever `private/`
+ *    contains then is from another time, as after a backup was restored over the directory.
  * 2. The marker replaces that checkpoint only when a copy of it is durable in `private/`.
  * 3. Other files move only when the marker is durable. Each start moves those that are left.
  * 4. The checkpoint in `private/` gets the current format only when all moves are durable. A journal file that is at
@@ -28,14 +28,14 @@ import { hasMarker, putMarker, readMarker, refuseUnknownLevel } from './marker.t
 import { checkMounts } from './mounts.ts'
 
 const FLAT_SEGMENT = /^journal-(\d+)\.jsonl$/
-const FLAT_OTHERS: ReadonlySet<string> = new Set(['window', 'cluster.json', 'suspect'])
+const FLAT_PRIVATE_FILES: ReadonlySet<string> = new Set(['window', 'cluster.json', 'suspect'])
 /** Free journal files, and files that were still being written. */
 const FLAT_WITHOUT_DATA =
   /^(?:journal-\d+\.free|(?:journal\.free|(?:server|log|cluster)\.json|window|suspect)\.new|[a-z_]+\.jsonl\.mended)$/
 
 export type LayoutOptions = { directory: string; logger: Logger; onFull(): void }
 
-/** Whether an engine has used a directory, in either layout. A start that was refused leaves only the marker. */
+/** Whether the engine with this checkpoint file has used a directory. A refused start leaves only the marker. */
 export function hasCheckpoint(directory: string, file: CheckpointFile): boolean {
   if (existsSync(join(privateFolder(directory), file))) return true
   if (hasMarker(directory, file)) return readdirSync(directory).some((name) => name.endsWith('.jsonl'))
@@ -47,82 +47,86 @@ export function hasCheckpoint(directory: string, file: CheckpointFile): boolean 
  * @throws {StartError} if a newer version wrote it
  */
 export async function isFlat(directory: string, file: CheckpointFile): Promise<boolean> {
-  const top = await readStated(directory, file)
-  if (top !== null) return top.format < PLAIN_FORMAT
+  const topFile = await readFormat(directory, file)
+  if (topFile !== null) return topFile.format < PLAIN_FORMAT
   // The file that is missing or damaged was a checkpoint or a marker. The other files show which.
   if ((await readdir(directory)).some((name) => FLAT_SEGMENT.test(name))) return true
-  return (await privateData(directory)).length === 0
+  return (await privateDataPaths(directory)).length === 0
 }
 
 /**
  * Gives the layout to a directory that this process has locked, whether it is new, flat or partly moved. It waits
  * while the disk is full.
- * @throws {StartError} if a newer version wrote the directory, or a part is mounted apart. Then nothing was changed.
+ * @throws {StartError} if a newer version wrote the directory, or a part of it is a mount of its own. Then nothing was
+ * changed.
  */
 export function arrange(options: LayoutOptions, file: CheckpointFile): Promise<void> {
   const { directory, onFull } = options
-  const inside = privateFolder(directory)
+  const privatePath = privateFolder(directory)
   return retryWhenFull(async () => {
     checkMounts(directory)
     const wasFlat = await isFlat(directory, file)
-    const isMoved = !wasFlat && ((await readStated(inside, file))?.format ?? 0) >= PLAIN_FORMAT
-    await mkdir(inside, { recursive: true })
+    const wasMigrated = !wasFlat && ((await readFormat(privatePath, file))?.format ?? 0) >= PLAIN_FORMAT
+    await mkdir(privatePath, { recursive: true })
     await syncPath(directory)
-    const other = file === SAVED_FILE ? FOLLOWER_FILE : SAVED_FILE
-    if (hasMarker(directory, other) && !hasCheckpoint(directory, other)) await rm(join(directory, other))
-    if (wasFlat) await takeCheckpoint(options, file)
+    const otherEngineFile = file === SAVED_FILE ? FOLLOWER_FILE : SAVED_FILE
+    if (hasMarker(directory, otherEngineFile) && !hasCheckpoint(directory, otherEngineFile))
+      await rm(join(directory, otherEngineFile))
+    if (wasFlat) await copyCheckpointToPrivate(options, file)
     putMarker(directory, file)
-    await moveRest(options, isMoved)
+    await moveOtherFiles(options, wasMigrated)
     // A process that was killed may have left moves that are not durable.
-    for (const folder of [inside, directory]) await syncPath(folder)
+    for (const folder of [privatePath, directory]) await syncPath(folder)
   }, onFull)
 }
 
-/** Rules 1 and 2. */
-async function takeCheckpoint(options: LayoutOptions, file: CheckpointFile): Promise<void> {
+/** Sets aside what `private/` has from another time, and copies the flat checkpoint there (invariants 1 and 2). */
+async function copyCheckpointToPrivate(options: LayoutOptions, file: CheckpointFile): Promise<void> {
   const { directory, logger } = options
-  const inside = privateFolder(directory)
-  const [from, to] = [join(directory, file), join(inside, file)]
-  const top = await readStated(directory, file)
-  const isCopied = top !== null && (await readStated(inside, file))?.text === top.text
-  const strays = (await privateData(directory)).filter((path) => path !== to || !isCopied)
+  const privatePath = privateFolder(directory)
+  const from = join(directory, file)
+  const to = join(privatePath, file)
+  const topFile = await readFormat(directory, file)
+  const isCopied = topFile !== null && (await readFormat(privatePath, file))?.text === topFile.text
+  const strays = (await privateDataPaths(directory)).filter((path) => path !== to || !isCopied)
   await setStraysAside(options, strays)
   if (!existsSync(from)) return
-  logger.info(`${directory} has an older format; its private files move to ${inside}`)
-  if (top !== null) return replaceFile(to, top.text)
+  logger.info(`${directory} has an older format; its private files move to ${privatePath}`)
+  if (topFile !== null) return replaceFile(to, topFile.text)
   // No version can use a damaged checkpoint, and the disk may be unable to read it.
   await rename(from, to)
-  await syncPath(inside)
+  await syncPath(privatePath)
 }
 
-/** Rules 3 and 4. */
-async function moveRest(options: LayoutOptions, isMoved: boolean): Promise<void> {
+/** Moves the remaining private files, or sets them aside if the migration had ended before (invariants 3 and 4). */
+async function moveOtherFiles(options: LayoutOptions, wasMigrated: boolean): Promise<void> {
   const { directory } = options
-  const inside = privateFolder(directory)
+  const privatePath = privateFolder(directory)
   const strays: string[] = []
   for (const entry of await readdir(directory, { withFileTypes: true })) {
     const { name } = entry
     const from = join(directory, name)
     const segment = FLAT_SEGMENT.exec(name)?.[1]
     if (FLAT_WITHOUT_DATA.test(name)) await rm(from)
-    else if (isAside(name) && entry.isDirectory()) await moveOldAside(from, join(inside, name))
-    else if (segment !== undefined || FLAT_OTHERS.has(name)) {
-      const to = segment === undefined ? join(inside, name) : segmentPath(inside, Number(segment))
-      if (isMoved || existsSync(to)) strays.push(from)
+    else if (isAside(name) && entry.isDirectory()) await moveOldAside(from, join(privatePath, name))
+    else if (segment !== undefined || FLAT_PRIVATE_FILES.has(name)) {
+      const to = segment === undefined ? join(privatePath, name) : segmentPath(privatePath, Number(segment))
+      if (wasMigrated || existsSync(to)) strays.push(from)
       else await rename(from, to)
     }
   }
   await setStraysAside(options, strays)
 }
 
+/** Moves a folder of damaged files that an old version has set aside. */
 async function moveOldAside(from: string, to: string): Promise<void> {
   for (const name of await readdir(from))
     if (asideName(name) !== name) await rename(join(from, name), join(from, asideName(name)))
   await syncPath(from)
   // A restored backup brings back a folder that has moved already.
-  let unused = to
-  for (let count = 2; existsSync(unused); count++) unused = `${to}-${count}`
-  await rename(from, unused)
+  let unusedPath = to
+  for (let count = 2; existsSync(unusedPath); count++) unusedPath = `${to}-${count}`
+  await rename(from, unusedPath)
 }
 
 async function setStraysAside({ directory, logger }: LayoutOptions, paths: readonly string[]): Promise<void> {
@@ -131,7 +135,7 @@ async function setStraysAside({ directory, logger }: LayoutOptions, paths: reado
   logger.warn({ aside }, `${directory} holds files of two formats; those that do not count were moved to ${aside}`)
 }
 
-const privateData = async (directory: string): Promise<string[]> =>
+const privateDataPaths = async (directory: string): Promise<string[]> =>
   (await movablePaths(privateFolder(directory))).filter((path) => !/^marker$|\.new$/.test(basename(path)))
 
 /**
@@ -139,19 +143,19 @@ const privateData = async (directory: string): Promise<string[]> =>
  * @returns null if it is missing or damaged
  * @throws {StartError} if a newer version wrote it
  */
-async function readStated(folder: string, file: CheckpointFile): Promise<{ text: string; format: number } | null> {
+async function readFormat(folder: string, file: CheckpointFile): Promise<{ text: string; format: number } | null> {
   const path = join(folder, file)
-  let stated: { text: string; format: number }
+  let content: { text: string; format: number }
   try {
     const text = await reading(path, () => readFile(path, 'utf8'))
-    stated = { text, format: (readChecked(text) as { format: number }).format }
+    content = { text, format: (readChecked(text) as { format: number }).format }
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     if (error instanceof DamageError || code === undefined || code === 'ENOENT') return null
     throw error
   }
-  const level = readMarker(stated.text)
-  if (level === null) refuseNewer(stated.format, path)
+  const level = readMarker(content.text)
+  if (level === null) refuseNewer(content.format, path)
   else refuseUnknownLevel(folder, level)
-  return stated
+  return content
 }

@@ -1,4 +1,10 @@
-/** Reads a server's directory at the start. Everything is checked before any of it is used or changed. */
+/**
+ * Reads a server's directory at the start, and checks everything before any of it is used or changed. The checkpoint
+ * file `server.json` says what must be there: the log files with their checksums, the snapshot of the last compaction,
+ * and the write-ahead journal. If all is intact, the result has what the server starts with: the services' state, the
+ * journal's later events, and the id window, which is the ids of recent requests by which duplicates are detected.
+ * Otherwise it lists the damage, which repair.ts deals with.
+ */
 import { existsSync } from 'node:fs'
 import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -27,18 +33,18 @@ import { loadWindow } from './window.ts'
 
 const CHUNK_BYTES = 4 << 20
 
-/** Damage, with file and place. It affects the whole directory, the journal, the snapshot, or one live file. */
+/** Damage, with file and place. It affects the whole directory, the journal, the snapshot, or one log file. */
 export type Damage = { of: 'all' | 'journal'; text: string } | DamagedSnapshot | ({ of: 'file' } & DamagedFile)
 
-/** If the manifest is damaged, the state file has not been checked. */
+/** The manifest or the state file is damaged. If the manifest is, the state file has not been checked. */
 export type DamagedSnapshot = { of: 'snapshot'; isManifest: boolean; text: string }
 
-/** Gives a live file by its log, or a file of `archive/` by its name. */
+/** Looks up a file `<log>.jsonl` by its log, or a file of `archive/` by its name. */
 export type LentFiles = (name: string) => Readable | null
 
 export type Recovered = { recovery: Recovery; folded: Folded }
 
-/** The public files and the snapshot, compared with a checkpoint of either engine. */
+/** The log files and the snapshot, compared with a checkpoint of the built-in engine or of an external log. */
 export type CheckedDirectory = {
   /** The public files that match. The caller closes them. */
   files: Map<string, CheckedFile>
@@ -59,8 +65,8 @@ export type Loaded = Omit<CheckedDirectory, 'stateFile'> & {
 }
 
 /**
- * Reads and checks a directory. Changes nothing in it. If a switch was interrupted, `finishSwitch` must come first.
- * @param atOnce how many bytes at the end of each public file to check now. If that is not everything, there may be
+ * Reads and checks a directory, and changes nothing in it. `finishSwitch` must be called first.
+ * @param bytesToCheck how many bytes at the end of each log file to check now. If that is not everything, there may be
  * more damage than the result reports.
  * @param layout where the checkpoint and the journal are
  * @throws {StartError} if a newer version wrote the directory
@@ -70,45 +76,49 @@ export async function loadDirectory(
   directory: string,
   rank: number,
   app: Application,
-  atOnce: AtOnce = Number.POSITIVE_INFINITY,
+  bytesToCheck: AtOnce = Number.POSITIVE_INFINITY,
   layout = PRIVATE_LAYOUT,
 ): Promise<Loaded> {
-  const saved = await loadSaved(directory, rank, layout)
+  const saved = await loadCheckpoint(directory, rank, layout)
   if ('text' in saved) return allDamaged(directory, rank, saved.text)
   const journal = await readJournal(directory, saved.journal, layout)
-  const { stateFile, ...checked } = await checkDirectory(directory, app, saved, atOnce)
+  const { stateFile, ...checked } = await checkDirectory(directory, app, saved, bytesToCheck)
   const loaded: Loaded = { ...checked, saved, journal, recovery: null, folded: null }
   const { files, damages } = loaded
   if (journal.damage !== null) damages.unshift({ of: 'journal', text: journal.damage })
   try {
     if (damages.length === 0) Object.assign(loaded, await recoverFrom(directory, loaded, app, stateFile))
   } catch (error) {
-    damages.push({ of: 'all', text: await textOfDamage(error, files) })
+    damages.push({ of: 'all', text: await messageOfDamage(error, files) })
   }
   return loaded
 }
 
-/** The part of `loadDirectory` that both engines need. Changes nothing. */
+/** Checks the log files and the snapshot. A server with an external log, which has no journal, needs only this. */
 export async function checkDirectory(
   directory: string,
   app: Application,
-  stated: { files: Saved['files']; base?: SnapshotId | undefined },
-  atOnce: AtOnce,
+  recorded: { files: Saved['files']; base?: SnapshotId | undefined },
+  bytesToCheck: AtOnce,
 ): Promise<CheckedDirectory> {
-  const { whole: files, damaged } = await checkFiles(directory, stated.files, atOnce)
+  const { whole: files, damaged } = await checkFiles(directory, recorded.files, bytesToCheck)
   const damages = damaged.map((damage): Damage => ({ of: 'file', ...damage }))
   const checked: CheckedDirectory = { files, archive: new Archive(directory), stateFile: null, damages }
   try {
-    checked.archive = await Archive.open(directory, stated.base)
+    checked.archive = await Archive.open(directory, recorded.base)
     checked.stateFile = await readSnapshotState(app, checked.archive)
   } catch (error) {
-    damages.push({ of: 'snapshot', isManifest: checked.archive.base === null, text: await textOfDamage(error, files) })
+    damages.push({
+      of: 'snapshot',
+      isManifest: checked.archive.base === null,
+      text: await messageOfDamage(error, files),
+    })
   }
   return checked
 }
 
 /** @throws any error but damage, after it has closed the files */
-async function textOfDamage(error: unknown, files: CheckedDirectory['files']): Promise<string> {
+async function messageOfDamage(error: unknown, files: CheckedDirectory['files']): Promise<string> {
   if (error instanceof DamageError) return error.message
   await closeFiles(files)
   throw error
@@ -132,9 +142,9 @@ export async function lendFiles({ files, archive, damages }: Omit<CheckedDirecto
   }
 }
 
-/** Gives the live files their names if a switch to a new snapshot was interrupted after its commit. */
+/** Renames the new log files into place if a crash has interrupted the switch to a new snapshot after its commit. */
 export async function finishSwitch(directory: string, rank: number): Promise<void> {
-  const saved = await loadSaved(directory, rank, PRIVATE_LAYOUT)
+  const saved = await loadCheckpoint(directory, rank, PRIVATE_LAYOUT)
   if (!('text' in saved)) await placeLiveFiles(directory, saved.base)
 }
 
@@ -145,8 +155,12 @@ function allDamaged(directory: string, rank: number, text: string): Loaded {
   return { saved: firstSaved(rank), journal, archive, files: new Map(), damages, recovery: null, folded: null }
 }
 
-/** Reads `server.json`; returns a description if it is damaged. For an empty directory, returns the first `Saved`. */
-async function loadSaved(directory: string, rank: number, layout: JournalLayout): Promise<Saved | { text: string }> {
+/** Reads `server.json`; returns a description if it is damaged. An empty directory gets the initial checkpoint. */
+async function loadCheckpoint(
+  directory: string,
+  rank: number,
+  layout: JournalLayout,
+): Promise<Saved | { text: string }> {
   const name = join(layout.folder, SAVED_FILE)
   const path = join(directory, name)
   try {
@@ -164,9 +178,9 @@ async function loadSaved(directory: string, rank: number, layout: JournalLayout)
 
 async function isEmpty(directory: string, { folder, ending }: JournalLayout): Promise<boolean> {
   const { used } = await findSegments(join(directory, folder), ending)
-  const { whole } = await checkFiles(directory, {}, 0)
-  await closeFiles(whole)
-  return used.length + whole.size === 0 && !existsSync(archiveFolder(directory))
+  const { whole: intact } = await checkFiles(directory, {}, 0)
+  await closeFiles(intact)
+  return used.length + intact.size === 0 && !existsSync(archiveFolder(directory))
 }
 
 async function recoverFrom(
@@ -176,9 +190,10 @@ async function recoverFrom(
   stateFile: SnapshotState | null,
 ): Promise<Recovered> {
   const { checkpoint } = saved
-  const kept = saved.window === undefined ? null : await loadWindow(directory, saved.window, WINDOW_POSITIONS)
+  const storedWindow = saved.window === undefined ? null : await loadWindow(directory, saved.window, WINDOW_POSITIONS)
   const readable = [...files].map(([log, { handle, sums }]) => checkedFile(sums, log, handle.fd))
-  const window = kept ?? (await windowAt(readable, checkpoint.position, stateFile))
+  const window = storedWindow ?? (await windowAt(readable, checkpoint.position, stateFile))
+  // The tail of a file is what follows the checkpoint. The recovery keeps as much of it as matches the journal.
   const tails = new Map<string, Uint8Array>()
   for (const [log, { handle, bytes }] of files) {
     const { size } = await handle.stat()
@@ -187,12 +202,12 @@ async function recoverFrom(
   }
   const folded = await loadState(directory, app, readable, checkpoint, stateFile)
   const found = { checkpoint, state: folded.state, window, tails, journal: journal.records }
-  const recovery = believing('the journal', () => recover(app, found))
+  const recovery = failingAsDamage('the journal', () => recover(app, found))
   for (const [log, { sums }] of files) sums.update(tails.get(log)!.subarray(0, recovery.keep.get(log) ?? 0))
   return { recovery, folded }
 }
 
-/** The id window at a position: that of the snapshot, which is changed, with the ids of the live files' later lines. */
+/** The id window at a position: the snapshot's window, which is updated in place, with the ids of the later lines. */
 export async function windowAt(
   files: readonly Readable[],
   position: number,
@@ -200,27 +215,27 @@ export async function windowAt(
 ): Promise<Window> {
   const window = stateFile?.window ?? createWindow(WINDOW_POSITIONS)
   if (stateFile !== null) moveWindow(window, stateFile.checkpoint.position, position)
-  for (const file of files) await remember(file, window, position, stateFile?.checkpoint.position)
+  for (const file of files) await addRequestIds(file, window, position, stateFile?.checkpoint.position)
   return window
 }
 
 /** Adds the ids of a file's last lines to the window. */
-async function remember(file: Readable, window: Window, position: number, after = 0): Promise<void> {
-  let at = await offsetAfter(file, Math.max(after, position - window.capacity))
-  while (at < file.length) {
-    const chunk = await file.read(at, at + CHUNK_BYTES)
-    const whole = chunk.subarray(0, chunk.lastIndexOf(NEWLINE) + 1)
-    if (whole.length === 0) throw new DamageError(`${file.log}.jsonl has a line without an end at byte ${at}`)
-    believing(`${file.log}.jsonl`, () => rememberLines(window, file.log, whole, position))
-    at += whole.length
+async function addRequestIds(file: Readable, window: Window, position: number, after = 0): Promise<void> {
+  let offset = await offsetAfter(file, Math.max(after, position - window.capacity))
+  while (offset < file.length) {
+    const chunk = await file.read(offset, offset + CHUNK_BYTES)
+    const lines = chunk.subarray(0, chunk.lastIndexOf(NEWLINE) + 1)
+    if (lines.length === 0) throw new DamageError(`${file.log}.jsonl has a line without an end at byte ${offset}`)
+    failingAsDamage(`${file.log}.jsonl`, () => rememberLines(window, file.log, lines, position))
+    offset += lines.length
   }
 }
 
-/** The checksums match, so content that cannot be read was already wrong when it was written. */
-function believing<T>(what: string, work: () => T): T {
+/** Reports any error as damage. The checksums match, so unreadable content was already wrong when it was written. */
+function failingAsDamage<T>(subject: string, work: () => T): T {
   try {
     return work()
   } catch (error) {
-    throw new DamageError(`${what} cannot be read: ${(error as Error).message}`)
+    throw new DamageError(`${subject} cannot be read: ${(error as Error).message}`)
   }
 }

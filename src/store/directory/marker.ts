@@ -1,6 +1,8 @@
 /**
- * The marker at the top of a server's directory keeps away versions that would misread the directory. It has the name
- * of the engine's checkpoint (`server.json` or `log.json`), and states a format and the server's pledge (U2).
+ * The marker is a small file at the top of a server's directory that keeps away versions which would misread the data.
+ * It has the name under which old versions expect their checkpoint (`server.json` or `log.json`), so they read it and
+ * refuse its format. It also records the feature level, the version of the cluster's behaviour, that a program must
+ * know to use the directory. A server raises that level before it stores or sends anything of a new level (U2).
  */
 import { readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,22 +14,24 @@ import { isMap, parseJson } from '../../protocol/envelope.ts'
 import { describeUnknownLevel, isLevel, LEVELS, NEWEST_LEVEL } from '../../protocol/levels.ts'
 import { type CheckpointFile, FOLLOWER_FILE, PLAIN_FORMAT, SAVED_FILE } from './format.ts'
 
-/** The format of a marker with `rules`. Versions that know only the first level refuse it. */
-const PLEDGED_FORMAT = 6
+/**
+ * The format of a marker with the key `rules`, which is the level. Versions that know only the first level refuse it.
+ */
+const FORMAT_WITH_LEVEL = 6
 
-function showMarker(level: number): string {
-  const stated = level > LEVELS.first ? { format: PLEDGED_FORMAT, rules: level } : { format: PLAIN_FORMAT }
-  return showChecked({ ...stated, note: 'The *.jsonl files are public. All other data is in private/.' })
+function encodeMarker(level: number): string {
+  const fields = level > LEVELS.first ? { format: FORMAT_WITH_LEVEL, rules: level } : { format: PLAIN_FORMAT }
+  return showChecked({ ...fields, note: 'The *.jsonl files are public. All other data is in private/.' })
 }
 
 /** @returns the level that a marker states; null if the text is no marker */
 export function readMarker(text: string): number | null {
   const value = parseJson(text)
   const level = isMap(value) && isLevel(value.rules) ? value.rules : LEVELS.first
-  return text === showMarker(level) ? level : null
+  return text === encodeMarker(level) ? level : null
 }
 
-function markerIn(directory: string, file: CheckpointFile): number | null {
+function markedLevelIn(directory: string, file: CheckpointFile): number | null {
   try {
     return readMarker(readFileSync(join(directory, file), 'utf8'))
   } catch {
@@ -35,12 +39,12 @@ function markerIn(directory: string, file: CheckpointFile): number | null {
   }
 }
 
-/** Whether a directory has the marker of an engine. */
-export const hasMarker = (directory: string, file: CheckpointFile): boolean => markerIn(directory, file) !== null
+/** Whether a directory has the marker with this name. Each engine that orders events has its own. */
+export const hasMarker = (directory: string, file: CheckpointFile): boolean => markedLevelIn(directory, file) !== null
 
 /** The level that a version must know to use a directory. */
 export const pledgeOf = (directory: string): number =>
-  Math.max(LEVELS.first, markerIn(directory, SAVED_FILE) ?? 0, markerIn(directory, FOLLOWER_FILE) ?? 0)
+  Math.max(LEVELS.first, markedLevelIn(directory, SAVED_FILE) ?? 0, markedLevelIn(directory, FOLLOWER_FILE) ?? 0)
 
 /** @throws {StartError} if this version does not know the level */
 export function refuseUnknownLevel(directory: string, level: number): void {
@@ -53,9 +57,9 @@ export function refuseUnknownLevel(directory: string, level: number): void {
  */
 export function putMarker(directory: string, file: CheckpointFile, level: number = LEVELS.first): void {
   refuseUnknownLevel(directory, level)
-  if ((markerIn(directory, file) ?? 0) >= level) return
-  const written = join(privateFolder(directory), 'marker')
-  replaceFileSync(written, showMarker(level))
-  renameSync(written, join(directory, file))
+  if ((markedLevelIn(directory, file) ?? 0) >= level) return
+  const temporary = join(privateFolder(directory), 'marker')
+  replaceFileSync(temporary, encodeMarker(level))
+  renameSync(temporary, join(directory, file))
   syncPathSync(directory)
 }

@@ -1,16 +1,17 @@
 /**
- * Repairs a damaged directory, so that it can be loaded again. Damaged files are set aside (aside.ts), where a person
- * can examine them; nothing is deleted. Every step can be interrupted: the next start continues.
+ * Repairs a server's damaged directory at the start, so that it can be loaded again. Damaged files are set aside
+ * (aside.ts), where a person can examine them; nothing is deleted. Every step can be interrupted: the next start
+ * continues.
  *
- * - `server.json` is damaged: nothing in the directory can be trusted. Everything is moved aside, and the server starts
- *   empty.
- * - The journal is damaged: it is moved aside. The public files stay up to the last checkpoint. Without a record of a
- *   view, this server counts for no quorum until it has copied the rest.
- * - A public file is damaged: it is rebuilt from its own undamaged blocks and other servers' bytes, and must then match
+ * - The checkpoint file `server.json`, which has the checksums, is damaged: nothing in the directory can be trusted.
+ *   Everything is moved aside, and the server starts empty.
+ * - The write-ahead journal is damaged: it is moved aside. The log files stay up to the last checkpoint. The server has
+ *   then forgotten its membership, and counts for no quorum until it has copied the rest.
+ * - A log file is damaged: it is rebuilt from its own undamaged blocks and other servers' bytes, and must then match
  *   the checkpoint. The journal stays, so what this server acknowledged still counts.
- * - The snapshot's manifest or state file is damaged: it is fetched by name. Segments are repaired while the server
- *   runs.
- * - Damaged bytes cannot be had, because the other servers have a newer snapshot: as for `server.json`.
+ * - The manifest or state file of the snapshot (the result of the last compaction) is damaged: it is fetched by name.
+ *   The snapshot's other files are repaired while the server runs.
+ * - The other servers have a newer snapshot, and no longer have the damaged bytes: everything is moved aside.
  */
 import { constants, existsSync } from 'node:fs'
 import { type FileHandle, mkdir, open, rename, writeFile } from 'node:fs/promises'
@@ -36,13 +37,13 @@ import type { Changes } from './changes.ts'
 import { SAVED_FILE, writeSaved } from './format.ts'
 import type { Damage, DamagedSnapshot, Loaded } from './load.ts'
 
-const AGAIN_MS = 500
-/** After so many attempts without progress, a server that has the same snapshot would have answered. */
-const FAIR_ATTEMPTS = 4
+const RETRY_MS = 500
+/** After this many attempts without progress, a server that has the same snapshot would have answered. */
+const ATTEMPTS_BEFORE_OUTDATED = 4
 
 export type MendOptions = { directory: string; logger: Logger; changes: Changes; onFull(): void }
 
-/** Where a public file is rebuilt. */
+/** The temporary file in which a damaged file is rebuilt. */
 export const mendedPath = (directory: string, log: string): string => join(privateFolder(directory), `${log}.mended`)
 
 /**
@@ -50,24 +51,24 @@ export const mendedPath = (directory: string, log: string): string => join(priva
  * means that there was no such damage.
  */
 export async function setAside(options: MendOptions, loaded: Loaded): Promise<boolean> {
-  const damaged = (of: string): string | undefined => loaded.damages.find((damage) => damage.of === of)?.text
-  const all = damaged('all')
-  const journal = damaged('journal')
-  if (all !== undefined) await setAllAside(options, all)
-  else if (journal !== undefined) await setJournalAside(options, loaded, journal)
-  return all !== undefined || journal !== undefined
+  const textOfDamage = (of: string): string | undefined => loaded.damages.find((damage) => damage.of === of)?.text
+  const totalDamage = textOfDamage('all')
+  const journalDamage = textOfDamage('journal')
+  if (totalDamage !== undefined) await setAllAside(options, totalDamage)
+  else if (journalDamage !== undefined) await setJournalAside(options, loaded, journalDamage)
+  return totalDamage !== undefined || journalDamage !== undefined
 }
 
-/** Leaves an empty directory. @param all what is damaged */
-async function setAllAside({ directory, logger, changes }: MendOptions, all: string): Promise<void> {
+/** Leaves an empty directory. @param totalDamage describes what is damaged */
+async function setAllAside({ directory, logger, changes }: MendOptions, totalDamage: string): Promise<void> {
   for (const { log } of changes.list()) changes.repaired(log)
-  const stays = [privateFolder(directory), join(directory, SAVED_FILE)]
+  const keptPaths = [privateFolder(directory), join(directory, SAVED_FILE)]
   const paths = [...(await movablePaths(directory)), ...(await movablePaths(privateFolder(directory)))]
-  const goes = paths.filter((path) => !stays.includes(path))
-  const aside = await moveAside(directory, goes)
+  const movedPaths = paths.filter((path) => !keptPaths.includes(path))
+  const aside = await moveAside(directory, movedPaths)
   logger.error(
     { aside },
-    `${directory} is damaged: ${all}. Its content was moved to ${aside}; everything is copied from the other servers`,
+    `${directory} is damaged: ${totalDamage}. Its content was moved to ${aside}; everything is copied from the other servers`,
   )
 }
 
@@ -75,8 +76,8 @@ async function setJournalAside({ directory, logger }: MendOptions, loaded: Loade
   const { saved, journal } = loaded
   const segments = journal.used.map((number) => segmentPath(privateFolder(directory), number))
   const aside = await moveAside(directory, segments)
-  const begun = { ...saved, journal: [{ segment: journal.next, groups: 0, bytes: 0 }] }
-  await writeSaved(directory, begun)
+  const withEmptyJournal = { ...saved, journal: [{ segment: journal.next, groups: 0, bytes: 0 }] }
+  await writeSaved(directory, withEmptyJournal)
   const { position } = saved.checkpoint
   logger.error(
     { aside, position },
@@ -84,21 +85,21 @@ async function setJournalAside({ directory, logger }: MendOptions, loaded: Loade
   )
 }
 
-/** Whether a server should stop waiting for bytes of its snapshot: all that answer have left that snapshot behind. */
+/** Whether a server should stop waiting for bytes of its snapshot: a newer one exists, and nobody reports its own. */
 export async function isOutdated(
   source: RepairSource,
   snapshot: SnapshotId | undefined,
   attempts: number,
 ): Promise<boolean> {
-  if (attempts < FAIR_ATTEMPTS) return false
-  const cuts = (await source.cuts?.()) ?? []
-  const own = snapshot?.cut ?? 0
-  return cuts.some((cut) => cut > own) && !cuts.includes(own)
+  if (attempts < ATTEMPTS_BEFORE_OUTDATED) return false
+  const compactions = (await source.cuts?.()) ?? []
+  const ownCompaction = snapshot?.cut ?? 0
+  return compactions.some((compaction) => compaction > ownCompaction) && !compactions.includes(ownCompaction)
 }
 
 /** The repair of the snapshot or of one public file. */
 type Repair = {
-  /** The name in `Changes`. */
+  /** The file's name for the `DamageTracker`. */
   name: string
   /** What is damaged. */
   text: string
@@ -121,15 +122,15 @@ export async function repairDamage(
   source: RepairSource,
 ): Promise<boolean> {
   const { directory, logger, changes } = options
-  const ofSnapshot = damages.find((damage) => damage.of === 'snapshot')
-  const repairs = ofSnapshot
-    ? [snapshotRepair(options, snapshot!, ofSnapshot)]
+  const snapshotDamage = damages.find((damage) => damage.of === 'snapshot')
+  const repairs = snapshotDamage
+    ? [snapshotRepair(options, snapshot!, snapshotDamage)]
     : damages.filter((damage) => damage.of === 'file').map((file) => fileRepair(options, file))
   for (const { name, text } of repairs) {
     changes.found(name, text)
     logger.error(`${directory} is damaged: ${text}. Repairing it with bytes from the other servers`)
   }
-  for (let attempts = 1, furthest = 0; ; attempts++, await sleep(AGAIN_MS)) {
+  for (let attempts = 1, bestProgress = 0; ; attempts++, await sleep(RETRY_MS)) {
     for (const { name, attempt } of repairs) {
       if (await attempt(source)) {
         changes.repaired(name)
@@ -137,8 +138,11 @@ export async function repairDamage(
       }
       changes.stuck(name)
     }
-    const done = repairs.reduce((sum, { progress }) => sum + progress, 0)
-    if (done > furthest) [attempts, furthest] = [1, done]
+    const totalProgress = repairs.reduce((sum, { progress }) => sum + progress, 0)
+    if (totalProgress > bestProgress) {
+      attempts = 1
+      bestProgress = totalProgress
+    }
     if (await isOutdated(source, snapshot, attempts)) break
   }
   await setAllAside(options, `${repairs[0]!.text}, and the other servers have removed those bytes`)
@@ -151,10 +155,10 @@ export async function repairDamage(
  * @returns whether a file was repaired. Then the directory must be loaded again.
  */
 export async function resumeRepair(options: MendOptions, damages: readonly Damage[]): Promise<boolean> {
-  const nobody: RepairSource = { name: '', give: async () => null, next() {} }
+  const noSource: RepairSource = { name: '', give: async () => null, next() {} }
   for (const damage of damages) {
     if (damage.of !== 'file' || !existsSync(mendedPath(options.directory, damage.log))) continue
-    if (await fileRepair(options, damage).attempt(nobody)) return true
+    if (await fileRepair(options, damage).attempt(noSource)) return true
   }
   return false
 }
@@ -162,8 +166,9 @@ export async function resumeRepair(options: MendOptions, damages: readonly Damag
 /** Fetches the manifest and the state file, as far as they are damaged. */
 function snapshotRepair(options: MendOptions, snapshot: SnapshotId, { isManifest, text }: DamagedSnapshot): Repair {
   const { directory, logger, onFull } = options
-  const [manifest, stateFile] = [manifestName(snapshot.cut), stateFileName(snapshot.cut)]
-  const mend = async (source: RepairSource): Promise<boolean> => {
+  const manifest = manifestName(snapshot.cut)
+  const stateFile = stateFileName(snapshot.cut)
+  const fetchDamaged = async (source: RepairSource): Promise<boolean> => {
     const replace = async (name: string): Promise<void> => {
       await mkdir(archiveFolder(directory), { recursive: true })
       const aside = await putInPlace(directory, name, archivePath(directory, name))
@@ -183,7 +188,7 @@ function snapshotRepair(options: MendOptions, snapshot: SnapshotId, { isManifest
     return true
   }
   const name = shownName(isManifest ? manifest : stateFile)
-  return { name, text, progress: 0, attempt: (source) => retryWhenFull(() => mend(source), onFull) }
+  return { name, text, progress: 0, attempt: (source) => retryWhenFull(() => fetchDamaged(source), onFull) }
 }
 
 function nullIfDamaged(error: Error): null {
@@ -191,9 +196,10 @@ function nullIfDamaged(error: Error): null {
   throw error
 }
 
-/** Rebuilds a public file. What an unfinished repair has left is kept: it may hold lines that no other file has. */
+/** Rebuilds a log file. What an unfinished repair has left is kept: it may contain lines that no other file has. */
 function fileRepair({ directory, logger, changes, onFull }: MendOptions, { log, state, text }: DamagedFile): Repair {
-  const [path, mended] = [publicPath(directory, log), mendedPath(directory, log)]
+  const path = publicPath(directory, log)
+  const repairCopy = mendedPath(directory, log)
   const onBytes = (): void => {
     repair.progress++
     changes.advanced(log)
@@ -214,7 +220,7 @@ function fileRepair({ directory, logger, changes, onFull }: MendOptions, { log, 
         hasWarned = true
       },
     }
-    const file = await open(mended, constants.O_RDWR | constants.O_CREAT)
+    const file = await open(repairCopy, constants.O_RDWR | constants.O_CREAT)
     try {
       if (!(await retryWhenFull(() => fill(file, supply), onFull))) return false
       await file.truncate(state.bytes)
@@ -223,7 +229,7 @@ function fileRepair({ directory, logger, changes, onFull }: MendOptions, { log, 
     } finally {
       await file.close()
     }
-    const difference = await describeDifference(path, mended, state.bytes)
+    const difference = await describeDifference(path, repairCopy, state.bytes)
     const aside = await putInPlace(directory, log, path)
     logger.warn({ aside }, `${log}.jsonl was repaired with bytes from ${source.name || 'this server'}: ${difference}`)
     return true
@@ -236,10 +242,10 @@ function fileRepair({ directory, logger, changes, onFull }: MendOptions, { log, 
 type Fill = (file: FileHandle, supply: BlockSupply) => Promise<boolean>
 
 function fillByBlocks(wanted: WantedFile, onChunk: () => void): Fill {
-  let at = 0
+  let offset = 0
   return async (file, supply) => {
-    for (; at < wanted.sums.length; at += CHUNK_BYTES) {
-      if (!(await fillChunk(file, at, wanted, supply))) return false
+    for (; offset < wanted.sums.length; offset += CHUNK_BYTES) {
+      if (!(await fillChunk(file, offset, wanted, supply))) return false
       onChunk()
     }
     return true
@@ -250,12 +256,12 @@ function fillByBlocks(wanted: WantedFile, onChunk: () => void): Fill {
 function fillByDigest(log: string, state: HashedState): Fill {
   let check = new FileCheck()
   return async (file, supply) => {
-    for (let at = check.sums.length; at < state.bytes; at = check.sums.length) {
-      const given = await ask(supply, log, at, Math.min(at + CHUNK_BYTES, state.bytes))
-      if (given === null) return false
-      await writeChunk(file, given, at)
-      check.update(given)
-      supply.onBytes?.(given.length)
+    for (let offset = check.sums.length; offset < state.bytes; offset = check.sums.length) {
+      const received = await ask(supply, log, offset, Math.min(offset + CHUNK_BYTES, state.bytes))
+      if (received === null) return false
+      await writeChunk(file, received, offset)
+      check.update(received)
+      supply.onBytes?.(received.length)
     }
     if (check.isRight(state)) return true
     supply.onWrongBytes?.()
@@ -266,29 +272,31 @@ function fillByDigest(log: string, state: HashedState): Fill {
 }
 
 /** Copies the old file's bytes after the checkpoint. The next load compares them with the journal. */
-async function copyTail(old: string, file: FileHandle, from: number): Promise<void> {
-  for (let at = from; ; at += CHUNK_BYTES) {
-    const bytes = await readAt(old, at, at + CHUNK_BYTES)
-    await writeChunk(file, bytes, at)
+async function copyTail(damagedPath: string, file: FileHandle, from: number): Promise<void> {
+  for (let offset = from; ; offset += CHUNK_BYTES) {
+    const bytes = await readAt(damagedPath, offset, offset + CHUNK_BYTES)
+    await writeChunk(file, bytes, offset)
     if (bytes.length < CHUNK_BYTES) return
   }
 }
 
-async function describeDifference(old: string, mended: string, length: number): Promise<string> {
-  if (!existsSync(old)) return 'it was missing'
-  let [first, last] = [-1, -1]
-  for (let at = 0; at < length; at += CHUNK_BYTES) {
-    const end = Math.min(at + CHUNK_BYTES, length)
-    const [was, is] = [await readAt(old, at, end, salvage), await readAt(mended, at, end)]
-    if (was.equals(is)) continue
-    if (first === -1) first = at + is.findIndex((byte, index) => byte !== was[index])
-    last = at + is.findLastIndex((byte, index) => byte !== was[index])
+async function describeDifference(damagedPath: string, repairCopy: string, length: number): Promise<string> {
+  if (!existsSync(damagedPath)) return 'it was missing'
+  let first = -1
+  let last = -1
+  for (let offset = 0; offset < length; offset += CHUNK_BYTES) {
+    const end = Math.min(offset + CHUNK_BYTES, length)
+    const damagedBytes = await readAt(damagedPath, offset, end, salvage)
+    const repairedBytes = await readAt(repairCopy, offset, end)
+    if (damagedBytes.equals(repairedBytes)) continue
+    if (first === -1) first = offset + repairedBytes.findIndex((byte, index) => byte !== damagedBytes[index])
+    last = offset + repairedBytes.findLastIndex((byte, index) => byte !== damagedBytes[index])
   }
   return first === -1 ? 'no byte differed' : `bytes ${first} to ${last + 1} differed`
 }
 
 /**
- * Gives a mended file its place. It must be durable, and the damaged file is durably set aside before.
+ * Renames a repaired copy, which must be durable, into place. The damaged file is durably set aside before.
  * @returns the folder in which the damaged file is kept, unless it was missing
  */
 async function putInPlace(directory: string, name: string, path: string): Promise<string | undefined> {

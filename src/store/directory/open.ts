@@ -1,4 +1,9 @@
-/** Opens a server's directory: checks it, repairs damage, recovers the state, and prepares for writing. */
+/**
+ * Opens a server's data directory at the start, and returns the `Store` through which the server then writes. It
+ * migrates an old layout, completes an interrupted switch to a new snapshot, and checks the files against their
+ * checksums. Damage is repaired with bytes from the other servers, and the directory is loaded again until it is
+ * intact. Then the log files are brought into line with the write-ahead journal, and a new journal segment begins.
+ */
 import { existsSync } from 'node:fs'
 import { rm, stat, truncate } from 'node:fs/promises'
 import type { Restored } from '../../core/replica.ts'
@@ -37,47 +42,48 @@ import { type StartupState, Store, type StoreOptions } from './store.ts'
  */
 export async function openStore(options: StoreOptions): Promise<{ store: Store; restored: Restored }> {
   try {
-    await checkFlat(options)
+    await refuseDamagedFlatLayout(options)
     await arrange(options, SAVED_FILE)
     await finishSwitch(options.directory, options.rank)
-    return await open(options, await loadWhole(options))
+    return await openForWriting(options, await loadAndRepair(options))
   } catch (error) {
     const { syscall, path = options.directory } = error as NodeJS.ErrnoException
     throw syscall === undefined || error instanceof StartError ? error : unusable(path, error)
   }
 }
 
-/** If it is unknown after this time whether there are other servers, this one starts as if it were alone, ms. */
-const ASK_MS = 1000
+/** If it is unknown after this time whether there are other servers, this one starts as if it were alone. */
+const PEER_TIMEOUT_MS = 1000
 
-/** A flat directory that cannot be repaired is refused before anything in it moves. */
-async function checkFlat({ directory, rank, app, others }: StoreOptions): Promise<void> {
+/** A damaged directory in the old, flat layout is refused before anything in it moves, if nobody can repair it. */
+async function refuseDamagedFlatLayout({ directory, rank, app, others }: StoreOptions): Promise<void> {
   if (!(await isFlat(directory, SAVED_FILE)) || (await others.areThere())) return
   const { files, damages } = await loadDirectory(directory, rank, app, Number.POSITIVE_INFINITY, FLAT_LAYOUT)
   await closeFiles(files)
-  if (damages.length > 0) throw await refusal(directory, damages)
+  if (damages.length > 0) throw await damageError(directory, damages)
 }
 
-/** Nobody can repair the files of a server that is alone, so it does not start with any that it has never checked. */
-async function firstCheck(options: StoreOptions): Promise<AtOnce> {
+/** Nobody can repair the files of a server that is alone, so it checks all of each file that it has never checked. */
+async function bytesToCheckFirst(options: StoreOptions): Promise<AtOnce> {
   const { directory, others, checkedAtOnce = CHECKED_AT_ONCE } = options
   if (existsSync(suspectPath(directory))) return Number.POSITIVE_INFINITY
-  return (await others.areThere(ASK_MS)) ? checkedAtOnce : unlessListed(options)
+  return (await others.areThere(PEER_TIMEOUT_MS)) ? checkedAtOnce : unlessListed(options)
 }
 
-async function loadWhole(options: StoreOptions): Promise<Loaded & Recovered> {
+async function loadAndRepair(options: StoreOptions): Promise<Loaded & Recovered> {
   const { directory, rank, app, others } = options
-  for (let atOnce = await firstCheck(options); ; atOnce = Number.POSITIVE_INFINITY) {
-    const loaded = await loadDirectory(directory, rank, app, atOnce)
+  for (let bytesToCheck = await bytesToCheckFirst(options); ; bytesToCheck = Number.POSITIVE_INFINITY) {
+    const loaded = await loadDirectory(directory, rank, app, bytesToCheck)
     const { damages, recovery, folded } = loaded
     if (recovery !== null && folded !== null) return { ...loaded, recovery, folded }
-    if (atOnce !== Number.POSITIVE_INFINITY) {
+    // After any damage, the files are checked completely, so that the repair knows all of it.
+    if (bytesToCheck !== Number.POSITIVE_INFINITY) {
       await closeFiles(loaded.files)
       continue
     }
     try {
       if (await resumeRepair(options, damages)) continue
-      if (!(await others.areThere())) throw await refusal(directory, damages)
+      if (!(await others.areThere())) throw await damageError(directory, damages)
       if (await setAside(options, loaded)) continue
       await others.lend(startupStateOf(loaded, await lendFiles(loaded)), async (source) => {
         await repairDamage(options, damages, loaded.saved.base, source)
@@ -88,13 +94,14 @@ async function loadWhole(options: StoreOptions): Promise<Loaded & Recovered> {
   }
 }
 
-async function refusal(directory: string, damages: readonly Damage[]): Promise<StartError> {
+async function damageError(directory: string, damages: readonly Damage[]): Promise<StartError> {
   const texts: string[] = []
   for (const damage of damages) texts.push(damage.of === 'file' ? await describeDamage(directory, damage) : damage.text)
-  const why = 'no other server can supply the lost data, so nothing was changed'
-  return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${why}. To go on, ${wayOut()}`)
+  const reason = 'no other server can supply the lost data, so nothing was changed'
+  return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${reason}. To go on, ${wayOut()}`)
 }
 
+/** What a server under repair tells the others: its position, and the views (lists of members) in its journal. */
 function startupStateOf({ saved, journal }: Loaded, readable: LentFiles): StartupState {
   const { cluster, position, digest } = saved.checkpoint
   let known: ViewId | null = null
@@ -110,23 +117,26 @@ function startupStateOf({ saved, journal }: Loaded, readable: LentFiles): Startu
   return { cluster, position, digest, known, recorded, quorum, fresh: recorded === 0, readable }
 }
 
-async function open(options: StoreOptions, loaded: Loaded & Recovered): Promise<{ store: Store; restored: Restored }> {
+async function openForWriting(
+  options: StoreOptions,
+  loaded: Loaded & Recovered,
+): Promise<{ store: Store; restored: Restored }> {
   const { saved, archive, recovery } = loaded
   await closeFiles(loaded.files)
   // `server.json` is written first, so a directory that has content but lacks this file is known to be damaged.
-  if (loaded.journal.used.length === 0) await save(options, saved)
+  if (loaded.journal.used.length === 0) await storeCheckpoint(options, saved)
   const files = new PublicFiles(options, archive)
-  for (const [log, { sums, unread }] of loaded.files) {
+  for (const [log, { sums, unread: uncheckedBytes }] of loaded.files) {
     await truncateTail(options, log, sums.length)
-    files.open(log, sums, unread)
+    files.open(log, sums, uncheckedBytes)
   }
   // The last process may have been killed before it fsynced these files. From now on, their content must be durable.
-  const inside = privateFolder(options.directory)
-  for (const number of loaded.journal.used) await syncPath(segmentPath(inside, number))
-  const journal = new Journal({ ...options, directory: inside, found: loaded.journal })
+  const privatePath = privateFolder(options.directory)
+  for (const number of loaded.journal.used) await syncPath(segmentPath(privatePath, number))
+  const journal = new Journal({ ...options, directory: privatePath, found: loaded.journal })
   const { number, bytes } = journal.segment
   const opened = { ...saved, journal: [...loaded.journal.claims, { segment: number, groups: 0, bytes }] }
-  await save(options, opened)
+  await storeCheckpoint(options, opened)
   for (const [log, lines] of recovery.append) files.append(log, lines)
   await rm(suspectPath(options.directory), { force: true })
   const { restored } = recovery
@@ -136,10 +146,10 @@ async function open(options: StoreOptions, loaded: Loaded & Recovered): Promise<
   return { store, restored }
 }
 
-const save = ({ directory, onFull }: StoreOptions, saved: Saved): Promise<void> =>
+const storeCheckpoint = ({ directory, onFull }: StoreOptions, saved: Saved): Promise<void> =>
   retryWhenFull(() => writeSaved(directory, saved), onFull)
 
-/** Cuts the end of a file that does not match the journal. */
+/** Truncates the end of a file that does not match the journal. */
 async function truncateTail({ directory, logger }: StoreOptions, log: string, length: number): Promise<void> {
   const path = publicPath(directory, log)
   const { size } = await stat(path)

@@ -1,6 +1,8 @@
 /**
- * Builds a good copy of a public file while its server goes on appending, and then puts it in its place.
- * guard.ts has the invariants.
+ * Builds a good copy of a damaged log file while the server goes on appending to it, and then renames the copy into
+ * place. It first copies the open file, then replaces the blocks that do not match their checksums by those of other
+ * servers, and takes the newest lines from memory. No line is lost or doubled, and a crash leaves the old file or the
+ * whole new one. guard.ts decides when to do this.
  */
 import { closeSync, fdatasyncSync, linkSync, lstatSync, openSync, renameSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
@@ -23,11 +25,11 @@ export class Rebuild {
   readonly #recent: Recent
   #copy: FileHandle | null = null
   /** How far the open file has been copied, right or wrong. */
-  #copied = 0
+  #copiedBytes = 0
   /** The offsets of the copy's chunks that have wrong blocks. */
-  readonly #wrong: number[] = []
+  readonly #wrongChunks: number[] = []
   /** The length of the copy. */
-  #end: number
+  #copyLength: number
   /** The other server that has supplied bytes last; null if none was needed. */
   donor: string | null = null
 
@@ -36,8 +38,8 @@ export class Rebuild {
     this.#files = files
     this.#log = log
     this.#recent = files.keepLines(log)
-    this.#sums = this.#recent.after
-    this.#end = this.#sums.length
+    this.#sums = this.#recent.precedingSums
+    this.#copyLength = this.#sums.length
   }
 
   /**
@@ -47,10 +49,10 @@ export class Rebuild {
   async fill(source: RepairSource, signal: AbortSignal): Promise<boolean> {
     this.#copy ??= await open(mendedPath(this.#options.directory, this.#log), 'w+')
     const copy = this.#copy
-    for (this.#addRecent(); !signal.aborted; this.#addRecent()) {
-      if (this.#copied < this.#sums.length) await this.#copyOwn(copy)
-      else if (this.#wrong.length === 0) return true
-      else if (await this.#correct(copy, this.#wrong[0]!, source, signal)) this.#wrong.shift()
+    for (this.#appendRecentLines(); !signal.aborted; this.#appendRecentLines()) {
+      if (this.#copiedBytes < this.#sums.length) await this.#copyNextChunk(copy)
+      else if (this.#wrongChunks.length === 0) return true
+      else if (await this.#correctChunk(copy, this.#wrongChunks[0]!, source, signal)) this.#wrongChunks.shift()
       else break
     }
     return false
@@ -58,24 +60,25 @@ export class Rebuild {
 
   /**
    * Puts the complete copy in the file's place.
-   * @param keep whether what is in that place is kept aside
+   * @param keepsAside whether the file that is in that place is kept, for a person to examine
    * @returns the folder in which it is kept, if any
-   * @throws if the signal is aborted, because a switch may have replaced the file
+   * @throws if the signal is aborted, because a compaction may have replaced the file
    */
-  async finish(keep: boolean, signal: AbortSignal): Promise<string | null> {
+  async finish(keepsAside: boolean, signal: AbortSignal): Promise<string | null> {
     const { directory } = this.#options
-    const [path, mended] = [publicPath(directory, this.#log), mendedPath(directory, this.#log)]
+    const path = publicPath(directory, this.#log)
+    const repairCopy = mendedPath(directory, this.#log)
     await this.#copy!.datasync()
-    const isThere = lstatSync(path, { throwIfNoEntry: false }) !== undefined
-    const aside = keep && isThere ? await makeAside(directory) : null
+    const exists = lstatSync(path, { throwIfNoEntry: false }) !== undefined
+    const aside = keepsAside && exists ? await makeAside(directory) : null
     // Nothing is awaited from here on, so no line is appended in between (G3).
     signal.throwIfAborted()
-    this.#addRecent()
+    this.#appendRecentLines()
     fdatasyncSync(this.#copy!.fd)
-    const descriptor = openSync(mended, 'a+')
+    const descriptor = openSync(repairCopy, 'a+')
     try {
-      if (aside !== null) keepAs(path, join(aside, asideName(`${this.#log}.jsonl`)))
-      renameSync(mended, path)
+      if (aside !== null) linkOrMove(path, join(aside, asideName(`${this.#log}.jsonl`)))
+      renameSync(repairCopy, path)
     } catch (error) {
       closeSync(descriptor)
       throw error
@@ -95,19 +98,21 @@ export class Rebuild {
     await this.#copy?.close()
   }
 
-  /** All of the open file is copied before anybody is asked, because it may have lost its name. */
-  async #copyOwn(copy: FileHandle): Promise<void> {
-    const at = this.#copied
-    const chunk = Buffer.alloc(Math.min(CHUNK_BYTES, this.#sums.length - at))
+  /**
+   * All of the open file is copied before other servers are asked, because it may be deleted, and end with the process.
+   */
+  async #copyNextChunk(copy: FileHandle): Promise<void> {
+    const offset = this.#copiedBytes
+    const chunk = Buffer.alloc(Math.min(CHUNK_BYTES, this.#sums.length - offset))
     const { descriptor } = this.#files.file(this.#log)
-    chunk.set(await salvage(descriptor, at, at + chunk.length))
-    await writeChunk(copy, chunk, at)
-    if (wrongBlocks(this.#sums, chunk, at).length > 0) this.#wrong.push(at)
-    this.#copied += chunk.length
+    chunk.set(await salvage(descriptor, offset, offset + chunk.length))
+    await writeChunk(copy, chunk, offset)
+    if (wrongBlocks(this.#sums, chunk, offset).length > 0) this.#wrongChunks.push(offset)
+    this.#copiedBytes += chunk.length
   }
 
-  /** @returns whether the chunk is right now */
-  async #correct(copy: FileHandle, at: number, source: RepairSource, signal: AbortSignal): Promise<boolean> {
+  /** @returns whether the chunk is correct afterwards */
+  async #correctChunk(copy: FileHandle, offset: number, source: RepairSource, signal: AbortSignal): Promise<boolean> {
     const { directory, changes } = this.#options
     // A person may have put a good copy in the file's place.
     const wanted = { name: this.#log, sums: this.#sums, nearby: [publicPath(directory, this.#log)] }
@@ -115,25 +120,31 @@ export class Rebuild {
       this.donor = source.name
       changes.advanced(this.#log)
     }
-    const isRight = await fillChunk(copy, at, wanted, { source, signal, onBytes })
-    if (isRight) changes.advanced(this.#log)
-    return isRight
+    const isCorrect = await fillChunk(copy, offset, wanted, { source, signal, onBytes })
+    if (isCorrect) changes.advanced(this.#log)
+    return isCorrect
   }
 
-  #addRecent(): void {
+  #appendRecentLines(): void {
     const bytes = Buffer.concat(this.#recent.lines)
-    for (let done = 0; done < bytes.length; )
-      done += writeSync(this.#copy!.fd, bytes, done, bytes.length - done, this.#end + done)
-    this.#end += bytes.length
+    for (let writtenBytes = 0; writtenBytes < bytes.length; )
+      writtenBytes += writeSync(
+        this.#copy!.fd,
+        bytes,
+        writtenBytes,
+        bytes.length - writtenBytes,
+        this.#copyLength + writtenBytes,
+      )
+    this.#copyLength += bytes.length
     this.#recent.lines = []
   }
 }
 
-/** A link leaves no moment without a file in the place, but some shared folders have no links. */
-function keepAs(path: string, kept: string): void {
+/** With a hard link, the path is never without a file. But some shared folders have no links. */
+function linkOrMove(path: string, asidePath: string): void {
   try {
-    linkSync(path, kept)
+    linkSync(path, asidePath)
   } catch {
-    renameSync(path, kept)
+    renameSync(path, asidePath)
   }
 }

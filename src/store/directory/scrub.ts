@@ -1,39 +1,47 @@
 /**
- * A disk can change bytes without any sign. So the files that a start has not read (checked.ts) are read once, later,
- * at a rate that does not depend on their size. A read that finds damage alerts the guard.
+ * Reads old files slowly in the background, because a disk can change bytes without any sign. A start skips the files
+ * that an earlier run has found intact (checked.ts), and they are read here instead: once, from an hour after the start
+ * on, at 1 MiB a second. The bytes are discarded. Reading is enough, because every read is compared with the checksums,
+ * and a mismatch marks the file for repair.
  */
 import type { Readable } from '../files/lines.ts'
 
-const QUIET_TURNS = 3600
-const TURN_BYTES = 1 << 20
+const DELAY_TICKS = 3600
+const BYTES_PER_TICK = 1 << 20
 
-/** `file` gives null when a switch has replaced the file. */
-type Unread = { file(): Readable | null; bytes: number; left: number; at: number }
+/**
+ * `file` returns null when a compaction has replaced the file. `offset` is that of the next chunk, and wraps around.
+ */
+type PendingFile = { file(): Readable | null; bytes: number; chunksLeft: number; offset: number }
 
 export class Scrub {
-  readonly #unread: Unread[] = []
-  #turns = 0
+  readonly #pending: PendingFile[] = []
+  #ticks = 0
   #reading: Promise<unknown> | null = null
 
-  /** The order is random, so a server that restarts often does not always miss the same bytes. */
-  add(file: Unread['file'], bytes: number): void {
-    const left = Math.ceil(bytes / TURN_BYTES)
-    const one = { file, bytes, left, at: Math.floor(Math.random() * left) * TURN_BYTES }
-    if (left > 0) this.#unread.splice(Math.floor(Math.random() * (this.#unread.length + 1)), 0, one)
+  /**
+   * The order of files and the first offset are random, so a server that restarts often does not always miss the same
+   * bytes.
+   */
+  add(file: PendingFile['file'], bytes: number): void {
+    const chunksLeft = Math.ceil(bytes / BYTES_PER_TICK)
+    const pending = { file, bytes, chunksLeft, offset: Math.floor(Math.random() * chunksLeft) * BYTES_PER_TICK }
+    if (chunksLeft > 0) this.#pending.splice(Math.floor(Math.random() * (this.#pending.length + 1)), 0, pending)
   }
 
   /** Call this every second. */
   turn(): void {
-    const next = this.#unread.at(-1)
-    if (++this.#turns <= QUIET_TURNS || next === undefined || this.#reading !== null) return
-    const [file, { at }] = [next.file(), next]
-    if (file === null || --next.left === 0) this.#unread.pop()
+    const next = this.#pending.at(-1)
+    if (++this.#ticks <= DELAY_TICKS || next === undefined || this.#reading !== null) return
+    const file = next.file()
+    const { offset } = next
+    if (file === null || --next.chunksLeft === 0) this.#pending.pop()
     if (file === null) return
-    next.at = at + TURN_BYTES < next.bytes ? at + TURN_BYTES : 0
-    const end = (): void => {
+    next.offset = offset + BYTES_PER_TICK < next.bytes ? offset + BYTES_PER_TICK : 0
+    const onReadEnded = (): void => {
       this.#reading = null
     }
-    this.#reading = file.read(at, at + TURN_BYTES).then(end, end)
+    this.#reading = file.read(offset, offset + BYTES_PER_TICK).then(onReadEnded, onReadEnded)
   }
 
   async ended(): Promise<void> {

@@ -1,15 +1,17 @@
 /**
- * The scheduler's tasks on a server's directory, with either engine. Run one at a time.
+ * Carries out the compaction scheduler's tasks on a server's directory, one at a time. A compaction removes expired and
+ * erased lines, and its result is a snapshot: a manifest, a state file, and segments with the kept lines. A new
+ * snapshot is first "staged" in a private folder, and the server then "switches" to it with one checkpoint.
  *
- * - `build`: `planBuild(cut)`, then `withFileAccess` in a thread (archive/file-access.ts); `discard()` if the thread
- *   was ended.
- * - `fetch`: `fetch(snapshot, supply)`.
- * - `switch`: `prepare(snapshot)`, then a checkpoint that calls `enter()` in its first tick, and commits through that.
- * - `purge`: `purge()`, after the engine has removed the erased lines from its own files and from memory.
+ * - build: `planBuild` describes the files for a thread, which stages the snapshot (archive/file-access.ts). If that
+ *   thread is ended, `discard` cleans up.
+ * - fetch: `fetch` stages the snapshot by downloading it from the other servers.
+ * - switch: `prepare` does the slow part. Then a checkpoint calls `activate` in its first tick, and commits through the
+ *   function that this returns.
+ * - purge: `purge` deletes private files that may contain erased lines, after the caller has removed those lines from
+ *   its own files and from memory.
  *
- * With the built-in engine, `Store` has this as `snapshots`. It calls `enter` for a checkpoint that `switches` and for
- * a snapshot installation, and `purge` at the end of a checkpoint that `purges`.
- * server/log-engine/directory.ts does the same for the log engine.
+ * The checkpoints are made by store.ts, or with an external log by server/log-engine/directory.ts.
  */
 import { existsSync, rmSync } from 'node:fs'
 import { readdir, rm } from 'node:fs/promises'
@@ -43,9 +45,9 @@ import type { StateCache } from './state-cache.ts'
 export type SnapshotStoreOptions = { app: Application; onFull(): void }
 
 /**
- * Commits a switch that the files have entered. The engine must call it, or end the process.
- * @param write writes the checkpoint durably. Its `base` is the new snapshot, and its `files` are those of a `mark()`
- * after `enter()`, and fsynced.
+ * Commits a switch that was activated. The caller must call it, or end the process.
+ * @param write writes the checkpoint durably. That checkpoint must name the new snapshot as its `base`, and its `files`
+ * must come from a `beginCheckpoint()` after `activate()`, and be fsynced.
  */
 export type CommitSwitch = (write: () => Promise<void>) => Promise<void>
 
@@ -73,7 +75,7 @@ export class SnapshotStore {
   readonly #closing = new AbortController()
   readonly #exceedsLimit: ReturnType<typeof watchGrowth>
   #prepared: Switch | null = null
-  #isUnclean: boolean
+  #needsPurge: boolean
 
   private constructor(options: SnapshotStoreOptions, archive: Archive, files: PublicFiles, stateCache: StateCache) {
     this.archive = archive
@@ -81,10 +83,10 @@ export class SnapshotStore {
     this.#files = files
     this.#stateCache = stateCache
     this.#exceedsLimit = watchGrowth(options.app.catalog, files, this.#closing.signal)
-    this.#isUnclean = existsSync(uncleanPath(archive.directory))
+    this.#needsPurge = existsSync(uncleanPath(archive.directory))
   }
 
-  /** Deletes what an interrupted task has left. The directory must have been found whole. */
+  /** Deletes what an interrupted task has left. The directory must have been checked and found intact. */
   static async start(
     options: SnapshotStoreOptions,
     archive: Archive,
@@ -96,14 +98,14 @@ export class SnapshotStore {
     return new SnapshotStore(options, archive, files, stateCache)
   }
 
-  /** The snapshot, whether a purge is due, and how many bytes the live files have after the snapshot. */
+  /** The snapshot, whether a purge is due, and how many bytes the log files have gained since the snapshot. */
   get schedulerInputs(): Pick<SchedulerInputs, 'snapshot' | 'isUnclean' | 'grown' | 'exceedsLimit'> {
     const { manifest, base } = this.archive
     const grownIn = (log: string): number => this.#files.file(log).end - archivedOf(manifest, log).head.bytes
     const grown = this.#files.logs.reduce((sum, log) => sum + (log === CUTS_LOG ? 0 : grownIn(log)), 0)
     return {
       snapshot: manifest && { manifest, sha256: base!.sha256 },
-      isUnclean: this.#isUnclean,
+      isUnclean: this.#needsPurge,
       grown,
       exceedsLimit: this.#exceedsLimit,
     }
@@ -117,24 +119,25 @@ export class SnapshotStore {
     return bytes
   }
 
-  /** The bytes that are free on the disk now, with the reserve of a disk that counts as full. */
+  /** The bytes that are free on the disk now, including the reserve that ordinary writes may not use. */
   async free(): Promise<number> {
     return (await readSpace(this.archive.directory)).free
   }
 
-  /** For the service `file`: a live file by its log, or a file of `archive/` by its name. */
+  /** For other servers' downloads: a file `<log>.jsonl` by its log, or a file of `archive/` by its name. */
   readable(name: string): Readable | null {
     return this.#files.find(name) ?? this.archive.readable(name)
   }
 
-  /** Whether `readable` lacks lines of a log that are waiting for room on the disk. */
+  /** Whether `readable` lacks lines of a log that are waiting for disk space. */
   isBehind(log: string): boolean {
     return this.#files.isBehind(log)
   }
 
   /**
-   * For a survey: the files as they are now. A switch meanwhile makes the survey fail with a `DamagedFile`.
-   * @throws while a switch is under way, or lines are waiting for room
+   * Describes the files as they are now for a survey, which computes what a compaction would remove. A switch meanwhile
+   * makes the survey fail with a `DamagedFile`.
+   * @throws while a switch is under way, or lines are waiting for disk space
    */
   planSurvey(): FileAccessPlan {
     const files = this.#files
@@ -143,10 +146,13 @@ export class SnapshotStore {
     return { directory: this.archive.directory, cut: null, previous: this.archive.manifest, live: files.stated() }
   }
 
-  /** Empties the staging folder for a build. The files must have the line of the compaction. @throws as `planSurvey` */
-  async planBuild(cut: number): Promise<FileAccessPlan> {
+  /**
+   * Empties the staging folder, and describes the files for a build. They must contain the compaction's own event.
+   * @throws as `planSurvey`
+   */
+  async planBuild(compaction: number): Promise<FileAccessPlan> {
     await this.discard()
-    return { ...this.planSurvey(), cut }
+    return { ...this.planSurvey(), cut: compaction }
   }
 
   /** Has a file checked, and repaired if it is damaged. @param path that of a `DamagedFile` */
@@ -158,7 +164,7 @@ export class SnapshotStore {
 
   /** Deletes what is staged, and gives up a switch that was prepared. */
   async discard(): Promise<void> {
-    this.#abandon()
+    this.#abandonPreparedSwitch()
     await clearStaging(this.archive.directory)
   }
 
@@ -197,38 +203,44 @@ export class SnapshotStore {
     return async (write) => {
       await dropped
       await prepared.commit(write, this.#options.onFull)
-      this.#isUnclean = existsSync(uncleanPath(this.archive.directory))
+      this.#needsPurge = existsSync(uncleanPath(this.archive.directory))
     }
   }
 
-  /** For a line that a build has refused in its own thread. */
+  /** Reports a stored line that the services have refused to apply during a build, which runs in another thread. */
   reportRefused(line: RefusedLine): void {
     this.#options.app.onRefusedLine?.(line)
   }
 
-  /** For an installation, after `enter`: the snapshot's checkpoint, id window and state, with that of the plug-ins. */
+  /**
+   * Reads the new snapshot's checkpoint, id window and state, including that of the plug-ins. A server that is behind
+   * the snapshot calls this after `activate`, and goes on from the result.
+   */
   async load(): Promise<SnapshotState> {
     const { app } = this.#options
-    const start = (await readSnapshotState(app, this.archive))!
-    await readState(app, this.#files.readable(), { state: start.state, position: this.archive.position })
-    return start
+    const snapshotState = (await readSnapshotState(app, this.archive))!
+    await readState(app, this.#files.readable(), { state: snapshotState.state, position: this.archive.position })
+    return snapshotState
   }
 
-  /** Deletes the private files that may hold erased lines, and then `private/unclean`. */
+  /**
+   * Deletes the private files that may contain erased lines, and then `private/unclean`, which says that a purge is
+   * due.
+   */
   async purge(): Promise<void> {
     const { directory } = this.archive
-    const inside = privateFolder(directory)
+    const privatePath = privateFolder(directory)
     await this.#stateCache.drop()
-    // A repair that is under way is that of a file without such lines.
+    // A repair that is under way concerns a file of the new snapshot, which has no erased lines.
     const isInUse = (name: string): boolean => this.#files.isMending(name) || this.archive.readable(name) !== null
     const isStale = (name: string): boolean => name.endsWith('.mended') && !isInUse(name.slice(0, -'.mended'.length))
-    for (const name of await readdir(inside))
-      if (isAside(name) || isStale(name)) await rm(join(inside, name), { recursive: true, force: true })
+    for (const name of await readdir(privatePath))
+      if (isAside(name) || isStale(name)) await rm(join(privatePath, name), { recursive: true, force: true })
     rmSync(openingFolder(directory), { recursive: true, force: true })
-    for (const folder of [directory, inside, indexFolder(directory)].filter(existsSync)) await syncPath(folder)
+    for (const folder of [directory, privatePath, indexFolder(directory)].filter(existsSync)) await syncPath(folder)
     await rm(uncleanPath(directory), { force: true })
-    await syncPath(inside)
-    this.#isUnclean = false
+    await syncPath(privatePath)
+    this.#needsPurge = false
   }
 
   /** Call this before the files are closed. A task that is running must have ended. */
@@ -237,18 +249,19 @@ export class SnapshotStore {
     this.#prepared?.abandon()
   }
 
-  #abandon(): void {
+  #abandonPreparedSwitch(): void {
     if (this.archive.isSwitching) throw new Error('a switch is under way')
     this.#prepared?.abandon()
     this.#prepared = null
   }
 
   /** Runs work that writes to a snapshot's staging folder. If the disk is full, nothing stays staged. */
-  async #stage<T>({ cut }: SnapshotId, work: () => Promise<T>): Promise<T> {
-    this.#abandon()
+  async #stage<T>({ cut: compaction }: SnapshotId, work: () => Promise<T>): Promise<T> {
+    this.#abandonPreparedSwitch()
     // The staging folder of the server's own snapshot would count at the next start.
-    const own = this.archive.base?.cut ?? 0
-    if (cut <= own) throw new Error(`cut ${cut} is not after this server's base, cut ${own}`)
+    const ownCompaction = this.archive.base?.cut ?? 0
+    if (compaction <= ownCompaction)
+      throw new Error(`cut ${compaction} is not after this server's base, cut ${ownCompaction}`)
     try {
       return await work()
     } catch (error) {

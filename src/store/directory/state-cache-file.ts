@@ -1,6 +1,8 @@
 /**
- * The file `private/snapshot`: a line of JSON that says what the state was made from, the state, and the CRC-32 of both
- * (four bytes, little-endian). Servers that write it at the same position write the same bytes.
+ * Reads and writes the state cache, a disposable copy of the services' state that spares a start from applying all
+ * stored events. Its file is `private/snapshot`, although it has nothing to do with a compaction's snapshot. It
+ * contains a line of JSON that says which log files the state was made from, the state, and the CRC-32 of both (four
+ * bytes, little-endian). Servers that write it at the same position in the order of events write the same bytes.
  */
 import { open, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -15,13 +17,14 @@ import type { Application } from '../../protocol/service.ts'
 import { offsetAfter, type Readable } from '../files/lines.ts'
 
 export const stateCachePath = (directory: string): string => join(privateFolder(directory), 'snapshot')
-const newPath = (directory: string): string => `${stateCachePath(directory)}.new`
+const temporaryPath = (directory: string): string => `${stateCachePath(directory)}.new`
 
 const SUM_BYTES = 4
 
 /** For each public file that has lines up to a position: their length and checksum. */
-type Sources = Record<string, [bytes: number, checksum: number]>
-export type Head = { format: number; rules: readonly string[]; position: number; files: Sources }
+type SourceFiles = Record<string, [bytes: number, checksum: number]>
+/** The first line of the file. `rules` lists the write services that have made the state. */
+export type Head = { format: number; rules: readonly string[]; position: number; files: SourceFiles }
 
 /** The public files whose effects are in a state cache. */
 export const cachedLogs = (app: Application): string[] =>
@@ -29,12 +32,12 @@ export const cachedLogs = (app: Application): string[] =>
     .filter((log) => !app.pluginLogs?.includes(log))
     .sort()
 
-/** @param files must have all lines up to `position` */
+/** Describes the log files up to a position. @param files must have all lines up to `position` */
 export async function headOf(app: Application, files: readonly Readable[], position: number): Promise<Head> {
   const { format, rules } = app.stateCodec
-  const sources: Sources = {}
+  const sources: SourceFiles = {}
   for (const log of cachedLogs(app)) {
-    const file = files.find((one) => one.log === log)
+    const file = files.find((candidate) => candidate.log === log)
     const bytes = file === undefined ? 0 : await offsetAfter(file, position)
     if (bytes > 0) sources[log] = [bytes, await file!.checksum!(bytes)]
   }
@@ -51,8 +54,9 @@ export async function writeStateCache(
   pieces: Iterable<Uint8Array>,
   signal?: AbortSignal,
 ): Promise<number> {
-  const path = newPath(directory)
-  let [size, sum] = [0, 0]
+  const path = temporaryPath(directory)
+  let size = 0
+  let sum = 0
   try {
     const file = await open(path, 'w')
     const append = (bytes: Uint8Array): Promise<void> => {
@@ -64,16 +68,16 @@ export async function writeStateCache(
     try {
       await append(Buffer.from(`${JSON.stringify(head)}\n`))
       for (const piece of pieces) await append(piece)
-      const end = Buffer.alloc(SUM_BYTES)
-      end.writeUInt32LE(sum)
-      await append(end)
+      const trailer = Buffer.alloc(SUM_BYTES)
+      trailer.writeUInt32LE(sum)
+      await append(trailer)
       await file.sync()
     } finally {
       await file.close()
     }
     await rename(path, stateCachePath(directory))
   } catch (error) {
-    await discard(path)
+    await removeQuietly(path)
     throw error
   }
   await syncPath(dirname(path))
@@ -108,19 +112,19 @@ export async function readStateCache(
   if (!(format <= stateCodec.format)) throw new Error(`it has format ${format}, not ${stateCodec.format}`)
   if (!isDeepStrictEqual(head.rules, stateCodec.rules)) throw new Error('it was made with other rules or services')
   if (!(position <= upTo)) throw new Error(`its position ${position} is ahead of the checkpoint at ${upTo}`)
-  const found = await headOf(app, files, position)
-  const other = Object.keys({ ...head.files, ...found.files }).find(
-    (log) => !isDeepStrictEqual(head.files[log], found.files[log]),
+  const actual = await headOf(app, files, position)
+  const differingLog = Object.keys({ ...head.files, ...actual.files }).find(
+    (log) => !isDeepStrictEqual(head.files[log], actual.files[log]),
   )
-  if (other !== undefined) throw new Error(`it was made from another ${other}.jsonl`)
+  if (differingLog !== undefined) throw new Error(`it was made from another ${differingLog}.jsonl`)
   return { head, body }
 }
 
-/** Removes what a crash has left of a new state cache, and if `all`, the state cache too. */
-export async function tidyStateCache(directory: string, all: boolean): Promise<void> {
-  await discard(newPath(directory))
-  if (all) await discard(stateCachePath(directory))
+/** Removes what a crash has left of a new state cache, and if `removesCache`, the state cache too. */
+export async function tidyStateCache(directory: string, removesCache: boolean): Promise<void> {
+  await removeQuietly(temporaryPath(directory))
+  if (removesCache) await removeQuietly(stateCachePath(directory))
 }
 
 /** A file that cannot be removed does no harm. */
-const discard = (path: string): Promise<void> => rm(path, { force: true }).catch(() => {})
+const removeQuietly = (path: string): Promise<void> => rm(path, { force: true }).catch(() => {})

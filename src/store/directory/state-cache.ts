@@ -1,14 +1,16 @@
 /**
- * Caches of the built-in services' state, so that a start folds only the lines after the last one. Both engines use
- * them. Each server writes its own, and needs none: the snapshot's state file and the live files always have
- * everything.
+ * Decides when to write the state cache, and uses it at the start. The services' state, such as users and queues, is
+ * computed by "folding": applying the stored events in order. The state cache is a copy of that state at a checkpoint,
+ * so that a start folds only the later lines. Each server writes its own, and needs none, because the last compaction's
+ * snapshot and the log files always have everything. The file's name and the log messages call the state cache a
+ * "snapshot", and the compaction's snapshot the "base".
  *
  * - S1: A state cache and the lines after it give the same state as a fold of all lines.
- * - S2: A state cache counts only if it is whole, has this version's format and rules, is not ahead of the checkpoint,
- *   and was made from exactly the beginnings of these files. It replaces the last one only when a start would use it.
- *   No failure with a state cache stops a server.
- * - S3: Making one causes no long step, and no second state in memory. Only the queues' jobs are copied at once, 80
- *   bytes for each, so a step is long if hundreds of thousands are delayed or dead.
+ * - S2: A state cache counts only if it is intact, has this version's format and services, is not ahead of the
+ *   checkpoint, and was made from exactly the beginnings of these files. It replaces the last one only when a start
+ *   would use it. No failure with a state cache stops a server.
+ * - S3: Making one does not block the event loop for long, and needs no second state in memory. Only the queues' jobs
+ *   are copied at once, 80 bytes for each, which is slow if hundreds of thousands are delayed or dead.
  */
 import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
 import type { SnapshotState } from '../../compaction/state-file.ts'
@@ -27,12 +29,12 @@ import { cachedLogs, type Head, headOf, readStateCache, tidyStateCache, writeSta
 /** Fewer bytes of lines are not worth a state cache: a start folds them in about a third of a second. */
 const CACHE_AFTER_BYTES = 16 << 20
 /** The lines since a state cache must also be this many times its size, so that a large state is written rarely. */
-const GROWTH = 3
+const GROWTH_FACTOR = 3
 /** How long a stop waits for a state cache. The whole process has 5 s. */
 const STOP_MS = 1000
 const DROPPED = new Error('the snapshot is no longer wanted')
 
-/** The state at a checkpoint, and how a start came by it. */
+/** The state at a checkpoint, and how a start has obtained it. */
 export type Folded = {
   state: unknown
   /** The state cache that was used. */
@@ -66,9 +68,9 @@ export async function loadState(
   }
   let covered: Head['files'] = {}
   try {
-    const found = await readStateCache(directory, app, files, position)
-    if (found !== null && found.head.position >= from.position) {
-      const { head, body } = found
+    const stored = await readStateCache(directory, app, files, position)
+    if (stored !== null && stored.head.position >= from.position) {
+      const { head, body } = stored
       const state = app.create()
       app.stateCodec.restore(body, state)
       from = { state, position: head.position }
@@ -78,7 +80,7 @@ export async function loadState(
   } catch (error) {
     folded.ignored = firstLine(error)
   }
-  const counted = files.map(counting)
+  const counted = files.map(countingReads)
   folded.state = await readState(app, counted, from)
   // The search for a position reads bytes too, which are not folded.
   for (const { log, length, count } of counted)
@@ -86,10 +88,10 @@ export async function loadState(
   return folded
 }
 
-function counting(file: Readable): Readable & { count: { bytes: number } } {
+function countingReads(file: Readable): Readable & { count: { bytes: number } } {
   const count = { bytes: 0 }
-  const read: Readable['read'] = async (start, end, room) => {
-    const bytes = await file.read(start, end, room)
+  const read: Readable['read'] = async (start, end, buffer) => {
+    const bytes = await file.read(start, end, buffer)
     count.bytes += bytes.length
     return bytes
   }
@@ -124,22 +126,24 @@ export type StateCache = {
 export async function startStateCache(
   options: StateCacheOptions,
   files: PublicFiles,
-  { state, snapshot, ignored, read, lengths }: Folded,
+  { state, snapshot: cache, ignored: ignoredBecause, read: foldedBytes, lengths }: Folded,
 ): Promise<StateCache> {
   const { directory, app, logger, cacheAfterBytes = CACHE_AFTER_BYTES } = options
   const hasSnapshot = files.archive.manifest !== null
-  if (snapshot !== null) logger.info(snapshot, 'the state is loaded from the snapshot and the lines after it')
-  else if (ignored !== null)
-    logger.warn(`the snapshot is ignored, and all lines ${hasSnapshot ? 'after the base ' : ''}were folded: ${ignored}`)
-  else if (read >= cacheAfterBytes && !hasSnapshot) logger.info('there is no snapshot, so all lines were folded')
-  await tidyStateCache(directory, ignored !== null)
+  if (cache !== null) logger.info(cache, 'the state is loaded from the snapshot and the lines after it')
+  else if (ignoredBecause !== null)
+    logger.warn(
+      `the snapshot is ignored, and all lines ${hasSnapshot ? 'after the base ' : ''}were folded: ${ignoredBecause}`,
+    )
+  else if (foldedBytes >= cacheAfterBytes && !hasSnapshot) logger.info('there is no snapshot, so all lines were folded')
+  await tidyStateCache(directory, ignoredBecause !== null)
 
   /** The bytes of lines that have been folded since the last state cache, or the last attempt at one. */
-  let since = read
-  let size = snapshot?.bytes ?? 0
+  let bytesSinceCache = foldedBytes
+  let cacheBytes = cache?.bytes ?? 0
   let capture: Capture | null = null
   let writing = Promise.resolve()
-  let drops = 0
+  let pendingDrops = 0
   let closing = new AbortController()
 
   const warn = (error: unknown): void =>
@@ -150,21 +154,27 @@ export async function startStateCache(
   }
   const write = async (position: number, { format, pieces }: Capture, signal: AbortSignal): Promise<void> => {
     const head = await headOf(app, files.readable(), position)
-    size = await writeStateCache(directory, { ...head, format }, pieces, signal)
-    logger.info({ position, bytes: size }, 'wrote a snapshot')
+    cacheBytes = await writeStateCache(directory, { ...head, format }, pieces, signal)
+    logger.info({ position, bytes: cacheBytes }, 'wrote a snapshot')
   }
   return {
-    begin(position, now) {
+    begin(position, currentLengths) {
       for (const log of cachedLogs(app)) {
-        const bytes = now[log]?.bytes ?? 0
-        const grown = bytes - (lengths.get(log) ?? 0)
-        if (grown > 0 && (app.folds.has(log) || isWatched({ app, state }, log))) since += grown
+        const bytes = currentLengths[log]?.bytes ?? 0
+        const grownBytes = bytes - (lengths.get(log) ?? 0)
+        if (grownBytes > 0 && (app.folds.has(log) || isWatched({ app, state }, log))) bytesSinceCache += grownBytes
         lengths.set(log, bytes)
       }
-      if (capture !== null || drops > 0 || since < Math.max(cacheAfterBytes, GROWTH * size)) return () => {}
-      // A state cache has no place for them, and a start from it would show their lines again.
+      if (
+        capture !== null ||
+        pendingDrops > 0 ||
+        bytesSinceCache < Math.max(cacheAfterBytes, GROWTH_FACTOR * cacheBytes)
+      )
+        return () => {}
+      // A state cache cannot store the erasures whose lines are still in the files, so a start from it would show those
+      // lines again.
       if (app.compactable?.storage(state).lingering.length) return () => {}
-      since = 0
+      bytesSinceCache = 0
       try {
         capture = app.stateCodec.capture(state)
       } catch (error) {
@@ -172,24 +182,24 @@ export async function startStateCache(
         return () => {}
       }
       const { signal } = closing
-      const failed = (error: unknown): void => (signal.reason === DROPPED ? undefined : warn(error))
+      const onWriteFailure = (error: unknown): void => (signal.reason === DROPPED ? undefined : warn(error))
       return () => {
         if (capture !== null && signal.reason !== DROPPED)
-          writing = write(position, capture, signal).catch(failed).finally(release)
+          writing = write(position, capture, signal).catch(onWriteFailure).finally(release)
       }
     },
     drop() {
       closing.abort(DROPPED)
       closing = new AbortController()
-      drops++
+      pendingDrops++
       writing = writing
         .then(release)
         .then(() => tidyStateCache(directory, true))
-        .finally(() => drops--)
+        .finally(() => pendingDrops--)
       return writing
     },
     countFrom(manifest) {
-      since = 0
+      bytesSinceCache = 0
       for (const log of cachedLogs(app)) lengths.set(log, archivedOf(manifest, log).head.bytes)
     },
     async close() {

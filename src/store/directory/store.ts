@@ -1,6 +1,9 @@
 /**
- * A server's directory: journal, public files and checkpoints. The methods carry out effects of the core; core/types.ts
- * has their contract. The scheduler's tasks begin at `snapshots`; `checkpoint` and `rebase` end a switch or a purge.
+ * A running server's data directory, to which the replication core's effects are applied (core/types.ts has their
+ * contract). Events are first made durable in the journal, a write-ahead log, and are appended to the public files
+ * `<log>.jsonl` once they are ordered. A checkpoint fsyncs those files and records their checksums in `server.json`, so
+ * that the older journal can be deleted. A checkpoint also commits the "switch" to the snapshot of a new compaction,
+ * and the "purge" of erased lines from private files. open.ts creates a `Store` at the start.
  */
 import type { SnapshotState } from '../../compaction/state-file.ts'
 import type { Checkpoint } from '../../core/types.ts'
@@ -27,7 +30,7 @@ import type { StateCache, StateCacheOptions } from './state-cache.ts'
 import { keepWindow } from './window.ts'
 
 /** How many places in the files are remembered, so that several servers can go on copying without a search. */
-const MAX_HINTS = 4
+const MAX_COPY_HINTS = 4
 
 /** What a start has opened. */
 type Opened = {
@@ -48,16 +51,16 @@ export class Store {
   readonly #window: Window
   readonly #stateCache: StateCache
   /** The content of `server.json`. */
-  #saved: Saved
-  #hints: CopyOffsets[] = []
-  #checkpoint: Promise<void> = Promise.resolve()
+  #storedCheckpoint: Saved
+  #copyHints: CopyOffsets[] = []
+  #checkpointing: Promise<void> = Promise.resolve()
 
-  #savesRoom = false
+  #savesSpace = false
   #isPurging = false
 
   constructor(options: StoreOptions, { files, journal, saved, window, stateCache, snapshots }: Opened) {
     this.snapshots = snapshots
-    this.#saved = saved
+    this.#storedCheckpoint = saved
     this.#options = options
     this.#files = files
     this.#guard = options.guard?.(files, snapshots.archive)
@@ -75,7 +78,7 @@ export class Store {
     return this.#journal.append(records, done)
   }
 
-  /** Closes the directory to versions that do not know a level of rules. That is durable when this returns. */
+  /** Closes the directory to versions that do not know a feature level. That is durable when this returns. */
   pledge(level: number): void {
     putMarker(this.#options.directory, SAVED_FILE, level)
   }
@@ -86,36 +89,37 @@ export class Store {
   }
 
   /**
-   * Makes a checkpoint of the current state. Records that are written in the meantime go into the next journal segment.
-   * One that `switches` needs `snapshots.prepare` first. Before one that `purges`, the caller must have removed the erased
-   * lines from `registry.json` and from memory, because the server counts as clean afterwards.
+   * Makes a checkpoint of the current state. Records that are written in the meantime go into the next journal segment,
+   * which begins with `carry`, the records that are still needed. A checkpoint that `switches` needs
+   * `snapshots.prepare` first. Before one that `purges`, the caller must have removed the erased lines from
+   * `registry.json` and from memory, because the server reports afterwards that it has none left.
    * @param position where the services' state is now, at the end of the step that has asked for the checkpoint
    */
   checkpoint({ checkpoint, carry, switches, purges }: CheckpointEffect, position: Position, done: () => void): void {
     const { directory, onFailure } = this.#options
-    const commit = switches ? this.#enter() : null
+    const commit = switches ? this.#activateSwitch() : null
     const { files, sync } = this.#files.mark()
     const mayCacheState = position === checkpoint.position && !switches && !purges
     const writeStateCache = mayCacheState ? this.#stateCache.begin(position, files) : null
-    // A free file still has the records of the segment that it once was.
+    // A recycled journal file still has its old records, which may be erased ones, so a purge keeps no such file.
     if (purges) {
       this.#isPurging = true
       this.#journal.keepFree(false)
     }
     const rotated = this.#journal.rotate(carry)
     const { number, bytes } = this.#journal.segment
-    const claim = { segment: number, groups: carry.length > 0 ? 1 : 0, bytes }
-    const saved = this.#savedOf(checkpoint, files, [claim])
+    const newSegment = { segment: number, groups: carry.length > 0 ? 1 : 0, bytes }
+    const saved = this.#describeCheckpoint(checkpoint, files, [newSegment])
     const steps: Record<CheckpointStep, () => Promise<void>> = {
       journal: () => rotated,
       // The name of a new public file must be durable before a checkpoint lists it.
       files: () => sync().then(() => syncPath(directory)),
-      server: () => (commit === null ? this.#save(saved) : commit(() => this.#save(saved))),
+      server: () => (commit === null ? this.#storeCheckpoint(saved) : commit(() => this.#storeCheckpoint(saved))),
       forget: () => this.#journal.forget(number),
     }
     const run = async (): Promise<void> => {
-      // The steps take some fifteen turns of the event loop, and a view change waits for them. With a blocking fsync in
-      // each turn, they would take many times as long.
+      // The steps take some fifteen turns of the event loop, and a change of the cluster's members waits for them. With
+      // a blocking fsync in each turn, they would take many times as long.
       this.#journal.mayBlock = false
       for (const step of CHECKPOINT_STEPS) await steps[step]()
       this.#journal.mayBlock = true
@@ -123,30 +127,32 @@ export class Store {
       if (!purges) return
       await this.snapshots.purge()
       this.#isPurging = false
-      this.#journal.keepFree(!this.#savesRoom)
+      this.#journal.keepFree(!this.#savesSpace)
     }
-    this.#checkpoint = run().then(done, onFailure)
+    this.#checkpointing = run().then(done, onFailure)
   }
 
   /**
-   * Replaces the checkpoint and the public files by the prepared snapshot, and keeps the journal.
-   * @param done gets what the input `rebased` needs, when the snapshot is durable
+   * For a server that is too far behind: replaces the checkpoint and the public files by the prepared snapshot, and
+   * keeps the journal.
+   * @param done gets the snapshot's state, from which the core goes on, when the snapshot is durable
    */
   rebase(cluster: Cluster, done: (snapshot: SnapshotState) => void): void {
     const { directory, onFailure } = this.#options
-    const commit = this.#enter()
+    const commit = this.#activateSwitch()
     const { files, sync } = this.#files.mark()
     const run = async (): Promise<SnapshotState> => {
       const snapshot = await this.snapshots.load()
-      const { checkpoint: old, journal } = this.#saved
-      // The clock must not go back, and events that were ordered here may have had a later one than the compaction.
-      const checkpoint = { ...snapshot.checkpoint, cluster, clock: Math.max(old.clock, snapshot.checkpoint.clock) }
+      const { checkpoint: previous, journal } = this.#storedCheckpoint
+      // The Lamport clock must not go back, and events that were ordered here may have had a later one than the
+      // compaction.
+      const checkpoint = { ...snapshot.checkpoint, cluster, clock: Math.max(previous.clock, snapshot.checkpoint.clock) }
       await sync()
       await syncPath(directory)
-      await commit(() => this.#save(this.#savedOf(checkpoint, files, journal)))
+      await commit(() => this.#storeCheckpoint(this.#describeCheckpoint(checkpoint, files, journal)))
       return { ...snapshot, checkpoint }
     }
-    this.#checkpoint = run().then(done, onFailure)
+    this.#checkpointing = run().then(done, onFailure)
   }
 
   /**
@@ -154,7 +160,7 @@ export class Store {
    * slower meanwhile. Switch it on only while the disk counts as full and there is something to remove.
    */
   saveRoom(isOn: boolean): void {
-    this.#savesRoom = isOn
+    this.#savesSpace = isOn
     this.#journal.keepFree(!isOn && !this.#isPurging)
   }
 
@@ -170,11 +176,14 @@ export class Store {
   async #copy(from: number, upTo: number, maxBytes: number): Promise<CopiedLines & { base?: Position }> {
     const { position } = this.snapshots.archive
     if (from < position) return { to: from, files: [], base: position }
-    const hint = this.#hints.find((one) => one.position === from) ?? null
+    const hint = this.#copyHints.find((candidate) => candidate.position === from) ?? null
     const copied = await copyLines(this.#files.readable(), from, upTo, maxBytes, hint)
     // If no line was found, these files may end before `from`, so there is no place to continue from.
     if (copied.to > from && position === this.snapshots.archive.position)
-      this.#hints = [copied.hint, ...this.#hints.filter((one) => one !== hint)].slice(0, MAX_HINTS)
+      this.#copyHints = [copied.hint, ...this.#copyHints.filter((candidate) => candidate !== hint)].slice(
+        0,
+        MAX_COPY_HINTS,
+      )
     return { to: copied.to, files: copied.files }
   }
 
@@ -183,59 +192,59 @@ export class Store {
     return this.#files
   }
 
-  /** A live file by its log, or a file of `archive/` by its name. */
+  /** A file `<log>.jsonl` by its log, or a file of `archive/` by its name. */
   readable(log: string): Readable | null {
     return this.snapshots.readable(log)
   }
 
   /**
    * Makes everything durable and closes the directory. No method may be called afterwards.
-   * @param last a checkpoint of the current state, which makes the next start faster. Nothing may have been ordered
-   * since.
+   * @param finalCheckpoint a checkpoint of the current state, which makes the next start faster. Nothing may have been
+   * ordered since.
    */
-  async close(last: CheckpointEffect | null = null): Promise<void> {
+  async close(finalCheckpoint: CheckpointEffect | null = null): Promise<void> {
     await this.#guard?.stop()
-    if (last !== null) this.checkpoint(last, last.checkpoint.position, () => {})
-    await this.#checkpoint
+    if (finalCheckpoint !== null) this.checkpoint(finalCheckpoint, finalCheckpoint.checkpoint.position, () => {})
+    await this.#checkpointing
     await this.#journal.close()
     await this.#files.mark().sync()
-    await this.#claim(last !== null)
+    await this.#recordJournalEnd(finalCheckpoint !== null)
     await this.#stateCache.close()
     this.snapshots.close()
     this.#files.close()
   }
 
-  #enter(): CommitSwitch {
-    // They are offsets in files that may be replaced.
-    this.#hints = []
+  #activateSwitch(): CommitSwitch {
+    // The hints are offsets in files that the switch may replace.
+    this.#copyHints = []
     return this.snapshots.enter()
   }
 
-  #savedOf(checkpoint: Checkpoint, files: Saved['files'], journal: Saved['journal']): Saved {
+  #describeCheckpoint(checkpoint: Checkpoint, files: Saved['files'], journal: Saved['journal']): Saved {
     const { base } = this.snapshots.archive
     const format = base === null ? PLAIN_FORMAT : FORMAT
     return { format, rank: this.#options.rank, checkpoint, ...(base && { base }), files, journal }
   }
 
-  async #save(saved: Saved): Promise<void> {
+  async #storeCheckpoint(saved: Saved): Promise<void> {
     const { directory, onFull } = this.#options
     await retryWhenFull(() => writeSaved(directory, saved), onFull)
-    this.#saved = saved
+    this.#storedCheckpoint = saved
   }
 
   /**
    * Records how many groups each journal file has, so that the next start notices a loss even at the end of the
    * journal.
    */
-  async #claim(isCheckpoint: boolean): Promise<void> {
+  async #recordJournalEnd(storesWindow: boolean): Promise<void> {
     const { directory } = this.#options
-    const { journal } = this.#saved
+    const { journal } = this.#storedCheckpoint
     const written = this.#journal.claims
-    const before = journal.filter(({ segment }) => segment < written[0]!.segment)
-    const now: Saved = { ...this.#saved, journal: [...before, ...written] }
+    const earlierSegments = journal.filter(({ segment }) => segment < written[0]!.segment)
+    const updated: Saved = { ...this.#storedCheckpoint, journal: [...earlierSegments, ...written] }
     try {
-      if (isCheckpoint) now.window = await keepWindow(directory, this.#window)
-      await writeSaved(directory, now)
+      if (storesWindow) updated.window = await keepWindow(directory, this.#window)
+      await writeSaved(directory, updated)
     } catch (error) {
       if (!isFull(error as Error)) throw error
     }
@@ -265,10 +274,12 @@ export type RepairPeers = {
   lend(startup: StartupState, work: (source: RepairSource) => Promise<void>): Promise<void>
 }
 
-/** What a disk says about the cluster and its views, as in a report to ref. */
+/**
+ * What a disk says about the cluster and its members, as in a report to ref, the process that decides on membership.
+ */
 type DiskReport = Pick<Report, 'cluster' | 'known' | 'recorded' | 'quorum' | 'fresh'>
 
-/** The state of a server that cannot start yet. */
+/** What a server that cannot start until it is repaired tells the others. */
 export type StartupState = DiskReport & {
   position: Position
   digest: string

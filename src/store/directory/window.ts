@@ -1,6 +1,8 @@
 /**
- * The file `window`, which a clean stop writes with its checkpoint. Reading the id window from it takes a twentieth of
- * the time needed to rebuild it from a million lines. If the file is missing or damaged, the window is rebuilt.
+ * Stores the id window in the file `private/window` at a clean stop, and loads it at the next start. The id window has
+ * the request ids of the last million events, by which a server recognises a repeated request. Reading it from this
+ * file takes a twentieth of the time needed to rebuild it from the log files. The checkpoint records the file's
+ * checksum, and if the file is missing or does not match, the window is rebuilt.
  */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -10,17 +12,17 @@ import { replaceFile } from '../../platform/disk/atomic.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 
 const windowPath = (directory: string): string => join(privateFolder(directory), 'window')
-const sumOf = (bytes: Uint8Array): number => crc32(bytes, WINDOW_FORMAT)
+const checksumOf = (bytes: Uint8Array): number => crc32(bytes, WINDOW_FORMAT)
 
 /** Writes a window. @returns its checksum, with which it can be loaded */
 export async function keepWindow(directory: string, window: Window): Promise<number> {
   const bytes = Buffer.concat(encodeWindow(window))
   await replaceFile(windowPath(directory), bytes)
-  return sumOf(bytes)
+  return checksumOf(bytes)
 }
 
 /** Loads the window with this checksum; null if there is none. */
-export async function loadWindow(directory: string, sum: number, capacity: number): Promise<Window | null> {
+export async function loadWindow(directory: string, checksum: number, capacity: number): Promise<Window | null> {
   const bytes = await readFile(windowPath(directory)).catch(() => null)
-  return bytes === null || sumOf(bytes) !== sum ? null : readWindow(capacity, bytes)
+  return bytes === null || checksumOf(bytes) !== checksum ? null : readWindow(capacity, bytes)
 }

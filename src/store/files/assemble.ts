@@ -1,7 +1,8 @@
 /**
- * Puts a file together whose checksums are known, from blocks on this disk and from the other servers. Every repair and
- * every fetch does this through `fillChunk`, which writes only blocks that match. So work that is interrupted loses
- * only the blocks of one chunk that it has just fetched, and the next attempt goes on from there.
+ * Assembles a file whose checksums are known, from good blocks on this disk and from the other servers of the cluster.
+ * A block is 16 KiB with its own CRC-32, and a chunk is the 512 KiB that one request can fetch. Repairs of damaged
+ * files and downloads of snapshots do this through `fillChunk`, which writes only blocks that match their checksums. So
+ * interrupted work loses only the chunks that it was fetching, and the next attempt goes on from there.
  */
 import { constants } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
@@ -17,19 +18,19 @@ import { readAt, salvage } from './lines.ts'
 import { ask, type BlockSupply, CHUNK_BYTES, WRONG_ANSWERS, writeChunk } from './source.ts'
 
 /** While one chunk is checked and written, the next is on its way. */
-const LANES = 2
+const PARALLEL_CHUNKS = 2
 
 export type WantedFile = {
-  /** The name under which other servers give it. */
+  /** The name by which the file is requested from other servers. */
   name: string
   sums: Sums
   /** Files that may have some of its blocks at the same offsets. They are only read. */
   nearby: readonly string[]
 }
 
-export const wantedFile = (name: string, stated: Checksummed, nearby: readonly string[]): WantedFile => ({
+export const wantedFile = (name: string, checksums: Checksummed, nearby: readonly string[]): WantedFile => ({
   name,
-  sums: BlockSums.from(stated).snapshot(),
+  sums: BlockSums.from(checksums).snapshot(),
   nearby,
 })
 
@@ -41,15 +42,15 @@ export const wantedFile = (name: string, stated: Checksummed, nearby: readonly s
 export async function assemble(path: string, wanted: WantedFile, supply: BlockSupply): Promise<boolean> {
   const { length } = wanted.sums
   const file = await open(path, constants.O_RDWR | constants.O_CREAT)
-  let next = 0
+  let nextOffset = 0
   let isStuck = false
-  const lane = async (): Promise<void> => {
+  const fillChunks = async (): Promise<void> => {
     try {
-      while (next < length && !isStuck) {
-        const at = next
-        next += CHUNK_BYTES
-        if (supply.signal?.aborted || !(await fillChunk(file, at, wanted, supply))) isStuck = true
-        else supply.onChunk?.(Math.min(CHUNK_BYTES, length - at))
+      while (nextOffset < length && !isStuck) {
+        const offset = nextOffset
+        nextOffset += CHUNK_BYTES
+        if (supply.signal?.aborted || !(await fillChunk(file, offset, wanted, supply))) isStuck = true
+        else supply.onChunk?.(Math.min(CHUNK_BYTES, length - offset))
       }
     } catch (error) {
       isStuck = true
@@ -57,7 +58,7 @@ export async function assemble(path: string, wanted: WantedFile, supply: BlockSu
     }
   }
   try {
-    for (const result of await Promise.allSettled(Array.from({ length: LANES }, lane)))
+    for (const result of await Promise.allSettled(Array.from({ length: PARALLEL_CHUNKS }, fillChunks)))
       if (result.status === 'rejected') throw result.reason
     if (isStuck) return false
     await file.truncate(length)
@@ -70,51 +71,55 @@ export async function assemble(path: string, wanted: WantedFile, supply: BlockSu
 
 /**
  * Corrects the chunk at an offset of a file. Blocks on this disk come first, because perhaps no other server has them.
- * @returns whether the chunk is right now
+ * @returns whether the chunk is correct afterwards
  */
 export async function fillChunk(
   file: FileHandle,
-  at: number,
+  offset: number,
   wanted: WantedFile,
   supply: BlockSupply,
 ): Promise<boolean> {
   const { name, sums, nearby } = wanted
-  const end = Math.min(at + CHUNK_BYTES, sums.length)
-  const chunk = Buffer.alloc(end - at)
-  const had = await salvage(file.fd, at, end)
-  chunk.set(had)
-  const lacking = wrongBlocks(sums, chunk, at)
-  if (lacking.length === 0 && had.length === chunk.length) return true
+  const end = Math.min(offset + CHUNK_BYTES, sums.length)
+  const chunk = Buffer.alloc(end - offset)
+  const existing = await salvage(file.fd, offset, end)
+  chunk.set(existing)
+  const initiallyWrong = wrongBlocks(sums, chunk, offset)
+  if (initiallyWrong.length === 0 && existing.length === chunk.length) return true
 
-  let wrong = lacking
-  const take = (from: number, offered: Uint8Array): boolean => {
-    if (offered.length === 0 || repairBlocks(sums, chunk.subarray(from - at), from, offered) === 0) return false
-    wrong = wrongBlocks(sums, chunk, at)
+  let wrongOffsets = initiallyWrong
+  const acceptBlocks = (from: number, offered: Uint8Array): boolean => {
+    if (offered.length === 0 || repairBlocks(sums, chunk.subarray(from - offset), from, offered) === 0) return false
+    wrongOffsets = wrongBlocks(sums, chunk, offset)
     return true
   }
-  for (const path of nearby) if (wrong.length > 0) take(at, await readAt(path, at, end, salvage))
-  for (let wrongAnswers = 0, hasFailed = false; wrong.length > 0 && wrongAnswers < WRONG_ANSWERS; ) {
-    // A server gives nothing of a range with a damaged block, so after a failure the question is for one block.
-    const first = wrong[0]!
-    const last: number = hasFailed ? first : wrong.at(-1)!
-    const given = await ask(supply, name, first, Math.min(last + BLOCK_BYTES, end))
-    if (given === null && first === last) break
-    hasFailed = given === null || !take(first, given)
-    if (given === null) continue
+  for (const path of nearby) if (wrongOffsets.length > 0) acceptBlocks(offset, await readAt(path, offset, end, salvage))
+  for (let wrongAnswers = 0, hasFailed = false; wrongOffsets.length > 0 && wrongAnswers < WRONG_ANSWERS; ) {
+    // A server sends nothing of a range with a damaged block, so after a failure only one block is requested.
+    const first = wrongOffsets[0]!
+    const last: number = hasFailed ? first : wrongOffsets.at(-1)!
+    const received = await ask(supply, name, first, Math.min(last + BLOCK_BYTES, end))
+    if (received === null && first === last) break
+    hasFailed = received === null || !acceptBlocks(first, received)
+    if (received === null) continue
     if (hasFailed) {
       wrongAnswers++
-      // A server that is behind may have only the beginning of the block, which says nothing against it.
-      if (first + given.length >= Math.min(first + BLOCK_BYTES, end)) supply.onWrongBytes?.()
+      // A server that is behind may have only the beginning of the block, which is no sign of damage.
+      if (first + received.length >= Math.min(first + BLOCK_BYTES, end)) supply.onWrongBytes?.()
       supply.source.next(name)
     } else {
       wrongAnswers = 0
-      supply.onBytes?.(given.length)
+      supply.onBytes?.(received.length)
     }
   }
 
-  if (wrong.length === 0) await writeChunk(file, chunk, at)
+  if (wrongOffsets.length === 0) await writeChunk(file, chunk, offset)
   else
-    for (const found of lacking.filter((offset) => !wrong.includes(offset)))
-      await writeChunk(file, chunk.subarray(found - at, found - at + BLOCK_BYTES), found)
-  return wrong.length === 0
+    for (const correctedOffset of initiallyWrong.filter((blockOffset) => !wrongOffsets.includes(blockOffset)))
+      await writeChunk(
+        file,
+        chunk.subarray(correctedOffset - offset, correctedOffset - offset + BLOCK_BYTES),
+        correctedOffset,
+      )
+  return wrongOffsets.length === 0
 }

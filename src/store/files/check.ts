@@ -1,4 +1,10 @@
-/** Compares public files with their checksums in the last checkpoint. */
+/**
+ * Checks a server's public files against the lengths and checksums that its last checkpoint has recorded. The public
+ * files `<log>.jsonl` contain the ordered events, one line each, and are the same on all servers. So that a long
+ * history does not delay a start, `checkFiles` may check only the end of each file, and `checkSlowly` reads the rest
+ * while the server runs. Old checkpoints have one SHA-256 for each file instead of checksums of blocks, and such a file
+ * is always read completely.
+ */
 import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { NEWLINE, parseLine } from '../../core/records/lines.ts'
@@ -9,19 +15,19 @@ import { type Readable, readRange } from './lines.ts'
 import { checkedFile, FileCheck, type FileState, type HashedState } from './sums.ts'
 
 const CHUNK_BYTES = 1 << 20
-const ROOM_BYTES = CHUNK_BYTES + 2 * BLOCK_BYTES
+const BUFFER_BYTES = CHUNK_BYTES + 2 * BLOCK_BYTES
 /**
  * The pause between two chunks of a background check. It limits the check to 100 MB per second and a few percent of a
  * core.
  */
 const PAUSE_MS = 10
 const SEARCH_BYTES = 4 << 20
-const PUBLIC = /^(?!journal-)([a-z_]{1,64})\.jsonl$/
+const PUBLIC_FILE_NAME = /^(?!journal-)([a-z_]{1,64})\.jsonl$/
 
 /** A public file that matches its checkpoint. */
 export type CheckedFile = {
   handle: FileHandle
-  /** The length that the checkpoint states. Bytes after it are not checked. */
+  /** The length that the checkpoint has recorded. Bytes after it are not checked. */
   bytes: number
   /** The checksums of that part. */
   sums: BlockSums
@@ -29,39 +35,47 @@ export type CheckedFile = {
   unread: number
 }
 
-/** A number of bytes, for all logs or for each. */
+/**
+ * How many bytes at the end of a file are checked before the server starts: one number for all logs, or one for each.
+ */
 export type AtOnce = number | ((log: string) => number)
 
+/** `state` is what the checkpoint has recorded of the file, and `text` describes the damage. */
 export type DamagedFile = { log: string; state: FileState; text: string }
 
 /**
  * Checks every public file of a directory, and that none is missing.
  * @param states the length and checksums of each file at the checkpoint
- * @param atOnce how many bytes at the end of each file to check now; `readRest` checks the others
+ * @param bytesToCheck how many bytes at the end of each file to check now; `checkSlowly` checks the others
  * @returns the undamaged files, open for reading, and the damaged ones
  */
 export async function checkFiles(
   directory: string,
   states: Readonly<Record<string, FileState>>,
-  atOnce: AtOnce,
+  bytesToCheck: AtOnce,
 ): Promise<{ whole: Map<string, CheckedFile>; damaged: DamagedFile[] }> {
-  const there = (await readdir(directory)).map((name) => PUBLIC.exec(name)?.[1]).filter((log) => log !== undefined)
-  const whole = new Map<string, CheckedFile>()
+  const existingLogs = (await readdir(directory))
+    .map((name) => PUBLIC_FILE_NAME.exec(name)?.[1])
+    .filter((log) => log !== undefined)
+  const intact = new Map<string, CheckedFile>()
   const damaged: DamagedFile[] = []
-  for (const log of [...new Set([...there, ...Object.keys(states)])].sort()) {
+  for (const log of [...new Set([...existingLogs, ...Object.keys(states)])].sort()) {
     const state = states[log]
     try {
-      if (!there.includes(log)) throw new DamageError(`${log}.jsonl is missing`)
-      whole.set(log, await checkFile(directory, log, state, typeof atOnce === 'number' ? atOnce : atOnce(log)))
+      if (!existingLogs.includes(log)) throw new DamageError(`${log}.jsonl is missing`)
+      intact.set(
+        log,
+        await checkFile(directory, log, state, typeof bytesToCheck === 'number' ? bytesToCheck : bytesToCheck(log)),
+      )
     } catch (error) {
       if (!(error instanceof DamageError) || state === undefined) {
-        await closeFiles(whole)
+        await closeFiles(intact)
         throw error
       }
       damaged.push({ log, state, text: error.message })
     }
   }
-  return { whole, damaged }
+  return { whole: intact, damaged }
 }
 
 /** Closes checked files. */
@@ -73,7 +87,7 @@ async function checkFile(
   directory: string,
   log: string,
   state: FileState | undefined,
-  atOnce: number,
+  bytesToCheck: number,
 ): Promise<CheckedFile> {
   const handle = await open(publicPath(directory, log))
   if (state === undefined) return { handle, bytes: 0, sums: new BlockSums(), unread: 0 }
@@ -81,23 +95,23 @@ async function checkFile(
   try {
     const { size } = await handle.stat()
     if (size < bytes) throw new DamageError(`${log}.jsonl was cut at byte ${size}; it had ${bytes} bytes`)
-    if ('sha256' in state) return { handle, bytes, sums: await readHashed(handle, log, state), unread: 0 }
+    if ('sha256' in state) return { handle, bytes, sums: await checkDigest(handle, log, state), unread: 0 }
     const sums = BlockSums.from(state)
-    const unread = Math.max(0, bytes - atOnce)
-    await readAll(checkedFile(sums, log, handle.fd), unread, bytes)
-    return { handle, bytes, sums, unread }
+    const uncheckedBytes = Math.max(0, bytes - bytesToCheck)
+    await checkRange(checkedFile(sums, log, handle.fd), uncheckedBytes, bytes)
+    return { handle, bytes, sums, unread: uncheckedBytes }
   } catch (error) {
     await handle.close()
     throw error
   }
 }
 
-/** Whether a file begins with the stated bytes. */
-export async function isWhole(path: string, stated: Checksummed, signal?: AbortSignal): Promise<boolean> {
+/** Whether a file begins with bytes of the expected length and checksums. False if the signal is aborted. */
+export async function isWhole(path: string, expected: Checksummed, signal?: AbortSignal): Promise<boolean> {
   const handle = await open(path).catch(() => null)
   if (handle === null) return false
   try {
-    await readAll(checkedFile(BlockSums.from(stated), 'staged', handle.fd), 0, stated.bytes, signal)
+    await checkRange(checkedFile(BlockSums.from(expected), 'staged', handle.fd), 0, expected.bytes, signal)
     return !signal?.aborted
   } catch (error) {
     if (error instanceof DamageError) return false
@@ -108,15 +122,15 @@ export async function isWhole(path: string, stated: Checksummed, signal?: AbortS
 }
 
 /** Checks a part of a file by reading it. @throws {DamageError} */
-async function readAll(file: Readable, from: number, to: number, signal?: AbortSignal): Promise<void> {
+async function checkRange(file: Readable, from: number, to: number, signal?: AbortSignal): Promise<void> {
   // A thread reads the next chunk into one buffer while this thread compares the chunk in the other.
-  const rooms = [Buffer.allocUnsafeSlow(ROOM_BYTES), Buffer.allocUnsafeSlow(ROOM_BYTES)] as const
-  const read = (at: number): Promise<unknown> =>
-    file.read(at, Math.min(at + CHUNK_BYTES, to), rooms[((at - from) / CHUNK_BYTES) & 1])
+  const buffers = [Buffer.allocUnsafeSlow(BUFFER_BYTES), Buffer.allocUnsafeSlow(BUFFER_BYTES)] as const
+  const read = (offset: number): Promise<unknown> =>
+    file.read(offset, Math.min(offset + CHUNK_BYTES, to), buffers[((offset - from) / CHUNK_BYTES) & 1])
   let next = read(from)
-  for (let at = from; at < to; at += CHUNK_BYTES) {
+  for (let offset = from; offset < to; offset += CHUNK_BYTES) {
     const chunk = next
-    next = read(at + CHUNK_BYTES)
+    next = read(offset + CHUNK_BYTES)
     // An error is thrown by the `await` below, not here.
     next.catch(() => {})
     await chunk
@@ -126,24 +140,29 @@ async function readAll(file: Readable, from: number, to: number, signal?: AbortS
 
 /**
  * Checks the part that `checkFiles` left out, slowly, while the server runs.
- * @param file gives the file for each chunk, since a repair may replace it
+ * @param currentFile is called for each chunk, since a repair may replace the file
  * @param signal ends the check early
  * @throws {DamageError}
  */
-export async function readRest(file: () => Readable, unread: number, signal: AbortSignal): Promise<void> {
-  if (unread === 0) return
-  const room = Buffer.allocUnsafeSlow(ROOM_BYTES)
-  for (let at = 0; at < unread && !signal.aborted; at += CHUNK_BYTES) {
-    await file().read(at, Math.min(at + CHUNK_BYTES, unread), room)
+export async function readRest(
+  currentFile: () => Readable,
+  uncheckedBytes: number,
+  signal: AbortSignal,
+): Promise<void> {
+  if (uncheckedBytes === 0) return
+  const buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES)
+  for (let offset = 0; offset < uncheckedBytes && !signal.aborted; offset += CHUNK_BYTES) {
+    await currentFile().read(offset, Math.min(offset + CHUNK_BYTES, uncheckedBytes), buffer)
     await sleep(PAUSE_MS)
   }
 }
 
-async function readHashed(handle: FileHandle, log: string, state: HashedState): Promise<BlockSums> {
+/** Compares a file with the single SHA-256 of an old checkpoint. @returns the checksums of its blocks */
+async function checkDigest(handle: FileHandle, log: string, state: HashedState): Promise<BlockSums> {
   const check = new FileCheck()
-  for (let at = 0; at < state.bytes; at += CHUNK_BYTES) {
-    const upTo = Math.min(at + CHUNK_BYTES, state.bytes)
-    check.update(await reading(`${log}.jsonl, bytes ${at} to ${upTo}`, () => readRange(handle.fd, at, upTo)))
+  for (let offset = 0; offset < state.bytes; offset += CHUNK_BYTES) {
+    const upTo = Math.min(offset + CHUNK_BYTES, state.bytes)
+    check.update(await reading(`${log}.jsonl, bytes ${offset} to ${upTo}`, () => readRange(handle.fd, offset, upTo)))
   }
   if (!check.isRight(state))
     throw new DamageError(`${log}.jsonl, bytes 0 to ${state.bytes} differ from the checkpoint (SHA-256)`)
@@ -156,8 +175,8 @@ export async function describeDamage(directory: string, { log, state, text }: Da
   if (handle === null) return text
   try {
     const { size } = await handle.stat()
-    const wrong = size < state.bytes ? null : await findWrongLine(handle, log, state.bytes)
-    return wrong === null ? text : `${log}.jsonl, byte ${wrong}: an invalid or misplaced line; ${text}`
+    const wrongOffset = size < state.bytes ? null : await findWrongLine(handle, log, state.bytes)
+    return wrongOffset === null ? text : `${log}.jsonl, byte ${wrongOffset}: an invalid or misplaced line; ${text}`
   } catch {
     return text
   } finally {
@@ -168,17 +187,17 @@ export async function describeDamage(directory: string, { log, state, text }: Da
 /** The offset of the first line that is invalid or out of order; null if there is none. */
 async function findWrongLine(handle: FileHandle, log: string, length: number): Promise<number | null> {
   let position = 0
-  for (let at = 0; at < length; ) {
-    const chunk = await readRange(handle.fd, at, Math.min(at + SEARCH_BYTES, length))
+  for (let offset = 0; offset < length; ) {
+    const chunk = await readRange(handle.fd, offset, Math.min(offset + SEARCH_BYTES, length))
     let start = 0
     for (let end = chunk.indexOf(NEWLINE) + 1; end > 0; end = chunk.indexOf(NEWLINE, start) + 1) {
       const line = parseLine(chunk.toString('utf8', start, end), log)
-      if (line === null || line.n <= position) return at + start
+      if (line === null || line.n <= position) return offset + start
       position = line.n
       start = end
     }
-    if (start === 0) return at
-    at += start
+    if (start === 0) return offset
+    offset += start
   }
   return null
 }

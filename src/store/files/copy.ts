@@ -1,4 +1,9 @@
-/** Reads public lines for a server that lacks them: consecutive positions, collected from all files. */
+/**
+ * Reads ordered events for another server that is catching up. Each event is one line in one of several log files, and
+ * its position is its number in the total order across all files. The other server needs consecutive positions, so this
+ * reads a chunk of every file and merges them until a position is missing or the size limit is reached. The result is
+ * the bytes to append to each file.
+ */
 
 import { NEWLINE, positionAt } from '../../core/records/lines.ts'
 import { offsetAfter, type Readable } from './lines.ts'
@@ -7,8 +12,10 @@ export type CopiedLines = { to: number; files: [log: string, lines: Uint8Array][
 /** The offset in each file after a position, so that the next chunk of a copy need not search for its beginning. */
 export type CopyOffsets = { position: number; offsets: Map<string, number> }
 
-/** The longest line: a whole chain, or a piece with many escapes. */
-const LONGEST_LINE = 512 * 1024
+/** No line is longer. The longest are a chain of events that count together, and a piece of a large value. */
+const MAX_LINE_BYTES = 512 * 1024
+/** Enough for `{"n":9007199254740991,`. */
+const HEAD_BYTES = 24
 
 /**
  * Reads the lines after position `from`: about `maxBytes` from all files together, but at least one line.
@@ -23,44 +30,47 @@ export async function copyLines(
   hint: CopyOffsets | null,
 ): Promise<CopiedLines & { hint: CopyOffsets }> {
   const chunks = await Promise.all(files.map((file) => readChunk(file, from, maxBytes, hint)))
-  const to = advance(chunks, from, upTo, maxBytes)
-  const taken = chunks.filter((chunk) => chunk.taken > 0)
+  const to = takeConsecutiveLines(chunks, from, upTo, maxBytes)
+  const usedChunks = chunks.filter((chunk) => chunk.usedBytes > 0)
   return {
     to,
-    files: taken.map((chunk) => [chunk.log, chunk.bytes.subarray(0, chunk.taken)]),
-    hint: { position: to, offsets: new Map(chunks.map((chunk) => [chunk.log, chunk.offset + chunk.taken])) },
+    files: usedChunks.map((chunk) => [chunk.log, chunk.bytes.subarray(0, chunk.usedBytes)]),
+    hint: { position: to, offsets: new Map(chunks.map((chunk) => [chunk.log, chunk.offset + chunk.usedBytes])) },
   }
 }
 
-type Chunk = { log: string; offset: number; bytes: Buffer; taken: number }
+/** Bytes of one file from `offset` on. The first `usedBytes` of them belong to the result. */
+type Chunk = { log: string; offset: number; bytes: Buffer; usedBytes: number }
 
 async function readChunk(file: Readable, from: number, maxBytes: number, hint: CopyOffsets | null): Promise<Chunk> {
   const { log } = file
   const hinted = hint?.position === from ? hint.offsets.get(log) : undefined
   const offset = hinted ?? (await offsetAfter(file, from))
-  const bytes = await file.read(offset, offset + Math.max(maxBytes, LONGEST_LINE))
-  return { log, offset, bytes, taken: 0 }
+  const bytes = await file.read(offset, offset + Math.max(maxBytes, MAX_LINE_BYTES))
+  return { log, offset, bytes, usedBytes: 0 }
 }
 
 /** Takes lines in order of position; returns the last position taken. */
-function advance(chunks: readonly Chunk[], from: number, upTo: number, maxBytes: number): number {
+function takeConsecutiveLines(chunks: readonly Chunk[], from: number, upTo: number, maxBytes: number): number {
   let to = from
   let bytes = 0
   while (to < upTo) {
-    const chunk = chunks.find((one) => one.taken < one.bytes.length && nextPosition(one) === to + 1)
+    const chunk = chunks.find(
+      (candidate) => candidate.usedBytes < candidate.bytes.length && nextPosition(candidate) === to + 1,
+    )
     if (chunk === undefined) break
-    const end = chunk.bytes.indexOf(NEWLINE, chunk.taken) + 1
+    const end = chunk.bytes.indexOf(NEWLINE, chunk.usedBytes) + 1
     // The line is incomplete; it will begin the next chunk.
     if (end === 0) break
-    bytes += end - chunk.taken
+    bytes += end - chunk.usedBytes
     if (bytes > maxBytes && to > from) break
-    chunk.taken = end
+    chunk.usedBytes = end
     to++
   }
   return to
 }
 
 /** The position of a chunk's next line; 0 if too little of the line was read. */
-function nextPosition({ bytes, taken }: Chunk): number {
-  return bytes.length - taken < 24 ? 0 : positionAt(bytes, taken)
+function nextPosition({ bytes, usedBytes }: Chunk): number {
+  return bytes.length - usedBytes < HEAD_BYTES ? 0 : positionAt(bytes, usedBytes)
 }

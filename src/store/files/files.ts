@@ -1,7 +1,11 @@
 /**
- * The public files `<log>.jsonl`, such as `publications.jsonl`. They grow by whole lines. The checksums of their blocks
- * are kept in memory: every read is compared with them, and a checkpoint can state them without reading the files
- * again.
+ * Appends to and reads a server's public files `<log>.jsonl`, such as `publications.jsonl`, which contain the ordered
+ * events, one line each. The checksums of their blocks are kept in memory, so every read is verified, and a checkpoint
+ * can record them without reading the files. Lines that do not fit on a full disk wait in memory.
+ *
+ * Two things replace an open file. The guard (directory/guard.ts) repairs a file that another program has changed. And
+ * after a compaction, the server "switches" to the new snapshot, in which older lines are in unchanging segments in
+ * `archive/`, and the "live" file, to which lines are appended, begins at a later line.
  */
 import { closeSync, fdatasync, fstatSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
@@ -23,8 +27,11 @@ import { type Page, queryLines } from './query.ts'
 import { checkedFile, type FileState } from './sums.ts'
 import { joinFiles, type WholeLog } from './whole.ts'
 
-/** The lines that were written after the part which `after` covers. `room` is how many more bytes are kept. */
-export type Recent = { after: Sums; lines: Buffer[]; room: number }
+/**
+ * The latest lines of a file, kept in memory for a repair. They follow the bytes that `precedingSums` covers, and
+ * `freeBytes` more may be added.
+ */
+export type Recent = { precedingSums: Sums; lines: Buffer[]; freeBytes: number }
 
 /** The lines before those of the live files: what readers need of archive/archive.ts. */
 export type ArchivedSegments = { readonly manifest: Manifest | null; segments(log: string): readonly ReadableSegment[] }
@@ -37,24 +44,25 @@ type PublicFile = {
   end: number
   /** Whether there is a sign that somebody else has changed the file. */
   isSuspect: boolean
-  /** How many bytes at its beginning the start has left for the guard to check. */
-  unread: number
+  /** How many bytes at its beginning were not checked at the start. The guard checks them. */
+  uncheckedBytes: number
   /** If somebody changes the file's length, the next lines land at a wrong place, so a repair takes them from here. */
   recent: Recent | null
+  /** A cache of the newest lines for readers; only some logs have one. */
   lastLines: LastLines | undefined
   /** Lines that are not completely in the file yet. `written` counts the bytes that are. */
   pending: { lines: Uint8Array; written: number }[]
   /** The checksums of the written part. */
   sums: BlockSums
-  dirty: boolean
+  needsSync: boolean
   index: FileIndex | undefined
   /** Aborted when a switch replaces this file. */
-  leaving: AbortController
-  /** Whether a switch has begun this file, and has not given it its name yet. */
-  isMoving: boolean
-  /** The number of reads under way, and whether the descriptor is closed after the last of them. */
-  reads: number
-  isGone: boolean
+  replacement: AbortController
+  /** Whether the file is still in the staging folder of a switch, and has not been renamed into place. */
+  isStaged: boolean
+  /** The number of reads under way. The descriptor of a replaced file is closed after the last of them. */
+  activeReads: number
+  isReplaced: boolean
 }
 
 /** The path of a public file. @throws if `log` is not a valid name, since it could lead to another file */
@@ -65,31 +73,32 @@ export function publicPath(directory: string, log: string): string {
 
 const dataSync = promisify(fdatasync)
 const RETRY_MS = 1000
-/** How many bytes of a file's latest lines stay in memory between two looks of the guard. */
-const RECENT_BYTES = 1 << 20
+const MAX_PARALLEL_SYNCS = 3
+/** How many bytes of a file's latest lines stay in memory between two checks by the guard. */
+const MAX_RECENT_BYTES = 1 << 20
 /** Reads and fsyncs that began before a repair get this long to end. */
-const RETIRED_MS = 60_000
+const RETIRED_CLOSE_MS = 60_000
 
 export type PublicFilesOptions = WriterOptions & IndexOptions
 
 export class PublicFiles {
   readonly archive: ArchivedSegments
-  /** Is told of the appended lines that reach their file at once. It must not keep their memory. */
+  /** Called with appended lines that were written without delay. It must not keep a reference to their memory. */
   onWritten: ((log: string, offset: number, lines: Uint8Array) => void) | null = null
   readonly #options: PublicFilesOptions
   readonly #files = new Map<string, PublicFile>()
   /** The descriptors of files that a repair has replaced. */
-  readonly #retired = new Set<number>()
+  readonly #retiredDescriptors = new Set<number>()
   /** The files that a switch has replaced, until it has ended. */
-  readonly #left: PublicFile[] = []
+  readonly #replacedFiles: PublicFile[] = []
   readonly #followers = new Map<string, (lines: Uint8Array) => void>()
   readonly #archiveIndex: ArchiveIndex
-  readonly #indexed = new WeakMap<readonly ReadableSegment[], Readable[]>()
+  readonly #indexedSegments = new WeakMap<readonly ReadableSegment[], Readable[]>()
   readonly #lastLines: Map<string, LastLines>
-  /** The compaction of the snapshot that `indexArchive` has seen last. */
-  #cut = 0
-  #retry: NodeJS.Timeout | null = null
-  #whenWritten: (() => void)[] = []
+  /** The number of the compaction whose snapshot `indexArchive` has seen last. */
+  #lastCompaction = 0
+  #retryTimer: NodeJS.Timeout | null = null
+  #writeWaiters: (() => void)[] = []
 
   constructor(options: PublicFilesOptions, archive: ArchivedSegments = { manifest: null, segments: () => [] }) {
     this.archive = archive
@@ -98,49 +107,54 @@ export class PublicFiles {
     this.#lastLines = lastLinesByLog(options.app.catalog)
   }
 
-  /** Call this when the directory has been found whole, and in the tick in which the archive gets another snapshot. */
+  /**
+   * Call this after the start has checked the directory, and in the tick in which the archive gets another snapshot.
+   */
   indexArchive(): void {
     const logs = Object.keys(this.archive.manifest?.files ?? {})
     this.#archiveIndex.keep(logs.flatMap((log) => this.archive.segments(log)))
-    this.#reviewLastLines()
+    this.#invalidateLastLines()
   }
 
-  /** No erased line stays in the rings. A manifest tells only of the erasures that its compaction has worked on. */
-  #reviewLastLines(): void {
+  /**
+   * Empties the caches of the newest lines if a compaction may have erased one of them. A manifest lists only the
+   * erasures of its own compaction, so any compaction that this server has skipped may have erased lines.
+   */
+  #invalidateLastLines(): void {
     const { manifest } = this.archive
     if (manifest === null) return
-    const hasSkippedCuts = manifest.cut !== this.#cut + 1
-    const mayHaveErased = hasSkippedCuts || manifest.erasures.length > 0 || manifest.erasedAt === manifest.cut
-    this.#cut = manifest.cut
+    const hasSkippedCompactions = manifest.cut !== this.#lastCompaction + 1
+    const mayHaveErased = hasSkippedCompactions || manifest.erasures.length > 0 || manifest.erasedAt === manifest.cut
+    this.#lastCompaction = manifest.cut
     for (const lines of this.#lastLines.values())
       if (mayHaveErased) lines.clear()
       else lines.noteGap()
   }
 
   /** Opens a file, or creates it. @param sums the checksums of its current content, if it has any */
-  open(log: string, sums?: BlockSums, unread = 0): void {
+  open(log: string, sums?: BlockSums, uncheckedBytes = 0): void {
     const descriptor = openSync(publicPath(this.#options.directory, log), 'a+')
-    this.#begin(log, descriptor, sums)
-    this.file(log).unread = unread
+    this.#register(log, descriptor, sums)
+    this.file(log).uncheckedBytes = uncheckedBytes
   }
 
-  #begin(log: string, descriptor: number, sums: BlockSums | undefined): void {
+  #register(log: string, descriptor: number, sums: BlockSums | undefined): void {
     this.#files.set(log, {
       descriptor,
       appender: descriptor,
       end: sums === undefined ? 0 : fstatSync(descriptor).size,
       isSuspect: false,
-      unread: 0,
+      uncheckedBytes: 0,
       recent: null,
       lastLines: this.#lastLines.get(log),
       pending: [],
       sums: sums ?? new BlockSums(),
-      dirty: true,
+      needsSync: true,
       index: undefined,
-      leaving: new AbortController(),
-      isMoving: false,
-      reads: 0,
-      isGone: false,
+      replacement: new AbortController(),
+      isStaged: false,
+      activeReads: 0,
+      isReplaced: false,
     })
     this.#files.get(log)!.index = openIndex(this.#options, log, () => this.find(log)!)
     if (sums === undefined) this.forgetLines(log)
@@ -149,48 +163,54 @@ export class PublicFiles {
   /** The part of an open file that the guard works with. */
   file(
     log: string,
-  ): Pick<PublicFile, 'appender' | 'isSuspect' | 'unread'> &
-    Readonly<Pick<PublicFile, 'descriptor' | 'end' | 'leaving' | 'isMoving'>> {
+  ): Pick<PublicFile, 'appender' | 'isSuspect' | 'uncheckedBytes'> &
+    Readonly<Pick<PublicFile, 'descriptor' | 'end' | 'replacement' | 'isStaged'>> {
     return this.#files.get(log)!
   }
 
-  /** Whether a file ends in lines of an earlier run that the log engine has not come to yet. */
+  /** With an external log: whether a file ends in lines from before the start that the log has not confirmed yet. */
   hasUnconfirmed(log: string): boolean {
     const { end, sums, pending } = this.#files.get(log)!
     return end > sums.length + (pending[0]?.written ?? 0)
   }
 
-  /** Drops the lines in memory, because they have landed where they belong, and begins to keep the next ones. */
+  /** Drops the recent lines from memory, because they are safely in the file, and begins to keep the next ones. */
   forgetLines(log: string): void {
     const file = this.#files.get(log)!
-    file.recent = { after: file.sums.snapshot(), lines: [], room: RECENT_BYTES }
+    file.recent = { precedingSums: file.sums.snapshot(), lines: [], freeBytes: MAX_RECENT_BYTES }
   }
 
-  /** Keeps all further lines in memory, for a repair. The caller takes them out. */
+  /** Keeps all further lines in memory, without a limit, for a repair. The caller takes them out. */
   keepLines(log: string): Recent {
     const file = this.#files.get(log)!
     if (file.recent === null) this.forgetLines(log)
-    return Object.assign(file.recent!, { room: Number.POSITIVE_INFINITY })
+    return Object.assign(file.recent!, { freeBytes: Number.POSITIVE_INFINITY })
   }
 
   /** Whether a repair of a file is under way. */
   isMending(log: string): boolean {
-    return this.#files.get(log)?.recent?.room === Number.POSITIVE_INFINITY
+    return this.#files.get(log)?.recent?.freeBytes === Number.POSITIVE_INFINITY
   }
 
-  /** Goes on in another file, which holds all written lines durably. */
+  /** Ends a repair: goes on in the repaired file, which must contain all written lines durably. */
   continueIn(log: string, descriptor: number): void {
     const file = this.#files.get(log)!
     const old = file.descriptor
     if (file.appender !== old) closeSync(file.appender)
-    this.#retired.add(old)
-    setTimeout(() => this.#retired.delete(old) && closeSync(old), RETIRED_MS).unref()
-    Object.assign(file, { descriptor, appender: descriptor, end: file.sums.length, isSuspect: false, unread: 0 })
+    this.#retiredDescriptors.add(old)
+    setTimeout(() => this.#retiredDescriptors.delete(old) && closeSync(old), RETIRED_CLOSE_MS).unref()
+    Object.assign(file, {
+      descriptor,
+      appender: descriptor,
+      end: file.sums.length,
+      isSuspect: false,
+      uncheckedBytes: 0,
+    })
     if (file.pending[0] !== undefined) file.pending[0].written = 0
     this.forgetLines(log)
   }
 
-  /** For a switch: passes on the lines that `find` does not have yet, and all later ones. Null ends that. */
+  /** For a switch: passes `follower` the lines that are not written yet, and all later ones. Null ends that. */
   follow(log: string, follower: ((lines: Uint8Array) => void) | null): void {
     if (follower === null) return void this.#followers.delete(log)
     this.#followers.set(log, follower)
@@ -198,33 +218,35 @@ export class PublicFiles {
   }
 
   /**
-   * For a switch: goes on in a file that begins with a later line, and is not in its place yet.
+   * For a switch: goes on in the staged file, which begins with a later line and has not been renamed into place.
    * @param pending the lines after those that `sums` covers
    */
   move(log: string, descriptor: number, sums: BlockSums, pending: PublicFile['pending']): void {
     const old = this.#files.get(log)
     if (old !== undefined) {
-      old.leaving.abort()
+      old.replacement.abort()
       old.index?.discard()
-      this.#left.push(old)
+      this.#replacedFiles.push(old)
     }
-    this.#begin(log, descriptor, sums)
+    this.#register(log, descriptor, sums)
     this.forgetLines(log)
-    this.#write(Object.assign(this.#files.get(log)!, { pending, isMoving: true }))
-    this.#tellWritten()
+    this.#writePending(Object.assign(this.#files.get(log)!, { pending, isStaged: true }))
+    this.#resolveIfAllWritten()
   }
 
-  /** The moved files are in their places. The old ones are closed, and further reads of them throw a `MovedError`. */
+  /** Call this when the staged files are in place. Further reads of the old ones throw a `MovedError`. */
   settle(): void {
-    for (const file of this.#files.values()) file.isMoving = false
-    for (const file of this.#left.splice(0)) {
+    for (const file of this.#files.values()) file.isStaged = false
+    for (const file of this.#replacedFiles.splice(0)) {
       if (file.appender !== file.descriptor) closeSync(file.appender)
-      file.isGone = true
-      if (file.reads === 0) closeSync(file.descriptor)
+      file.isReplaced = true
+      if (file.activeReads === 0) closeSync(file.descriptor)
     }
   }
 
-  /** Takes lines of an earlier run that the file has already, unless a switch has replaced it since. */
+  /**
+   * Accepts lines from an external log that the file has from before the start. If it lacks them, they are appended.
+   */
   confirm(log: string, lines: Uint8Array): void {
     if (!this.#files.has(log) || !this.hasUnconfirmed(log)) return this.append(log, lines)
     this.#followers.get(log)?.(lines)
@@ -232,7 +254,7 @@ export class PublicFiles {
     this.#lastLines.get(log)?.noteGap()
   }
 
-  /** The length and checksums of what `find` has of each file. */
+  /** The length and checksums of the written part of each live file. */
   stated(): Record<string, Checksummed> {
     return Object.fromEntries([...this.#files].map(([log, { sums }]) => [log, sums.encode()]))
   }
@@ -246,10 +268,10 @@ export class PublicFiles {
   append(log: string, lines: Uint8Array): void {
     if (!this.#files.has(log)) this.open(log)
     const file = this.#files.get(log)!
-    file.dirty = true
+    file.needsSync = true
     if (this.#followers.size > 0) this.#followers.get(log)?.(lines)
     const next = { lines, written: 0 }
-    if (file.pending.push(next) === 1) this.#write(file)
+    if (file.pending.push(next) === 1) this.#writePending(file)
     if (file.pending.length > 0) next.lines = Buffer.from(lines)
     else this.onWritten?.(log, file.sums.length - lines.length, lines)
   }
@@ -290,12 +312,14 @@ export class PublicFiles {
   /** A log's segments and its live file; null if it has never had a line. Its reads may throw a `MovedError`. */
   whole(log: string): WholeLog | null {
     const { manifest } = this.archive
-    const [live, declared] = [this.find(log), this.#options.app.catalog.of(log)]
+    const live = this.find(log)
+    const declared = this.#options.app.catalog.of(log)
     if (manifest === null || !Object.hasOwn(manifest.files, log)) return live && { ...live, declared }
     const segments = this.archive.segments(log)
     const indexed =
-      this.#indexed.get(segments) ?? segments.map((file) => ({ ...file, index: this.#archiveIndex.of(file.segment) }))
-    this.#indexed.set(segments, indexed)
+      this.#indexedSegments.get(segments) ??
+      segments.map((file) => ({ ...file, index: this.#archiveIndex.of(file.segment) }))
+    this.#indexedSegments.set(segments, indexed)
     return joinFiles(log, declared, archivedOf(manifest, log), indexed, live)
   }
 
@@ -308,8 +332,8 @@ export class PublicFiles {
     })
     return {
       ...readable,
-      read: (start, end, room) => counted(log, file, () => readable.read(start, end, room)),
-      checksum: (end) => counted(log, file, () => readable.checksum!(end)),
+      read: (start, end, buffer) => whileOpen(log, file, () => readable.read(start, end, buffer)),
+      checksum: (end) => whileOpen(log, file, () => readable.checksum!(end)),
       index: file.index,
       lastLines: file.lastLines,
     }
@@ -327,42 +351,43 @@ export class PublicFiles {
       const { sums, pending } = this.#files.get(log)!
       return [log, sums.followedBy(pending.map(({ lines }) => lines)).encode()]
     })
-    const dirty = [...this.#files.values()].filter((file) => file.dirty)
-    for (const file of dirty) file.dirty = false
+    const unsynced = [...this.#files.values()].filter((file) => file.needsSync)
+    for (const file of unsynced) file.needsSync = false
     const sync = async (): Promise<void> => {
-      if (dirty.some((file) => file.pending.length > 0)) await this.#written()
-      // On a starved machine, each round waits for the CPU anew. One of Node's four threads stays free for the journal.
-      const atOnce = slackMs() > 0 ? 3 : 1
-      for (let at = 0; at < dirty.length; at += atOnce)
-        await Promise.all(dirty.slice(at, at + atOnce).map((file) => dataSync(file.descriptor)))
+      if (unsynced.some((file) => file.pending.length > 0)) await this.#allWritten()
+      // On an overloaded machine, each round waits for the CPU anew, so several files are fsynced in one round. One of
+      // Node's four threads stays free for the journal.
+      const parallelSyncs = slackMs() > 0 ? MAX_PARALLEL_SYNCS : 1
+      for (let first = 0; first < unsynced.length; first += parallelSyncs)
+        await Promise.all(unsynced.slice(first, first + parallelSyncs).map((file) => dataSync(file.descriptor)))
     }
     return { files: Object.fromEntries(states), sync }
   }
 
   close(): void {
-    if (this.#retry !== null) clearTimeout(this.#retry)
+    if (this.#retryTimer !== null) clearTimeout(this.#retryTimer)
     this.settle()
     this.#archiveIndex.close()
     for (const { index } of this.#files.values()) index?.close()
     const open = [...this.#files.values()].flatMap(({ descriptor, appender }) => [descriptor, appender])
-    for (const descriptor of new Set([...open, ...this.#retired])) closeSync(descriptor)
-    this.#retired.clear()
+    for (const descriptor of new Set([...open, ...this.#retiredDescriptors])) closeSync(descriptor)
+    this.#retiredDescriptors.clear()
   }
 
   /** Resolves when all appended lines are in the files. */
-  #written(): Promise<void> {
+  #allWritten(): Promise<void> {
     return new Promise((resolve) => {
-      this.#whenWritten.push(resolve)
-      this.#tellWritten()
+      this.#writeWaiters.push(resolve)
+      this.#resolveIfAllWritten()
     })
   }
 
-  #tellWritten(): void {
+  #resolveIfAllWritten(): void {
     if ([...this.#files.values()].some((file) => file.pending.length > 0)) return
-    for (const resolve of this.#whenWritten.splice(0)) resolve()
+    for (const resolve of this.#writeWaiters.splice(0)) resolve()
   }
 
-  #write(file: PublicFile): void {
+  #writePending(file: PublicFile): void {
     try {
       for (let next = file.pending[0]; next !== undefined; next = file.pending[0]) {
         const { lines } = next
@@ -371,7 +396,7 @@ export class PublicFiles {
           next.written += count
           file.end += count
         }
-        remember(file, lines)
+        addRecentLines(file, lines)
         file.lastLines?.add(lines)
         file.sums.update(lines)
         file.pending.shift()
@@ -380,34 +405,34 @@ export class PublicFiles {
     } catch (error) {
       if (!isFull(error as Error)) return this.#options.onFailure(error as Error)
       this.#options.onFull()
-      this.#retry ??= setTimeout(() => this.#writeAgain(), RETRY_MS).unref()
+      this.#retryTimer ??= setTimeout(() => this.#retryWrites(), RETRY_MS).unref()
     }
   }
 
-  #writeAgain(): void {
-    this.#retry = null
-    for (const file of this.#files.values()) if (file.pending.length > 0) this.#write(file)
-    this.#tellWritten()
+  #retryWrites(): void {
+    this.#retryTimer = null
+    for (const file of this.#files.values()) if (file.pending.length > 0) this.#writePending(file)
+    this.#resolveIfAllWritten()
   }
 }
 
 /** Keeps a file's descriptor open during a read. */
-async function counted<T>(log: string, file: PublicFile, read: () => Promise<T>): Promise<T> {
-  if (file.isGone) throw new MovedError(`${log}.jsonl was replaced by a cut`)
-  file.reads++
+async function whileOpen<T>(log: string, file: PublicFile, read: () => Promise<T>): Promise<T> {
+  if (file.isReplaced) throw new MovedError(`${log}.jsonl was replaced by a cut`)
+  file.activeReads++
   try {
     return await read()
   } catch (error) {
     // The old file may be a segment now, and shorter.
-    throw file.isGone ? new MovedError(`${log}.jsonl was replaced by a cut`) : error
+    throw file.isReplaced ? new MovedError(`${log}.jsonl was replaced by a cut`) : error
   } finally {
-    if (--file.reads === 0 && file.isGone) closeSync(file.descriptor)
+    if (--file.activeReads === 0 && file.isReplaced) closeSync(file.descriptor)
   }
 }
 
-function remember(file: PublicFile, lines: Uint8Array): void {
+function addRecentLines(file: PublicFile, lines: Uint8Array): void {
   if (file.recent === null) return
-  file.recent.room -= lines.length
-  if (file.recent.room < 0) file.recent = null
+  file.recent.freeBytes -= lines.length
+  if (file.recent.freeBytes < 0) file.recent = null
   else file.recent.lines.push(Buffer.from(lines))
 }

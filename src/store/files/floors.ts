@@ -1,33 +1,41 @@
-/** Which lines of a log have expired. They may stay in the files for a while, but no reader gets them. */
+/**
+ * Tells readers which lines of a log have expired under a retention policy. A channel's low-water mark is the position
+ * (the number in the total order) of its newest expired line. Lines up to the mark may stay in the files for a while,
+ * but no reader gets them. The marks come from the manifest of the last compaction, which stores them as `floors`.
+ */
 import type { ArchivedLog } from '../../compaction/manifest.ts'
 
 export type Floors = {
   /** The position up to which lines with this `channel` have expired; 0 if none has. */
   of(channel: unknown): number
-  /** Every line of these channels up to `lowest` has expired, and none above `highest`. Undefined stands for any. */
+  /**
+   * The bounds of these channels' marks: all their lines up to `lowest` have expired, and none above `highest`. A
+   * channel that is undefined stands for any channel.
+   */
   forChannels(channels: readonly unknown[]): { lowest: number; highest: number }
 }
 
 export const NO_FLOORS: Floors = { of: () => 0, forChannels: () => ({ lowest: 0, highest: 0 }) }
 
-const known = new WeakMap<ArchivedLog, Floors>()
+const marksByLog = new WeakMap<ArchivedLog, Floors>()
 
 export function floorsOf(archived: ArchivedLog | undefined): Floors {
   if (archived === undefined || archived.floors.length === 0) return NO_FLOORS
-  if (!known.has(archived)) known.set(archived, createFloors(archived.floors))
-  return known.get(archived)!
+  if (!marksByLog.has(archived)) marksByLog.set(archived, createLowWaterMarks(archived.floors))
+  return marksByLog.get(archived)!
 }
 
-function createFloors(floors: ArchivedLog['floors']): Floors {
-  const byName = new Map<unknown, number>(floors)
-  const ofAll = byName.get('') ?? 0
-  const top = floors.reduce((most, [, n]) => Math.max(most, n), 0)
-  const of = (channel: unknown): number => Math.max(ofAll, byName.get(channel) ?? 0)
+function createLowWaterMarks(storedMarks: ArchivedLog['floors']): Floors {
+  const byChannel = new Map<unknown, number>(storedMarks)
+  // The mark with the empty name applies to every line.
+  const markOfAllChannels = byChannel.get('') ?? 0
+  const highestMark = storedMarks.reduce((max, [, n]) => Math.max(max, n), 0)
+  const of = (channel: unknown): number => Math.max(markOfAllChannels, byChannel.get(channel) ?? 0)
   return {
     of,
     forChannels: (channels) => ({
-      lowest: Math.min(top, ...channels.map(of)),
-      highest: Math.max(0, ...channels.map((channel) => (channel === undefined ? top : of(channel)))),
+      lowest: Math.min(highestMark, ...channels.map(of)),
+      highest: Math.max(0, ...channels.map((channel) => (channel === undefined ? highestMark : of(channel)))),
     }),
   }
 }

@@ -1,7 +1,9 @@
 /**
- * What a server's folder holds, for tools that read it from outside: the snapshot, its archive, and the live files. The
- * server may be running, and may switch to another snapshot at any time. It may also have died in the middle of a
- * switch.
+ * Lists the data files in servers' folders, for tools such as `compasso verify` that read them from outside. A folder
+ * has live files, to which the server appends, and in `archive/` the snapshot that the last compaction has made, whose
+ * manifest lists its files. The server may be running, and may switch to another snapshot at any time, or may have died
+ * in the middle of a switch. So `examineFolders` repeats an examination that has failed while files were being
+ * replaced.
  */
 import type { Stats } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
@@ -26,8 +28,9 @@ export type Folder = {
   path: string
   /** Unknown if no checkpoint can be read. */
   cluster?: unknown
-  /** The states of the live files at the last checkpoint; none if no checkpoint can be read. */
-  stated: Record<string, FileState>
+  /** The length and checksums of each live file at the last checkpoint; empty if no checkpoint can be read. */
+  liveFileStates: Record<string, FileState>
+  /** The number of the snapshot's compaction, and the hash of its manifest; null without a snapshot. */
   snapshotId: { cut: number; sha256: string } | null
   /** From any server that has a good copy. Null if none has, or if there is no snapshot. */
   manifest: Manifest | null
@@ -35,13 +38,16 @@ export type Folder = {
   live: Map<string, FoundFile>
   /** All that is in `archive/`, by name. */
   archive: Map<string, FoundFile>
-  /** While a compaction is staged, the archive may have files of two snapshots, and segments yet to be truncated. */
+  /**
+   * Whether the files of a new snapshot are being prepared in `private/cut-<k>/`. Meanwhile the archive may have files
+   * of two snapshots, and segments that are yet to be truncated.
+   */
   isStaging: boolean
 }
 
-const ATTEMPTS = 10
+const MAX_ATTEMPTS = 10
 /** Time for a server to finish a switch. */
-const SETTLE_MS = 300
+const SWITCH_MS = 300
 
 /** The names in a folder; none if it does not exist. A folder that exists but cannot be read is an error. */
 const namesIn = (folder: string): Promise<string[]> => readdir(folder).catch(ifMissing([]))
@@ -58,57 +64,64 @@ export async function readFolders(dataDir: string, servers: readonly string[]): 
   const folders = await Promise.all(servers.map((server) => readFolder(server, join(dataDir, server))))
   for (const folder of folders)
     folder.manifest ??=
-      folders.find((one) => one.manifest && one.snapshotId?.sha256 === folder.snapshotId?.sha256)?.manifest ?? null
+      folders.find((other) => other.manifest && other.snapshotId?.sha256 === folder.snapshotId?.sha256)?.manifest ??
+      null
   return folders
 }
 
 async function readFolder(server: string, path: string): Promise<Folder> {
   for (;;) {
-    const { cluster, stated, snapshotId } = await readSaved(path)
-    const inner = await readdir(privateFolder(path)).catch((): string[] => [])
+    const { cluster, liveFileStates, snapshotId } = await readCheckpoint(path)
+    const privateNames = await readdir(privateFolder(path)).catch((): string[] => [])
     // Between the commit of a switch and its end, the live file that counts is in the staging folder.
     const staged = snapshotId === null ? [] : await logsIn(join(privateFolder(path), `cut-${snapshotId.cut}`), '.live')
     const live = new Map([...(await logsIn(path, '.jsonl')), ...staged])
     const archive = new Map(await filesIn(join(path, ARCHIVE), () => true))
     const manifest = snapshotId === null ? null : await manifestIn(path, snapshotId)
-    const isStaging = inner.some((name) => /^cut-\d+$/.test(name))
-    if ((await readSaved(path)).snapshotId?.cut === snapshotId?.cut)
-      return { server, path, cluster, stated, snapshotId, manifest, live, archive, isStaging }
+    const isStaging = privateNames.some((name) => /^cut-\d+$/.test(name))
+    // If the server has switched meanwhile, the lists may mix two snapshots, and are made again.
+    if ((await readCheckpoint(path)).snapshotId?.cut === snapshotId?.cut)
+      return { server, path, cluster, liveFileStates, snapshotId, manifest, live, archive, isStaging }
   }
 }
 
-async function readSaved(path: string): Promise<Pick<Folder, 'cluster' | 'stated' | 'snapshotId'>> {
+async function readCheckpoint(path: string): Promise<Pick<Folder, 'cluster' | 'liveFileStates' | 'snapshotId'>> {
   for (const name of ['server.json', 'log.json']) {
-    const saved = await readFile(join(privateFolder(path), name), 'utf8')
+    const stored = await readFile(join(privateFolder(path), name), 'utf8')
       .then(readChecked)
       .catch(() => null)
-    if (isMap(saved) && isMap(saved.files))
+    if (isMap(stored) && isMap(stored.files))
       return {
-        cluster: isMap(saved.checkpoint) ? saved.checkpoint.cluster : undefined,
-        stated: saved.files as Folder['stated'],
-        snapshotId: isMap(saved.base) ? (saved.base as Folder['snapshotId']) : null,
+        cluster: isMap(stored.checkpoint) ? stored.checkpoint.cluster : undefined,
+        liveFileStates: stored.files as Folder['liveFileStates'],
+        snapshotId: isMap(stored.base) ? (stored.base as Folder['snapshotId']) : null,
       }
   }
-  return { stated: {}, snapshotId: await guessSnapshot(path) }
+  return { liveFileStates: {}, snapshotId: await guessSnapshot(path) }
 }
 
 /** For a folder without a checkpoint, such as a copy of the public files alone. */
 async function guessSnapshot(path: string): Promise<Folder['snapshotId']> {
-  const cuts = (await namesIn(join(path, ARCHIVE))).map((name) => Number(/^manifest-(\d+)\.json$/.exec(name)?.[1] ?? 0))
-  const cut = Math.max(0, ...cuts)
-  return cut === 0 ? null : { cut, sha256: sha256Of(await manifestBytes(path, cut)) }
+  const compactions = (await namesIn(join(path, ARCHIVE))).map((name) =>
+    Number(/^manifest-(\d+)\.json$/.exec(name)?.[1] ?? 0),
+  )
+  const compaction = Math.max(0, ...compactions)
+  return compaction === 0 ? null : { cut: compaction, sha256: sha256Of(await manifestBytes(path, compaction)) }
 }
 
-export const manifestBytes = (path: string, cut: number): Promise<Buffer> =>
-  readFile(join(path, ARCHIVE, manifestName(cut))).catch(ifMissing(Buffer.alloc(0)))
+export const manifestBytes = (path: string, compaction: number): Promise<Buffer> =>
+  readFile(join(path, ARCHIVE, manifestName(compaction))).catch(ifMissing(Buffer.alloc(0)))
 
-async function manifestIn(path: string, { cut, sha256 }: NonNullable<Folder['snapshotId']>): Promise<Manifest | null> {
-  const bytes = await manifestBytes(path, cut)
+async function manifestIn(
+  path: string,
+  { cut: compaction, sha256 }: NonNullable<Folder['snapshotId']>,
+): Promise<Manifest | null> {
+  const bytes = await manifestBytes(path, compaction)
   try {
     return sha256Of(bytes) === sha256 ? readManifest(bytes) : null
   } catch (error) {
     if (error instanceof SyntaxError) return null
-    throw new StartError(`${join(path, ARCHIVE, manifestName(cut))}: ${(error as Error).message}`)
+    throw new StartError(`${join(path, ARCHIVE, manifestName(compaction))}: ${(error as Error).message}`)
   }
 }
 
@@ -133,7 +146,7 @@ async function filesIn(
 export const archiveNames = ({ snapshotId, manifest }: Folder): string[] =>
   snapshotId === null ? [] : [manifestName(snapshotId.cut), ...(manifest === null ? [] : filesOf(manifest).keys())]
 
-/** It changes with every step of a switch, and when a repair replaces a file, but not when lines are appended. */
+/** A text that changes with every step of a switch, and when a repair replaces a file, but not with appended lines. */
 export const stampOf = (folders: readonly Folder[]): string =>
   JSON.stringify(
     folders.map(({ snapshotId, archive, live, isStaging }) => [
@@ -154,10 +167,10 @@ export async function steadily<T>(
   examine: (folders: readonly Folder[]) => Promise<T>,
   isGood: (result: T) => boolean,
 ): Promise<T> {
-  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     const folders = await readFolders(dataDir, servers)
     const hasSwitched = async (): Promise<boolean> => {
-      if (folders.some(({ archive }) => archive.size > 0)) await sleep(SETTLE_MS)
+      if (folders.some(({ archive }) => archive.size > 0)) await sleep(SWITCH_MS)
       return stampOf(await readFolders(dataDir, servers)) !== stampOf(folders)
     }
     try {
@@ -173,7 +186,7 @@ export async function steadily<T>(
 /**
  * Reads bytes [start, end) of a file, and takes the blocks that are wrong from other copies.
  * @param start where a block begins
- * @returns null if some block is right in no copy
+ * @returns null if some block is wrong in every copy. `isChanged` says that the first path had a wrong block.
  */
 export async function readRight(
   paths: readonly string[],
@@ -183,9 +196,9 @@ export async function readRight(
 ): Promise<{ bytes: Buffer; isChanged: boolean } | null> {
   const bytes = Buffer.alloc(end - start)
   for (const [index, path] of paths.entries()) {
-    const offered = await readAt(path, start, end)
-    if (index === 0) bytes.set(offered)
-    else repairBlocks(sums, bytes, start, offered)
+    const candidate = await readAt(path, start, end)
+    if (index === 0) bytes.set(candidate)
+    else repairBlocks(sums, bytes, start, candidate)
     if (wrongBlocks(sums, bytes, start).length === 0) return { bytes, isChanged: index > 0 }
   }
   return null

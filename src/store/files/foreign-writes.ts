@@ -8,12 +8,13 @@ import { type FSWatcher, fstatSync, linkSync, mkdirSync, openSync, rmSync, statf
 import { basename, dirname, join } from 'node:path'
 
 /** ext4, XFS, Btrfs, ZFS, F2FS, tmpfs and overlayfs. A shared folder may lose an open file whose name is removed. */
-const LOCAL_DISKS = [0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0xf2f52010, 0x01021994, 0x794c7630]
+const LOCAL_FILE_SYSTEMS = [0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0xf2f52010, 0x01021994, 0x794c7630]
 
 /**
  * @param descriptor the open file that `path` names
  * @param onWrite called for every write, and every change of times or mode, except for writes to `appender`
- * @returns null if this system cannot do it. The caller closes both.
+ * @returns the descriptor to which this process must append, and the watcher; null if this system cannot do it. The
+ * caller closes both.
  */
 export function watchForeignWrites(
   path: string,
@@ -22,22 +23,22 @@ export function watchForeignWrites(
 ): { appender: number; watcher: FSWatcher } | null {
   let watcher: FSWatcher | undefined
   try {
-    if (process.platform !== 'linux' || !LOCAL_DISKS.includes(statfsSync(path).type)) return null
+    if (process.platform !== 'linux' || !LOCAL_FILE_SYSTEMS.includes(statfsSync(path).type)) return null
     watcher = watch(dirname(path), { persistent: false }, (event, name) => {
       if (event === 'change' && name === basename(path)) onWrite()
     })
     watcher.on('error', onWrite)
-    return { appender: openElsewhere(path, descriptor), watcher }
+    return { appender: openThroughLink(path, descriptor), watcher }
   } catch {
     watcher?.close()
     return null
   }
 }
 
-/** A kill may leave this folder, with a link that keeps a public file after it was replaced. */
+/** The folder of the temporary link. A killed process may leave it, and the link then keeps a replaced file's bytes. */
 export const openingFolder = (directory: string): string => join(directory, '.opening')
 
-function openElsewhere(path: string, descriptor: number): number {
+function openThroughLink(path: string, descriptor: number): number {
   const folder = openingFolder(dirname(path))
   const link = join(folder, 'link')
   rmSync(folder, { recursive: true, force: true })

@@ -1,4 +1,9 @@
-/** Reads the lines between two positions as bytes, without those that have expired or are erased. */
+/**
+ * Reads a range of a log's stored lines as raw bytes, one chunk at a time, for tools that inspect a server. The range
+ * is given by positions, which are the events' numbers in the total order. Lines that have expired under a retention
+ * policy or were erased are left out, although the files may still contain them. So are the contents of pieces, the
+ * lines in which a large value is stored.
+ */
 
 import { lastPosition, positionAt, SKIPPED, spans, textBeforePayload, textOf } from '../../core/records/lines.ts'
 import { PIECES_LOG } from '../../protocol/large.ts'
@@ -19,23 +24,27 @@ export type KeptLines = {
   reached: number
 }
 
-/** @throws {DamageError} if the bytes read are damaged */
+/** Reads the first chunk of the lines with positions in (after, to]. @throws {DamageError} if the bytes are damaged */
 export async function keptLines(file: WholeLog | null, after: number, to: number): Promise<KeptLines> {
-  const archived = Math.min(to, file?.archived?.from ?? 0)
-  const nothing = { bytes: Buffer.alloc(0), next: null, reached: archived }
-  if (file === null) return nothing
-  const [start, end] = [await offsetAfter(file, after), await offsetAfter(file, to)]
-  if (start >= end) return nothing
+  const archivedUpTo = Math.min(to, file?.archived?.from ?? 0)
+  const noLines = { bytes: Buffer.alloc(0), next: null, reached: archivedUpTo }
+  if (file === null) return noLines
+  const start = await offsetAfter(file, after)
+  const end = await offsetAfter(file, to)
+  if (start >= end) return noLines
   const chunk = await chunkAfter(file, { start, end }, CHUNK_BYTES)
   const last = lastPosition(chunk)
-  const bytes = withoutRemoved(file, withoutContents(file.log, chunk))
+  const bytes = withoutRemoved(file, withoutPieceContents(file.log, chunk))
   return start + chunk.length < end
     ? { bytes, next: last, reached: last }
-    : { bytes, next: null, reached: Math.max(last, archived) }
+    : { bytes, next: null, reached: Math.max(last, archivedUpTo) }
 }
 
-/** H4: a piece does not show whether its message is erased or has expired. A skipped one has always expired. */
-function withoutContents(log: string, chunk: Buffer): Buffer {
+/**
+ * A piece does not say whether its message is erased or has expired, so no reader may get its payload (H4). A piece in
+ * `skipped.jsonl`, the log of events without effect, counts as expired, and is left out completely.
+ */
+function withoutPieceContents(log: string, chunk: Buffer): Buffer {
   if (log !== PIECES_LOG && log !== SKIPPED) return chunk
   const lines = Array.from(spans(chunk), ([start, end]) => {
     if (log === PIECES_LOG) return `${textBeforePayload(chunk, start, end - 1)}\n`
@@ -46,13 +55,14 @@ function withoutContents(log: string, chunk: Buffer): Buffer {
 }
 
 function withoutRemoved({ declared, archived, isErased }: WholeLog, chunk: Buffer): Buffer {
-  const floors = floorsOf(archived)
-  if (floors === NO_FLOORS && isErased === undefined) return chunk
+  const lowWaterMarks = floorsOf(archived)
+  if (lowWaterMarks === NO_FLOORS && isErased === undefined) return chunk
   const kept: Buffer[] = []
   for (const [start, end] of spans(chunk)) {
     const n = positionAt(chunk, start)
     const item = readItem(chunk.toString('utf8', start, end), declared)
-    if (n > floors.of(channelIn(declared, item)) && isErased?.(n, item) !== true) kept.push(chunk.subarray(start, end))
+    if (n > lowWaterMarks.of(channelIn(declared, item)) && isErased?.(n, item) !== true)
+      kept.push(chunk.subarray(start, end))
   }
   return Buffer.concat(kept)
 }

@@ -1,31 +1,33 @@
 /**
- * A segment of pieces has no index, and a search among long lines reads much of each that it meets. So the searches in
- * it remember where they have found lines to begin, until the next snapshot.
+ * A sparse index in memory for one archived file of the log `_pieces`, which stores large values in very long lines.
+ * Such a file has no stored index, and a binary search in it reads much of each line that it meets. So searches record
+ * "landmarks": the position `n` (the event's number) and the byte offset of lines that they have found. Later searches
+ * begin between the two nearest landmarks. The landmarks last until the next compaction.
  */
 import type { Range } from './lines.ts'
 
-/** It bounds the memory: no two landmarks are closer. */
-const APART_BYTES = 128 * 1024
+/** No two landmarks are closer than this, which bounds the memory. */
+const MIN_DISTANCE_BYTES = 128 * 1024
 
 export class Landmarks {
   /** In the order of the file. */
-  readonly #lines: { n: number; start: number }[] = []
+  readonly #landmarks: { n: number; start: number }[] = []
 
   add(n: number, start: number): void {
-    const at = this.#countUpTo(n)
-    const isNear = [this.#lines[at - 1], this.#lines[at]].some(
-      (one) => one && Math.abs(one.start - start) < APART_BYTES,
+    const index = this.#countUpTo(n)
+    const isNear = [this.#landmarks[index - 1], this.#landmarks[index]].some(
+      (neighbour) => neighbour && Math.abs(neighbour.start - start) < MIN_DISTANCE_BYTES,
     )
-    if (!isNear) this.#lines.splice(at, 0, { n, start })
+    if (!isNear) this.#landmarks.splice(index, 0, { n, start })
   }
 
-  /** A range with the line at position `n`, if there is one. It also has the offset after that position. */
-  around(n: number, length: number): Range {
-    const at = this.#countUpTo(n)
-    return { start: this.#lines[at - 1]?.start ?? 0, end: this.#lines[at]?.start ?? length }
+  /** A byte range that contains the line at position `n`, if there is one, and the offset of the first later line. */
+  around(n: number, fileBytes: number): Range {
+    const index = this.#countUpTo(n)
+    return { start: this.#landmarks[index - 1]?.start ?? 0, end: this.#landmarks[index]?.start ?? fileBytes }
   }
 
   #countUpTo(n: number): number {
-    return this.#lines.findLastIndex((line) => line.n <= n) + 1
+    return this.#landmarks.findLastIndex((landmark) => landmark.n <= n) + 1
   }
 }

@@ -1,9 +1,11 @@
 /**
- * The last lines of a log, in a ring of fixed size. Most jobs are taken soon, and then need no read of a file.
+ * A ring buffer with the newest lines of a log, so that a worker that takes a job soon after it was added causes no
+ * read of a file. It contains only whole lines, exactly as they were written, sorted by position (the event's number in
+ * the total order). A line that it lacks may still be in the files.
  *
- * - It has only whole lines, exactly as they were written, in rising order. A line that it lacks may be in the files.
- * - It outlasts a switch, so up to the snapshot's position it may have lines that have expired. Ask there only for
- *   those of open jobs, which never expire. A switch that may have erased a line empties it.
+ * The ring outlasts a compaction, so up to the compaction's position it may contain lines that have expired. There,
+ * callers may ask only for the lines of open jobs, which never expire. A compaction that may have erased a line empties
+ * the ring.
  */
 import { lastPosition, NEWLINE, positionAt } from '../../core/records/lines.ts'
 import { fitMemory } from '../../platform/base/memory.ts'
@@ -12,23 +14,24 @@ import { asBuffer } from '../../protocol/msgpack/values.ts'
 import { offsetFrom, pickLines } from './pick.ts'
 
 const MESSAGES_BYTES = fitMemory(16 << 20)
-const OUTCOMES_BYTES = 1 << 20
-const NOTHING: Buffer = Buffer.alloc(0)
+const JOB_LINES_BYTES = 1 << 20
+const EMPTY: Buffer = Buffer.alloc(0)
 
 /** A ring for each log whose lines are asked for by position. */
 export const lastLinesByLog = ({ publications, jobs }: LogCatalog): Map<string, LastLines> =>
   new Map([
     [publications, new LastLines(MESSAGES_BYTES)],
-    [jobs.log, new LastLines(OUTCOMES_BYTES)],
+    [jobs.log, new LastLines(JOB_LINES_BYTES)],
   ])
 
 export class LastLines {
   readonly #capacity: number
-  #ring = NOTHING
-  /** The lines at the beginning of the ring, and what they have left of those from the round before. */
-  #newer = NOTHING
-  #older = NOTHING
-  #last = 0
+  #ring = EMPTY
+  /** The lines from the beginning of the ring up to the place of the next write. */
+  #newer = EMPTY
+  /** The lines from before the last wrap-around that have not been overwritten yet. */
+  #older = EMPTY
+  #lastPosition = 0
   /** From this position on, every line of the log was added. */
   #gaplessFrom = Number.POSITIVE_INFINITY
   #isPaused = false
@@ -37,34 +40,34 @@ export class LastLines {
     this.#capacity = capacity
   }
 
-  /** Copies whole lines. It ignores those that it has had, which a switch writes again to the next file. */
+  /** Copies whole lines into the ring. It ignores positions that it has seen, which a compaction may write again. */
   add(written: Uint8Array): void {
     try {
       this.#copy(asBuffer(written))
     } catch {
-      // No write fails for the ring's sake. Whoever reads a line without a position from the file reports it.
+      // An append must not fail because of this cache. A malformed line is reported when it is read from the file.
       this.clear()
     }
   }
 
-  #copy(all: Buffer): void {
-    const lines = all.subarray(offsetFrom(all, this.#last + 1))
+  #copy(written: Buffer): void {
+    const lines = written.subarray(offsetFrom(written, this.#lastPosition + 1))
     if (lines.length === 0) return
     if (this.#isPaused) {
-      this.#last = lastPosition(lines)
+      this.#lastPosition = lastPosition(lines)
       return
     }
     if (lines.length > this.#capacity) return this.clear()
-    if (this.#ring === NOTHING) this.#ring = Buffer.allocUnsafeSlow(this.#capacity)
+    if (this.#ring === EMPTY) this.#ring = Buffer.allocUnsafeSlow(this.#capacity)
     if (this.#newer.length + lines.length > this.#capacity) {
       this.#older = this.#newer
-      this.#newer = NOTHING
+      this.#newer = EMPTY
     }
     const end = this.#newer.length + lines.length
     this.#dropOlderBefore(end)
     this.#ring.set(lines, this.#newer.length)
     this.#newer = this.#ring.subarray(0, end)
-    this.#last = lastPosition(lines)
+    this.#lastPosition = lastPosition(lines)
     this.#gaplessFrom = Math.min(this.#gaplessFrom, positionAt(lines, 0))
   }
 
@@ -80,31 +83,36 @@ export class LastLines {
   }
 
   clear(): void {
-    this.#ring = this.#newer = this.#older = NOTHING
+    this.#ring = this.#newer = this.#older = EMPTY
     this.noteGap()
   }
 
-  /** @param positions in rising order  @returns bytes that are valid until the next `add`; null for each it lacks */
+  /**
+   * Finds lines without copying them.
+   * @param positions in rising order
+   * @returns each line, valid until the next `add`; null for each that the ring lacks
+   */
   lend(positions: readonly number[]): (Buffer | null)[] {
     const newer = pickLines(this.#newer, positions)
     if (newer[0] !== null) return newer
     return pickLines(this.#older, positions).map((line, index) => line ?? newer[index]!)
   }
 
-  /** A copy of all lines after a position; null if some may be missing, or they have more than `mostBytes`. */
-  after(n: number, mostBytes: number): Buffer | null {
+  /** A copy of all lines after a position; null if some may be missing, or they have more than `maxBytes`. */
+  after(n: number, maxBytes: number): Buffer | null {
     const parts = [this.#older, this.#newer].filter((part) => part.length > 0)
     if (n < this.#gaplessFrom || n < positionAt(parts[0]!, 0)) return null
     const wanted = parts.map((part) => part.subarray(offsetFrom(part, n + 1)))
     const bytes = wanted.reduce((sum, part) => sum + part.length, 0)
-    return bytes > mostBytes ? null : Buffer.concat(wanted)
+    return bytes > maxBytes ? null : Buffer.concat(wanted)
   }
 
-  /** Gives up the lines of the round before that begin before an offset of the ring. */
+  /** Drops the lines of `#older` that begin before an offset of the ring, because they are about to be overwritten. */
   #dropOlderBefore(offset: number): void {
     const older = this.#older
-    const lost = offset - (older.byteOffset - this.#ring.byteOffset)
-    if (older.length === 0 || lost <= 0) return
-    this.#older = lost < older.length ? older.subarray(older.indexOf(NEWLINE, lost - 1) + 1) : NOTHING
+    const overwrittenBytes = offset - (older.byteOffset - this.#ring.byteOffset)
+    if (older.length === 0 || overwrittenBytes <= 0) return
+    this.#older =
+      overwrittenBytes < older.length ? older.subarray(older.indexOf(NEWLINE, overwrittenBytes - 1) + 1) : EMPTY
   }
 }

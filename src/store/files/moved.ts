@@ -1,7 +1,13 @@
-/** A switch to a new snapshot has replaced a file while somebody was reading it. Nothing is damaged; read again. */
+/**
+ * After a compaction, a server switches to a new snapshot, and replaces or deletes log files while it goes on serving.
+ * A read of such a file throws a `MovedError`. Nothing is damaged then: the lines that were kept are in other files, so
+ * the reader only has to look up its files again and repeat the read.
+ */
+
+/** A switch to a new snapshot has replaced the file that was being read. */
 export class MovedError extends Error {}
 
-const ATTEMPTS = 3
+const MAX_ATTEMPTS = 3
 
 /**
  * Repeats a read that a switch has interrupted. Switches are seconds apart at least, so it rarely gives up.
@@ -12,7 +18,7 @@ export async function readAgainIfMoved<T>(read: () => Promise<T>): Promise<T> {
     try {
       return await read()
     } catch (error) {
-      if (!(error instanceof MovedError) || attempt === ATTEMPTS) throw error
+      if (!(error instanceof MovedError) || attempt === MAX_ATTEMPTS) throw error
     }
   }
 }

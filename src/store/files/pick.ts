@@ -1,11 +1,18 @@
-/** Picks lines by position from whole lines in memory. */
+/**
+ * Finds lines by position in a buffer of whole log lines, by binary search and without parsing their JSON. A position
+ * is an event's number in the total order; each line begins with `{"n":<position>,` and the lines are sorted by it. The
+ * server uses this to get the lines of the jobs that a worker takes.
+ */
 import { NEWLINE, positionAt } from '../../core/records/lines.ts'
 
-/** The offset of the first line at or after a position; the length if there is none. @param from where a line begins */
+/**
+ * The offset of the first line at or after position `n`; the buffer's length if there is none.
+ * @param from the offset of the line at which the search begins
+ */
 export function offsetFrom(lines: Buffer, n: number, from = 0): number {
   let low = from
   let high = lines.length
-  // The first look is at the next line, since a take's jobs often follow each other.
+  // The first probe is at `from`, since the jobs that a worker takes together often follow each other.
   for (let start = from; low < high; start = lines.lastIndexOf(NEWLINE, ((low + high) >>> 1) - 1) + 1) {
     const found = positionAt(lines, start)
     if (found === n) return start
@@ -15,14 +22,18 @@ export function offsetFrom(lines: Buffer, n: number, from = 0): number {
   return low
 }
 
-/** @param positions in rising order  @returns parts of `lines`; null for each position that they lack */
+/**
+ * Finds the line of each position, without copying it.
+ * @param positions in rising order
+ * @returns slices of `lines`; null for each position that is not among them
+ */
 export function pickLines(lines: Buffer, positions: readonly number[]): (Buffer | null)[] {
-  let next = 0
+  let searchFrom = 0
   return positions.map((n) => {
-    const start = offsetFrom(lines, n, next)
-    const isThere = start < lines.length && positionAt(lines, start) === n
-    next = isThere ? lines.indexOf(NEWLINE, start) + 1 : start
-    return isThere ? lines.subarray(start, next) : null
+    const start = offsetFrom(lines, n, searchFrom)
+    const isPresent = start < lines.length && positionAt(lines, start) === n
+    searchFrom = isPresent ? lines.indexOf(NEWLINE, start) + 1 : start
+    return isPresent ? lines.subarray(start, searchFrom) : null
   })
 }
 

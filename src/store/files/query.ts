@@ -1,10 +1,9 @@
 /**
- * Answers a query about one public file: a page of matching lines, oldest first.
- *
- * The file is scanned in chunks, except for the parts that its index rules out. Only lines that contain the exact text
- * of a wanted field are parsed. This finds every match, because equal values have equal texts, or one of two texts:
- * lines of earlier versions did not escape some characters. A page scans a limited number of bytes. If it reaches the
- * limit, it returns the matches so far and where to continue. Lines that have expired or are erased never match.
+ * Answers a query about one log, such as a channel's history, with a page of matching lines, oldest first. Each line is
+ * an event as JSON, and its position `n` is its number in the total order. The log is scanned in chunks, except for the
+ * parts that its index rules out, and only lines that contain the exact text of a wanted field are parsed. A page scans
+ * a limited number of bytes; at that limit it returns the matches so far and where to continue. Lines that are erased
+ * never match, nor do those up to their channel's low-water mark, the position of its newest expired line.
  */
 
 import { lastPosition, NEWLINE, positionAt } from '../../core/records/lines.ts'
@@ -25,39 +24,39 @@ import type { WholeLog } from './whole.ts'
 const FIRST_CHUNK_BYTES = 16 * 1024
 const CHUNK_BYTES = 512 * 1024
 /** The maximum number of bytes scanned for a page. */
-const SCAN_BYTES = 64 << 20
+const MAX_SCAN_BYTES = 64 << 20
 /** The maximum size of a page's lines. A reply is a single frame. */
-const PAGE_BYTES = 512 * 1024
+const MAX_PAGE_BYTES = 512 * 1024
 /** Up to this size, searching the last lines in memory is cheaper than asking the index and the disk. */
 const UNINDEXED_BYTES = 256 * 1024
 
-/** With `endsWith`, nothing is read beyond the first item for which that holds, and there is no next page. */
+/** With `endsWith`, the scan stops at the first item for which it returns true, and there is no next page. */
 export type FileQuery = (Query | JobQuery) & { endsWith?(item: Data): boolean }
 
 export type Page = {
   items: Data[]
   /** The value of `before` for the next page, or of `after` if the query has `after`; null if this is the last page. */
   next: number | null
-  /** Lines that would match may have expired up to this position. Missing if none has. */
+  /** The low-water mark: lines that would match may have expired up to this position. Missing if none has. */
   floor?: number
 }
 
 /**
- * @param file null if the file does not exist yet
+ * @param log null if the log has no file yet
  * @param upTo the last position that the answer may contain
  * @throws {DamageError} if the bytes read are damaged
  */
-export async function queryLines(whole: WholeLog | null, query: FileQuery, upTo: number): Promise<Page> {
-  if (whole === null) return { items: [], next: null }
-  const file = ('job' in query && newestFrom(whole, query.after)) || whole
+export async function queryLines(log: WholeLog | null, query: FileQuery, upTo: number): Promise<Page> {
+  if (log === null) return { items: [], next: null }
+  const file = ('job' in query && cachedTailOf(log, query.after)) || log
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
-  // The lines of an open job are kept below a low-water mark.
-  const floors = 'job' in query ? NO_FLOORS : floorsOf(file.archived)
-  const { lowest, highest } = floors.forChannels(query.anyOf.map((fields) => channelIn(file.declared, fields)))
+  // The lines of an open job are kept even below a low-water mark, so a query for a job ignores the marks.
+  const lowWaterMarks = 'job' in query ? NO_FLOORS : floorsOf(file.archived)
+  const { lowest, highest } = lowWaterMarks.forChannels(query.anyOf.map((fields) => channelIn(file.declared, fields)))
   const after = Math.max(query.after ?? 0, lowest)
   const range = await ('job' in query ? rangeAround : rangeBetween)(file, after, last)
   const isKept = ({ n, item }: Match): boolean =>
-    n > after && n <= last && n > floors.of(channelIn(file.declared, item)) && file.isErased?.(n, item) !== true
+    n > after && n <= last && n > lowWaterMarks.of(channelIn(file.declared, item)) && file.isErased?.(n, item) !== true
   const page = await scan(file, range, query, isKept)
   return highest === 0 ? page : { ...page, floor: highest }
 }
@@ -66,7 +65,7 @@ async function rangeBetween(file: Readable, after: number, last: number): Promis
   return { start: after === 0 ? 0 : await offsetAfter(file, after), end: await offsetAfter(file, last) }
 }
 
-/** The same with a few more lines at each end. With an index, the file is not read. */
+/** Like `rangeBetween`, but possibly with a few more lines at each end. With an index, the file is not read. */
 async function rangeAround(file: Readable, after: number, last: number): Promise<Range> {
   return {
     start: (await linesAround(file, after, CHUNK_BYTES)).start,
@@ -74,8 +73,8 @@ async function rangeAround(file: Readable, after: number, last: number): Promise
   }
 }
 
-/** The end of a file from a position on, if that is still in memory. It usually is for a job whose result is awaited. */
-function newestFrom(file: WholeLog, after: number | null): WholeLog | null {
+/** The lines after a position, if they are all still cached. They usually are for a job whose result is awaited. */
+function cachedTailOf(file: WholeLog, after: number | null): WholeLog | null {
   const bytes = after === null ? null : file.lastLines?.after(after, UNINDEXED_BYTES)
   if (bytes == null) return null
   const around = async (): Promise<Range> => ({ start: 0, end: bytes.length })
@@ -83,7 +82,7 @@ function newestFrom(file: WholeLog, after: number | null): WholeLog | null {
   return { ...file, length: bytes.length, index, read: async (start, end) => bytes.subarray(start, end) }
 }
 
-/** Without `after`, it goes backwards from the end of the range. */
+/** Collects a page from a byte range. If the query has no `after`, the scan goes backwards from the range's end. */
 async function scan(file: WholeLog, range: Range, query: FileQuery, isKept: (match: Match) => boolean): Promise<Page> {
   const isBackwards = query.after === null
   const page: Match[] = []
@@ -91,36 +90,38 @@ async function scan(file: WholeLog, range: Range, query: FileQuery, isKept: (mat
     items: (isBackwards ? page.reverse() : page).map(({ item }) => item),
     next,
   })
-  let bytes = 0
-  let scanned = 0
-  let rest = range
-  let room: Buffer | undefined
-  for (let size = FIRST_CHUNK_BYTES; rest.start < rest.end; size = Math.min(2 * size, CHUNK_BYTES)) {
-    const part = file.index === undefined ? rest : await file.index.narrow(query, rest, isBackwards)
+  let pageBytes = 0
+  let scannedBytes = 0
+  let unscanned = range
+  let buffer: Buffer | undefined
+  for (let size = FIRST_CHUNK_BYTES; unscanned.start < unscanned.end; size = Math.min(2 * size, CHUNK_BYTES)) {
+    const part = file.index === undefined ? unscanned : await file.index.narrow(query, unscanned, isBackwards)
     if (part === null) break
-    // The stretch with a job may end in a long line, which growing chunks would read several times.
-    const isAtOnce = 'job' in query && part.end - part.start <= CHUNK_BYTES
-    if (scanned >= CHUNK_BYTES && !isBackwards) room ??= roomForChunks(CHUNK_BYTES)
-    const chunk = await (isBackwards ? chunkBefore : chunkAfter)(file, part, isAtOnce ? CHUNK_BYTES : size, room)
+    // The range that the index gives for a job may end in a long line, which growing chunks would read repeatedly.
+    const isSingleRead = 'job' in query && part.end - part.start <= CHUNK_BYTES
+    if (scannedBytes >= CHUNK_BYTES && !isBackwards) buffer ??= roomForChunks(CHUNK_BYTES)
+    const chunk = await (isBackwards ? chunkBefore : chunkAfter)(file, part, isSingleRead ? CHUNK_BYTES : size, buffer)
     for (const match of matches(file.declared, chunk, query, isBackwards)) {
       if (!isKept(match)) continue
       // One match more than fits: there is a next page.
-      if (isComplete(page, bytes + match.bytes, query)) return finish(page.at(-1)!.n)
+      if (isPageFull(page, pageBytes + match.bytes, query)) return finish(page.at(-1)!.n)
       page.push(match)
       if (query.endsWith?.(match.item)) return finish(null)
-      bytes += match.bytes
+      pageBytes += match.bytes
     }
-    rest = isBackwards ? { ...rest, end: part.end - chunk.length } : { ...rest, start: part.start + chunk.length }
-    scanned += chunk.length
-    if (scanned >= SCAN_BYTES && rest.start < rest.end)
+    unscanned = isBackwards
+      ? { ...unscanned, end: part.end - chunk.length }
+      : { ...unscanned, start: part.start + chunk.length }
+    scannedBytes += chunk.length
+    if (scannedBytes >= MAX_SCAN_BYTES && unscanned.start < unscanned.end)
       return finish(isBackwards ? positionAt(chunk, 0) : lastPosition(chunk))
   }
   return finish(null)
 }
 
-/** Whether the page has no room for another match. @param bytes the size of the page including that match */
-const isComplete = (page: readonly Match[], bytes: number, query: Query): boolean =>
-  page.length > 0 && (page.length >= query.limit || bytes > PAGE_BYTES)
+/** Whether another match would exceed the page's limits. @param bytes the size of the page including that match */
+const isPageFull = (page: readonly Match[], bytes: number, query: Query): boolean =>
+  page.length > 0 && (page.length >= query.limit || bytes > MAX_PAGE_BYTES)
 
 /** The last lines of a range: about `size` bytes, but at least one line. */
 export async function chunkBefore(file: Readable, { start, end }: Range, size: number): Promise<Buffer> {
@@ -137,25 +138,28 @@ type Match = { n: number; bytes: number; item: Data }
 
 /** The lines of a chunk that match. Each is parsed only when it is asked for. */
 function* matches(log: LogDeclaration, chunk: Buffer, query: Query | JobQuery, isBackwards: boolean): Iterable<Match> {
-  const texts = 'job' in query ? [String(query.job)] : query.anyOf.flatMap(textsOf)
-  // A job's digits may be anywhere in the results of others.
+  const texts = 'job' in query ? [String(query.job)] : query.anyOf.flatMap(searchTextsOf)
+  // A job's digits may also occur in the results of other jobs, so a cheap test comes before the parsing.
   const namesJob = 'job' in query && log.jobs ? naming(log.jobs, query.job) : null
-  const ends = new Map<number, number>()
+  const candidateEndByStart = new Map<number, number>()
   for (const text of new Set(texts))
-    for (let at = chunk.indexOf(text); at !== -1; ) {
-      const end = chunk.indexOf(NEWLINE, at) + 1 || chunk.length
-      ends.set(chunk.lastIndexOf(NEWLINE, at) + 1, end)
-      at = chunk.indexOf(text, end)
+    for (let offset = chunk.indexOf(text); offset !== -1; ) {
+      const end = chunk.indexOf(NEWLINE, offset) + 1 || chunk.length
+      candidateEndByStart.set(chunk.lastIndexOf(NEWLINE, offset) + 1, end)
+      offset = chunk.indexOf(text, end)
     }
-  for (const [start, end] of [...ends].sort(([a], [b]) => (isBackwards ? b - a : a - b))) {
+  for (const [start, end] of [...candidateEndByStart].sort(([a], [b]) => (isBackwards ? b - a : a - b))) {
     if (namesJob?.(chunk, start, end) === false) continue
     const item = readItem(chunk.toString('utf8', start, end), log)
     if (isMatch(log, item, query)) yield { n: Number(item.n), bytes: weightOf(item, log, end - start), item }
   }
 }
 
-/** Every line that matches an alternative contains at least one of these texts. */
-function textsOf(alternative: Data): string[] {
+/**
+ * Every line that matches one alternative of a query contains one of these texts. Equal values have equal JSON, except
+ * that earlier versions did not escape some characters, so there are two texts.
+ */
+function searchTextsOf(alternative: Data): string[] {
   const [field] = Object.entries(alternative)
   if (field === undefined) return ['{"n":']
   const text = `${JSON.stringify(field[0])}:${JSON.stringify(field[1])}`

@@ -1,16 +1,20 @@
-/** What repairs and fetches share: where their bytes come from, and how they are written. */
+/**
+ * The interface through which a server downloads byte ranges of files from the other servers. It is used to repair a
+ * damaged file and to fetch a snapshot, the files that a compaction has made. The source chooses which server to ask,
+ * and the caller verifies the bytes against checksums. The helpers here make a request abortable, and write a chunk.
+ */
 import type { FileHandle } from 'node:fs/promises'
 
-/** The most that the service `file` gives at once. */
+/** The maximum number of bytes that a server sends for one request to its service `file`. */
 export const CHUNK_BYTES = 512 * 1024
-/** After so many wrong answers in a row, nobody seems to have the bytes. The next attempt asks the next servers. */
+/** After this many wrong answers in a row, nobody seems to have the bytes. The next attempt asks the next servers. */
 export const WRONG_ANSWERS = 5
 
 /** Supplies bytes of other servers' public files. */
 export type RepairSource = {
   /**
    * Gets bytes [from, to) of a public file.
-   * @param log the name of a log, for its live file, or that of a file in `archive/`
+   * @param log the name of a log, for its file `<log>.jsonl`, or the name of a file in `archive/`
    * @returns fewer bytes if the other server has no more; null if no server can supply any now
    */
   give(log: string, from: number, to: number): Promise<Uint8Array | null>
@@ -22,6 +26,7 @@ export type RepairSource = {
   cuts?(): Promise<number[]>
 }
 
+/** A source, with the signal and the progress callbacks of one download. */
 export type BlockSupply = {
   source: RepairSource
   signal?: AbortSignal | undefined
@@ -33,7 +38,7 @@ export type BlockSupply = {
   onWrongBytes?(): void
 }
 
-/** @returns null if no server gives any of the bytes now, or the signal is aborted */
+/** Requests bytes [from, to) of a file. @returns null if no server sends any of them now, or the signal is aborted */
 export async function ask(
   { source, signal }: BlockSupply,
   name: string,
@@ -41,12 +46,12 @@ export async function ask(
   to: number,
 ): Promise<Uint8Array | null> {
   if (signal?.aborted) return null
-  const asking = source.give(name, from, to)
-  const given = await (signal === undefined ? asking : unlessAborted(asking, signal))
-  return given?.length ? given : null
+  const request = source.give(name, from, to)
+  const received = await (signal === undefined ? request : unlessAborted(request, signal))
+  return received?.length ? received : null
 }
 
-/** A stop cannot wait until every other server has had its turn. */
+/** Resolves to null as soon as the signal is aborted, so that a stop need not wait until every server was asked. */
 export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | null> {
   return new Promise((resolve, reject) => {
     const giveUp = (): void => resolve(null)
@@ -55,7 +60,8 @@ export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise
   })
 }
 
-export async function writeChunk(file: FileHandle, bytes: Uint8Array, at: number): Promise<void> {
-  for (let done = 0; done < bytes.length; )
-    done += (await file.write(bytes, done, bytes.length - done, at + done)).bytesWritten
+export async function writeChunk(file: FileHandle, bytes: Uint8Array, offset: number): Promise<void> {
+  for (let writtenBytes = 0; writtenBytes < bytes.length; )
+    writtenBytes += (await file.write(bytes, writtenBytes, bytes.length - writtenBytes, offset + writtenBytes))
+      .bytesWritten
 }

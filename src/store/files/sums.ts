@@ -1,7 +1,8 @@
 /**
- * Compares a public file with its checksums. They are kept up to date as the file grows, and stored in each checkpoint,
- * so the next start detects blocks that have changed on disk. Every later read is compared with them, too, so a running
- * server never gives out damaged bytes.
+ * Reads a log file and verifies every read against the file's checksums, one CRC-32 for each block of 16 KiB. The
+ * checksums are kept up to date as the file grows, and stored in each checkpoint, so the next start detects blocks that
+ * have changed on disk. Since every later read is compared with them too, a running server never gives out damaged
+ * bytes.
  */
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
@@ -9,7 +10,10 @@ import { BLOCK_BYTES, BlockSums, type Checksummed, type Sums, wrongBlocks } from
 import { DamageError, reading } from '../../platform/disk/damage.ts'
 import { fileName, fillFrom, type Readable, readRange } from './lines.ts'
 
-/** Where a file's `checksum` last failed. It reads that block again each time, so a file that grows stays damaged. */
+/**
+ * The offset at which a file's `checksum` last failed. Later calls read that block again, so that the damage is still
+ * reported after the file has grown.
+ */
 const damagedAt = new WeakMap<BlockSums, number>()
 
 /**
@@ -17,23 +21,23 @@ const damagedAt = new WeakMap<BlockSums, number>()
  * @param onDamage called when a read finds damage
  */
 export function checkedFile(sums: BlockSums, log: string, descriptor: number, onDamage?: () => void): Readable {
-  const fixed = sums.snapshot()
-  const { length } = fixed
-  const read: Readable['read'] = (start, end, room) =>
-    readChecked(log, descriptor, fixed, start, end, room).catch((error) => {
+  const fixedSums = sums.snapshot()
+  const { length } = fixedSums
+  const read: Readable['read'] = (start, end, buffer) =>
+    readChecked(log, descriptor, fixedSums, start, end, buffer).catch((error) => {
       if (error instanceof DamageError) onDamage?.()
       throw error
     })
   const checksum = async (end: number): Promise<number> => {
     if (end === 0 || length === 0) return 0
-    const earlier = Math.floor((Math.min(end, length) - 1) / BLOCK_BYTES)
-    const damaged = damagedAt.get(sums)
-    if (damaged !== undefined) await read(damaged, damaged + 1)
-    const tail = await read(earlier * BLOCK_BYTES, end).catch((error) => {
-      damagedAt.set(sums, earlier * BLOCK_BYTES)
+    const earlierBlocks = Math.floor((Math.min(end, length) - 1) / BLOCK_BYTES)
+    const damagedOffset = damagedAt.get(sums)
+    if (damagedOffset !== undefined) await read(damagedOffset, damagedOffset + 1)
+    const tail = await read(earlierBlocks * BLOCK_BYTES, end).catch((error) => {
+      damagedAt.set(sums, earlierBlocks * BLOCK_BYTES)
       throw error
     })
-    return crc32(tail, sums.digest(earlier))
+    return crc32(tail, sums.digest(earlierBlocks))
   }
   return { log, length, read, checksum }
 }
@@ -46,7 +50,7 @@ export type HashedState = { bytes: number; sha256: string }
 export const hasAllSums = ({ bytes, sums }: Checksummed): boolean =>
   Buffer.from(sums, 'base64').length === 4 * Math.ceil(bytes / BLOCK_BYTES)
 
-/** Compares a file, given chunk by chunk, with its state in a checkpoint. */
+/** Compares a file, given chunk by chunk, with the SHA-256 of an old checkpoint, and computes its blocks' checksums. */
 export class FileCheck {
   readonly sums = new BlockSums()
   readonly #hash = createHash('sha256')
@@ -68,7 +72,7 @@ async function readChecked(
   sums: Sums,
   start: number,
   end: number,
-  room?: Buffer,
+  buffer?: Buffer,
 ): Promise<Buffer> {
   const { length } = sums
   const stop = Math.min(end, length)
@@ -76,13 +80,15 @@ async function readChecked(
   const from = start - (start % BLOCK_BYTES)
   const upTo = Math.min(Math.ceil(stop / BLOCK_BYTES) * BLOCK_BYTES, length)
   const bytes = await reading(`${fileName(log)}, bytes ${from} to ${upTo}`, () =>
-    room === undefined ? readRange(descriptor, from, upTo) : fillFrom(descriptor, from, room.subarray(0, upTo - from)),
+    buffer === undefined
+      ? readRange(descriptor, from, upTo)
+      : fillFrom(descriptor, from, buffer.subarray(0, upTo - from)),
   )
   if (from + bytes.length < upTo)
     throw new DamageError(`${fileName(log)} ends at byte ${from + bytes.length}; ${length} were written`)
-  const [wrong] = wrongBlocks(sums, bytes, from)
-  if (wrong !== undefined) {
-    const place = `bytes ${wrong} to ${Math.min(wrong + BLOCK_BYTES, upTo)}`
+  const [wrongOffset] = wrongBlocks(sums, bytes, from)
+  if (wrongOffset !== undefined) {
+    const place = `bytes ${wrongOffset} to ${Math.min(wrongOffset + BLOCK_BYTES, upTo)}`
     throw new DamageError(`${fileName(log)}, ${place} differ from what was written (CRC-32)`)
   }
   return bytes.subarray(start - from, stop - from)

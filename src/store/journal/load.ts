@@ -1,6 +1,8 @@
 /**
- * Reads the journal and makes sure that nothing is missing. `server.json` lists the segments that existed when the
- * directory was last opened. Each later segment is announced by the one before it.
+ * Reads the journal, a server's write-ahead log, at the start, and makes sure that nothing of it is missing. The
+ * journal consists of numbered files, the segments, which contain checksummed groups of records. The checkpoint file
+ * `server.json` lists the segments that existed when it was written, each with the least that it must contain. Each
+ * later segment is announced by a note at the end of the one before it, so the loss of a whole file is noticed too.
  */
 
 import { readFile } from 'node:fs/promises'
@@ -23,7 +25,9 @@ export type JournalFound = {
   records: JournalRecord[]
   /** The segments found, for the next `server.json`. */
   claims: Claim[]
+  /** The numbers of all segments in the folder, also of those that are no longer needed. */
   used: number[]
+  /** The numbers of the free files, which are preallocated for later segments. */
   free: number[]
   /** The number for the next segment. No free file contains groups with this number. */
   next: number
@@ -33,19 +37,19 @@ export type JournalFound = {
 
 /**
  * Reads all segments that are still needed.
- * @param claims the segments that must exist according to `server.json`
+ * @param expectedSegments the segments that must exist according to `server.json`
  * @throws {StartError} if a newer version wrote them
  */
 export async function readJournal(
   directory: string,
-  claims: readonly Claim[],
+  expectedSegments: readonly Claim[],
   { folder, ending } = PRIVATE_LAYOUT,
 ): Promise<JournalFound> {
   const { used, free } = await findSegments(join(directory, folder), ending)
-  const next = Math.max(claims.at(-1)!.segment, ...used.map((number) => number + 1))
+  const next = Math.max(expectedSegments.at(-1)!.segment, ...used.map((number) => number + 1))
   const found: JournalFound = { records: [], claims: [], used, free, next, damage: null }
   try {
-    await readSegments(directory, (number) => segmentPath(folder, number, ending), claims, found)
+    await readSegments(directory, (number) => segmentPath(folder, number, ending), expectedSegments, found)
   } catch (error) {
     if (!(error instanceof DamageError)) throw error
     found.damage = error.message
@@ -55,60 +59,61 @@ export async function readJournal(
 
 async function readSegments(
   directory: string,
-  nameOf: NameOf,
-  claims: readonly Claim[],
+  nameOf: SegmentNamer,
+  expectedSegments: readonly Claim[],
   found: JournalFound,
 ): Promise<void> {
-  const needed = found.used.filter((number) => number >= claims[0]!.segment)
-  const expected = new Map(claims.map((claim) => [claim.segment, claim]))
-  for (const { segment, groups, bytes } of claims) {
-    if (groups + bytes > 0 && !needed.includes(segment)) throw missing(nameOf(segment))
+  const needed = found.used.filter((number) => number >= expectedSegments[0]!.segment)
+  const expectedByNumber = new Map(expectedSegments.map((expectation) => [expectation.segment, expectation]))
+  for (const { segment, groups, bytes } of expectedSegments) {
+    if (groups + bytes > 0 && !needed.includes(segment)) throw missingError(nameOf(segment))
   }
-  const lastClaimed = claims.at(-1)!.segment
-  let before: Before | null = null
+  const lastListed = expectedSegments.at(-1)!.segment
+  let previous: PreviousSegment | null = null
   for (const number of needed) {
     const bytes = await reading(nameOf(number), () => readFile(join(directory, nameOf(number))))
     const segment = readSegment(bytes, number)
-    if (segment.unknown !== null) throw newer(join(directory, nameOf(number)), segment.unknown)
-    const least: Claim = before?.next?.segment === number ? { groups: 0, ...before.next } : NOTHING
-    check(nameOf(number), bytes.length, segment, expected.get(number) ?? least)
-    // The run before this one began these segments, so each is announced by the one before it.
-    if (number > lastClaimed) checkOrder(nameOf, number, segment.commits, before)
-    before = { number, end: segment.end, next: segment.next }
+    if (segment.unknown !== null) throw newerVersionError(join(directory, nameOf(number)), segment.unknown)
+    const announced: Claim = previous?.next?.segment === number ? { groups: 0, ...previous.next } : NO_EXPECTATION
+    checkSegment(nameOf(number), bytes.length, segment, expectedByNumber.get(number) ?? announced)
+    // The checkpoint file does not list this segment, so the one before it must announce it.
+    if (number > lastListed) checkOrder(nameOf, number, segment.commits, previous)
+    previous = { number, end: segment.end, next: segment.next }
     for (const record of segment.records) found.records.push(record)
     found.claims.push({ segment: number, groups: segment.groups, bytes: bytes.length })
   }
-  if (before !== null && before.number >= lastClaimed && before.next !== null)
-    throw missing(nameOf(before.next.segment))
+  if (previous !== null && previous.number >= lastListed && previous.next !== null)
+    throw missingError(nameOf(previous.next.segment))
 }
 
 /** The path of a segment within the server's directory. */
-type NameOf = (number: number) => string
+type SegmentNamer = (number: number) => string
 
 /** What is remembered of the previous segment. */
-type Before = { number: number; end: number; next: Next | null }
+type PreviousSegment = { number: number; end: number; next: Next | null }
 
-const NOTHING: Claim = { segment: 0, groups: 0, bytes: 0 }
+const NO_EXPECTATION: Claim = { segment: 0, groups: 0, bytes: 0 }
 
-function check(name: string, size: number, segment: ReturnType<typeof readSegment>, claim: Claim): void {
+function checkSegment(name: string, size: number, segment: ReturnType<typeof readSegment>, expectation: Claim): void {
   const { corrupt, groups, end } = segment
   if (corrupt !== null) throw new DamageError(`${name}, ${corrupt}`)
-  if (size < claim.bytes) throw new DamageError(`${name} was cut at byte ${size}; it had ${claim.bytes} bytes`)
-  if (groups < claim.groups)
-    throw new DamageError(`${name}, byte ${end}: damaged; there were ${claim.groups} groups, ${groups} are left`)
+  if (size < expectation.bytes)
+    throw new DamageError(`${name} was cut at byte ${size}; it had ${expectation.bytes} bytes`)
+  if (groups < expectation.groups)
+    throw new DamageError(`${name}, byte ${end}: damaged; there were ${expectation.groups} groups, ${groups} are left`)
 }
 
 /** A segment gets its first group only when the previous segment is durable, including the note that closes it. */
-function checkOrder(nameOf: NameOf, number: number, commits: number, before: Before | null): void {
-  if (before === null || before.number !== number - 1) throw missing(nameOf(number - 1))
-  if (commits > 0 && before.next?.segment !== number)
+function checkOrder(nameOf: SegmentNamer, number: number, commits: number, previous: PreviousSegment | null): void {
+  if (previous === null || previous.number !== number - 1) throw missingError(nameOf(number - 1))
+  if (commits > 0 && previous.next?.segment !== number)
     throw new DamageError(
-      `${nameOf(before.number)}, byte ${before.end}: its end is damaged; ${nameOf(number)} follows it`,
+      `${nameOf(previous.number)}, byte ${previous.end}: its end is damaged; ${nameOf(number)} follows it`,
     )
 }
 
-const missing = (name: string): DamageError => new DamageError(`${name} is missing`)
-const newer = (path: string, at: number): StartError =>
+const missingError = (name: string): DamageError => new DamageError(`${name} is missing`)
+const newerVersionError = (path: string, offset: number): StartError =>
   new StartError(
-    `${path}, byte ${at}: a newer version wrote this, and this one cannot read it. Nothing was changed; start the newer version again, or see "Going back" in ${packageFile('docs/operate/upgrades.md')}`,
+    `${path}, byte ${offset}: a newer version wrote this, and this one cannot read it. Nothing was changed; start the newer version again, or see "Going back" in ${packageFile('docs/operate/upgrades.md')}`,
   )

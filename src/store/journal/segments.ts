@@ -1,10 +1,11 @@
 /**
- * The journal's files: segments `journal-<n>.wal`, where n counts up, and free files `journal-<k>.free`, which become
- * segments later.
+ * Creates, finds and deletes the files of the journal, a server's write-ahead log. They are the segments
+ * `journal-<n>.wal`, where n counts up, and the free files `journal-<k>.free`, which become segments later.
  *
  * Writing to a file that already has its disk blocks takes half as long as extending a file. So a segment is made from
- * a file that was filled beforehand, or from an old segment. Every commit line contains its segment's number, so groups
- * left over from an earlier use are never mistaken for new ones.
+ * a free file, which was filled beforehand or is an old segment. Records are written in groups, and the commit line
+ * that ends a group contains its segment's number, so groups left over from an earlier use are never mistaken for new
+ * ones.
  */
 import { fstatSync, openSync, renameSync, rmSync, statSync } from 'node:fs'
 import { type FileHandle, open, readdir, rename, unlink } from 'node:fs/promises'
@@ -18,12 +19,14 @@ export const SEGMENT_ENDING = '.wal'
  * and fsync goes through a whole unit.
  */
 const FILLING = Buffer.alloc(64 << 10, '\n')
-const NAME = /^journal-(\d+)(\.\w+)$/
+const FILE_NAME = /^journal-(\d+)(\.\w+)$/
 
 export type JournalSegment = {
   number: number
   descriptor: number
+  /** The offset at which the next group is written. */
   end: number
+  /** The number of groups that were written, including those without a record. */
   commits: number
   /** The number of groups up to the last one that contains a record. */
   groups: number
@@ -48,7 +51,7 @@ export async function findSegments(
   const used: number[] = []
   const free: number[] = []
   for (const name of await readdir(directory)) {
-    const match = NAME.exec(name)
+    const match = FILE_NAME.exec(name)
     if (match?.[2] === ending) used.push(Number(match[1]))
     else if (match?.[2] === '.free') free.push(Number(match[1]))
   }
@@ -74,9 +77,9 @@ export async function makeFree(directory: string, number: number, bytes: number)
   let file: FileHandle | null = null
   try {
     file = await open(path, 'w')
-    for (let at = 0; at < bytes; at += FILLING.length) {
+    for (let offset = 0; offset < bytes; offset += FILLING.length) {
       // On an open file, `writeFile` continues at the current place and writes everything.
-      await file.writeFile(FILLING.subarray(0, bytes - at))
+      await file.writeFile(FILLING.subarray(0, bytes - offset))
     }
     await file.sync()
     await rename(path, freePath(directory, number))

@@ -1,8 +1,11 @@
 /**
- * The indexes of all segments, in `private/index/`. Each server makes its own in the background, newest segment first,
- * wherever a segment has come from. X1 and X3 of file-index.ts hold, and:
+ * Manages the indexes of a log's segments, the unchanging files in `archive/` that a compaction makes of older lines.
+ * Each server builds its own indexes in `private/index/`, in the background and newest segment first. An index is a
+ * tree (tree.ts) with an outline, a small summary by which most queries can skip the segment. A query has the same
+ * result without an index, and a damaged index is rebuilt without any caller noticing (X1 and X3 in file-index.ts).
  *
- * - X5: An index is used only with the bytes that it was made from. It is deleted in the switch that drops its segment.
+ * - X5: An index is used only with the bytes that it was made from. It is deleted when a new snapshot drops its
+ *   segment.
  * - X6: A start reads no index. Only the outlines that queries have needed stay in memory, and a few trees.
  */
 import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
@@ -19,16 +22,17 @@ import { SHAPE } from './nodes.ts'
 import { mayHave, type Outline, readOutline, writeSegmentIndex } from './segment-index.ts'
 import { Tree } from './tree.ts'
 
-const OPEN_TREES = 8
+const MAX_OPEN_TREES = 8
 const RETRY_MS = 30_000
-/** Indexes leave this much of the disk free, or a tenth of a small one, and so stay clear of its reserve. */
-const SPARED_BYTES = 128 << 20
+/** Indexes leave this much of the disk free, or a tenth of a small one, so that they never make it count as full. */
+const MIN_FREE_BYTES = 128 << 20
 
 /** A segment of the archive. Its `log` is that of its lines. */
 export type ReadableSegment = Readable & { segment: Segment }
 
-type Entry = {
+type IndexEntry = {
   file: ReadableSegment
+  /** Which fields of the log's lines are indexed. */
   keys: Keys
   path: string
   isStored: boolean
@@ -39,7 +43,7 @@ type OpenTree = { tree: Tree; opened: Promise<void>; searches: number }
 
 export const indexFolder = (directory: string): string => join(privateFolder(directory), 'index')
 
-function openTree({ path, keys }: Entry, root: Outline['root']): OpenTree {
+function openTree({ path, keys }: IndexEntry, root: Outline['root']): OpenTree {
   const tree = new Tree(path, keys, SHAPE)
   return { tree, opened: tree.openSealed(root), searches: 0 }
 }
@@ -48,12 +52,12 @@ export class ArchiveIndex {
   readonly #options: IndexOptions
   readonly #folder: string
   /** By the name of the segment. */
-  #entries = new Map<string, Entry>()
-  /** The one that was used last is the last. */
-  readonly #trees = new Map<Entry, OpenTree>()
-  #work: Promise<void> | null = null
-  /** Ends the build of an entry's index, or a pause. */
-  #current: { entry: Entry | null; ending: AbortController } | null = null
+  #entries = new Map<string, IndexEntry>()
+  /** The open trees, least recently used first. */
+  readonly #trees = new Map<IndexEntry, OpenTree>()
+  #building: Promise<void> | null = null
+  /** The index that is being built, or a pause (without an entry), and the controller that aborts it. */
+  #currentStep: { entry: IndexEntry | null; abortion: AbortController } | null = null
   #isFailing = false
 
   constructor(options: IndexOptions) {
@@ -61,24 +65,25 @@ export class ArchiveIndex {
     this.#folder = indexFolder(options.directory)
   }
 
-  /** Takes all segments of a snapshot, and deletes the indexes of any others. */
+  /** Sets the segments of the current snapshot: builds the indexes that they lack, and deletes all others. */
   keep(files: readonly ReadableSegment[]): void {
     const { catalog } = this.#options.app
-    const strays = new Set(this.#storedPaths())
+    const unusedPaths = new Set(this.#storedPaths())
     const keysByLog = new Map<string, Keys | null>([[catalog.pieces.log, null]])
-    const entries = new Map<string, Entry>()
+    const entries = new Map<string, IndexEntry>()
     for (const file of files.toSorted((a, b) => b.segment.last - a.segment.last)) {
       if (!keysByLog.has(file.log)) keysByLog.set(file.log, keysOf(catalog.of(file.log)))
-      const [{ name }, keys] = [file.segment, keysByLog.get(file.log)]
+      const { name } = file.segment
+      const keys = keysByLog.get(file.log)
       if (!keys) continue
       const path = join(this.#folder, name.replace(/\.jsonl$/, '.index'))
       const entry = this.#entries.get(name) ?? { keys, path, outline: null }
-      entries.set(name, Object.assign(entry, { file, isStored: strays.delete(path) }))
+      entries.set(name, Object.assign(entry, { file, isStored: unusedPaths.delete(path) }))
     }
-    this.#replace(entries)
-    if (this.#current?.entry) strays.delete(`${this.#current.entry.path}.new`)
-    for (const path of strays) this.#delete(path)
-    this.#wake()
+    this.#replaceEntries(entries)
+    if (this.#currentStep?.entry) unusedPaths.delete(`${this.#currentStep.entry.path}.new`)
+    for (const path of unusedPaths) this.#delete(path)
+    this.#startBuilding()
   }
 
   /** @returns undefined if the segment's log has no index */
@@ -87,15 +92,15 @@ export class ArchiveIndex {
     return (
       entry && {
         around: (n) =>
-          this.#ask(entry, { start: 0, end: bytes }, (outline) =>
+          this.#queryIndex(entry, { start: 0, end: bytes }, (outline) =>
             this.#search(entry, outline, (tree) => tree.around(n)),
           ),
         stretchOf: (n) =>
-          this.#ask(entry, null, (outline) => this.#search(entry, outline, (tree) => tree.stretchOf(n))),
+          this.#queryIndex(entry, null, (outline) => this.#search(entry, outline, (tree) => tree.stretchOf(n))),
         narrow: async (query, range, isBackwards) => {
           const wanted = wantedBy(entry.keys, query)
           if (wanted === null) return range
-          return this.#ask(entry, range, async (outline) =>
+          return this.#queryIndex(entry, range, async (outline) =>
             mayHave(outline, wanted)
               ? this.#search(entry, outline, (tree) => tree.narrow(wanted, range, isBackwards))
               : null,
@@ -107,72 +112,73 @@ export class ArchiveIndex {
 
   /** Resolves when every segment has its index. */
   async complete(): Promise<void> {
-    await this.#work
+    await this.#building
   }
 
   close(): void {
-    this.#replace(new Map())
+    this.#replaceEntries(new Map())
   }
 
-  #has(entry: Entry): boolean {
+  #isCurrent(entry: IndexEntry): boolean {
     return this.#entries.get(entry.file.segment.name) === entry
   }
 
-  #replace(entries: Map<string, Entry>): void {
+  #replaceEntries(entries: Map<string, IndexEntry>): void {
     this.#entries = entries
-    for (const entry of this.#trees.keys()) if (!this.#has(entry) || !entry.isStored) this.#closeTree(entry)
-    const building = this.#current?.entry
-    if (!building || !this.#has(building)) this.#current?.ending.abort()
+    for (const entry of this.#trees.keys()) if (!this.#isCurrent(entry) || !entry.isStored) this.#closeTree(entry)
+    const building = this.#currentStep?.entry
+    if (!building || !this.#isCurrent(building)) this.#currentStep?.abortion.abort()
   }
 
-  async #ask<T>(entry: Entry, withoutIndex: T, question: (outline: Outline) => Promise<T>): Promise<T> {
-    if (!entry.isStored || !this.#has(entry)) return withoutIndex
+  /** Looks something up in an index. If it is missing or damaged, the result is `withoutIndex`, and it is rebuilt. */
+  async #queryIndex<T>(entry: IndexEntry, withoutIndex: T, lookUp: (outline: Outline) => Promise<T>): Promise<T> {
+    if (!entry.isStored || !this.#isCurrent(entry)) return withoutIndex
     entry.outline ??= readOutline(entry.path, entry.file.segment)
     const { outline } = entry
     try {
-      return await question(await outline)
+      return await lookUp(await outline)
     } catch (error) {
-      if (entry.outline !== outline || !this.#has(entry)) return withoutIndex
+      if (entry.outline !== outline || !this.#isCurrent(entry)) return withoutIndex
       this.#warn(entry, `is built again: ${(error as Error).message}`)
       Object.assign(entry, { isStored: false, outline: null })
       this.#closeTree(entry)
       this.#delete(entry.path)
-      this.#wake()
+      this.#startBuilding()
       return withoutIndex
     }
   }
 
-  /** Searches share a segment's tree. One that is given up meanwhile is closed by the last of them. */
-  async #search<T>(entry: Entry, { root }: Outline, search: (tree: Tree) => Promise<T>): Promise<T> {
+  /** Searches share a segment's open tree. A tree that is evicted meanwhile is closed by the last of its searches. */
+  async #search<T>(entry: IndexEntry, { root }: Outline, search: (tree: Tree) => Promise<T>): Promise<T> {
     const { outline } = entry
     const open = this.#trees.get(entry) ?? openTree(entry, root)
     this.#trees.delete(entry)
     this.#trees.set(entry, open)
-    if (this.#trees.size > OPEN_TREES) this.#closeTree(this.#trees.keys().next().value!)
+    if (this.#trees.size > MAX_OPEN_TREES) this.#closeTree(this.#trees.keys().next().value!)
     open.searches++
     try {
       await open.opened
       return await search(open.tree)
     } finally {
-      if (!this.#has(entry) || !entry.isStored || entry.outline !== outline) this.#closeTree(entry)
+      if (!this.#isCurrent(entry) || !entry.isStored || entry.outline !== outline) this.#closeTree(entry)
       if (--open.searches === 0 && this.#trees.get(entry) !== open) open.tree.records.close()
     }
   }
 
-  #closeTree(entry: Entry): void {
+  #closeTree(entry: IndexEntry): void {
     const open = this.#trees.get(entry)
     if (open?.searches === 0) open.tree.records.close()
     this.#trees.delete(entry)
   }
 
-  #wake(): void {
-    this.#work ??= Promise.resolve().then(() => this.#buildAll())
+  #startBuilding(): void {
+    this.#building ??= Promise.resolve().then(() => this.#buildAll())
   }
 
   async #buildAll(): Promise<void> {
-    const begin = (entry: Entry | null): AbortSignal => {
-      this.#current = { entry, ending: new AbortController() }
-      return this.#current.ending.signal
+    const beginStep = (entry: IndexEntry | null): AbortSignal => {
+      this.#currentStep = { entry, abortion: new AbortController() }
+      return this.#currentStep.abortion.signal
     }
     for (
       let entries = this.#entries;
@@ -181,20 +187,21 @@ export class ArchiveIndex {
     ) {
       let hasFailed = false
       for (const entry of entries.values())
-        if (!entry.isStored && entries === this.#entries && !(await this.#build(entry, begin(entry)))) hasFailed = true
+        if (!entry.isStored && entries === this.#entries && !(await this.#build(entry, beginStep(entry))))
+          hasFailed = true
       if (hasFailed && entries === this.#entries)
-        await sleep(RETRY_MS, undefined, { ref: false, signal: begin(null) }).catch(() => {})
+        await sleep(RETRY_MS, undefined, { ref: false, signal: beginStep(null) }).catch(() => {})
     }
-    this.#work = this.#current = null
+    this.#building = this.#currentStep = null
     this.#isFailing = false
   }
 
-  async #build(entry: Entry, signal: AbortSignal): Promise<boolean> {
+  async #build(entry: IndexEntry, signal: AbortSignal): Promise<boolean> {
     const { directory, indexShape: shape = SHAPE } = this.#options
     const { file, keys, path } = entry
     try {
       const { free, total } = await readSpace(directory)
-      if (free - file.length / 8 < Math.min(SPARED_BYTES, total / 10)) throw new Error('the disk is nearly full')
+      if (free - file.length / 8 < Math.min(MIN_FREE_BYTES, total / 10)) throw new Error('the disk is nearly full')
       signal.throwIfAborted()
       mkdirSync(this.#folder, { recursive: true })
       const outline = await writeSegmentIndex(`${path}.new`, file, { keys, shape, signal })
@@ -203,7 +210,7 @@ export class ArchiveIndex {
       Object.assign(entry, { isStored: true, outline: Promise.resolve(outline) })
       return true
     } catch (error) {
-      // Damage of the segment is reported and repaired by the guard.
+      // Damage of the segment itself is reported and repaired by directory/archive-guard.ts.
       if (signal.aborted || error instanceof DamageError || this.#isFailing) return false
       this.#warn(entry, `cannot be written, so queries get slower: ${(error as Error).message}`)
       this.#isFailing = true
@@ -227,7 +234,7 @@ export class ArchiveIndex {
     }
   }
 
-  #warn({ file }: Entry, text: string): void {
+  #warn({ file }: IndexEntry, text: string): void {
     this.#options.logger?.warn(`the index of archive/${file.segment.name} ${text}`)
   }
 }

@@ -1,13 +1,14 @@
 /**
- * The index of one public file. It tells a query which stretches of the file can match, and where a position is.
+ * The index of a live log file, the one to which a server appends. It tells a query which ranges of the file can match,
+ * and where the line of a position (an event's number in the total order) is. The data structure is in tree.ts; this
+ * class keeps it up to date, and stores its full leaves in the background. Lines are indexed as they are appended, and
+ * those that the index has missed are read from the file.
  *
- * - X1: A query has the same items with and without it. What is not indexed yet counts as a possible match.
+ * - X1: A query has the same items with and without the index. What is not indexed yet counts as a possible match.
  * - X2: A stored part is used only if the file's checksum up to its end is the one that it was made from. While a file
  *   is open it only grows, and a repair restores the same bytes, so that is checked once.
  * - X3: No failure of the index reaches a caller. A damaged index is deleted and built again in the background.
- * - X4: Its memory and the length of its steps do not grow with the file.
- *
- * Lines are indexed as they are appended. Whenever the index has missed some, it reads them from the file.
+ * - X4: The index's memory, and the time for which it blocks the event loop, do not grow with the file.
  */
 
 import { join } from 'node:path'
@@ -27,7 +28,7 @@ import { Tree } from './tree.ts'
 const CHUNK_BYTES = 1 << 20
 const PAUSE_MS = 4
 const RETRY_MS = 5000
-const EVERYTHING: Range = { start: 0, end: Number.POSITIVE_INFINITY }
+const WHOLE_FILE: Range = { start: 0, end: Number.POSITIVE_INFINITY }
 
 export type IndexOptions = {
   app: Pick<Application, 'catalog'>
@@ -54,11 +55,14 @@ export class FileIndex implements Index {
   readonly #keys: Keys
   readonly #file: () => Readable
   readonly #loaded: Promise<void>
-  /** Null until it is loaded, and after the end. */
+  /** Null until the index is loaded, and after it is closed. */
   #tree: Tree | null = null
-  #work: Promise<void> | null = null
-  /** While the last missed lines are read, the ones that are appended meanwhile. Otherwise a busy file stays ahead. */
-  #meanwhile: [offset: number, lines: Buffer][] | null = null
+  #catchingUp: Promise<void> | null = null
+  /**
+   * The lines that are appended while the last missed ones are read. Without them, the index of a busy file would never
+   * catch up.
+   */
+  #appendedMeanwhile: [offset: number, lines: Buffer][] | null = null
   #isFailing = false
   readonly #closing = new AbortController()
 
@@ -75,28 +79,28 @@ export class FileIndex implements Index {
     const tree = this.#tree
     if (tree === null) return
     if (offset === tree.end) this.#add(tree, Buffer.from(lines.buffer, lines.byteOffset, lines.length))
-    else if (offset - tree.end < 2 * CHUNK_BYTES) this.#meanwhile?.push([offset, Buffer.from(lines)])
-    if (tree.hasFullLeaf || tree.end < offset + lines.length) this.#wake()
+    else if (offset - tree.end < 2 * CHUNK_BYTES) this.#appendedMeanwhile?.push([offset, Buffer.from(lines)])
+    if (tree.hasFullLeaf || tree.end < offset + lines.length) this.#startCatchingUp()
   }
 
   around(n: number): Promise<Range> {
-    return this.#ask((tree) => tree.around(n), EVERYTHING)
+    return this.#queryTree((tree) => tree.around(n), WHOLE_FILE)
   }
 
   stretchOf(n: number): Promise<Stretch | null> {
-    return this.#ask((tree) => tree.stretchOf(n), null)
+    return this.#queryTree((tree) => tree.stretchOf(n), null)
   }
 
   async narrow(...[query, range, isBackwards]: Parameters<Index['narrow']>): Promise<Range | null> {
     const wanted = wantedBy(this.#keys, query)
-    return wanted === null ? range : this.#ask((tree) => tree.narrow(wanted, range, isBackwards), range)
+    return wanted === null ? range : this.#queryTree((tree) => tree.narrow(wanted, range, isBackwards), range)
   }
 
   /** Resolves when the whole file is indexed, and every full leaf is stored. */
   async complete(): Promise<void> {
     await this.#loaded
-    this.#wake()
-    await this.#work
+    this.#startCatchingUp()
+    await this.#catchingUp
   }
 
   close(): void {
@@ -129,16 +133,16 @@ export class FileIndex implements Index {
     this.#tree = tree
     if (failure instanceof IndexDamage) this.#rebuild(tree, failure)
     else if (failure !== undefined) this.#rebuild(tree, null)
-    else void this.#ask(() => tree.warmUp(), undefined)
+    else void this.#queryTree(() => tree.warmUp(), undefined)
   }
 
-  async #ask<T>(question: (tree: Tree) => Promise<T>, withoutIndex: T): Promise<T> {
+  async #queryTree<T>(lookUp: (tree: Tree) => Promise<T>, withoutIndex: T): Promise<T> {
     await this.#loaded
     const tree = this.#tree
     if (tree === null) return withoutIndex
-    // The log engine confirms lines of an earlier run without appending them.
-    if (this.#work === null && tree.end < this.#file().length) this.#wake()
-    return question(tree).catch((error: Error) => {
+    // With an external log, the file can gain lines without a call of `appended` (see `PublicFiles.confirm`).
+    if (this.#catchingUp === null && tree.end < this.#file().length) this.#startCatchingUp()
+    return lookUp(tree).catch((error: Error) => {
       this.#rebuild(tree, error)
       return withoutIndex
     })
@@ -149,7 +153,7 @@ export class FileIndex implements Index {
     if (damage !== null) this.#warn(`is built again: ${damage.message}`)
     tree.records.discard()
     this.#tree = this.#newTree()
-    this.#wake()
+    this.#startCatchingUp()
   }
 
   #add(tree: Tree, lines: Buffer): void {
@@ -162,25 +166,25 @@ export class FileIndex implements Index {
     }
   }
 
-  #wake(): void {
-    this.#work ??= this.#catchUp()
+  #startCatchingUp(): void {
+    this.#catchingUp ??= this.#catchUp()
   }
 
-  /** The only place that writes. */
+  /** Stores full leaves and indexes missed lines until nothing is left. Nothing else writes to the index's file. */
   async #catchUp(): Promise<void> {
     await this.#loaded
-    const buffer = { room: Buffer.alloc(0) }
+    const scratch = { bytes: Buffer.alloc(0) }
     for (let tree = this.#tree; tree !== null; tree = this.#tree) {
       const file = this.#file()
       try {
         if (tree.hasFullLeaf) {
           await tree.storeLeaf(file)
           this.#isFailing = false
-        } else if (tree.end < file.length) await this.#readMissed(tree, file, buffer)
+        } else if (tree.end < file.length) await this.#readMissed(tree, file, scratch)
         else break
       } catch (error) {
         if (tree !== this.#tree) continue
-        // Damage of the public file is reported and repaired by the guard.
+        // Damage of the log file itself is reported and repaired by directory/guard.ts.
         if (error instanceof IndexDamage) this.#rebuild(tree, error)
         else if (!(error instanceof DamageError) && !this.#isFailing) {
           this.#warn(`cannot be written, so queries get slower: ${(error as Error).message}`)
@@ -189,33 +193,33 @@ export class FileIndex implements Index {
         await this.#pause(RETRY_MS, false)
       }
     }
-    this.#work = null
+    this.#catchingUp = null
   }
 
-  async #readMissed(tree: Tree, file: Readable, buffer: { room: Buffer }): Promise<void> {
+  async #readMissed(tree: Tree, file: Readable, scratch: { bytes: Buffer }): Promise<void> {
     const start = tree.end
     const isLast = file.length - start <= CHUNK_BYTES
-    const meanwhile: [number, Buffer][] = []
-    if (isLast) this.#meanwhile = meanwhile
+    const appendedMeanwhile: [number, Buffer][] = []
+    if (isLast) this.#appendedMeanwhile = appendedMeanwhile
     try {
       for (let size = Math.min(CHUNK_BYTES, file.length - start); ; size *= 2) {
-        if (buffer.room.length < size + 2 * BLOCK_BYTES) buffer.room = Buffer.allocUnsafeSlow(size + 2 * BLOCK_BYTES)
-        const bytes = await file.read(start, start + size, buffer.room)
-        const whole = start + size >= file.length ? bytes.length : bytes.lastIndexOf(NEWLINE) + 1
-        if (whole === 0) continue
-        this.#add(tree, bytes.subarray(0, whole))
+        if (scratch.bytes.length < size + 2 * BLOCK_BYTES)
+          scratch.bytes = Buffer.allocUnsafeSlow(size + 2 * BLOCK_BYTES)
+        const bytes = await file.read(start, start + size, scratch.bytes)
+        const wholeLinesBytes = start + size >= file.length ? bytes.length : bytes.lastIndexOf(NEWLINE) + 1
+        if (wholeLinesBytes === 0) continue
+        this.#add(tree, bytes.subarray(0, wholeLinesBytes))
         break
       }
     } finally {
-      this.#meanwhile = null
+      this.#appendedMeanwhile = null
     }
-    for (const [offset, lines] of meanwhile) if (offset === tree.end) this.#add(tree, lines)
+    for (const [offset, lines] of appendedMeanwhile) if (offset === tree.end) this.#add(tree, lines)
     if (!isLast) await this.#pause(PAUSE_MS, true)
   }
 
-  /** @param ref whether the pause keeps the process alive */
-  #pause(ms: number, ref: boolean): Promise<void> {
-    return sleep(ms, undefined, { ref, signal: this.#closing.signal }).catch(() => {})
+  #pause(ms: number, keepsProcessAlive: boolean): Promise<void> {
+    return sleep(ms, undefined, { ref: keepsProcessAlive, signal: this.#closing.signal }).catch(() => {})
   }
 
   #warn(text: string): void {

@@ -1,10 +1,11 @@
 /**
- * What the index knows of a line: its keys. A key is a hash of a field's value, such as a channel's name, or of a group
- * of neighbouring jobs. A line that matches a query has the keys that the query wants. Other lines may have them too,
- * which only costs time. Keys are stored, so any change to them needs a new format (records.ts).
+ * Extracts from log lines the keys by which they are indexed, and from a query the keys that it needs. A key is a
+ * 31-bit hash of a field's value, such as a channel's name, or of a group of neighbouring job numbers. A line that
+ * matches a query has the keys that the query wants; other lines may have them too, which only costs time. Keys are
+ * stored, so any change to them needs a new format (records.ts).
  *
- * The lines about jobs also have *fine* keys: their kind, and single jobs. Nodes that release 0.3 or an earlier one has
- * stored lack these, and are searched by the others alone.
+ * Lines about jobs also have "fine" keys, for their kind and for single jobs. Index nodes that release 0.3 or an
+ * earlier one has stored lack these, and are searched by the other, "coarse" keys alone.
  */
 
 import { NEWLINE } from '../../../core/records/lines.ts'
@@ -17,19 +18,26 @@ import type { JobQuery, Query } from '../../../protocol/service.ts'
  * For each alternative of a query, the keys of the fields that a matching line has: without fine keys, and with them.
  */
 export type WantedKeys = { coarse: number[][]; fine: number[][]; job: number | null }
-/** `at` is the offset of the job's number. */
+/** Receives the keys and the job numbers that are found in lines. `at` is the offset of the job's number. */
 export type Notes = { key(key: number): void; job(job: number, at: number): void }
 
-/** @property text how the field begins in a line  @property skips the table of Horspool's search for that text */
+/** An indexed field. `text` is how it begins in a line, and `skips` is the table of Horspool's search for that text. */
 type Field = { name: string; text: Buffer; skips: Uint8Array; seed: number; isFine: boolean }
-/** @property lists how the lists of jobs begin in a line */
+/** What is indexed in one log. `lists` has the texts with which the lists of jobs begin in a line. */
 export type Keys = { fields: readonly Field[]; lists: readonly Buffer[] | null }
 
-const [QUOTE, BACKSLASH, ZERO, NINE] = [0x22, 0x5c, 0x30, 0x39]
-const [OPEN_MAP, CLOSE_MAP, OPEN_LIST, CLOSE_LIST, COMMA] = [0x7b, 0x7d, 0x5b, 0x5d, 0x2c]
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
+const ZERO = 0x30
+const NINE = 0x39
+const OPEN_BRACE = 0x7b
+const CLOSE_BRACE = 0x7d
+const OPEN_BRACKET = 0x5b
+const CLOSE_BRACKET = 0x5d
+const COMMA = 0x2c
 /** Jobs are mostly finished in order, so this many consecutive positions share a key. */
 const JOBS_PER_KEY = 64
-const NUMBER_OF_JOB = Buffer.from('"n":')
+const JOB_NUMBER_FIELD = Buffer.from('"n":')
 
 /** @returns null if the log has no index */
 export function keysOf({ indexed, jobs }: LogDeclaration): Keys | null {
@@ -46,14 +54,15 @@ export function keysOf({ indexed, jobs }: LogDeclaration): Keys | null {
 /** @returns null if the query can match lines with any keys */
 export function wantedBy({ fields, lists }: Keys, query: Query | JobQuery): WantedKeys | null {
   const job = lists !== null && 'job' in query ? query.job : null
-  const keysIn = (known: readonly Field[]): number[][] =>
+  const keysIn = (indexedFields: readonly Field[]): number[][] =>
     query.anyOf.map((alternative) =>
-      known.flatMap(({ name, seed }) => {
+      indexedFields.flatMap(({ name, seed }) => {
         const value = alternative[name]
         return typeof value === 'string' ? keyOfText(seed, value) : []
       }),
     )
-  const [coarse, fine] = [keysIn(fields.filter(({ isFine }) => !isFine)), keysIn(fields)]
+  const coarse = keysIn(fields.filter(({ isFine }) => !isFine))
+  const fine = keysIn(fields)
   return job === null && fine.some((keys) => keys.length === 0) ? null : { coarse, fine, job }
 }
 
@@ -62,8 +71,8 @@ export function naming(lines: JobLines, job: number): (bytes: Buffer, start: num
   const lists = listsOf(lines)
   return (bytes, start, end) => {
     let isNamed = false
-    noteJobs(lists, bytes, start, end, (one) => {
-      isNamed ||= one === job
+    noteJobs(lists, bytes, start, end, (namedJob) => {
+      isNamed ||= namedJob === job
     })
     return isNamed
   }
@@ -71,20 +80,20 @@ export function naming(lines: JobLines, job: number): (bytes: Buffer, start: num
 
 const listsOf = ({ lists }: JobLines): Buffer[] => lists.map((name) => Buffer.from(`"${name}":[`))
 
-/** Notes the keys of the whole lines in bytes [from, to). It runs for every publication, and allocates nothing. */
-export function noteKeys({ fields, lists }: Keys, bytes: Buffer, from: number, to: number, notes: Notes): void {
+/** Reports the keys of the whole lines in bytes [from, to). It runs for every publication, and allocates nothing. */
+export function noteKeys({ fields, lists }: Keys, bytes: Buffer, from: number, to: number, sink: Notes): void {
   for (let start = from, end = from; start < to; start = end) {
     // In most lines the next brace begins the next line, so one search finds both.
-    const found = bytes.indexOf(OPEN_MAP, start + 1)
+    const found = bytes.indexOf(OPEN_BRACE, start + 1)
     const brace = found === -1 || found > to ? to : found
     end = bytes[brace - 1] === NEWLINE ? brace : bytes.indexOf(NEWLINE, brace) + 1
     for (const field of fields)
       for (let at = nextValue(field, bytes, start, end); at !== -1; at = nextValue(field, bytes, at, end)) {
-        notes.key(keyAt(field.seed, bytes, at, end))
+        sink.key(keyAt(field.seed, bytes, at, end))
         // Before any inner map, this is the line's own field, and a payload need not be searched.
         if (at <= brace) break
       }
-    if (lists !== null) noteJobs(lists, bytes, start, end, notes.job)
+    if (lists !== null) noteJobs(lists, bytes, start, end, sink.job)
   }
 }
 
@@ -101,12 +110,15 @@ function keyAt(seed: number, bytes: Buffer, start: number, limit: number): numbe
   for (let at = start; at < limit && bytes[at] !== QUOTE; at++) {
     if (bytes[at] === BACKSLASH)
       return keyOfText(seed, JSON.parse(bytes.toString('utf8', start - 1, closingQuote(bytes, at, limit) + 1)))
-    hash = step(hash, bytes[at]!)
+    hash = hashByte(hash, bytes[at]!)
   }
   return mix(hash)
 }
 
-/** Follows the nesting of a line, so that the numbers in a result are not taken for jobs. */
+/**
+ * Reports the jobs in a line's lists, whose items are numbers (at depth 2) or objects with `n` (at depth 3). It follows
+ * the nesting of the JSON, so that the numbers in a job's result are not taken for jobs.
+ */
 function noteJobs(lists: readonly Buffer[], bytes: Buffer, start: number, end: number, note: Notes['job']): void {
   let depth = 0
   let isInList = false
@@ -114,12 +126,12 @@ function noteJobs(lists: readonly Buffer[], bytes: Buffer, start: number, end: n
     const byte = bytes[at]
     if (byte === QUOTE) {
       if (depth === 1) isInList = beginsList(lists, bytes, at)
-      else if (depth === 3 && isInList && isAt(bytes, at, NUMBER_OF_JOB))
-        noteJob(bytes, at + NUMBER_OF_JOB.length, note)
+      else if (depth === 3 && isInList && isAt(bytes, at, JOB_NUMBER_FIELD))
+        noteJob(bytes, at + JOB_NUMBER_FIELD.length, note)
       at = closingQuote(bytes, at + 1, end)
-    } else if (byte === OPEN_MAP || byte === OPEN_LIST) depth++
-    else if (byte === CLOSE_MAP || byte === CLOSE_LIST) depth--
-    if (depth === 2 && isInList && (byte === OPEN_LIST || byte === COMMA)) noteJob(bytes, at + 1, note)
+    } else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) depth++
+    else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) depth--
+    if (depth === 2 && isInList && (byte === OPEN_BRACKET || byte === COMMA)) noteJob(bytes, at + 1, note)
   }
 }
 
@@ -137,15 +149,15 @@ function noteJob(bytes: Buffer, start: number, note: Notes['job']): void {
 }
 
 export const keyOfGroup = (job: number): number => mix(Math.floor(job / JOBS_PER_KEY))
-/** A stretch has the own keys of some jobs of a group (leaf.ts). For any others it has the key of the group's rest. */
+/** A leaf records this key for some jobs of a group, and `keyOfRest` for all others of that group (leaf.ts). */
 export const keyOfJob = (job: number): number => mix(-job)
 export const keyOfRest = (job: number): number => mix(keyOfGroup(job) ^ (1 << 30))
-const keyOfText = (seed: number, text: string): number => mix(Buffer.from(text).reduce(step, seed))
+const keyOfText = (seed: number, text: string): number => mix(Buffer.from(text).reduce(hashByte, seed))
 
 /** FNV-1a. */
-const step = (hash: number, byte: number): number => Math.imul(hash ^ byte, 16777619)
+const hashByte = (hash: number, byte: number): number => Math.imul(hash ^ byte, 16777619)
 
-/** The finaliser of MurmurHash3, cut to 31 bits, which V8 passes around without allocating. */
+/** The finaliser of MurmurHash3, truncated to 31 bits, which V8 passes around without allocating. */
 function mix(hash: number): number {
   const once = Math.imul(hash ^ (hash >>> 16), 2246822507)
   const twice = Math.imul(once ^ (once >>> 13), 3266489909)

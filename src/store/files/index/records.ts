@@ -1,9 +1,8 @@
 /**
- * The file of an index: a head, and records that are only appended. Whatever refers to a record states its checksum,
- * and the head refers to the first. So the file needs no fsync: a record that is lost, torn or left from another time
- * is noticed when it is read.
- *
- * The head has the CRC-32 of its other bytes, the format, and a record's length, CRC-32 and offset; little-endian.
+ * The storage under a log file's index: a file with a header, followed by records that are only appended. Every
+ * reference to a record includes the record's checksum, and the header refers to the root record, from which all others
+ * are reached. So the file needs no fsync: a record that is lost, torn or outdated is noticed when it is read, and the
+ * index is then rebuilt. Records that were read lately are cached.
  */
 import { closeSync, constants, openSync, rmSync, write } from 'node:fs'
 import { promisify } from 'node:util'
@@ -11,12 +10,17 @@ import { crc32 } from 'node:zlib'
 import { readRange } from '../lines.ts'
 
 export const INDEX_FORMAT = 1
-const HEAD_BYTES = 24
-const WRITE_BYTES = 64 * 1024
+/** The header is little-endian. It begins with the CRC-32 of its other bytes, and then has these fields. */
+const HEADER_BYTES = 24
+const FORMAT_OFFSET = 4
+const ROOT_LENGTH_OFFSET = 8
+const ROOT_CRC_OFFSET = 12
+const ROOT_START_OFFSET = 16
+const FLUSH_BYTES = 64 * 1024
 /** About how much memory the records that were read last may take. */
 const CACHE_BYTES = 1 << 20
 
-export type Reference = [at: number, length: number, crc: number]
+export type Reference = [offset: number, length: number, crc: number]
 
 /** The index cannot be read, and must be built again. */
 export class IndexDamage extends Error {}
@@ -28,13 +32,14 @@ export class Records {
   #descriptor: number | null = null
   #isClosed = false
   /** The number of reads and writes under way. The descriptor stays open for them. */
-  #users = 0
-  /** Where the records that count end, and where the next one begins. */
-  #committed = HEAD_BYTES
-  #end = HEAD_BYTES
+  #activeOperations = 0
+  /** Where the committed records end. */
+  #committedEnd = HEADER_BYTES
+  /** Where the next record begins. */
+  #end = HEADER_BYTES
   #unwritten: Buffer[] = []
   #unwrittenBytes = 0
-  /** By offset; the one that was used last is the last. */
+  /** By offset, least recently used first. */
   readonly #cache = new Map<number, { value: unknown; bytes: number }>()
   #cachedBytes = 0
 
@@ -44,42 +49,46 @@ export class Records {
 
   /**
    * Opens an existing file. Without this, the first record makes a new one.
-   * @returns the record that the head refers to
+   * @returns the root record
    * @throws if the file is missing or damaged, or has another format
    */
   async open(): Promise<Buffer> {
     this.#descriptor = openSync(this.#path, constants.O_RDWR | constants.O_NOFOLLOW)
-    const head = await this.#using((descriptor) => readRange(descriptor, 0, HEAD_BYTES))
-    if (head.length < HEAD_BYTES || head.readUInt32LE(0) !== crc32(head.subarray(4)))
+    const header = await this.#withDescriptor((descriptor) => readRange(descriptor, 0, HEADER_BYTES))
+    if (header.length < HEADER_BYTES || header.readUInt32LE(0) !== crc32(header.subarray(FORMAT_OFFSET)))
       throw new IndexDamage('its head is damaged')
-    if (head.readUInt32LE(4) !== INDEX_FORMAT) throw new IndexDamage(`it has format ${head.readUInt32LE(4)}`)
-    const [at, length] = [head.readDoubleLE(16), head.readUInt32LE(8)]
-    this.#committed = this.#end = at + length
-    return this.read([at, length, head.readUInt32LE(12)])
+    const format = header.readUInt32LE(FORMAT_OFFSET)
+    if (format !== INDEX_FORMAT) throw new IndexDamage(`it has format ${format}`)
+    const offset = header.readDoubleLE(ROOT_START_OFFSET)
+    const length = header.readUInt32LE(ROOT_LENGTH_OFFSET)
+    this.#committedEnd = this.#end = offset + length
+    return this.read([offset, length, header.readUInt32LE(ROOT_CRC_OFFSET)])
   }
 
   /** @throws {IndexDamage} */
-  async read([at, length, crc]: Reference): Promise<Buffer> {
-    const bytes = await this.#using((descriptor) => readRange(descriptor, at, at + length)).catch((error: Error) => {
-      throw new IndexDamage(error.message)
-    })
-    if (bytes.length < length || crc32(bytes) !== crc) throw new IndexDamage(`it is damaged at byte ${at}`)
+  async read([offset, length, crc]: Reference): Promise<Buffer> {
+    const bytes = await this.#withDescriptor((descriptor) => readRange(descriptor, offset, offset + length)).catch(
+      (error: Error) => {
+        throw new IndexDamage(error.message)
+      },
+    )
+    if (bytes.length < length || crc32(bytes) !== crc) throw new IndexDamage(`it is damaged at byte ${offset}`)
     return bytes
   }
 
   /** Reads a record through the cache. @throws {IndexDamage} */
   async cached<T>(reference: Reference, parse: (bytes: Buffer) => T): Promise<T> {
-    const [at, length] = reference
+    const [offset, length] = reference
     // Parsed JSON takes about three times its length.
-    const entry = this.#cache.get(at) ?? { value: parse(await this.read(reference)), bytes: 3 * length + 256 }
-    if (!this.#cache.delete(at)) this.#cachedBytes += entry.bytes
+    const entry = this.#cache.get(offset) ?? { value: parse(await this.read(reference)), bytes: 3 * length + 256 }
+    if (!this.#cache.delete(offset)) this.#cachedBytes += entry.bytes
     if (this.#cachedBytes > CACHE_BYTES)
       for (const [oldest, { bytes }] of this.#cache) {
         this.#cache.delete(oldest)
         this.#cachedBytes -= bytes
         if (this.#cachedBytes <= CACHE_BYTES) break
       }
-    this.#cache.set(at, entry)
+    this.#cache.set(offset, entry)
     return entry.value as T
   }
 
@@ -89,7 +98,7 @@ export class Records {
     this.#unwritten.push(bytes)
     this.#unwrittenBytes += bytes.length
     this.#end += bytes.length
-    if (this.#unwrittenBytes >= WRITE_BYTES) await this.flush()
+    if (this.#unwrittenBytes >= FLUSH_BYTES) await this.flush()
     return reference
   }
 
@@ -99,35 +108,35 @@ export class Records {
     await this.#write(bytes, this.#end - bytes.length)
   }
 
-  /** Adds a record, and lets the head refer to it. */
+  /** Adds a record, and makes it the root record. */
   async commit(bytes: Buffer): Promise<void> {
-    const [at, length, crc] = await this.append(bytes)
+    const [offset, length, crc] = await this.append(bytes)
     await this.flush()
-    const head = Buffer.alloc(HEAD_BYTES)
-    head.writeUInt32LE(INDEX_FORMAT, 4)
-    head.writeUInt32LE(length, 8)
-    head.writeUInt32LE(crc, 12)
-    head.writeDoubleLE(at, 16)
-    head.writeUInt32LE(crc32(head.subarray(4)), 0)
-    await this.#write(head, 0)
-    this.#committed = this.#end
+    const header = Buffer.alloc(HEADER_BYTES)
+    header.writeUInt32LE(INDEX_FORMAT, FORMAT_OFFSET)
+    header.writeUInt32LE(length, ROOT_LENGTH_OFFSET)
+    header.writeUInt32LE(crc, ROOT_CRC_OFFSET)
+    header.writeDoubleLE(offset, ROOT_START_OFFSET)
+    header.writeUInt32LE(crc32(header.subarray(FORMAT_OFFSET)), 0)
+    await this.#write(header, 0)
+    this.#committedEnd = this.#end
   }
 
   /** Forgets the records since the last commit. None of them may have been read through the cache. */
   rollBack(): void {
     this.#unwritten = []
     this.#unwrittenBytes = 0
-    this.#end = this.#committed
+    this.#end = this.#committedEnd
   }
 
   close(): void {
     this.#isClosed = true
-    if (this.#users > 0 || this.#descriptor === null) return
+    if (this.#activeOperations > 0 || this.#descriptor === null) return
     closeSync(this.#descriptor)
     this.#descriptor = null
   }
 
-  /** Closes and deletes the file. If it stays, the next one overwrites it. */
+  /** Closes and deletes the file. If it cannot be deleted, the next index overwrites it. */
   discard(): void {
     this.close()
     try {
@@ -135,21 +144,23 @@ export class Records {
     } catch {}
   }
 
-  #write(bytes: Buffer, at: number): Promise<void> {
-    return this.#using(async (descriptor) => {
-      for (let done = 0; done < bytes.length; )
-        done += (await writeOnce(descriptor, bytes, done, bytes.length - done, at + done)).bytesWritten
+  #write(bytes: Buffer, offset: number): Promise<void> {
+    return this.#withDescriptor(async (descriptor) => {
+      for (let writtenBytes = 0; writtenBytes < bytes.length; )
+        writtenBytes += (
+          await writeOnce(descriptor, bytes, writtenBytes, bytes.length - writtenBytes, offset + writtenBytes)
+        ).bytesWritten
     })
   }
 
-  async #using<T>(work: (descriptor: number) => Promise<T>): Promise<T> {
+  async #withDescriptor<T>(work: (descriptor: number) => Promise<T>): Promise<T> {
     if (this.#isClosed) throw new Error('the index is closed')
     this.#descriptor ??= openSync(this.#path, 'w+')
-    this.#users++
+    this.#activeOperations++
     try {
       return await work(this.#descriptor)
     } finally {
-      this.#users--
+      this.#activeOperations--
       if (this.#isClosed) this.close()
     }
   }

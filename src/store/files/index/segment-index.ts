@@ -1,6 +1,8 @@
 /**
- * The index of one segment: a tree with a single root, in a file like that of a live file's index. Its head also has an
- * outline, which rules most segments out without a look at their trees.
+ * Builds the index of one segment, an unchanging file with older lines of a log. The index is a tree (tree.ts) that
+ * says in which ranges of the file each key occurs, where a key is a hash of an indexed value such as a channel's name.
+ * The root record of its file is an "outline": the tree's root, the segment's keys if they are few, and the oldest job
+ * that it names. By the outline alone, a query can rule out most segments without reading their trees.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
@@ -13,10 +15,10 @@ import { Tree } from './tree.ts'
 
 const CHUNK_BYTES = 512 * 1024
 const PAUSE_MS = 2
-const MOST_OUTLINED_KEYS = 256
+const MAX_OUTLINED_KEYS = 256
 
 export type Outline = {
-  /** The checksum of the segment's checksums. */
+  /** The checksum of the segment's checksums, which ties the index to the bytes that it was made from. */
   sum: number
   root: Branch
   /** The keys of all fields; null if there are many. */
@@ -25,8 +27,10 @@ export type Outline = {
   oldestJob: number
 }
 
+/** Whether a segment may have lines that match one of a query's alternatives. */
 export const mayHave = ({ keys, oldestJob }: Outline, { fine, job }: WantedKeys): boolean =>
-  (job === null || job >= oldestJob) && (keys === null || fine.some((all) => all.every((key) => keys.includes(key))))
+  (job === null || job >= oldestJob) &&
+  (keys === null || fine.some((alternative) => alternative.every((key) => keys.includes(key))))
 
 /** @throws if the index is missing or damaged, or was made from other bytes */
 export async function readOutline(path: string, { bytes, sums }: Checksummed): Promise<Outline> {
@@ -42,31 +46,31 @@ export async function writeSegmentIndex(
   file: Readable & { segment: Checksummed },
   { keys, shape, signal }: { keys: Keys; shape: Shape; signal: AbortSignal },
 ): Promise<Outline> {
-  const seen = new Set<number>()
+  const seenKeys = new Set<number>()
   let oldestJob = Number.MAX_SAFE_INTEGER
   const tree = new Tree(path, keys, shape, {
-    key: (key) => void (seen.size > MOST_OUTLINED_KEYS || seen.add(key)),
+    key: (key) => void (seenKeys.size > MAX_OUTLINED_KEYS || seenKeys.add(key)),
     job(job) {
       oldestJob = Math.min(oldestJob, job)
     },
   })
-  // At once, so that no file appears after an erasure has ended (K8).
+  // An abort deletes the file synchronously, so that no index of erased lines appears after the erasure has ended (K8).
   const discard = (): void => tree.records.discard()
   signal.throwIfAborted()
   signal.addEventListener('abort', discard)
   try {
     const size = Math.min(CHUNK_BYTES, file.length)
-    const room = roomForChunks(size)
+    const buffer = roomForChunks(size)
     for (let start = 0; start < file.length; start = tree.end) {
       if (start > 0) await sleep(PAUSE_MS, undefined, { signal })
-      const chunk = await chunkAfter(file, { start, end: file.length }, size, room)
+      const chunk = await chunkAfter(file, { start, end: file.length }, size, buffer)
       while (tree.end < start + chunk.length) {
         tree.add(chunk.subarray(tree.end - start))
         while (tree.hasFullLeaf) await tree.storeLeaf(file)
       }
     }
-    const outlined = seen.size > MOST_OUTLINED_KEYS ? null : [...seen].sort((a, b) => a - b)
-    const outline = { sum: crc32(file.segment.sums), root: await tree.seal(file), keys: outlined, oldestJob }
+    const outlinedKeys = seenKeys.size > MAX_OUTLINED_KEYS ? null : [...seenKeys].sort((a, b) => a - b)
+    const outline = { sum: crc32(file.segment.sums), root: await tree.seal(file), keys: outlinedKeys, oldestJob }
     await tree.records.commit(Buffer.from(JSON.stringify(outline)))
     return outline
   } catch (error) {

@@ -1,6 +1,9 @@
 /**
- * What is indexed of a public file, from its beginning without a gap: stored nodes, then leaves in memory. As soon as
- * 32 stored nodes have the same level, they get a parent. So few nodes are without one; those are the roots.
+ * The search tree that indexes a log file from its beginning, without a gap. Its smallest units are "stretches" of
+ * about 64 KiB of lines, and each node knows in which of its children a key (a hash of an indexed value) occurs. It
+ * finds the byte ranges that may match a query, and the range that contains a position (an event's number). New lines
+ * go into leaves in memory, and full leaves are stored. As soon as 32 stored nodes have the same level, they get a
+ * parent, so only a few nodes have none; those are the roots.
  */
 import type { Range, Readable, Stretch } from '../lines.ts'
 import { type Keys, keyOfGroup, keyOfJob, keyOfRest, type Notes, type WantedKeys } from './keys.ts'
@@ -54,11 +57,11 @@ export class Tree {
     for (;;) {
       // A checksum also covers all earlier bytes.
       const stored = branches.filter(isBranch)
-      let fitting = stored.length
-      while (fitting > 0 && !(await fits(stored[fitting - 1]!, file))) fitting--
-      roots.push(...stored.slice(0, fitting))
-      if (fitting === stored.length) break
-      branches = (await readNode(this.records, stored[fitting]!)).children
+      let matchingCount = stored.length
+      while (matchingCount > 0 && !(await matchesFile(stored[matchingCount - 1]!, file))) matchingCount--
+      roots.push(...stored.slice(0, matchingCount))
+      if (matchingCount === stored.length) break
+      branches = (await readNode(this.records, stored[matchingCount]!)).children
     }
     if (roots.length === 0) throw new Error('it was made from other lines')
     this.#roots = roots
@@ -69,7 +72,7 @@ export class Tree {
     for (const root of this.#roots) await (await readNode(this.records, root)).maskOf(0)
   }
 
-  /** Takes the next whole lines of the file, or as many of them as there is room for. */
+  /** Indexes the next whole lines of the file, or as many of them as fit into `MAX_LEAVES` leaves. */
   add(lines: Buffer): void {
     for (let at = 0; at < lines.length; at = this.#leaves.at(-1)!.add(lines, at)) {
       if (this.#leaves.at(-1)?.isFull === false) continue
@@ -83,14 +86,14 @@ export class Tree {
     const { records } = this
     const leaf = this.#leaves[0]!
     const { start, end, first, last, children } = leaf
-    const count = this.#shape.children
+    const fanOut = this.#shape.children
     records.rollBack()
     const sum = (await file.checksum?.(end)) ?? 0
     const node = await writeNode(records, this.#shape, children, [leaf.sortedEntries()])
     const branch: Branch = { start, end, first, last, level: 0, sum, node, ...(this.#keys.lists && { isFine: true }) }
     const roots = [...this.#roots, branch]
-    while (roots.at(-count)?.level === roots.at(-1)!.level)
-      roots.push(await writeParent(records, this.#shape, roots.splice(-count)))
+    while (roots.at(-fanOut)?.level === roots.at(-1)!.level)
+      roots.push(await writeParent(records, this.#shape, roots.splice(-fanOut)))
     await records.commit(Buffer.from(JSON.stringify(roots)))
     this.#roots = roots
     this.#leaves.shift()
@@ -111,20 +114,20 @@ export class Tree {
     this.#roots = [root]
   }
 
-  /** See `Index`. @throws {IndexDamage} */
+  /** A range with the offset of the first line after position `n`, perhaps as its end. @throws {IndexDamage} */
   async around(n: number): Promise<Range> {
     if (n >= (this.#newest()?.last ?? 0)) return { start: this.end, end: Number.POSITIVE_INFINITY }
     const { start = 0, end = 0 } = (await this.#lastStretchFrom(n)) ?? {}
     return { start, end }
   }
 
-  /** See `Index`. @throws {IndexDamage} */
+  /** The stretch whose positions include `n`; null if it is not indexed. @throws {IndexDamage} */
   async stretchOf(n: number): Promise<Stretch | null> {
     const stretch = await this.#lastStretchFrom(n)
     return stretch !== null && n <= stretch.last ? stretch : null
   }
 
-  /** See `Index`. @throws {IndexDamage} */
+  /** The first part of a range, or the last, that may have the wanted keys; null if none may. @throws {IndexDamage} */
   async narrow(wanted: WantedKeys, range: Range, isBackwards: boolean): Promise<Range | null> {
     const unindexed = overlap(range, { start: this.end, end: range.end })
     if (isBackwards && unindexed !== null) return unindexed
@@ -135,7 +138,9 @@ export class Tree {
         const mask = await maskFor(node, wanted, part instanceof Leaf || part.isFine === true)
         if (mask === 0) continue
         const children = node.children.filter((child, index) => (mask >>> index) & 1 && overlap(child, range) !== null)
-        const found = children.every(isBranch) ? await search(children) : overlap(runOf(children, isBackwards), indexed)
+        const found = children.every(isBranch)
+          ? await search(children)
+          : overlap(adjoiningRange(children, isBackwards), indexed)
         if (found !== null) return found
       }
       return null
@@ -147,11 +152,11 @@ export class Tree {
 
   /** The last stretch that begins at or before a position. */
   async #lastStretchFrom(n: number): Promise<Stretch | null> {
-    const holdsIt = ({ first }: IndexedRange): boolean => first <= n
-    let part = this.#leaves.findLast(holdsIt) ?? this.#roots.findLast(holdsIt)
+    const beginsAtOrBefore = ({ first }: IndexedRange): boolean => first <= n
+    let part = this.#leaves.findLast(beginsAtOrBefore) ?? this.#roots.findLast(beginsAtOrBefore)
     while (part !== undefined) {
       const { children }: Node = await this.#open(part)
-      const at = children.findLastIndex(holdsIt)
+      const at = children.findLastIndex(beginsAtOrBefore)
       const child = children[at]!
       const next = children[at + 1]?.first ?? part.last + 1
       if (!isBranch(child))
@@ -170,25 +175,25 @@ export class Tree {
   }
 }
 
-const fits = async ({ end, sum }: Branch, file: Readable): Promise<boolean> =>
+const matchesFile = async ({ end, sum }: Branch, file: Readable): Promise<boolean> =>
   end <= file.length && (await file.checksum!(end)) === sum
 
-/** The children that have all keys of some alternative, and may name the job. */
+/** A bit mask of the children that have all keys of one of the query's alternatives, and may name its job. */
 async function maskFor(node: Node, { coarse, fine, job }: WantedKeys, isFine: boolean): Promise<number> {
-  let named = job === null ? -1 : await node.maskOf(keyOfGroup(job))
-  if (job !== null && isFine && named !== 0)
-    named &= (await node.maskOf(keyOfJob(job))) | (await node.maskOf(keyOfRest(job)))
-  let any = 0
+  let jobMask = job === null ? -1 : await node.maskOf(keyOfGroup(job))
+  if (job !== null && isFine && jobMask !== 0)
+    jobMask &= (await node.maskOf(keyOfJob(job))) | (await node.maskOf(keyOfRest(job)))
+  let matchingMask = 0
   for (const keys of isFine ? fine : coarse) {
-    let all = named
-    for (const key of keys) if (all !== 0) all &= await node.maskOf(key)
-    any |= all
+    let alternativeMask = jobMask
+    for (const key of keys) if (alternativeMask !== 0) alternativeMask &= await node.maskOf(key)
+    matchingMask |= alternativeMask
   }
-  return any
+  return matchingMask
 }
 
 /** The first or the last stretch, with those that adjoin it. */
-function runOf(stretches: readonly Range[], isBackwards: boolean): Range {
+function adjoiningRange(stretches: readonly Range[], isBackwards: boolean): Range {
   const [nearest, ...others] = isBackwards ? stretches.toReversed() : stretches
   let { start, end } = nearest!
   for (const other of others) {
@@ -200,6 +205,7 @@ function runOf(stretches: readonly Range[], isBackwards: boolean): Range {
 }
 
 function overlap(a: Range, b: Range): Range | null {
-  const [start, end] = [Math.max(a.start, b.start), Math.min(a.end, b.end)]
+  const start = Math.max(a.start, b.start)
+  const end = Math.min(a.end, b.end)
   return start < end ? { start, end } : null
 }
