@@ -17,7 +17,7 @@ import { isLogName } from '../../src/protocol/names.ts'
 import { isCount, type Origin } from '../../src/protocol/replica.ts'
 import { readSaved as readFollower } from '../../src/server/log-engine/directory.ts'
 import { entryOf, readRange, readToken, readWatched } from '../../src/server/log-engine/drivers/etcd-replies.ts'
-import { readSaved } from '../../src/store/directory/format.ts'
+import { parseCheckpoint } from '../../src/store/directory/format.ts'
 import type { FileState } from '../../src/store/files/sums.ts'
 import { BYTES, JSON_TEXT } from '../formats.ts'
 import { type Target, type Targets, unless } from '../target.ts'
@@ -150,7 +150,7 @@ export const FILES: Targets = {
         journal: [{ segment: 1, groups: 0, bytes: 0 }],
         window: 7,
       },
-      (text) => readSaved(text, 'server.json'),
+      (text) => parseCheckpoint(text, 'server.json'),
       takeSums,
     ),
 

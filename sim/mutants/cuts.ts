@@ -46,7 +46,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'K8: cut before the barrier',
     file: 'compaction/scheduler.js',
-    find: ' || !s.barrier.isPassed()',
+    find: ' || !scheduler.barrier.isPassed()',
     replace: '',
     profile: 'slow disks, cuts',
     seeds: 100,
@@ -62,7 +62,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'K6: floor past a queue',
     file: 'compaction/expiry.js',
-    find: ' || n > cursor.most',
+    find: ' || n > cursor.maxPosition',
     replace: '',
     profile: 'calm, queues, cuts',
     seeds: 10,

@@ -12,12 +12,12 @@ import { atLevel } from '../protocol/writes.ts'
 import { showSaved } from '../server/log-engine/directory.ts'
 import {
   ANY_RANK,
-  FOLLOWER_FILE,
+  BUILTIN_CHECKPOINT_FILE,
   FORMAT,
-  firstSaved,
-  followerPath,
-  SAVED_FILE,
-  writeSaved,
+  initialCheckpoint,
+  LOG_CHECKPOINT_FILE,
+  logCheckpointPath,
+  writeCheckpointFile,
 } from '../store/directory/format.ts'
 import { putMarker } from '../store/directory/marker.ts'
 import type { Head } from './format.ts'
@@ -48,14 +48,19 @@ export async function requireEmptyLog(head: Head, { address }: TargetLog): Promi
 /** With a log, this appends its first entry. @throws as `openNewLog` */
 export async function writeCheckpoint(directory: string, head: Head, target: TargetLog | null): Promise<void> {
   const { position, digest, clock, views: joins, level, base, files } = head
-  putMarker(directory, target === null ? SAVED_FILE : FOLLOWER_FILE, level)
+  putMarker(directory, target === null ? BUILTIN_CHECKPOINT_FILE : LOG_CHECKPOINT_FILE, level)
   if (target === null) {
     const checkpoint = { cluster: identityOf(head), position, ordered: {}, digest, clock }
-    return writeSaved(directory, { ...firstSaved(ANY_RANK), checkpoint, ...(base && { format: FORMAT, base }), files })
+    return writeCheckpointFile(directory, {
+      ...initialCheckpoint(ANY_RANK),
+      checkpoint,
+      ...(base && { format: FORMAT, base }),
+      files,
+    })
   }
   const log = await openLog(head, target.address)
   const first = await log.begin().finally(log.close)
   const start = { cluster: readRecord(first.bytes)!.cluster, position, digest, clock, joins }
   const checkpoint = checkpointAt({ start }, first, atLevel(target.writes, level))
-  await replaceFile(followerPath(directory), showSaved({ checkpoint, ...(base && { base }), files }))
+  await replaceFile(logCheckpointPath(directory), showSaved({ checkpoint, ...(base && { base }), files }))
 }

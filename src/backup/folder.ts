@@ -5,9 +5,9 @@ import { dirname, join } from 'node:path'
 import { StartError } from '../platform/base/start-error.ts'
 import { syncPath } from '../platform/disk/atomic.ts'
 import { ifMissing } from '../platform/disk/missing.ts'
-import { FOLLOWER_FILE, SAVED_FILE } from '../store/directory/format.ts'
+import { BUILTIN_CHECKPOINT_FILE, LOG_CHECKPOINT_FILE } from '../store/directory/format.ts'
 import { hasMarker } from '../store/directory/marker.ts'
-import { serversIn } from '../store/files/folder.ts'
+import { serversIn } from '../store/files/server-folders.ts'
 import { type BackupFile, FILES, HEAD_FILE, isFileName, pathIn } from './format.ts'
 
 /** What file systems, git and file managers leave in a folder, and Compasso's locks and note of peers. */
@@ -45,7 +45,7 @@ export async function requireOutsideData(folder: string, dataDir: string): Promi
 
 async function hasServers(folder: string): Promise<boolean> {
   const servers = (await serversIn(folder).catch(() => [])).map((name) => join(folder, name))
-  return servers.some((server) => hasMarker(server, SAVED_FILE) || hasMarker(server, FOLLOWER_FILE))
+  return servers.some((server) => hasMarker(server, BUILTIN_CHECKPOINT_FILE) || hasMarker(server, LOG_CHECKPOINT_FILE))
 }
 
 /** Deletes all other files that a run has made. */

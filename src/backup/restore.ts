@@ -15,7 +15,7 @@ import { ignoreClusterKey, ignoreInGit } from '../platform/keys/git.ts'
 import { megabytes } from '../platform/logger/phrases.ts'
 import { KEEP_IT } from '../protocol/advice.ts'
 import { archiveFolder } from '../store/archive/paths.ts'
-import { FOLLOWER_FILE, restoredPath, restoringPath, SAVED_FILE } from '../store/directory/format.ts'
+import { BUILTIN_CHECKPOINT_FILE, LOG_CHECKPOINT_FILE, restoredPath, restoringPath } from '../store/directory/format.ts'
 import { partsOf, type Stage } from './check.ts'
 import { requireEmptyLog, type TargetLog, writeCheckpoint } from './checkpoint.ts'
 import { contentOf, showNames } from './folder.ts'
@@ -65,7 +65,12 @@ async function requireEmpty({ dataDir, keysDir }: RestoreOptions): Promise<void>
 /** The staging folder gets cleared, and a user may have given its name to another one, even to the backup. */
 async function isLeftByRestore(staging: string): Promise<boolean> {
   if (!(await lstat(staging).catch(ifMissing(null)))?.isDirectory()) return false
-  const written = [basename(privateFolder(staging)), basename(archiveFolder(staging)), SAVED_FILE, FOLLOWER_FILE]
+  const written = [
+    basename(privateFolder(staging)),
+    basename(archiveFolder(staging)),
+    BUILTIN_CHECKPOINT_FILE,
+    LOG_CHECKPOINT_FILE,
+  ]
   return (await contentOf(staging)).every((name) => written.includes(name) || name.endsWith('.jsonl'))
 }
 

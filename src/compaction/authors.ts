@@ -1,6 +1,7 @@
 /**
- * A job's result can outlive its message, and then no line says whose it is. So the manifest has a filter of the users
- * who have written to each channel with queues: one of 1,024 bits for each name. It can only rule a user out.
+ * Remembers which users have written to each channel that has queues, for later erasures. A job's result can outlive
+ * its message, and then no line says whose it is. So the manifest of each compaction has a bit filter for each such
+ * channel, in which a user's name sets one of 1,024 bits. The filter can only rule a user out.
  */
 
 import { hashOf } from '../protocol/hash.ts'
@@ -40,7 +41,7 @@ export class Authors {
     return n <= after || (filter & bitOf(hashOf(user))) !== 0n
   }
 
-  show(channels: Iterable<string>): Authored[] {
+  encode(channels: Iterable<string>): Authored[] {
     return [...new Set(channels)].map((name) => [name, this.#of(name).after, this.#of(name).filter.toString(16)])
   }
 

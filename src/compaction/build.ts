@@ -1,6 +1,8 @@
 /**
- * Builds the snapshot of a compaction. The result depends only on the last snapshot and the lines up to the compaction,
- * so all servers get the same bytes (K1), whenever they build and however often.
+ * Builds the snapshot of a compaction: a state file, segments without the expired and erased lines, and a manifest of
+ * these files. It computes the state at the compaction, judges the lines (filter.ts), chooses what to rewrite
+ * (plan.ts), and writes that (rewrite.ts). The result depends only on the last snapshot and the lines up to the
+ * compaction, so all servers get the same bytes (K1), whenever they build and however often.
  */
 
 import { SKIPPED } from '../core/records/lines.ts'
@@ -23,11 +25,11 @@ import { slackUnder } from './growth.ts'
 import {
   type ArchivedLog,
   emptyArchived,
+  encodeManifest,
   type Manifest,
   manifestFormatAt,
   manifestName,
   type NamedUpload,
-  showManifest,
 } from './manifest.ts'
 import { planRewrites } from './plan.ts'
 import { dropRemains } from './remains.ts'
@@ -35,7 +37,7 @@ import { type Rewriting, rewriteFile } from './rewrite.ts'
 import { bytesAboutJobs } from './sizes.ts'
 import { type FoldOptions, foldUpTo, writeStateFile } from './state-file.ts'
 
-/** `position` is that of the compaction's event. */
+/** `cut` is the compaction's number, and `position` is that of its event. */
 export type BuildOptions = FoldOptions & { cut: number }
 
 /** With policies, `cuts.jsonl` keeps this share of a segment. */
@@ -64,6 +66,7 @@ export function build(app: Application, access: FileAccess, options: BuildOption
   if (pending?.cut !== cut || pending.n !== position || pending.after !== (previous?.cut ?? 0))
     throw new Error(`position ${position} is not that of a cut ${cut} after this server's base`)
 
+  // `room` is the number of bytes that this compaction may write, and `piece` the usual size of a segment.
   const { room, piece } = pending
   const facts = level < LEVELS.ageing ? null : app.compactable!.channels(folded.state)
   // If the last policy has ended with its channel, no later compaction would remove what has expired.
@@ -87,10 +90,19 @@ export function build(app: Application, access: FileAccess, options: BuildOption
   const changeable = filtered.filter(({ log }) => own.includes(log))
   const segmentBytes = level < LEVELS.manyQueues ? piece : piece * segmentFactor(filter)
   const plan = planRewrites({ ...limits, level, room, piece, segmentBytes, expired: filter.expired }, changeable)
-  const w: Rewriting = { access, filter, plan, cut, position, segmentBytes, hasChanged: false, hasErased: false }
-  const files = new Map(filtered.map((file): [string, ArchivedLog] => [file.log, rewriteFile(w, file)]))
+  const rewriting: Rewriting = {
+    access,
+    filter,
+    plan,
+    cut,
+    position,
+    segmentBytes,
+    hasChanged: false,
+    hasErased: false,
+  }
+  const files = new Map(filtered.map((file): [string, ArchivedLog] => [file.log, rewriteFile(rewriting, file)]))
 
-  const isErased = erasures.length > 0 && !w.hasErased
+  const isErased = erasures.length > 0 && !rewriting.hasErased
   const gone = isErased ? channelsOf(erasures) : new Map<string, number>()
   for (const file of files.values()) file.floors = file.floors.filter(([name, n]) => n > (gone.get(name) ?? 0))
   if (isErased) for (const erasure of erasures) erasure.subject = null
@@ -106,20 +118,20 @@ export function build(app: Application, access: FileAccess, options: BuildOption
     erasures: [...counted],
     isErased,
     erasedAt: isErased ? cut : (previous?.erasedAt ?? 0),
-    next: plan.isWhole ? (isAging(limits, changed) ? 'aging' : 'settled') : w.hasChanged ? 'more' : 'stuck',
-    slack: slackOf(limits, files, filter.uploads.named, segmentBytes),
+    next: plan.isWhole ? (isAging(limits, changed) ? 'aging' : 'settled') : rewriting.hasChanged ? 'more' : 'stuck',
+    slack: growthAllowanceOf(limits, files, filter.uploads.named, segmentBytes),
   }
   if (facts !== null) dropRemains(manifest, { access, filter, facts, previous, erased })
   if (ending.length > 0) manifest.ending = ending
   if (manifest.next === 'settled' && (ending.length > 0 || policies.ended !== undefined)) manifest.next = 'aging'
   if (manifest.format > 1) {
     const { shared = [], withheld = [] } = previous ?? {}
-    const authors = filter.authors.show(manifest.queues.map(([, channel]) => channel))
-    Object.assign(manifest, { authors, kept: [], shared, withheld }, filter.leftovers?.show(isErased))
+    const authors = filter.authors.encode(manifest.queues.map(([, channel]) => channel))
+    Object.assign(manifest, { authors, kept: [], shared, withheld }, filter.leftovers?.encode(isErased))
   }
   if (manifest.format > 2)
     Object.assign(manifest, { uploads: filter.uploads.named, piecesDueAt: piecesDueAt(limits, files) })
-  access.write(manifestName(cut), showManifest(manifest))
+  access.write(manifestName(cut), encodeManifest(manifest))
   return manifest
 }
 
@@ -127,12 +139,12 @@ const CHANNELS_PER_SEGMENT = 500
 const MAX_SEGMENT_FACTOR = 32
 
 /**
- * The manifest has a summary of each channel in each segment, and a server holds several copies of it. So segments grow
- * with the number of channels that share one, and the summaries stay below a thousandth of the lines.
+ * The manifest has a summary of each channel in each segment, and a server keeps several copies of it in memory. So
+ * segments grow with the number of channels that share one, and the summaries stay below a thousandth of the lines.
  */
 function segmentFactor({ logs, catalog }: LineFilter): number {
   const parts = logs.get(catalog.publications)?.parts ?? []
-  const channels = parts.reduce((most, { part }) => Math.max(most, part.owners.length), CHANNELS_PER_SEGMENT)
+  const channels = parts.reduce((max, { part }) => Math.max(max, part.owners.length), CHANNELS_PER_SEGMENT)
   return Math.min(Math.floor(channels / CHANNELS_PER_SEGMENT), MAX_SEGMENT_FACTOR)
 }
 
@@ -186,7 +198,7 @@ function isAging(limits: RetentionLimits, files: readonly [string, ArchivedLog][
   )
 }
 
-function slackOf(
+function growthAllowanceOf(
   { catalog, policies }: RetentionLimits,
   files: ReadonlyMap<string, ArchivedLog>,
   uploads: readonly NamedUpload[],
@@ -196,9 +208,9 @@ function slackOf(
     const file = files.get(log)
     return bytesByOwner(file === undefined ? [] : [...file.pieces, file.head])
   }
-  let slack = segmentBytes
+  let allowance = segmentBytes
   const consider = (policy: RetentionPolicy | null | undefined, bytes: number): void => {
-    slack = Math.min(slack, slackUnder(policy, bytes))
+    allowance = Math.min(allowance, slackUnder(policy, bytes))
   }
   const channels = sizesOf(catalog.publications)
   for (const [name, bytes] of bytesAboutJobs(catalog, files.get(catalog.jobs.log) ?? emptyArchived(), uploads))
@@ -212,5 +224,5 @@ function slackOf(
     const policy = policyFor({ catalog, policies, ownLogPolicy: null }, log, '')
     if (policy?.bytes) consider(policy, sizesOf(log).get('')!)
   }
-  return slack
+  return allowance
 }

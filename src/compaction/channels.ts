@@ -1,4 +1,7 @@
-/** K22: finds the channels that may end (services/ends.ts), and removes the lines that created ended ones. */
+/**
+ * During a compaction, finds the channels that may end (services/ends.ts), and removes the lines that created ended
+ * ones. A channel ends if a queue has made it, nothing in the state uses it, and all its lines have expired (K22).
+ */
 import { LEVELS } from '../protocol/levels.ts'
 import { channelIn, type LogCatalog } from '../protocol/logs.ts'
 import type { ChannelFacts, Dated, RetentionPolicies } from '../protocol/storage.ts'
@@ -8,7 +11,7 @@ import type { LineFilter } from './filter.ts'
 import type { Manifest } from './manifest.ts'
 
 /** Their indexes must fit into an event. The next compaction takes the others. */
-const MOST_ENDING = 20_000
+const MAX_ENDING = 20_000
 
 /** For each channel, the position of its first line that has not expired. */
 export function firstLines({ catalog, logs }: LineFilter): Map<string, number> {
@@ -42,7 +45,8 @@ function findEmptied(
   { calendar, policies, level }: Review,
 ): string[] {
   const { catalog, logs } = filter
-  const [firsts, published] = [firstLines(filter), logs.get(catalog.publications)?.floors]
+  const firsts = firstLines(filter)
+  const published = logs.get(catalog.publications)?.floors
   return [...(logs.get(catalog.jobs.log)?.floors ?? [])]
     .filter(([name, last]) => !firsts.has(name) && !isUsedAlone(calendar, last, published?.get(name) ?? 0))
     .filter(
@@ -71,8 +75,10 @@ export function reviewChannels(
   const hasSurplus = lines !== facts.count || file.parts.some(({ part }) => part.dead > 0)
   if (emptied.length === 0 && !hasSurplus) return []
   const madeAt = new Map<string, number>()
-  /** The positions of the lines that queues have caused, and of those whose channels have ended since. */
-  const [ofQueues, obsolete] = [new Set<number>(), new Set<number>()]
+  /** The positions of the lines that queues have caused. */
+  const ofQueues = new Set<number>()
+  /** The positions of the lines whose channels have ended since. */
+  const obsolete = new Set<number>()
   for (const part of file.parts)
     filter.readPart(file, part, 0, ({ n, fields }) => {
       const name = String(channelIn(filter.catalog.of(log), fields))
@@ -84,7 +90,7 @@ export function reviewChannels(
     })
   if (hasSurplus) filter.discard(file, obsolete)
   const ending = emptied.filter((name) => ofQueues.has(madeAt.get(name)!))
-  return ending.slice(0, MOST_ENDING).map(facts.indexOf)
+  return ending.slice(0, MAX_ENDING).map(facts.indexOf)
 }
 
 export type ChannelNames = { readonly size: number; at(index: number): string }

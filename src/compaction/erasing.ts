@@ -62,7 +62,7 @@ export class Erasing {
     this.#catalog = catalog
     this.#matches = createMatcher(catalog, erasures)
     this.#matchesWidely = createMatcher(catalog, erasures.flatMap(widened))
-    for (const one of jobs.shared) this.#shared.set(one[0], [...(this.#shared.get(one[0]) ?? []), one])
+    for (const entry of jobs.shared) this.#shared.set(entry[0], [...(this.#shared.get(entry[0]) ?? []), entry])
     this.#erasures = erasures
     this.#queued = jobs
     // The line of a message may have expired since its erasure began.
@@ -124,7 +124,8 @@ export class Erasing {
   sharedIn(line: Line): Shared[] {
     if (!this.#hasResults(line)) return []
     const earlier = this.#shared.get(line.n) ?? []
-    const isNew = (job: unknown): boolean => !!this.#jobs.get(job)?.byUser && !earlier.some(([, one]) => one === job)
+    const isNew = (job: unknown): boolean =>
+      !!this.#jobs.get(job)?.byUser && !earlier.some(([, entry]) => entry === job)
     const jobs = jobsIn(this.#catalog.jobs, line.fields).filter(isNew) as number[]
     return [...earlier, ...jobs.map((job): Shared => [line.n, job, userOf(this.#jobs.get(job)!)])]
   }
@@ -136,7 +137,7 @@ export class Erasing {
   #ofJobs(line: Line, channel: string): Erasure | undefined {
     const ofJobs = jobsIn(this.#catalog.jobs, line.fields).map((job) => this.#jobs.get(job))
     // K13: a user removes no line that also tells of somebody else's job.
-    const found = ofJobs.find((one) => one && !one.byUser) ?? (ofJobs.includes(undefined) ? undefined : ofJobs[0])
+    const found = ofJobs.find((entry) => entry && !entry.byUser) ?? (ofJobs.includes(undefined) ? undefined : ofJobs[0])
     if (found !== undefined || !this.#hasResults(line)) return found
     const ordered = this.#erasures.filter(({ byUser }) => !byUser)
     const shared = this.#shared.get(line.n) ?? []

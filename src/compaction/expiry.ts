@@ -1,6 +1,8 @@
 /**
- * Raises the low-water marks of one file by the policies. It is asked about the lines that have not expired yet, oldest
- * first. The low-water mark of a channel stops at its first line that stays.
+ * Decides which lines of one log expire under the retention policies, during a compaction. Each line has an "owner",
+ * usually its channel, and each owner has a low-water mark: the position of its newest expired line. `Expiry` is asked
+ * about the lines that have not expired yet, oldest first, and raises these marks. An owner's mark stops at its first
+ * line that stays.
  */
 
 import { SKIPPED } from '../core/records/lines.ts'
@@ -22,10 +24,12 @@ import { pinsIn } from './pins.ts'
 /** The owner of lines without a channel, and the name of the low-water mark for all lines of a file. */
 export const ALL = ''
 /**
- * From level 17 on, these own the skipped lines without a channel, so that those can expire without the others: the
- * records of refusals, and the rest. No channel can have such a name.
+ * From level 17 on, two owners share the skipped lines without a channel, so that those can expire without the others.
+ * This one has the records of refusals. No channel can have such a name.
  */
-export const [REFUSED, NO_CHANNEL] = ['\nrefused', '\nother']
+export const REFUSED = '\nrefused'
+/** The owner of the other skipped lines without a channel. */
+export const NO_CHANNEL = '\nother'
 
 export type RetentionLimits = Ages & {
   catalog: LogCatalog
@@ -57,7 +61,7 @@ type Cursor = {
   excess: number
   tolerated: number
   /** No line after this position goes, because a queue has not loaded it (K6), or a program has asked to keep it. */
-  most: number
+  maxPosition: number
 }
 
 /** The policy for an owner's lines in a file. For the size of a channel's lines about jobs, see sizes.ts. */
@@ -102,12 +106,12 @@ export function bytesByOwner(parts: readonly LogPart[]): Map<string, number> {
 }
 
 export class Expiry {
-  readonly #floors: Map<string, number>
+  readonly #lowWaterMarks: Map<string, number>
   readonly #cursors = new Map<string, Cursor>()
   readonly #mayBePinned: (first: number, last: number) => boolean
 
   /**
-   * @param floors those of this file, which are raised
+   * @param lowWaterMarks those of this file, which are raised
    * @param published the low-water marks of the publications. A channel's lines in other files expire with them.
    * @param overflows the positions up to which channels exceed their sizes (sizes.ts)
    */
@@ -115,11 +119,11 @@ export class Expiry {
     limits: RetentionLimits & { level: number },
     log: string,
     parts: readonly LogPart[],
-    floors: Map<string, number>,
+    lowWaterMarks: Map<string, number>,
     published: ReadonlyMap<string, number>,
     overflows: ReadonlyMap<string, number>,
   ) {
-    this.#floors = floors
+    this.#lowWaterMarks = lowWaterMarks
     const { catalog, calendar, holds, now, undatedNow, eager } = limits
     const lastAsOldAs = (age: number): number => calendar.findLast(([, dated]) => dated <= now - age)?.[0] ?? 0
     this.#mayBePinned = (first, last) =>
@@ -137,7 +141,7 @@ export class Expiry {
         time: undatedNow - age,
         excess: policy?.bytes ? bytes - policy.bytes : 0,
         tolerated: eager ? 0 : (policy?.bytes ?? 0) * TOLERANCE,
-        most: policy?.leastMs ? Math.min(loaded, lastAsOldAs(policy.leastMs)) : loaded,
+        maxPosition: policy?.leastMs ? Math.min(loaded, lastAsOldAs(policy.leastMs)) : loaded,
       })
     }
   }
@@ -152,7 +156,7 @@ export class Expiry {
     const gone = owners.filter((owner) => this.#begins(owner.name, owner) || this.#begins(ALL, owner))
     if (!gone.every((owner) => this.#covers(owner))) return null
     for (const { name, bytes, last } of gone) {
-      this.#floors.set(name, last!)
+      this.#lowWaterMarks.set(name, last!)
       for (const key of new Set([name, ALL])) this.#shrink(key, bytes)
     }
     const goes = new Set(gone)
@@ -176,7 +180,8 @@ export class Expiry {
 
   #covers({ name, bytes, first, last }: ChannelSummary): boolean {
     const cursor = this.#cursors.get(name)
-    if (cursor === undefined || last === undefined || last > cursor.most || this.#mayBePinned(first, last)) return false
+    if (cursor === undefined || last === undefined || last > cursor.maxPosition || this.#mayBePinned(first, last))
+      return false
     return last <= cursor.upTo || cursor.excess >= bytes
   }
 
@@ -196,14 +201,14 @@ export class Expiry {
 
   #raise(key: string, n: number, time: number): boolean {
     const passes = this.#passes(key, n, time)
-    if (passes) this.#floors.set(key, n)
+    if (passes) this.#lowWaterMarks.set(key, n)
     else this.#cursors.delete(key)
     return passes
   }
 
   #passes(key: string, n: number, time: number, tolerated = 0): boolean {
     const cursor = this.#cursors.get(key)
-    if (cursor === undefined || n > cursor.most) return false
+    if (cursor === undefined || n > cursor.maxPosition) return false
     return n <= cursor.upTo || (n <= cursor.undated && time <= cursor.time) || cursor.excess > tolerated
   }
 }

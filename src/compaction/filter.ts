@@ -1,4 +1,9 @@
-/** Finds out, for each segment and live file, which of its lines stay. It reads only those that may have changed. */
+/**
+ * Finds out which lines of each log a compaction keeps. A log consists of "parts": its segments in `archive/`, and the
+ * head of its live file, which is that file's lines up to the compaction. The manifest has a summary of each part, and
+ * only the parts whose summaries may have changed are read. A line stays, has expired, is erased, or is "pinned": it
+ * has expired, but an open job still needs it. The manifest calls pinned lines `held`, and low-water marks `floors`.
+ */
 
 import { lastPosition, positionAt, REFUSALS, SKIPPED } from '../core/records/lines.ts'
 import { BlockSums } from '../core/records/sums.ts'
@@ -30,7 +35,7 @@ export type FilteredLog = {
 }
 
 export type FilterOptions = RetentionLimits & {
-  /** The level of rules at `position`. */
+  /** The feature level at `position`. */
   level: number
   previous: Manifest | null
   position: number
@@ -44,8 +49,8 @@ type Judge = (line: Line, owner: string, before: Verdict) => Verdict
 
 /** The positions between which a part has the lines of some owners. */
 const spanOf = (owners: readonly ChannelSummary[], part: LogPart): [number, number] => [
-  owners.reduce((least, { first }) => Math.min(least, first), part.last),
-  owners.reduce((most, { last = part.last }) => Math.max(most, last), 0),
+  owners.reduce((min, { first }) => Math.min(min, first), part.last),
+  owners.reduce((max, { last = part.last }) => Math.max(max, last), 0),
 ]
 
 export class LineFilter {
@@ -117,7 +122,7 @@ export class LineFilter {
     const erasure = this.#erasing?.find(log, line, owner)
     if (erasure !== undefined) return erasure
     if (this.#erasing !== null && this.#goesWithAnyErasure(log, line)) return PERHAPS
-    return this.#discarded?.has(line.n) ? 'expired' : this.#verdictOfFloors(file, line.n, owner)
+    return this.#discarded?.has(line.n) ? 'expired' : this.#verdictOfMarks(file, line.n, owner)
   }
 
   /** Lets single lines expire. No mark remembers them, so each build must name them again. It serves only one file. */
@@ -126,7 +131,7 @@ export class LineFilter {
     for (const filtered of file.parts) this.#measure(file, filtered, (_, __, same) => same)
   }
 
-  #verdictOfFloors({ log, floors }: FilteredLog, n: number, owner: string): Verdict {
+  #verdictOfMarks({ log, floors }: FilteredLog, n: number, owner: string): Verdict {
     if (n > (floors.get(owner) ?? 0) && n > (floors.get(ALL) ?? 0)) return 'stays'
     return isPinned(this.#options.holds, log, n) ? 'held' : 'expired'
   }
@@ -171,7 +176,8 @@ export class LineFilter {
   #extend(log: string): void {
     const { catalog, previous, position, own } = this.#options
     const { pieces: segments, from, head, floors } = archivedOf(previous, log)
-    const [sums, tally] = [BlockSums.from(head), new Tally(this.uploads.bytesOf, head)]
+    const sums = BlockSums.from(head)
+    const tally = new Tally(this.uploads.bytesOf, head)
     let { first, last } = head
     const hasFile = this.#access.logs.includes(log)
     for (const chunk of hasFile ? chunksUpTo(this.#access, log, head.bytes, position, BORROWED) : []) {
@@ -247,7 +253,7 @@ export class LineFilter {
       .flatMap((file) => file.parts.map((filtered) => sized(file, filtered)))
     const results = uploads.named.filter(
       ([, log, n, channel]) =>
-        log === catalog.jobs.log && this.#verdictOfFloors(this.logs.get(log)!, n, channel) === 'stays',
+        log === catalog.jobs.log && this.#verdictOfMarks(this.logs.get(log)!, n, channel) === 'stays',
     )
     return findOverflows(this.#options, parts, results)
   }
@@ -268,7 +274,7 @@ export class LineFilter {
         const names = new Set(gone.map(({ name }) => name))
         const owners = part.owners.filter(({ name }) => !names.has(name))
         if (dead > part.dead) filtered.part = this.#withDead({ ...part, owners }, dead)
-        if (part.held > 0) this.#reviewHeld(file, filtered)
+        if (part.held > 0) this.#reviewPinned(file, filtered)
         continue
       }
       const judge: Judge = (line, owner, before) => {
@@ -292,7 +298,7 @@ export class LineFilter {
     return isRoutine && isOfChannels && held === 0 && owners.every(({ last }) => last !== undefined)
   }
 
-  /** K26: gives what `#measure` would, but reads only from these owners' first lines to their first ones that stay. */
+  /** Gives what `#measure` would, but reads only from these owners' first lines to their first ones that stay (K26). */
   #measureOldest(file: FilteredLog, filtered: FilteredPart, losing: readonly ChannelSummary[], judge: Judge): void {
     const { part } = filtered
     const tally = new Tally(this.uploads.bytesOf, part)
@@ -309,21 +315,22 @@ export class LineFilter {
     filtered.part = this.withPins(file.log, this.#withDead({ ...part, owners, held: tally.held }, tally.dead))
   }
 
-  /** K17: after a change of its pins, a part is read only when it may be due for a rewrite. */
-  #reviewHeld(file: FilteredLog, filtered: FilteredPart): void {
-    const [{ holds, eager, now }, { name, part }] = [this.#options, filtered]
+  /** After a change of its pinned positions, a part is read only when it may be due for a rewrite (K17). */
+  #reviewPinned(file: FilteredLog, filtered: FilteredPart): void {
+    const { holds, eager, now } = this.#options
+    const { name, part } = filtered
     if (part.pins === sumOfPins(holds, file.log, part)) return
     const deadAt = part.deadAt || now
-    const mostDead = Math.max(
+    const maxDeadBytes = Math.max(
       part.dead,
       part.owners.reduce((rest, { bytes }) => rest - bytes, part.bytes),
     )
-    const mayBeDue = eager || name === null || 2 * mostDead >= part.bytes || now - deadAt >= DAY_MS
+    const mayBeDue = eager || name === null || 2 * maxDeadBytes >= part.bytes || now - deadAt >= DAY_MS
     if (mayBeDue) this.#measure(file, filtered, (_, __, same) => same)
     else filtered.part = { ...withoutPins(part), deadAt }
   }
 
-  /** For a part whose held lines have just been counted. */
+  /** Adds the checksum of the pinned positions to a part whose pinned lines have just been counted. */
   withPins(log: string, part: LogPart): LogPart {
     const { level, holds } = this.#options
     return level < LEVELS.ageing || part.held === 0 ? withoutPins(part) : { ...part, pins: sumOfPins(holds, log, part) }
@@ -334,7 +341,7 @@ export class LineFilter {
     const file = this.logs.get(this.catalog.pieces.log)
     if (file === undefined) return
     for (const [upload, log, n, channel] of this.uploads.named)
-      if (this.#verdictOfFloors(this.logs.get(log)!, n, channel) === 'expired') this.uploads.drop(upload)
+      if (this.#verdictOfMarks(this.logs.get(log)!, n, channel) === 'expired') this.uploads.drop(upload)
     for (const filtered of file.parts) {
       const owners = filtered.part.owners.filter(({ name }) => this.uploads.keeps(name))
       const dead = owners.reduce((rest, { bytes }) => rest - bytes, filtered.part.bytes)

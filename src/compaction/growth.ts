@@ -1,6 +1,7 @@
 /**
- * K18: counts whose lines have come since the snapshot, and so tells whether a compaction may free anything for the
- * sake of a limit by size.
+ * Counts the bytes that each channel and log has gained since the last compaction, and so tells whether another one may
+ * free anything under a retention policy's size limit. A limit thus causes a compaction only by the lines of its own
+ * channel or file (K18).
  */
 import { NEWLINE } from '../core/records/lines.ts'
 import { closingQuote } from '../protocol/bytes.ts'

@@ -1,4 +1,7 @@
-/** Finds the jumps in time that an operator should know of (K14). No compaction depends on this. */
+/**
+ * Finds jumps of the wall clock that delay the expiry of lines, so that `compasso doctor` can tell the operator. No
+ * wall clock may hasten a removal unless an operator confirms its time (K14). No compaction depends on this.
+ */
 import type { LogCatalog } from '../protocol/logs.ts'
 import { hasLimits, type Storage } from '../protocol/storage.ts'
 import type { Jump } from '../protocol/storage-tools.ts'

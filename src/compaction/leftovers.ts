@@ -1,4 +1,7 @@
-/** What the erasures of users leave in the files, because others have written it (K13). */
+/**
+ * Records what the erasures that users have requested leave in the files, because a user may not remove lines that
+ * others wrote (K13). The manifest keeps these lists, so that a later erasure by an operator finds those lines.
+ */
 
 import { withholds } from '../protocol/erasure.ts'
 import type { LogCatalog } from '../protocol/logs.ts'
@@ -29,20 +32,20 @@ export class Leftovers {
 
   note(file: string, line: Line, owner: string, isErased: boolean): void {
     const { n, fields } = line
-    for (const one of this.#erasing.sharedIn(line)) this.#shared[isErased ? 'going' : 'staying'].push(one)
+    for (const shared of this.#erasing.sharedIn(line)) this.#shared[isErased ? 'going' : 'staying'].push(shared)
     if (isErased) return
     const spared = this.#byUsers.length === 0 ? [] : this.#erasing.sparedBy(file, line, owner)
     for (const erasure of spared) this.#kept.set(erasure, this.#kept.get(erasure)! + 1)
     if (line.log === this.#catalog.jobs.log)
-      for (const one of this.#byUsers) if (spared.includes(one.n)) this.#lastResults.set(userOf(one), n)
+      for (const byUser of this.#byUsers) if (spared.includes(byUser.n)) this.#lastResults.set(userOf(byUser), n)
     const { messages, mentions = [] } = this.#catalog.of(file)
     if (messages !== 'direct') return
     const isWithheld = (erasure: Erasure): boolean => mentions.some((name) => withholds(erasure, n, fields[name]))
     if (this.#wasWithheld.has(n) || (spared.length > 0 && this.#byUsers.some(isWithheld))) this.#withheld.push(n)
   }
 
-  /** @param isErased whether the compaction had the room to remove all erased lines */
-  show(isErased: boolean): Pick<Manifest, 'kept' | 'shared' | 'withheld'> {
+  /** The manifest's fields. @param isErased whether the compaction had the disk space to remove all erased lines */
+  encode(isErased: boolean): Pick<Manifest, 'kept' | 'shared' | 'withheld'> {
     const { going } = this.#shared
     const named = new Set(this.#shared.staying.map(([, , user]) => user))
     const unnamed = [...this.#lastResults].filter(([user]) => !named.has(user))

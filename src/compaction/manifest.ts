@@ -1,13 +1,15 @@
 /**
- * The manifest of a snapshot: what a server's directory holds of the positions up to a compaction. All servers make the
- * same bytes, and agree on their SHA-256.
+ * The manifest of a snapshot, which is the result of a compaction. It describes what a server's directory contains of
+ * the positions up to that compaction: a state file, and for each log its segments and the beginning of its live file.
+ * All servers make the same bytes, and agree on their SHA-256. The members of these types are the stored format, so
+ * several have older names, which are explained where they are declared.
  */
 
 import type { Checksummed } from '../core/records/sums.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { LEVELS } from '../protocol/levels.ts'
 
-/** U4: the level of rules from which each format is written. Later ones have the optional fields of `Manifest`. */
+/** The feature level from which each format is written (U4). Later ones have the optional fields of `Manifest`. */
 const FORMATS_SINCE = [LEVELS.first, LEVELS.safeDeletion, LEVELS.largeValues]
 export const MANIFEST_FORMAT = FORMATS_SINCE.length
 export const manifestFormatAt = (level: number): number => FORMATS_SINCE.findLastIndex((since) => since <= level) + 1
@@ -32,10 +34,10 @@ export type LogPart = Checksummed & {
   /** The bytes of lines that may be deleted, and the time of the compaction that found the first of them. */
   dead: number
   deadAt: number
-  /** How many lines have expired, but are needed by open jobs. */
+  /** How many lines are pinned: they have expired, but open jobs need them. */
   held: number
   /**
-   * From level 17 on, if lines are held: the checksum of the pinned positions in the part (pins.ts). Without it, some
+   * From level 17 on, if lines are pinned: the checksum of the pinned positions in the part (pins.ts). Without it, some
    * of those lines may have been dead since `deadAt`, and `dead` does not count them yet.
    */
   pins?: number
@@ -45,13 +47,13 @@ export type LogPart = Checksummed & {
 export type Segment = LogPart & { name: string }
 
 export type ArchivedLog = {
-  /** In the order of their positions. */
+  /** The segments, in the order of their positions. */
   pieces: Segment[]
   /** The live file has all lines of this log with higher positions, and no others. */
   from: number
-  /** Its lines up to the compaction. */
+  /** The live file's lines up to the compaction. */
   head: LogPart
-  /** For a channel, the position of its newest line that has expired. The empty name stands for all lines. */
+  /** The low-water marks: the position of each channel's newest expired line. The empty name stands for all lines. */
   floors: [name: string, n: number][]
 }
 
@@ -75,8 +77,10 @@ export type Remains = [channel: string, upTo: number, deadAt: number]
 
 export type Manifest = {
   format: number
+  /** The compaction's number. */
   cut: number
   position: number
+  /** The length and checksums of the state file. */
   snapshot: Checksummed
   files: Record<string, ArchivedLog>
   queues: QueueSpan[]
@@ -85,9 +89,12 @@ export type Manifest = {
   isErased: boolean
   /** The last compaction that has removed the last line of an erasure; 0 if none has. */
   erasedAt: number
-  /** `more`: the room did not suffice. `stuck`: it sufficed for nothing. `aging`: time alone will remove lines. */
+  /**
+   * What is left to do. `more`: the disk space did not suffice. `stuck`: it sufficed for nothing. `aging`: time alone
+   * will remove lines.
+   */
   next: 'more' | 'stuck' | 'aging' | 'settled'
-  /** After so many more bytes, a limit by size may be exceeded by a quarter. */
+  /** After this many more bytes, a limit by size may be exceeded by a quarter. */
   slack: number
   /** For each erasure by a user, the number of lines that only an operator may erase. */
   kept?: [n: number, lines: number][]
@@ -132,15 +139,15 @@ export const archivedOf = (manifest: Manifest | null, log: string): ArchivedLog 
 export const floorIn = (manifest: Manifest | null, log: string, channel: string): number =>
   archivedOf(manifest, log).floors.find(([name]) => name === channel)?.[1] ?? 0
 
-export const manifestName = (cut: number): string => `manifest-${cut}.json`
-export const stateFileName = (cut: number): string => `snapshot-${cut}`
+export const manifestName = (compaction: number): string => `manifest-${compaction}.json`
+export const stateFileName = (compaction: number): string => `snapshot-${compaction}`
 
 const POSITION_DIGITS = 15
 const padded = (n: number): string => String(n).padStart(POSITION_DIGITS, '0')
 
 /** Such names sort in the order of positions. */
-export const segmentName = (log: string, { first, last }: LogPart, cut: number): string =>
-  `${log}.${padded(first)}-${padded(last)}.c${cut}.jsonl`
+export const segmentName = (log: string, { first, last }: LogPart, compaction: number): string =>
+  `${log}.${padded(first)}-${padded(last)}.c${compaction}.jsonl`
 
 /** Whether a name can be that of a file in `archive/`. */
 export const isArchiveName = (name: string): boolean =>
@@ -151,7 +158,7 @@ export const filesOf = (manifest: Manifest): Map<string, Checksummed> =>
   new Map<string, Checksummed>([
     [stateFileName(manifest.cut), manifest.snapshot],
     ...Object.values(manifest.files).flatMap(({ pieces: segments }) =>
-      segments.map((one): [string, Checksummed] => [one.name, one]),
+      segments.map((segment): [string, Checksummed] => [segment.name, segment]),
     ),
   ])
 
@@ -161,7 +168,7 @@ const storeSummary = ({ name, bytes, lines, first, time, last }: ChannelSummary)
 const readSummary = ([name, bytes, lines, first, time, last]: StoredSummary): ChannelSummary =>
   last === undefined ? { name, bytes, lines, first, time } : { name, bytes, lines, first, time, last }
 
-export function showManifest(manifest: Manifest): Buffer {
+export function encodeManifest(manifest: Manifest): Buffer {
   const storePart = (part: LogPart): Data => ({ ...part, owners: part.owners.map(storeSummary) })
   const files = Object.entries(manifest.files).map(([log, file]) => [
     log,

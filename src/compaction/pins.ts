@@ -1,4 +1,8 @@
-/** K17: tells from a part's summary whether open jobs still need the expired lines that it holds for them. */
+/**
+ * A line is pinned if an open job needs it, and then it stays in its file although it has expired. The summary of each
+ * segment has a checksum of its pinned positions. So a compaction can tell whether they have changed without reading
+ * the segment (K17).
+ */
 import { crc32 } from 'node:zlib'
 import { firstWhere } from '../protocol/search.ts'
 import type { Holds } from '../protocol/storage.ts'

@@ -1,4 +1,8 @@
-/** Chooses the parts that a compaction rewrites, within its room. */
+/**
+ * Chooses which parts of the logs a compaction rewrites without their expired and erased lines. A part is a segment, or
+ * a live file up to the compaction. The compaction may write only a limited number of bytes, which its event calls
+ * `room`, so erased lines come first, and then the parts with the largest share of expired bytes.
+ */
 import { LEVELS } from '../protocol/levels.ts'
 import { isLimit, type Proposal } from '../protocol/storage.ts'
 import { dependentLogs } from './erasing.ts'
@@ -15,7 +19,7 @@ export type PlanOptions = RetentionLimits &
     expired: ReadonlyMap<string, Tally>
   }
 
-/** A routine compaction links a live file of up to so many times `piece`. That is more than timing.ts lets gather. */
+/** A routine compaction links a live file of up to this many times `piece`. That is more than timing.ts lets gather. */
 const LINKED_PIECES = 12
 
 /** How many bytes a part may write. With fewer than stay, only its end is rewritten. With `link`, it moves as it is. */
@@ -23,9 +27,9 @@ export type Share = number | 'link'
 
 export type RewritePlan = {
   shares: Map<FilteredPart, Share>
-  /** What is left of the room. */
-  room: number
-  /** Whether all that is due has its room. */
+  /** How many more bytes the compaction may write. */
+  freeBytes: number
+  /** Whether there is space for everything that is due. */
   isWhole: boolean
 }
 
@@ -44,7 +48,7 @@ const hasPolicy = (options: PlanOptions, log: string, { part }: FilteredPart): b
 
 /** Whether more than half stays of those parts that do not go whole. */
 const isMostlyKept = (parts: readonly FilteredPart[]): boolean =>
-  parts.reduce((sum, one) => sum + (keptBytes(one) > 0 ? keptBytes(one) - one.part.dead : 0), 0) > 0
+  parts.reduce((sum, filtered) => sum + (keptBytes(filtered) > 0 ? keptBytes(filtered) - filtered.part.dead : 0), 0) > 0
 
 /** @param deadShare how much of the part must have expired if nothing else makes it due */
 function isDue({ eager, now }: PlanOptions, { part, erased }: FilteredPart, deadShare: number): boolean {
@@ -56,20 +60,20 @@ function isDue({ eager, now }: PlanOptions, { part, erased }: FilteredPart, dead
  * K25: the oldest segment that stays is not copied if its rest will probably expire in the next compaction, and its
  * expired lines take little of the disk.
  */
-function findFading(
+function findExpiringSoon(
   { room, segmentBytes }: PlanOptions,
   parts: readonly FilteredPart[],
   expiredBytes: number,
 ): FilteredPart | null {
-  const oldest = parts.find((one) => keptBytes(one) > 0)
+  const oldest = parts.find((filtered) => keptBytes(filtered) > 0)
   if (oldest === undefined || oldest.name === null || oldest.part.held > 0) return null
-  const kept = parts.reduce((sum, one) => sum + keptBytes(one), 0)
+  const kept = parts.reduce((sum, filtered) => sum + keptBytes(filtered), 0)
   const takesLittle = oldest.part.dead <= Math.min(segmentBytes, kept / 3, room / 4)
   return takesLittle && keptBytes(oldest) <= expiredBytes ? oldest : null
 }
 
 export function planRewrites(options: PlanOptions, files: readonly FilteredLog[]): RewritePlan {
-  const plan: RewritePlan = { shares: new Map(), room: options.room, isWhole: true }
+  const plan: RewritePlan = { shares: new Map(), freeBytes: options.room, isWhole: true }
   const due: FilteredPart[] = []
   const first: FilteredPart[] = []
   const { segmentBytes } = options
@@ -80,16 +84,16 @@ export function planRewrites(options: PlanOptions, files: readonly FilteredLog[]
     // Where lines go as fast as they come, the new lines of one compaction become a segment that a later one drops.
     const isStream = avoidsCopies && expiredBytes >= segmentBytes / 4
     const shortestLinked = isStream ? segmentBytes / 2 : segmentBytes
-    const fading = isStream ? findFading(options, parts, expiredBytes) : null
+    const expiringSoon = isStream ? findExpiringSoon(options, parts, expiredBytes) : null
     const hasPieces = log === options.catalog.pieces.log
     // In a stream of large messages, the rest of a segment expires soon, and then nothing has to be copied.
     const deadShare = hasPieces && isMostlyKept(parts) ? 1 : 1 / 2
     for (const filtered of parts) {
       const { bytes } = filtered.part
       if (filtered.erased > 0 && dependentLogs(options.catalog).includes(log)) first.push(filtered)
-      else if (isDue(options, filtered, filtered === fading ? 1 : deadShare)) due.push(filtered)
+      else if (isDue(options, filtered, filtered === expiringSoon ? 1 : deadShare)) due.push(filtered)
       else if (filtered.name === null && bytes >= shortestLinked && (hasPieces || hasPolicy(options, log, filtered))) {
-        // Without plenty of room, a long file becomes one segment. It is split when lines leave it.
+        // Without plenty of disk space, a long file becomes one segment. It is split when lines leave it.
         const isSplit = !hasPieces && bytes > longestLinked && 2 * bytes <= options.room
         if (isSplit) due.push(filtered)
         else plan.shares.set(filtered, 'link')
@@ -97,10 +101,10 @@ export function planRewrites(options: PlanOptions, files: readonly FilteredLog[]
     }
   }
   const grant = (filtered: FilteredPart): void => {
-    const share = Math.min(keptBytes(filtered), plan.room)
+    const share = Math.min(keptBytes(filtered), plan.freeBytes)
     if (share < keptBytes(filtered)) plan.isWhole = false
     if (share > 0 || keptBytes(filtered) === 0) plan.shares.set(filtered, share)
-    plan.room -= share
+    plan.freeBytes -= share
   }
   for (const filtered of first) grant(filtered)
   // The lines that they depend on must be found again by the next compaction.

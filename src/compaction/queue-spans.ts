@@ -25,7 +25,8 @@ export class QueueSpans {
 
   /** Takes the next line about jobs. */
   note({ n, fields }: Line): void {
-    const [queue, channel] = [fields[this.#lines.queue], this.#lines.channelOfNew(fields)]
+    const queue = fields[this.#lines.queue]
+    const channel = this.#lines.channelOfNew(fields)
     const last = this.#byQueue.get(queue)?.at(-1)
     const exists = last !== undefined && (last[3] === 0 || n < last[3])
     if (channel !== null && !exists) this.#add([String(queue), channel, n, 0])

@@ -38,9 +38,9 @@ export function dropRemains(manifest: Manifest, options: RemainsOptions): void {
   const spans = manifest.queues.filter(([, channel, , until]) => until !== 0 && until <= expiredUpTo(channel))
 
   const dirty = files.flatMap(({ pieces, head }) => [...pieces, head]).filter(({ deadAt }) => deadAt > 0)
-  const earlier = new Map(previous?.remains?.map((one) => [one[0], one]))
+  const earlier = new Map(previous?.remains?.map((entry) => [entry[0], entry]))
   const isWaiting = ([, upTo, at]: Remains): boolean => dirty.some(({ first, deadAt }) => first <= upTo && deadAt <= at)
-  const latest = dirty.reduce((most, { deadAt }) => Math.max(most, deadAt), 0)
+  const latest = dirty.reduce((max, { deadAt }) => Math.max(max, deadAt), 0)
   const goneUpTo = new Map<string, number>()
   const remains: Remains[] = []
   for (const name of new Set([...lastOfEnded.keys(), ...spans.map(([, channel]) => channel)])) {
@@ -66,7 +66,8 @@ function namedBySkipped(
   spans: ReadonlySet<QueueSpan>,
   goneUpTo: ReadonlyMap<string, number>,
 ): Set<number> {
-  const [file, named] = [filter.logs.get(SKIPPED), new Set<number>()]
+  const file = filter.logs.get(SKIPPED)
+  const named = new Set<number>()
   const channels = new Set([...spans].map(([, channel]) => channel))
   if (file === undefined || channels.size === 0) return named
   for (const { path, part } of file.parts) {

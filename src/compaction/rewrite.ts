@@ -1,4 +1,7 @@
-/** Writes the segments of one file, without the lines that go. */
+/**
+ * Carries out a compaction's plan for one log: writes new segments without the expired and erased lines. The beginning
+ * of a file that is kept as it is becomes a segment without being copied, where the file system has hard links.
+ */
 
 import { NEWLINE } from '../core/records/lines.ts'
 import { BlockSums } from '../core/records/sums.ts'
@@ -19,6 +22,7 @@ export type Rewriting = {
   access: FileAccess
   filter: LineFilter
   plan: RewritePlan
+  /** The compaction's number. */
   cut: number
   position: number
   /** The size at which a segment ends. */
@@ -30,30 +34,30 @@ export type Rewriting = {
 
 const stays = (verdict: Verdict): boolean => verdict === 'stays' || verdict === 'held'
 
-export function rewriteFile(w: Rewriting, file: FilteredLog): ArchivedLog {
+export function rewriteFile(rewriting: Rewriting, file: FilteredLog): ArchivedLog {
   const segments: Segment[] = []
   let { from } = file
   let head = emptyPart()
   const keep = ({ name, part, erased }: FilteredPart): void => {
-    if (erased > 0) w.hasErased = true
+    if (erased > 0) rewriting.hasErased = true
     if (name === null) head = part
     else segments.push({ name, ...part })
   }
-  for (const run of runsOf(w, file)) {
+  for (const run of runsOf(rewriting, file)) {
     const last = run.at(-1)!
-    const share = w.plan.shares.get(last)
+    const share = rewriting.plan.shares.get(last)
     const isPartial = typeof share === 'number' && share < keptBytes(last)
-    const start = share === 'link' ? last.part.bytes : isPartial ? splitOf(w, file, last, share) : 0
+    const start = share === 'link' ? last.part.bytes : isPartial ? splitOf(rewriting, file, last, share) : 0
     if (share === undefined || (isPartial && start === last.part.bytes)) {
       keep(last)
       continue
     }
-    if (last.name === null) from = w.position
-    w.hasChanged ||= share !== 'link'
-    if (start > 0) keep(shareBeginning(w, file, last, start))
-    const writer = new SegmentWriter(w, file.log, segments)
-    for (const filtered of run.filter((one) => keptBytes(one) > 0))
-      w.filter.readPart(file, filtered, start, (line, owner, verdict) => {
+    if (last.name === null) from = rewriting.position
+    rewriting.hasChanged ||= share !== 'link'
+    if (start > 0) keep(shareBeginning(rewriting, file, last, start))
+    const writer = new SegmentWriter(rewriting, file.log, segments)
+    for (const filtered of run.filter((member) => keptBytes(member) > 0))
+      rewriting.filter.readPart(file, filtered, start, (line, owner, verdict) => {
         if (stays(verdict)) writer.add(line, owner, verdict)
       })
     writer.end()
@@ -67,16 +71,17 @@ export function rewriteFile(w: Rewriting, file: FilteredLog): ArchivedLog {
  */
 function runsOf({ plan, segmentBytes }: Rewriting, { parts }: FilteredLog): FilteredPart[][] {
   const runs: FilteredPart[][] = []
-  const sizeOf = (run: readonly FilteredPart[]): number => run.reduce((sum, one) => sum + keptBytes(one), 0)
+  const sizeOf = (run: readonly FilteredPart[]): number => run.reduce((sum, member) => sum + keptBytes(member), 0)
   const isWhole = (filtered: FilteredPart): boolean => plan.shares.get(filtered) === keptBytes(filtered)
   for (const filtered of parts) {
     let run = [filtered]
     for (let before = runs.at(-1); before !== undefined && isWhole(filtered); before = runs.at(-1)) {
       const last = before.at(-1)!
-      const [size, cost] = [sizeOf(before), isWhole(last) ? 0 : keptBytes(last)]
+      const size = sizeOf(before)
+      const cost = isWhole(last) ? 0 : keptBytes(last)
       if (!isWhole(last) && (plan.shares.has(last) || last.erased > 0)) break
-      if (size > 2 * sizeOf(run) || size + sizeOf(run) > segmentBytes || cost > plan.room) break
-      plan.room -= cost
+      if (size > 2 * sizeOf(run) || size + sizeOf(run) > segmentBytes || cost > plan.freeBytes) break
+      plan.freeBytes -= cost
       run = [...runs.pop()!, ...run]
     }
     runs.push(run)
@@ -84,9 +89,15 @@ function runsOf({ plan, segmentBytes }: Rewriting, { parts }: FilteredLog): Filt
   return runs
 }
 
-/** The offset of the longest end of a part of which at most `room` bytes stay. */
-function splitOf({ access, filter }: Rewriting, file: FilteredLog, { path, part }: FilteredPart, room: number): number {
-  let [at, left] = [part.bytes, room]
+/** The offset of the longest end of a part of which at most `maxKeptBytes` stay. */
+function splitOf(
+  { access, filter }: Rewriting,
+  file: FilteredLog,
+  { path, part }: FilteredPart,
+  maxKeptBytes: number,
+): number {
+  let at = part.bytes
+  let left = maxKeptBytes
   while (at > 0) {
     const from = Math.max(0, at - CHUNK_BYTES)
     const bytes = asBuffer(access.read(path, from, at))
@@ -136,7 +147,7 @@ function shareBeginning(
 
 /** A segment's name has its last position, so the file has a provisional name until it is full. */
 class SegmentWriter {
-  readonly #w: Rewriting
+  readonly #rewriting: Rewriting
   readonly #log: string
   readonly #segments: Segment[]
   #chunk = Buffer.alloc(0)
@@ -145,9 +156,9 @@ class SegmentWriter {
   #tally: Tally
   #part = emptyPart()
 
-  constructor(w: Rewriting, log: string, segments: Segment[]) {
-    this.#w = w
-    this.#tally = new Tally(w.filter.uploads.bytesOf)
+  constructor(rewriting: Rewriting, log: string, segments: Segment[]) {
+    this.#rewriting = rewriting
+    this.#tally = new Tally(rewriting.filter.uploads.bytesOf)
     this.#log = log
     this.#segments = segments
   }
@@ -156,7 +167,7 @@ class SegmentWriter {
     const { blob, start, end, n } = line
     if (this.#used + end - start > this.#chunk.length) {
       this.#flush()
-      this.#chunk = Buffer.allocUnsafe(Math.max(end - start, Math.min(this.#w.segmentBytes, CHUNK_BYTES)))
+      this.#chunk = Buffer.allocUnsafe(Math.max(end - start, Math.min(this.#rewriting.segmentBytes, CHUNK_BYTES)))
     }
     this.#chunk.set(blob.subarray(start, end), this.#used)
     this.#used += end - start
@@ -164,30 +175,30 @@ class SegmentWriter {
     this.#part.first ||= n
     this.#part.last = n
     this.#part.bytes += end - start
-    if (this.#part.bytes >= this.#w.segmentBytes) this.end()
+    if (this.#part.bytes >= this.#rewriting.segmentBytes) this.end()
   }
 
   end(): void {
     if (this.#part.bytes === 0) return
     this.#flush()
-    const name = segmentName(this.#log, this.#part, this.#w.cut)
-    this.#w.access.rename(this.#provisionalName, name)
+    const name = segmentName(this.#log, this.#part, this.#rewriting.cut)
+    this.#rewriting.access.rename(this.#provisionalName, name)
     const { owners, held } = this.#tally
     const part = { ...this.#part, ...this.#sums.encode(), owners, held }
-    this.#segments.push({ name, ...this.#w.filter.withPins(this.#log, part) })
+    this.#segments.push({ name, ...this.#rewriting.filter.withPins(this.#log, part) })
     this.#sums = new BlockSums()
-    this.#tally = new Tally(this.#w.filter.uploads.bytesOf)
+    this.#tally = new Tally(this.#rewriting.filter.uploads.bytesOf)
     this.#part = emptyPart()
   }
 
   get #provisionalName(): string {
-    return segmentName(this.#log, emptyPart(), this.#w.cut)
+    return segmentName(this.#log, emptyPart(), this.#rewriting.cut)
   }
 
   #flush(): void {
     if (this.#used === 0) return
     const lines = this.#chunk.subarray(0, this.#used)
-    this.#w.access.write(this.#provisionalName, lines)
+    this.#rewriting.access.write(this.#provisionalName, lines)
     this.#sums.update(lines)
     this.#chunk = this.#chunk.subarray(this.#used)
     this.#used = 0

@@ -46,7 +46,7 @@ export type SchedulerInputs = TimingInputs & {
   /** Whether it lacks lines that the others no longer give. */
   isBehind: boolean
   snapshot: LocalSnapshot | null
-  /** Whether `private/unclean` exists. */
+  /** Whether private files must still be purged of erased lines, which the file `private/unclean` says. */
   isUnclean: boolean
   catalog: LogCatalog
   channels: ChannelNames
@@ -93,40 +93,42 @@ export const mayCompact = ({ cuts, ruledAt, open, policies }: Storage, abandoned
   cuts + ruledAt + abandonedAt + open.length + policies.channels.size > 0 || policies.fallback !== undefined
 
 /** @returns null if there is nothing to do now, or if the last task has not ended */
-export function nextTask(s: Scheduler, inputs: SchedulerInputs): CompactionTask | null {
+export function nextTask(scheduler: Scheduler, inputs: SchedulerInputs): CompactionTask | null {
   const { storage, now, snapshot } = inputs
   const own = snapshot?.manifest.cut ?? 0
   const text = `${storage.cuts} ${storage.bases.at(-1)?.cut}`
-  if (text !== s.seen.text) Object.assign(s, { seen: { text, at: now }, dueAt: null })
-  s.startedAt ??= now
-  s.joining = inputs.isJoining ? (s.joining ?? { at: now, cuts: storage.cuts }) : null
-  followCalendar(s.stopwatch, storage, now)
+  if (text !== scheduler.seen.text) Object.assign(scheduler, { seen: { text, at: now }, dueAt: null })
+  scheduler.startedAt ??= now
+  scheduler.joining = inputs.isJoining ? (scheduler.joining ?? { at: now, cuts: storage.cuts }) : null
+  followCalendar(scheduler.stopwatch, storage, now)
   if (storage.lingering.some(({ cut }) => cut <= own))
     storage.lingering = storage.lingering.filter(({ cut }) => cut > own)
-  if (s.task !== null || now < s.restsUntil) return null
+  if (scheduler.task !== null || now < scheduler.restsUntil) return null
   const agreed = storage.bases.at(-1)?.cut ?? 0
-  const isCatchingUp = s.staged?.isFetched === true || inputs.isBehind || agreed > own
+  const isCatchingUp = scheduler.staged?.isFetched === true || inputs.isBehind || agreed > own
   // A snapshot that was fetched may be ahead of the state.
-  s.task = isCatchingUp ? catchUp(s, inputs, own) : agreed === own ? keepUp(s, inputs) : null
-  s.taskAt = now
-  if (s.task?.type === 'build' || s.task?.type === 'fetch') s.staged = null
-  return s.task
+  scheduler.task = isCatchingUp ? catchUp(scheduler, inputs, own) : agreed === own ? keepUp(scheduler, inputs) : null
+  scheduler.taskAt = now
+  if (scheduler.task?.type === 'build' || scheduler.task?.type === 'fetch') scheduler.staged = null
+  return scheduler.task
 }
 
 /** @param result whether the task has succeeded, or what it has put into the staging folder */
-export function endTask(s: Scheduler, now: number, result: LocalSnapshot | boolean): void {
-  const task = s.task!
-  s.task = null
-  if (typeof result !== 'boolean') s.staged = { ...result, isFetched: task.type === 'fetch' }
-  if (task.type === 'build') s.buildMs = now - s.taskAt
+export function endTask(scheduler: Scheduler, now: number, result: LocalSnapshot | boolean): void {
+  const task = scheduler.task!
+  scheduler.task = null
+  if (typeof result !== 'boolean') scheduler.staged = { ...result, isFetched: task.type === 'fetch' }
+  if (task.type === 'build') scheduler.buildMs = now - scheduler.taskAt
   // Building and fetching take turns until one of them succeeds.
-  if (task.type === 'build' || task.type === 'fetch') s.unbuilt = task.type === 'build' && !result ? task.cut : 0
+  if (task.type === 'build' || task.type === 'fetch')
+    scheduler.unbuilt = task.type === 'build' && !result ? task.cut : 0
   if (task.type === 'switch') {
-    s.staged = null
-    s.unbuilt = result ? 0 : task.to.manifest.cut
+    scheduler.staged = null
+    scheduler.unbuilt = result ? 0 : task.to.manifest.cut
   }
-  if (result === false) s.restsUntil = now + Math.min(s.paces.retry * 2 ** s.failures++, restOf(s, task))
-  else if (task.type !== 'build') s.failures = 0
+  if (result === false)
+    scheduler.restsUntil = now + Math.min(scheduler.paces.retry * 2 ** scheduler.failures++, restOf(scheduler, task))
+  else if (task.type !== 'build') scheduler.failures = 0
 }
 
 /** A build is costly. Other tasks are repeated often, because a view change may wait for them. */
@@ -139,31 +141,32 @@ export function isObsolete({ task }: Scheduler, { pending, bases }: Storage): bo
 }
 
 /** K3: a server switches only to what a majority has reported. It builds that itself if it can. */
-function catchUp(s: Scheduler, { storage, isBehind }: SchedulerInputs, own: number): CompactionTask {
-  const { staged } = s
+function catchUp(scheduler: Scheduler, { storage, isBehind }: SchedulerInputs, own: number): CompactionTask {
+  const { staged } = scheduler
   if (staged?.isFetched) return { type: 'switch', to: staged }
   const next = storage.bases.find(({ after }) => after === own)
-  if (isBehind || next === undefined || s.unbuilt === next.cut) return { type: 'fetch' }
+  if (isBehind || next === undefined || scheduler.unbuilt === next.cut) return { type: 'fetch' }
   if (staged?.manifest.cut !== next.cut) return { type: 'build', cut: next.cut, position: next.n }
   if (staged.sha256 === next.sha256) return { type: 'switch', to: staged }
   return { type: 'fetch', differs: { cut: next.cut, own: staged.sha256, agreed: next.sha256 } }
 }
 
-function keepUp(s: Scheduler, inputs: SchedulerInputs): CompactionTask | null {
+function keepUp(scheduler: Scheduler, inputs: SchedulerInputs): CompactionTask | null {
   const { storage, rank, ranks, time, canWrite } = inputs
   const { pending, receipts } = storage
   if (!canWrite) return null
   if (inputs.isUnclean) return { type: 'purge' }
-  const isWrong = (waiting: readonly number[]): boolean => waiting.some((one) => one === rank || !ranks.includes(one))
+  const isWrong = (waiting: readonly number[]): boolean =>
+    waiting.some((waitingRank) => waitingRank === rank || !ranks.includes(waitingRank))
   if (ranks.includes(rank) && receipts.some(({ waiting }) => isWrong(waiting))) {
     const body = { op: 'clean', cut: storage.bases.at(-1)!.cut, now: time, ranks: [...ranks] }
     return { type: 'event', body: inputs.level < LEVELS.safeDeletion ? body : { ...body, instances: inputs.instances } }
   }
-  const proposal = proposalOf(s, inputs)
-  const isReported = pending?.built.some((one) => one.rank === rank)
-  const vote = pending === null || isReported ? null : voteOn(s, pending, inputs)
+  const proposal = proposalOf(scheduler, inputs)
+  const isReported = pending?.built.some((report) => report.rank === rank)
+  const vote = pending === null || isReported ? null : voteOn(scheduler, pending, inputs)
   // A build that fails again and again must not keep this server from replacing its compaction.
-  if (vote !== null && (proposal === null || s.unbuilt !== pending?.cut)) return vote
+  if (vote !== null && (proposal === null || scheduler.unbuilt !== pending?.cut)) return vote
   return proposal && { type: 'event', body: { op: 'cut', ...proposal } }
 }
 
@@ -195,46 +198,47 @@ function voteOn(
 }
 
 /** Any server may propose. The lowest rank goes first, and after a compaction that was not agreed, the next one. */
-function proposalOf(s: Scheduler, inputs: SchedulerInputs): Proposal | null {
+function proposalOf(scheduler: Scheduler, inputs: SchedulerInputs): Proposal | null {
   const { storage, now, rank, ranks, live, snapshot, isFull } = inputs
-  passBarrier(s, inputs)
-  const cause = causeOfCompaction(s, inputs)
+  passBarrier(scheduler, inputs)
+  const cause = causeOfCompaction(scheduler, inputs)
   if (cause === null || !ranks.includes(rank)) {
-    s.dueAt = null
+    scheduler.dueAt = null
     return null
   }
-  s.dueAt ??= now
+  scheduler.dueAt ??= now
   const misses = storage.misses + Number(storage.pending !== null)
   const order = [...new Set([...live, rank])].sort((a, b) => a - b)
   const place = (order.indexOf(rank) + order.length - (misses % order.length)) % order.length
-  const elapsed = readStopwatch(s.stopwatch, now)
+  const elapsed = readStopwatch(scheduler.stopwatch, now)
   // A server that has started since the last compaction has measured less time than the others, so they go first.
-  const isLast = cause === 'age' && elapsed.seen < s.paces.calendar - s.paces.turn
-  if (now - s.dueAt < (place + (isLast ? order.length : 0)) * s.paces.turn) return null
-  s.stopwatch.proposed = { cut: storage.cuts + 1, time: inputs.time, at: now }
+  const isLast = cause === 'age' && elapsed.seen < scheduler.paces.calendar - scheduler.paces.turn
+  if (now - scheduler.dueAt < (place + (isLast ? order.length : 0)) * scheduler.paces.turn) return null
+  scheduler.stopwatch.proposed = { cut: storage.cuts + 1, time: inputs.time, at: now }
   return {
     cut: storage.cuts + 1,
     after: snapshot?.manifest.cut ?? 0,
     now: inputs.time,
     ranks: [...ranks],
-    known: s.known,
-    // The others may have less room than this server.
+    known: scheduler.known,
+    // The others may have less free space than this server.
     room: Math.floor(inputs.free / 3 / 2 ** Math.min(misses, 4)),
-    piece: s.paces.piece,
+    piece: scheduler.paces.piece,
     eager: isFull || storage.ruledAt > (snapshot?.manifest.position ?? 0) || snapshot?.manifest.next === 'more',
     ...(inputs.level >= LEVELS.safeDeletion && { elapsed }),
   }
 }
 
 /** K8: a server that is unaware of an erasure may accept its subject's writes. They must precede the compaction. */
-function passBarrier(s: Scheduler, { storage, position, track }: SchedulerInputs): void {
+function passBarrier(scheduler: Scheduler, { storage, position, track }: SchedulerInputs): void {
   // K13: the erasures of a compaction end together. So those of users do not join others that need several compactions.
   const isUnderWay = storage.open.some(({ upTo }) => upTo > 0)
-  const isNext = ({ n, upTo, byUser }: Erasure): boolean => upTo === 0 && n > s.known && !(byUser && isUnderWay)
+  const isNext = ({ n, upTo, byUser }: Erasure): boolean => upTo === 0 && n > scheduler.known && !(byUser && isUnderWay)
   // K23: the messages for a channel that has ended must precede the compaction too.
-  const hasNewEnds = !isUnderWay && (storage.policies.ended?.n ?? 0) > s.known
-  if (s.barrier === null && (hasNewEnds || storage.open.some(isNext))) s.barrier = { position, isPassed: track() }
-  if (s.barrier === null || !s.barrier.isPassed()) return
-  s.known = s.barrier.position
-  s.barrier = null
+  const hasNewEnds = !isUnderWay && (storage.policies.ended?.n ?? 0) > scheduler.known
+  if (scheduler.barrier === null && (hasNewEnds || storage.open.some(isNext)))
+    scheduler.barrier = { position, isPassed: track() }
+  if (scheduler.barrier === null || !scheduler.barrier.isPassed()) return
+  scheduler.known = scheduler.barrier.position
+  scheduler.barrier = null
 }

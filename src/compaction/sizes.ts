@@ -58,16 +58,18 @@ export function findOverflows(
   for (const [name, channel] of channels) {
     const { size, runs } = channel
     const tolerated = eager ? 0 : TOLERANCE * size
-    const [least, most] = [overflowAt(runs, 'first', size), overflowAt(runs, 'last', size)]
+    const earliest = overflowAt(runs, 'first', size)
+    const latest = overflowAt(runs, 'last', size)
     const loaded = holds.loaded.get(name) ?? Infinity
     const ofJobs = runs.filter(({ log }) => log === catalog.jobs.log)
-    const mayGo = ({ log, first }: Run): boolean => first <= most && (log === catalog.jobs.log || first <= loaded)
+    const mayGo = ({ log, first }: Run): boolean => first <= latest && (log === catalog.jobs.log || first <= loaded)
     // Where the messages are nearly all, `Expiry` meets the size without a second reading.
     if (sumOf(runs) <= size + tolerated || 2 * sumOf(ofJobs) <= tolerated || !runs.some(mayGo)) {
       channels.delete(name)
       continue
     }
-    const isInDoubt = ({ source, first, last }: Run): boolean => source !== undefined && last > least && first <= most
+    const isInDoubt = ({ source, first, last }: Run): boolean =>
+      source !== undefined && last > earliest && first <= latest
     for (const { source } of runs.filter(isInDoubt)) toRead.get(source!)!.add(name)
     channel.runs = runs.filter((run) => !isInDoubt(run))
   }
@@ -76,7 +78,8 @@ export function findOverflows(
     if (names.size === 0) continue
     const open = new Map<string, Run>()
     read(names, (name, n, bytes) => {
-      const [{ size, runs }, run] = [channels.get(name)!, open.get(name)]
+      const { size, runs } = channels.get(name)!
+      const run = open.get(name)
       if (run !== undefined && run.bytes + bytes <= GRAIN * size) {
         run.last = n
         run.bytes += bytes

@@ -16,7 +16,8 @@ export const createStopwatch = (): Stopwatch => ({ since: 0, seenAt: 0, ranFrom:
 export function followCalendar(watch: Stopwatch, { calendar, bases, agedAt }: Storage, now: number): void {
   const since = calendar.at(-1)?.[0] ?? 0
   if (since === watch.since) return
-  const [{ proposed }, snapshot] = [watch, bases.at(-1)]
+  const { proposed } = watch
+  const snapshot = bases.at(-1)
   const isOwn = proposed !== null && snapshot?.n === since && snapshot.cut === proposed.cut && agedAt === proposed.time
   Object.assign(watch, { since, seenAt: now, ranFrom: isOwn ? proposed.at : now })
 }

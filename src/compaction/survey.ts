@@ -1,4 +1,7 @@
-/** Says what the files hold, and what a compaction would remove. It folds nothing and writes nothing. */
+/**
+ * Says what a server's log files contain, and what a compaction would remove from them. It judges the lines as a build
+ * does, but applies no event and writes nothing.
+ */
 import type { FileAccess } from './file-access.ts'
 import { type FilterOptions, LineFilter } from './filter.ts'
 import type { ChannelSummary } from './manifest.ts'

@@ -1,9 +1,12 @@
-/** Adds up the lines of a part. */
+/**
+ * Adds up the lines of a segment or live file by their verdicts: for each channel those that stay, and in total those
+ * that are pinned, expired or erased. The sums become the file's summary in the manifest.
+ */
 import type { Erasure } from '../protocol/storage.ts'
 import type { Line } from './file-access.ts'
 import { type ChannelSummary, joinSummaries, type LogPart } from './manifest.ts'
 
-/** `held` has expired, but an open job needs it. */
+/** `held` is a pinned line: it has expired, but an open job needs it. */
 export type Verdict = 'stays' | 'held' | 'expired' | Erasure
 
 export class Tally {

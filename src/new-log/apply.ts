@@ -12,8 +12,8 @@ import { privateFolder } from '../platform/disk/private-folder.ts'
 import { atLevel } from '../protocol/writes.ts'
 import { saveState, stateFile } from '../ref/state-file.ts'
 import { showSaved } from '../server/log-engine/directory.ts'
-import { FOLLOWER_FILE, followerPath, planPath, SAVED_FILE } from '../store/directory/format.ts'
-import { pledgeOf, putMarker } from '../store/directory/marker.ts'
+import { BUILTIN_CHECKPOINT_FILE, LOG_CHECKPOINT_FILE, logCheckpointPath, planPath } from '../store/directory/format.ts'
+import { putMarker, requiredLevelOf } from '../store/directory/marker.ts'
 import { checkFiles, closeFiles } from '../store/files/check.ts'
 import { publicPath } from '../store/files/files.ts'
 import { giveSnapshot, openArchive } from './give-snapshot.ts'
@@ -30,7 +30,7 @@ const OF_BUILTIN = /^(?:journal-\d+\.(?:wal|free)|(?:journal\.free|server\.json|
  */
 export async function applyPlan(dataDir: string, plan: Plan, first: Entry, writes: readonly string[]): Promise<void> {
   await savePlan(dataDir, plan)
-  const level = Math.max(...plan.servers.map(({ rank }) => pledgeOf(join(dataDir, `server-${rank}`))))
+  const level = Math.max(...plan.servers.map(({ rank }) => requiredLevelOf(join(dataDir, `server-${rank}`))))
   const checkpoint = checkpointAt(plan, first, atLevel(writes, level))
   const files = Object.fromEntries(Object.entries(plan.files).map(([log, { bytes, sums }]) => [log, { bytes, sums }]))
   const { base } = plan
@@ -41,12 +41,15 @@ export async function applyPlan(dataDir: string, plan: Plan, first: Entry, write
     for (const [log, file] of Object.entries(plan.files))
       await completeFile(publicPath(directory, log), has[log] ?? 0, publicPath(donor, log), file)
     await syncPath(directory)
-    const { whole, damaged } = await checkFiles(directory, files, Number.POSITIVE_INFINITY)
+    const { intact: whole, damaged } = await checkFiles(directory, files, Number.POSITIVE_INFINITY)
     await closeFiles(whole)
     if (damaged.length > 0)
       throw new StartError(`in ${directory}, ${damaged[0]!.text}. Put the file back, and run the command again`)
-    await replaceFile(followerPath(directory), showSaved({ checkpoint, ...(base && { base }), files, stopped: true }))
-    putMarker(directory, FOLLOWER_FILE, level)
+    await replaceFile(
+      logCheckpointPath(directory),
+      showSaved({ checkpoint, ...(base && { base }), files, stopped: true }),
+    )
+    putMarker(directory, LOG_CHECKPOINT_FILE, level)
     await removeBuiltin(directory)
   }
   const { ranks, names, withDisks } = plan.ref
@@ -94,6 +97,6 @@ async function completeFile(path: string, has: number, donor: string, file: Plan
 async function removeBuiltin(directory: string): Promise<void> {
   const inside = privateFolder(directory)
   for (const name of await readdir(inside)) if (OF_BUILTIN.test(name)) await rm(join(inside, name))
-  await rm(join(directory, SAVED_FILE), { force: true })
+  await rm(join(directory, BUILTIN_CHECKPOINT_FILE), { force: true })
   for (const folder of [inside, directory]) await syncPath(folder)
 }

@@ -73,7 +73,7 @@ export async function decidePlan({ dataDir, app, replicas, isLost }: DecideOptio
   const { ranks, names } = ref
   const start = { cluster, position, digest, clock, joins }
   const known = { ranks, names, withDisks: ranks.filter((rank) => withDisks.has(rank)) }
-  const { base } = donor.archive
+  const { snapshotId: base } = donor.archive
   return { plan: { start, donor: donor.rank, ...(base && { base }), files, servers, ref: known }, oldLog }
 }
 

@@ -6,7 +6,7 @@ import { syncPath } from '../platform/disk/atomic.ts'
 import { DamageError } from '../platform/disk/damage.ts'
 import { privateFolder } from '../platform/disk/private-folder.ts'
 import { Archive, type SnapshotId } from '../store/archive/archive.ts'
-import { archiveFolder, archivePath, clearStaging, uncleanPath } from '../store/archive/paths.ts'
+import { archiveFolder, archivePath, clearStaging, purgeMarkerPath } from '../store/archive/paths.ts'
 import { stateCachePath } from '../store/directory/state-cache-file.ts'
 import { publicPath } from '../store/files/files.ts'
 import { indexPath } from '../store/files/index/file-index.ts'
@@ -35,9 +35,9 @@ export async function giveSnapshot(directory: string, donor: Archive, moved: rea
   await clearStaging(directory)
   const outdated = moved.flatMap((log) => [publicPath(directory, log), indexPath(directory, log)])
   for (const path of [...outdated, stateCachePath(directory)]) await rm(path, { force: true })
-  if (erasedAt > 0) await writeFile(uncleanPath(directory), '')
+  if (erasedAt > 0) await writeFile(purgeMarkerPath(directory), '')
   await mkdir(archiveFolder(directory), { recursive: true })
-  for (const name of [...donor.stated.keys(), manifestName(cut)])
+  for (const name of [...donor.checksums.keys(), manifestName(cut)])
     await copy(donor.readable(name)!, archivePath(directory, name)).catch(ifChanged(donor.directory))
   for (const folder of [archiveFolder(directory), privateFolder(directory)]) await syncPath(folder)
 }

@@ -11,16 +11,16 @@ import { KEEP_IT } from '../protocol/advice.ts'
 import type { Cluster, Rank } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { readSavedFile, type Saved } from '../server/log-engine/directory.ts'
-import { Archive, shownName } from '../store/archive/archive.ts'
+import { Archive, displayName } from '../store/archive/archive.ts'
 import { archivePath } from '../store/archive/paths.ts'
 import { placeLiveFiles } from '../store/archive/switch.ts'
-import { FOLLOWER_FILE, followerPath, SAVED_FILE } from '../store/directory/format.ts'
+import { BUILTIN_CHECKPOINT_FILE, LOG_CHECKPOINT_FILE, logCheckpointPath } from '../store/directory/format.ts'
 import { hasCheckpoint } from '../store/directory/layout.ts'
 import { finishSwitch, loadDirectory } from '../store/directory/load.ts'
 import { hasMarker } from '../store/directory/marker.ts'
-import { type CheckedFile, checkFiles, closeFiles, isWhole } from '../store/files/check.ts'
-import { serversIn } from '../store/files/folder.ts'
+import { type CheckedFile, checkFiles, closeFiles, matchesChecksums } from '../store/files/check.ts'
 import { readRange } from '../store/files/lines.ts'
+import { serversIn } from '../store/files/server-folders.ts'
 
 export type SurveyedFile = {
   /** The checksums of the part that belongs to the directory's position. */
@@ -47,7 +47,7 @@ export type BuiltinDisk = Common & { engine: 'built-in'; recovery: Recovery }
 export type LogDisk = Common & { engine: 'log'; saved: Saved }
 export type Disk = BuiltinDisk | LogDisk
 
-export const cutOf = ({ archive }: Disk): number => archive.base?.cut ?? 0
+export const cutOf = ({ archive }: Disk): number => archive.snapshotId?.cut ?? 0
 
 /** Whether two directories' live files of a log begin with the same line. */
 export const beginAlike = (one: Disk, other: Disk, log: string): boolean =>
@@ -62,13 +62,15 @@ export async function surveyDisks(dataDir: string, app: Application): Promise<Di
   for (const name of await serversIn(dataDir)) {
     const directory = join(dataDir, name)
     const place = { rank: Number(name.slice('server-'.length)) as Rank, name, directory }
-    const engines = ([SAVED_FILE, FOLLOWER_FILE] as const).filter((file) => hasCheckpoint(directory, file))
+    const engines = ([BUILTIN_CHECKPOINT_FILE, LOG_CHECKPOINT_FILE] as const).filter((file) =>
+      hasCheckpoint(directory, file),
+    )
     const [file] = engines
     if (engines.length > 1) throw damaged(name, ['it has the checkpoints of both engines'])
     if (file === undefined) await requireEmpty(place)
     else if (!hasMarker(directory, file))
       throw new StartError(`${name} has an older format, or its ${file} was changed; start and stop its server once`)
-    else disks.push(await (file === SAVED_FILE ? surveyBuiltin(place, app) : surveyLog(place)))
+    else disks.push(await (file === BUILTIN_CHECKPOINT_FILE ? surveyBuiltin(place, app) : surveyLog(place)))
   }
   return disks
 }
@@ -81,15 +83,15 @@ const damaged = (name: string, texts: readonly string[]): StartError =>
   )
 
 async function requireEmpty({ name, directory }: ServerFolder): Promise<void> {
-  const { whole } = await checkFiles(directory, {}, 0)
+  const { intact: whole } = await checkFiles(directory, {}, 0)
   await closeFiles(whole)
   if (whole.size > 0) throw damaged(name, ['it has public files, but no checkpoint'])
 }
 
 async function requireWhole({ name, directory }: ServerFolder, archive: Archive): Promise<void> {
-  for (const [file, stated] of archive.stated)
-    if (!(await isWhole(archivePath(directory, file), stated)))
-      throw damaged(name, [`${shownName(file)} differs from what was written`])
+  for (const [file, stated] of archive.checksums)
+    if (!(await matchesChecksums(archivePath(directory, file), stated)))
+      throw damaged(name, [`${displayName(file)} differs from what was written`])
 }
 
 async function surveyBuiltin(place: ServerFolder, app: Application): Promise<BuiltinDisk> {
@@ -108,8 +110,8 @@ async function surveyBuiltin(place: ServerFolder, app: Application): Promise<Bui
 
 async function surveyLog(place: ServerFolder): Promise<LogDisk> {
   const { name, directory } = place
-  const saved = await readSavedFile(followerPath(directory))
-  if (saved === null) throw damaged(name, [`private/${FOLLOWER_FILE} is missing`])
+  const saved = await readSavedFile(logCheckpointPath(directory))
+  if (saved === null) throw damaged(name, [`private/${LOG_CHECKPOINT_FILE} is missing`])
   await placeLiveFiles(directory, saved.base)
   const archive = await Archive.open(directory, saved.base).catch((error: Error) => {
     throw error instanceof DamageError ? damaged(name, [error.message]) : error
@@ -120,9 +122,9 @@ async function surveyLog(place: ServerFolder): Promise<LogDisk> {
     const texts = checked.damaged.map(({ text }) => text)
     if (texts.length > 0) throw damaged(name, texts)
     const { cluster, position } = saved.checkpoint
-    return { ...place, engine: 'log', cluster, position, archive, files: await surveyFiles(checked.whole), saved }
+    return { ...place, engine: 'log', cluster, position, archive, files: await surveyFiles(checked.intact), saved }
   } finally {
-    await closeFiles(checked.whole)
+    await closeFiles(checked.intact)
   }
 }
 

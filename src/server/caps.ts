@@ -6,7 +6,7 @@ import { KEY_LIMITS } from '../protocol/rights.ts'
 import { STATE_CAPS } from '../services/caps.ts'
 import type { State } from '../services/index.ts'
 import type { Archive } from '../store/archive/archive.ts'
-import { MANIFEST_BYTES } from '../store/archive/fetch.ts'
+import { MAX_MANIFEST_BYTES } from '../store/archive/fetch.ts'
 import type { ServerContext } from './context.ts'
 import type { Engine } from './engine.ts'
 
@@ -31,8 +31,8 @@ export const SERVER_CAPS: readonly Cap<Source>[] = [
   {
     name: 'manifest_bytes',
     what: "bytes of the archive's manifest",
-    used: ({ archive }) => (archive.base && archive.readable(manifestName(archive.base.cut))?.length) ?? 0,
-    limit: () => MANIFEST_BYTES,
+    used: ({ archive }) => (archive.snapshotId && archive.readable(manifestName(archive.snapshotId.cut))?.length) ?? 0,
+    limit: () => MAX_MANIFEST_BYTES,
     remedy: 'limit the largest channels of compasso storage with compasso keep',
   },
   {

@@ -26,9 +26,9 @@ import type { Endpoint, Instance } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { createApplication, withInternal } from '../services/index.ts'
 import { outsiderRights } from '../services/outsiders.ts'
-import { createChanges } from '../store/directory/changes.ts'
+import { createDamageTracker } from '../store/directory/damage-tracker.ts'
 import { applyDataMode } from '../store/directory/data-mode.ts'
-import { FOLLOWER_FILE, planPath, SAVED_FILE } from '../store/directory/format.ts'
+import { BUILTIN_CHECKPOINT_FILE, LOG_CHECKPOINT_FILE, planPath } from '../store/directory/format.ts'
 import { type Guard, guardFiles } from '../store/directory/guard.ts'
 import { hasCheckpoint } from '../store/directory/layout.ts'
 import type { StoreOptions } from '../store/directory/store.ts'
@@ -168,7 +168,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   let tools: Tools = mending.tools
   measure(() => serverReadings(tools, app.logs))
   const readable = (log: string) => tools.readable(log)
-  const changes = createChanges(logger)
+  const changes = createDamageTracker(logger)
   let guard: Guard | null = null
   const files = {
     file: createFileService(readable, warn),
@@ -292,11 +292,11 @@ async function startEngine(context: ServerContext, parts: ServerParts): Promise<
     throw new StartError(
       `the move of ${dataDir} to a new log is not finished; stop the cluster and run compasso new-log`,
     )
-  if (logAddress === null && hasCheckpoint(directory, FOLLOWER_FILE))
+  if (logAddress === null && hasCheckpoint(directory, LOG_CHECKPOINT_FILE))
     throw new StartError(
       `${directory} was written with LOG_URL; a cluster cannot return to the built-in engine, so set it`,
     )
-  if (logAddress !== null && hasCheckpoint(directory, SAVED_FILE))
+  if (logAddress !== null && hasCheckpoint(directory, BUILTIN_CHECKPOINT_FILE))
     throw new StartError(`${directory} was written without LOG_URL; ${engineAdvice(parts.config)}`)
   if (logAddress === null) return startBuiltinEngine(context, parts)
   // The log engine and its AMQP library are loaded only if they are used.

@@ -18,7 +18,7 @@ import { LEVELS, NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import { loadState, saveState } from '../../src/ref/state-file.ts'
 import { loadSaved, readSaved } from '../../src/server/log-engine/directory.ts'
 import { FORMAT } from '../../src/store/directory/format.ts'
-import { pledgeOf } from '../../src/store/directory/marker.ts'
+import { requiredLevelOf } from '../../src/store/directory/marker.ts'
 import { loadWindow } from '../../src/store/directory/window.ts'
 import { filesOf } from '../support/files.ts'
 import { ETCD_FOLDER, KEY_FILE, oldData, unpackData } from '../support/fixtures/old-data.ts'
@@ -81,7 +81,7 @@ for (const [name, folder] of fixtures)
       const lines = Buffer.concat(Object.values(opened)).toString().split('\n').slice(0, -1)
       const later = lines.filter((line) => JSON.parse(line).n > archive.position)
       assert.equal(position, archive.position + later.length, 'each position after the base has its line')
-      for (const [file, { bytes }] of archive.stated)
+      for (const [file, { bytes }] of archive.checksums)
         assert.equal((await archive.readable(file)!.read(0, bytes)).length, bytes, file)
       assert.ok(position >= checkpoint.position)
       if (name.endsWith('-killed')) assert.ok(position > checkpoint.position, 'the journal adds events')
@@ -95,7 +95,7 @@ test('every format of server.json has a fixture', () => {
 })
 
 test('every released level of rules has a whole directory', () => {
-  const levels = [...fixtures.values()].map((folder) => pledgeOf(join(folder, 'server-1')))
+  const levels = [...fixtures.values()].map((folder) => requiredLevelOf(join(folder, 'server-1')))
   for (const level of Object.values(LEVELS).filter((one) => one <= NEWEST_RELEASE.level!))
     assert.ok(levels.includes(level), `level ${level} has no fixture`)
   assert.ok(filesNamed('_rules.jsonl').length > 0, 'no fixture has a level that rose')

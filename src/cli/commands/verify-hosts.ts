@@ -7,7 +7,7 @@ import { compareChecksums } from '../../platform/net/comparison.ts'
 import type { Difference } from '../../protocol/console/live.ts'
 import { isStarting } from '../../protocol/status.ts'
 import { createApplication, NO_HOST, withInternal } from '../../services/index.ts'
-import { readFolders } from '../../store/files/folder.ts'
+import { readFolders } from '../../store/files/server-folders.ts'
 import { type Row, readStatus } from '../cluster/status.ts'
 import { showBytes } from './storage/amounts.ts'
 

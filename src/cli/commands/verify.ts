@@ -5,9 +5,9 @@ import { ARCHIVE } from '../../compaction/manifest.ts'
 import { type Config, loadConfig } from '../../platform/config/config.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
 import { type ChangedFile, fileOf, findChangedFiles } from '../../store/directory/audit.ts'
-import { wayOut } from '../../store/directory/changes.ts'
+import { recoveryAdvice } from '../../store/directory/damage-tracker.ts'
 import { compareServers, type FileReport, type LogReport } from '../../store/files/compare.ts'
-import { serversIn } from '../../store/files/folder.ts'
+import { serversIn } from '../../store/files/server-folders.ts'
 import { EXIT } from '../failure.ts'
 import { print, printJson, printTable } from '../terminal/output.ts'
 import { describeGap, GAP_ADVICE, isBeingWritten } from './logs/gap.ts'
@@ -97,7 +97,7 @@ function advice(changed: readonly ChangedFile[], isOtherwiseWrong: boolean): str
   if (lines.length > 0 || (isOtherwiseWrong && lost.size === 0))
     lines.push('a server repairs its files within seconds, or when it starts; then verify again')
   for (const one of changed) if (one.isStray) lines.push(`STRAY: ${pathOf(one)} is not in the manifest; move it away`)
-  return [...lines, ...[...lost].map((file) => `CHANGED: no server has a good copy of ${file}: ${wayOut()}`)]
+  return [...lines, ...[...lost].map((file) => `CHANGED: no server has a good copy of ${file}: ${recoveryAdvice()}`)]
 }
 
 async function findFlaw(dataDir: string): Promise<Flaw | null> {

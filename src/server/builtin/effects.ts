@@ -74,14 +74,14 @@ export function createEffects(
           if (effect.switches || effect.purges) options.onSwitched()
         })
       case 'rebase':
-        return store.rebase(replica.cluster, (base) => {
+        return store.installSnapshot(replica.cluster, (base) => {
           post({ type: 'rebased', snapshot: base })
           options.onSwitched()
         })
       case 'captured':
         return options.onCaptured(effect.captured)
       case 'requireLevel':
-        return store.pledge(effect.level)
+        return store.requireLevel(effect.level)
       case 'reply':
         return outcomes.reply(effect, replica.position)
       case 'notify':

@@ -38,7 +38,7 @@ export function createOpenDirectory(
     },
     switchTo: (position) => ask({ type: 'switch', position }),
     purge: () => ask({ type: 'purge' }),
-    saveRoom: (isOn) => store.saveRoom(isOn),
+    saveRoom: (isOn) => store.saveSpace(isOn),
   }
   return { opened, onDone: () => onDone() }
 }

@@ -74,7 +74,7 @@ export async function watchDisks(context: ServerContext, host: DiskHost): Promis
   }
   const isCompacting = (): boolean => {
     const { state, snapshots } = opened()!
-    const [{ pending, bases }, { base, isSwitching }] = [state.storage, snapshots.archive]
+    const [{ pending, bases }, { snapshotId: base, isSwitching }] = [state.storage, snapshots.archive]
     return pending !== null || isSwitching || (bases.at(-1)?.cut ?? 0) > (base?.cut ?? 0)
   }
   /** A server that is starting says nothing, so its last note stands. */

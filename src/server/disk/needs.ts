@@ -31,7 +31,7 @@ export function needsOf(state: State, position: number, stateFileBytes: number):
  * @throws if a live file is damaged, or a switch replaces it meanwhile
  */
 export async function roomForSwitch({ pending, bases }: Storage, snapshots: SnapshotStore): Promise<number> {
-  const own = snapshots.archive.base?.cut ?? 0
+  const own = snapshots.archive.snapshotId?.cut ?? 0
   const next = bases.find(({ cut }) => cut > own) ?? pending
   return next === null ? 0 : 2 * (await snapshots.bytesAfter(next.n))
 }

@@ -4,9 +4,14 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { retryWhenFull } from '../../platform/disk/atomic.ts'
 import type { SnapshotId } from '../../store/archive/archive.ts'
 import { placeLiveFiles } from '../../store/archive/switch.ts'
-import { unlessListed } from '../../store/directory/checked.ts'
-import { type CheckedDirectory, checkDirectory, type LentFiles, lendFiles } from '../../store/directory/load.ts'
-import { isOutdated, repairDamage } from '../../store/directory/mend.ts'
+import { bytesToCheckUnlessListed } from '../../store/directory/checked.ts'
+import {
+  type CheckedDirectory,
+  checkDirectory,
+  type FileLookup,
+  openFilesForPeers,
+} from '../../store/directory/load.ts'
+import { isOutdated, repairDamage } from '../../store/directory/repair.ts'
 import type { StoreOptions } from '../../store/directory/store.ts'
 import { closeFiles, type DamagedFile } from '../../store/files/check.ts'
 import { publicPath } from '../../store/files/files.ts'
@@ -25,11 +30,11 @@ export async function completeDirectory(
   disk: StoreOptions,
   source: RepairSource,
   saved: Saved,
-  lend: (files: LentFiles | null) => void,
+  lend: (files: FileLookup | null) => void,
 ): Promise<CheckedDirectory | null> {
   const { directory, app, changes } = disk
   await retryWhenFull(() => placeLiveFiles(directory, saved.base), disk.onFull)
-  const quick = await checkDirectory(directory, app, saved, unlessListed(disk))
+  const quick = await checkDirectory(directory, app, saved, bytesToCheckUnlessListed(disk))
   if (quick.damages.length > 0) await closeFiles(quick.files)
   for (let isExtended = false; ; ) {
     const checked =
@@ -37,7 +42,7 @@ export async function completeDirectory(
     const { files, damages } = checked
     for (const log of files.keys()) changes.repaired(log)
     if (damages.length === 0) return checked
-    lend(await lendFiles(checked))
+    lend(await openFilesForPeers(checked))
     let canGoOn = true
     if (!isExtended && damages.every((damage) => damage.of === 'file')) {
       for (const file of damages) await retryWhenFull(() => extend(disk, source, file, saved.base), disk.onFull)

@@ -11,9 +11,9 @@ import { type Application, firstLine } from '../../protocol/service.ts'
 import { readServerStatus } from '../../protocol/status.ts'
 import { canFollow, describeWrites, levelIn } from '../../protocol/writes.ts'
 import type { SnapshotId } from '../../store/archive/archive.ts'
-import { fetchManifest, logsToMove } from '../../store/archive/fetch.ts'
+import { fetchManifest, logsNeedingNewFile } from '../../store/archive/fetch.ts'
 import { stagedLivePath } from '../../store/archive/paths.ts'
-import { FOLLOWER_FILE } from '../../store/directory/format.ts'
+import { LOG_CHECKPOINT_FILE } from '../../store/directory/format.ts'
 import { assemble, wantedFile } from '../../store/files/assemble.ts'
 import type { BlockSupply } from '../../store/files/source.ts'
 import type { ServerContext } from '../context.ts'
@@ -45,7 +45,7 @@ export type Copier = {
  */
 export async function findCheckpoint(copier: Copier): Promise<Saved | null> {
   for (; !copier.signal.aborted; await sleep(AGAIN_MS)) {
-    const { taken } = await askAround(copier, cutOf(copier.directory.snapshots.archive))
+    const { taken } = await askAround(copier, copier.directory.snapshots.archive.snapshotId?.cut ?? 0)
     if (taken !== null) return taken
     const { offset } = copier.own.ledger.last
     copier.context.warn(`waiting for a server whose checkpoint is beyond entry ${offset} of the log`)
@@ -108,7 +108,7 @@ async function prepare(copier: Copier, saved: Saved, connect: () => PeerLink): P
   const { context, directory, signal } = copier
   const { archive } = directory.snapshots
   const source = createRepairSource(context, copier.others)
-  const snapshot = cutOf(saved) > cutOf(archive) ? saved.base : undefined
+  const snapshot = cutOf(saved) > (archive.snapshotId?.cut ?? 0) ? saved.base : undefined
   try {
     const stored = snapshot && (await fetchManifest(snapshot, { source, signal }))
     source.close()
@@ -137,7 +137,7 @@ async function stage(
   if (fetched === null) return false
   await snapshots.prepare(snapshot, supply.signal)
   // The next compaction may replace these live files on the other servers, so they are complete before they count here.
-  for (const log of logsToMove(snapshots.archive, fetched.manifest, (name) => files.find(name))) {
+  for (const log of logsNeedingNewFile(snapshots.archive, fetched.manifest, (name) => files.find(name))) {
     const stated = saved.files[log]
     const path = stagedLivePath(snapshots.archive.directory, snapshot.cut, log)
     if (stated !== undefined && 'sums' in stated && !(await assemble(path, wantedFile(log, stated, []), supply)))
@@ -150,7 +150,7 @@ async function stage(
 async function askSaved(link: PeerLink): Promise<Saved | null> {
   let bytes = Buffer.alloc(0)
   for (let length = Number.MAX_SAFE_INTEGER; bytes.length < length; ) {
-    const chunk = await link.ask('file', { log: FOLLOWER_FILE, from: bytes.length, to: length }, ANSWER_MS)
+    const chunk = await link.ask('file', { log: LOG_CHECKPOINT_FILE, from: bytes.length, to: length }, ANSWER_MS)
     if (!(chunk?.bytes instanceof Uint8Array) || chunk.bytes.length === 0) return null
     bytes = Buffer.concat([bytes, chunk.bytes])
     length = Number(chunk.length)

@@ -14,8 +14,8 @@ import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, type Origin } from '../../protocol/replica.ts'
 import { levelIn } from '../../protocol/writes.ts'
 import type { SnapshotId } from '../../store/archive/archive.ts'
-import { FOLLOWER_FILE, followerPath, SNAPSHOT_ID } from '../../store/directory/format.ts'
-import { arrange, isFlat, type LayoutOptions } from '../../store/directory/layout.ts'
+import { LOG_CHECKPOINT_FILE, logCheckpointPath, SNAPSHOT_ID } from '../../store/directory/format.ts'
+import { arrangeLayout, isFlat, type LayoutOptions } from '../../store/directory/layout.ts'
 import { type CheckedDirectory, windowAt } from '../../store/directory/load.ts'
 import { putMarker } from '../../store/directory/marker.ts'
 import { SnapshotStore } from '../../store/directory/snapshot-store.ts'
@@ -70,7 +70,7 @@ export type Saved = {
   checkpoint: FollowerCheckpoint
   /** The compaction whose manifest says what is in `archive/`, and where the live files begin. */
   base?: SnapshotId | undefined
-  files: ReturnType<PublicFiles['mark']>['files']
+  files: ReturnType<PublicFiles['beginCheckpoint']>['files']
   /** The server has stopped cleanly, so the files have every write that it has ever acknowledged. */
   stopped?: boolean | undefined
 }
@@ -97,12 +97,12 @@ export async function loadSaved(disk: LayoutOptions): Promise<Saved | null> {
   const { directory } = disk
   try {
     // A flat directory that cannot be used is refused before anything in it moves.
-    if (await isFlat(directory, FOLLOWER_FILE)) await readSavedFile(join(directory, FOLLOWER_FILE))
-    await arrange(disk, FOLLOWER_FILE)
+    if (await isFlat(directory, LOG_CHECKPOINT_FILE)) await readSavedFile(join(directory, LOG_CHECKPOINT_FILE))
+    await arrangeLayout(disk, LOG_CHECKPOINT_FILE)
   } catch (error) {
     throw error instanceof StartError ? error : unusable((error as NodeJS.ErrnoException).path ?? directory, error)
   }
-  return readSavedFile(followerPath(directory))
+  return readSavedFile(logCheckpointPath(directory))
 }
 
 /** @returns null if the file is missing */
@@ -121,8 +121,8 @@ export async function readSavedFile(path: string): Promise<Saved | null> {
 export const save = ({ directory, onFull }: StoreOptions, saved: Saved): Promise<void> =>
   retryWhenFull(async () => {
     const { cluster, ledger } = saved.checkpoint
-    putMarker(directory, FOLLOWER_FILE, Math.max(firstLevelOf(cluster), levelIn(ledger.writes)))
-    await replaceFile(followerPath(directory), showSaved(saved))
+    putMarker(directory, LOG_CHECKPOINT_FILE, Math.max(firstLevelOf(cluster), levelIn(ledger.writes)))
+    await replaceFile(logCheckpointPath(directory), showSaved(saved))
   }, onFull)
 
 export type Directory = {
@@ -147,7 +147,7 @@ export type Directory = {
 }
 
 /** `log.json` as the service `file` gives it. */
-export const readableOf = (saved: Saved): Readable => inMemory(FOLLOWER_FILE, Buffer.from(showSaved(saved)))
+export const readableOf = (saved: Saved): Readable => inMemory(LOG_CHECKPOINT_FILE, Buffer.from(showSaved(saved)))
 
 /** Rebuilds the state at the checkpoint from files that match it, and opens them for writing. */
 export async function openDirectory(
@@ -158,7 +158,7 @@ export async function openDirectory(
   const { app, logger } = disk
   const files = new PublicFiles(disk, archive)
   const held = new Map<string, Buffer>()
-  for (const [log, { handle, bytes, sums, unread }] of checked) {
+  for (const [log, { handle, bytes, sums, uncheckedBytes: unread }] of checked) {
     const tail = await readRange(handle.fd, bytes, (await handle.stat()).size)
     const lines = wholeLines(log, tail)
     if (lines.length > 0) held.set(log, lines)
@@ -170,7 +170,7 @@ export async function openDirectory(
   }
   await closeFiles(checked)
   // Copied bytes may not be durable yet, and the follower is about to report this checkpoint as saved.
-  await files.mark().sync()
+  await files.beginCheckpoint().sync()
   await syncPath(disk.directory)
   const { position } = saved.checkpoint
   const window = await windowAt(files.readable(), position, stateFile)
@@ -180,7 +180,7 @@ export async function openDirectory(
 
   const savedOf = (checkpoint: FollowerCheckpoint, states: Saved['files']): Saved => ({
     checkpoint,
-    ...(archive.base && { base: archive.base }),
+    ...(archive.snapshotId && { base: archive.snapshotId }),
     files: states,
   })
   let last = savedOf(saved.checkpoint, saved.files)
@@ -207,7 +207,7 @@ export async function openDirectory(
       if (held < lines.length) files.append(log, lines.subarray(held))
     },
     checkpoint(checkpoint, stopped = false) {
-      const marked = files.mark()
+      const marked = files.beginCheckpoint()
       const next = savedOf(checkpoint, marked.files)
       const writeStateCache = stateCache.begin(checkpoint.position, marked.files)
       saving = saving.then(() => store(next, marked.sync, stopped)).then(writeStateCache)
@@ -216,17 +216,17 @@ export async function openDirectory(
     switch: (checkpoint) =>
       alone(() => {
         const now = checkpoint()
-        const commit = snapshots.enter()
-        const marked = files.mark()
+        const commit = snapshots.activate()
+        const marked = files.beginCheckpoint()
         return commit(() => store(savedOf(now, marked.files), marked.sync)).catch(disk.onFailure)
       }),
     adopt: (theirs) =>
       alone(() => {
-        if (cutOf(theirs) <= cutOf(archive)) return save(disk, theirs)
-        const commit = snapshots.enter()
+        if (cutOf(theirs) <= (archive.snapshotId?.cut ?? 0)) return save(disk, theirs)
+        const commit = snapshots.activate()
         return commit(() => save(disk, theirs))
       }),
-    readable: (log) => (log === FOLLOWER_FILE ? readableOf(last) : snapshots.readable(log)),
+    readable: (log) => (log === LOG_CHECKPOINT_FILE ? readableOf(last) : snapshots.readable(log)),
     async close() {
       await stateCache.close()
       snapshots.close()

@@ -7,7 +7,7 @@ import { quorumOf } from '../../core/ref/state.ts'
 import type { LogAddress } from '../../platform/config/log-url.ts'
 import { trace } from '../../platform/logger/trace.ts'
 import type { State } from '../../services/index.ts'
-import { FOLLOWER_FILE } from '../../store/directory/format.ts'
+import { LOG_CHECKPOINT_FILE } from '../../store/directory/format.ts'
 import { putMarker } from '../../store/directory/marker.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
@@ -91,7 +91,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
           .then(() => steps.post({ type: 'checkpointed', offset }), disk.onFailure)
       }
       case 'requireLevel':
-        return putMarker(disk.directory, FOLLOWER_FILE, effect.level)
+        return putMarker(disk.directory, LOG_CHECKPOINT_FILE, effect.level)
       case 'reply':
         return outcomes.reply(effect, effect.position)
       case 'notify':

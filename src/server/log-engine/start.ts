@@ -13,8 +13,8 @@ import { showDigest } from '../../protocol/hash.ts'
 import { type Cluster, NO_CLUSTER } from '../../protocol/replica.ts'
 import type { ServerState } from '../../protocol/status.ts'
 import type { State } from '../../services/index.ts'
-import { FOLLOWER_FILE } from '../../store/directory/format.ts'
-import type { LentFiles } from '../../store/directory/load.ts'
+import { LOG_CHECKPOINT_FILE } from '../../store/directory/format.ts'
+import type { FileLookup } from '../../store/directory/load.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
 import { createReadiness } from '../readiness.ts'
@@ -44,7 +44,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   /** Null while the directory is being loaded or copied. */
   let session: Session | null = null
   /** The blocks that other servers may read while this one completes its files. */
-  let lent: LentFiles | null = null
+  let lent: FileLookup | null = null
   /** The checkpoint that is being loaded, if it has a snapshot. It tells a new server to wait for this one. */
   let loading: Saved | null = before?.base === undefined ? null : before
   let diskState: DiskState = 'room'
@@ -203,7 +203,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     },
     roster: registration.roster,
     readable(fileName) {
-      if (fileName === FOLLOWER_FILE && loading !== null) return readableOf(loading)
+      if (fileName === LOG_CHECKPOINT_FILE && loading !== null) return readableOf(loading)
       return lent?.(fileName) ?? session?.readable(fileName) ?? null
     },
     visibleFiles: () => session?.visibleFiles() ?? null,

@@ -4,10 +4,10 @@
  */
 
 import { lastPosition, NEWLINE, positionAt } from '../../core/records/lines.ts'
+import { BufferPool } from '../../store/files/buffer-pool.ts'
 import { planRuns, readRun } from '../../store/files/by-position.ts'
 import { offsetAfter, type Readable } from '../../store/files/lines.ts'
 import { detached, offsetFrom, pickLines } from '../../store/files/pick.ts'
-import { Rooms } from '../../store/files/rooms.ts'
 
 /** Up to this distance, reading on is faster than searching, bytes. */
 const NEAR_BYTES = 512 * 1024
@@ -42,7 +42,7 @@ export function createLineReader(): LineReader {
   const rests = new WeakMap<object, Buffer>()
   /** Whether the rest of the last read has served a job. Then the next read goes on to the end of its stretch. */
   let isDense = false
-  const rooms = new Rooms()
+  const rooms = new BufferPool()
   const bytesFor = (positions: number): number => Math.ceil(1.25 * positions * density) + SPARE_BYTES
 
   /** A piece that begins at or before position `n`, and probably reaches to `last`. */

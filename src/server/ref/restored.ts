@@ -4,7 +4,7 @@ import { StartError, unusable } from '../../platform/base/start-error.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { syncPathSync } from '../../platform/disk/atomic.ts'
 import { KEEP_IT } from '../../protocol/advice.ts'
-import { followerPath, restoredPath, restoringPath, savedPath } from '../../store/directory/format.ts'
+import { checkpointPath, logCheckpointPath, restoredPath, restoringPath } from '../../store/directory/format.ts'
 
 /** @throws {StartError} if the data directory has a restore from which this server cannot start */
 export function checkRestored({ dataDir, logAddress }: Pick<Config, 'dataDir' | 'logAddress'>): void {
@@ -12,7 +12,7 @@ export function checkRestored({ dataDir, logAddress }: Pick<Config, 'dataDir' | 
     throw new StartError(
       `the restore into ${dataDir} is not finished; run compasso restore again, or delete ${restoringPath(dataDir)} to give it up`,
     )
-  const [ofOtherEngine, how] = logAddress === null ? [followerPath, 'with'] : [savedPath, 'without']
+  const [ofOtherEngine, how] = logAddress === null ? [logCheckpointPath, 'with'] : [checkpointPath, 'without']
   if (existsSync(ofOtherEngine(restoredPath(dataDir))))
     throw new StartError(
       `the backup was restored ${how} LOG_URL, so start ${how} it; or move ${restoredPath(dataDir)} away, and restore again. ${KEEP_IT}`,

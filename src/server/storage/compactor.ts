@@ -149,7 +149,7 @@ export function startCompactor(host: StorageHost): Compactor {
     isStuck() {
       if (kept === null || kept.scheduler.failures === 0) return false
       const { state, snapshots } = kept.opened
-      return (state.storage.bases.at(-1)?.cut ?? 0) > (snapshots.archive.base?.cut ?? 0)
+      return (state.storage.bases.at(-1)?.cut ?? 0) > (snapshots.archive.snapshotId?.cut ?? 0)
     },
     endTask: giveUp,
     stop() {

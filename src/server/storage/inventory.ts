@@ -107,7 +107,7 @@ async function takeInventory(host: StorageHost, after: number, given: readonly s
   const opened = requireOpen(host)
   const { snapshots, state } = opened
   const { cluster, position, digest } = host.engine.status()
-  const { base } = snapshots.archive
+  const { snapshotId: base } = snapshots.archive
   const lingering = state.storage.lingering.filter(({ cut }) => cut > (base?.cut ?? 0))
   return {
     cluster: cluster!,

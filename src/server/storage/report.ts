@@ -35,7 +35,7 @@ export const engineOf = ({ logAddress }: Config): EngineName =>
   logAddress === null ? 'builtin' : logAddress.kind === 'etcd' ? 'etcd' : 'rabbitmq'
 
 export function snapshotOf({ archive }: SnapshotStore): SnapshotReport | null {
-  const { base, position } = archive
+  const { snapshotId: base, position } = archive
   return base && { cut: base.cut, position, sha256: base.sha256 }
 }
 

@@ -26,8 +26,8 @@ export function watchJumps(host: StorageHost): (opened: OpenDirectory) => void {
   let cut: number | undefined
   let told: Jump['direction'] | undefined
   return (opened) => {
-    if (opened.snapshots.archive.base?.cut === cut) return
-    cut = opened.snapshots.archive.base?.cut
+    if (opened.snapshots.archive.snapshotId?.cut === cut) return
+    cut = opened.snapshots.archive.snapshotId?.cut
     const jump = jumpOf(host, opened)
     if (jump !== null && jump.direction !== told)
       host.context.logger.warn(`${describeJump(jump)}; if the clocks are right, run compasso keep --confirm-time`)

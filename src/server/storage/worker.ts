@@ -2,7 +2,7 @@
 
 import { parentPort } from 'node:worker_threads'
 import type { FileAccess } from '../../compaction/file-access.ts'
-import { showManifest } from '../../compaction/manifest.ts'
+import { encodeManifest } from '../../compaction/manifest.ts'
 import type { LocalSnapshot } from '../../compaction/scheduler.ts'
 import { survey } from '../../compaction/survey.ts'
 import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
@@ -45,7 +45,7 @@ async function runBuild({ plan, options }: BuildTask, pace: Pace, refused: Refus
   const all = { ...options, previous: plan.previous, windowPositions: WINDOW_POSITIONS }
   const app = { ...createApplication(), onRefusedLine: firstOfEachKind((line) => refused.push(line)) }
   const manifest = withFileAccess(plan, (access) => build(app, paced(access, pace), all))
-  return { manifest, sha256: sha256Of(showManifest(manifest)) }
+  return { manifest, sha256: sha256Of(encodeManifest(manifest)) }
 }
 
 const runSurvey = ({ plan, options, named }: SurveyTask, pace: Pace): SurveySummary =>

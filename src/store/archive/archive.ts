@@ -47,14 +47,14 @@ export function storedManifestOf({ cut, sha256 }: SnapshotId, bytes: Buffer): St
 }
 
 /** The name of a file of the archive in messages and in reports of damage. */
-export const shownName = (name: string): string => `${ARCHIVE}/${name}`
+export const displayName = (name: string): string => `${ARCHIVE}/${name}`
 
 /** The errors that a missing file, or a folder in its place, causes. */
 const MISSING_FILE_CODES = ['ENOENT', 'ENOTDIR', 'EISDIR']
 
 function asDamage(name: string, error: unknown): unknown {
   const isGone = MISSING_FILE_CODES.includes((error as NodeJS.ErrnoException).code ?? '')
-  return isGone ? new DamageError(`${shownName(name)} is missing`) : error
+  return isGone ? new DamageError(`${displayName(name)} is missing`) : error
 }
 
 export class Archive implements ArchivedSegments {
@@ -83,12 +83,12 @@ export class Archive implements ArchivedSegments {
     if (snapshot == null) return archive
     const name = manifestName(snapshot.cut)
     const path = archivePath(directory, name)
-    const bytes = await reading(shownName(name), () => readFile(path)).catch((error) => {
+    const bytes = await reading(displayName(name), () => readFile(path)).catch((error) => {
       throw asDamage(name, error)
     })
     try {
       const stored = storedManifestOf(snapshot, bytes)
-      if (stored === null) throw new DamageError(`${shownName(name)} differs from what was written (SHA-256)`)
+      if (stored === null) throw new DamageError(`${displayName(name)} differs from what was written (SHA-256)`)
       archive.adopt(stored)
     } catch (error) {
       throw error instanceof DamageError ? error : new StartError(`${path}: ${(error as Error).message}`)
@@ -101,7 +101,7 @@ export class Archive implements ArchivedSegments {
     return this.#storedManifest?.manifest ?? null
   }
 
-  get base(): SnapshotId | null {
+  get snapshotId(): SnapshotId | null {
     return this.#storedManifest && { cut: this.#storedManifest.cut, sha256: this.#storedManifest.sha256 }
   }
 
@@ -111,7 +111,7 @@ export class Archive implements ArchivedSegments {
   }
 
   /** Lengths and checksums of the state file and the segments, by name. */
-  get stated(): ReadonlyMap<string, Checksummed> {
+  get checksums(): ReadonlyMap<string, Checksummed> {
     return this.#checksums
   }
 
@@ -133,11 +133,11 @@ export class Archive implements ArchivedSegments {
     const checksums = this.#checksums.get(name)
     if (checksums !== undefined) return this.#checkedReader(name, checksums)
     if (this.#storedManifest === null || name !== manifestName(this.#storedManifest.cut)) return null
-    return inMemory(shownName(name), this.#storedManifest.bytes)
+    return inMemory(displayName(name), this.#storedManifest.bytes)
   }
 
   /** The bytes of the snapshot's state file; null without a snapshot. @throws {DamageError} */
-  async snapshot(): Promise<Buffer | null> {
+  async readStateFile(): Promise<Buffer | null> {
     const file = this.#storedManifest && this.readable(stateFileName(this.#storedManifest.cut))
     return file === null ? null : file.read(0, file.length)
   }
@@ -156,10 +156,10 @@ export class Archive implements ArchivedSegments {
       try {
         const sums = this.#decodedSums.get(name) ?? BlockSums.from(checksums)
         if (this.#checksums.has(name)) this.#decodedSums.set(name, sums)
-        handle = await reading(shownName(name), () => open(archivePath(this.directory, name)))
-        return await checkedFile(sums, shownName(name), handle.fd).read(start, end, buffer)
+        handle = await reading(displayName(name), () => open(archivePath(this.directory, name)))
+        return await checkedFile(sums, displayName(name), handle.fd).read(start, end, buffer)
       } catch (thrown) {
-        if (!this.#checksums.has(name)) throw new MovedError(`${shownName(name)} was replaced by a cut`)
+        if (!this.#checksums.has(name)) throw new MovedError(`${displayName(name)} was replaced by a cut`)
         const error = asDamage(name, thrown)
         if (error instanceof DamageError) this.suspects.add(name)
         throw error
@@ -167,6 +167,6 @@ export class Archive implements ArchivedSegments {
         await handle?.close()
       }
     }
-    return { log: shownName(name), length: checksums.bytes, read }
+    return { log: displayName(name), length: checksums.bytes, read }
   }
 }

@@ -13,10 +13,10 @@ import { NEWLINE } from '../../core/records/lines.ts'
 import type { Checksummed } from '../../core/records/sums.ts'
 import { replaceFile, syncPath } from '../../platform/disk/atomic.ts'
 import { assemble, wantedFile } from '../files/assemble.ts'
-import { isWhole } from '../files/check.ts'
+import { matchesChecksums } from '../files/check.ts'
 import { publicPath } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
-import { ask, type BlockSupply, CHUNK_BYTES, WRONG_ANSWERS } from '../files/source.ts'
+import { type BlockSupply, CHUNK_BYTES, MAX_WRONG_ANSWERS, requestBytes } from '../files/source.ts'
 import { type Archive, type SnapshotId, type StoredManifest, storedManifestOf } from './archive.ts'
 import { archivePath, clearStaging, LIVE_ENDING, stagedLivePath, stagingFolder, stagingFolders } from './paths.ts'
 
@@ -24,13 +24,13 @@ import { archivePath, clearStaging, LIVE_ENDING, stagedLivePath, stagingFolder, 
  * A manifest has 6 bytes for each 16 KiB of the archive, and about 50 for each channel in each segment. No build can
  * write one above this limit, because V8 has no longer strings. So whatever the servers have agreed on can be fetched.
  */
-export const MANIFEST_BYTES: number = 512 << 20
+export const MAX_MANIFEST_BYTES: number = 512 << 20
 
 /** Gives a live file at its current length; null if there is none. */
 export type LiveFiles = (log: string) => Pick<Readable, 'length'> | null
 
 /** The logs that need a new live file under the next manifest: it begins later, or this server lacks lines of it. */
-export const logsToMove = (archive: Archive, next: Manifest, live: LiveFiles): string[] =>
+export const logsNeedingNewFile = (archive: Archive, next: Manifest, live: LiveFiles): string[] =>
   Object.keys(next.files).filter((log) => {
     const { from, head } = archivedOf(next, log)
     return from !== archivedOf(archive.manifest, log).from || (live(log)?.length ?? 0) < head.bytes
@@ -51,19 +51,19 @@ export async function stagedManifest(directory: string, snapshot: SnapshotId): P
 /** @returns null if no server gives the manifest of this snapshot now */
 export async function fetchManifest(snapshot: SnapshotId, supply: BlockSupply): Promise<StoredManifest | null> {
   const name = manifestName(snapshot.cut)
-  for (let answers = 0; answers < WRONG_ANSWERS; answers++) {
+  for (let answers = 0; answers < MAX_WRONG_ANSWERS; answers++) {
     const chunks: Uint8Array[] = []
     // A manifest is one line.
     for (
       let offset = 0;
-      offset < MANIFEST_BYTES && chunks.at(-1)?.at(-1) !== NEWLINE;
+      offset < MAX_MANIFEST_BYTES && chunks.at(-1)?.at(-1) !== NEWLINE;
       offset += chunks.at(-1)!.length
     ) {
-      const received = await ask(supply, name, offset, offset + CHUNK_BYTES)
+      const received = await requestBytes(supply, name, offset, offset + CHUNK_BYTES)
       if (received === null) return null
       chunks.push(received)
     }
-    if (chunks.at(-1)?.at(-1) !== NEWLINE) throw new Error(`${name} has more than ${MANIFEST_BYTES} bytes`)
+    if (chunks.at(-1)?.at(-1) !== NEWLINE) throw new Error(`${name} has more than ${MAX_MANIFEST_BYTES} bytes`)
     const stored = storedManifestOf(snapshot, Buffer.concat(chunks))
     if (stored !== null) return stored
     supply.source.next(name)
@@ -88,8 +88,8 @@ export async function fetchSnapshot(
   const { manifest } = stored
   await mkdir(folder, { recursive: true })
   const earlierFolders = (await stagingFolders(directory)).filter((other) => other !== folder)
-  const wanted = [...filesOf(manifest)].filter(([name]) => !archive.stated.has(name))
-  const logsWithNewFile = logsToMove(archive, manifest, live)
+  const wanted = [...filesOf(manifest)].filter(([name]) => !archive.checksums.has(name))
+  const logsWithNewFile = logsNeedingNewFile(archive, manifest, live)
   const names = [
     ...wanted.flatMap(([name]) => [name, `${name}.part`]),
     ...logsWithNewFile.map((log) => log + LIVE_ENDING),
@@ -125,7 +125,7 @@ async function stageFile(
   const path = join(folder, name)
   // A switch that was prepared and given up has moved the file already. A build that was ended has not fsynced it.
   const existingPath = existsSync(path) ? path : archivePath(directory, name)
-  if (await isWhole(existingPath, checksums, supply.signal)) return syncPath(existingPath).then(() => true)
+  if (await matchesChecksums(existingPath, checksums, supply.signal)) return syncPath(existingPath).then(() => true)
   // A file that a build has staged may be a link to a live file, so it is never written to.
   const log = /^([a-z_]+)\./.exec(name)?.[1]
   const nearby = [existingPath, ...(log === undefined ? [] : [publicPath(directory, log)])]

@@ -26,7 +26,7 @@ import { BLOCK_BYTES, BlockSums, type Checksummed, type Sums, wrongBlocks } from
 import { syncPathSync } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
-import { shownName } from './archive.ts'
+import { displayName } from './archive.ts'
 import { stagingFolder } from './paths.ts'
 
 const COPY_BYTES = 1 << 20
@@ -87,7 +87,7 @@ class DiskAccess implements FileAccess {
     this.logs = Object.keys(plan.live).sort()
     for (const [log, checksums] of Object.entries(plan.live)) this.#checksums.set(`${log}.jsonl`, checksums)
     for (const [name, checksums] of plan.previous ? filesOf(plan.previous) : [])
-      this.#checksums.set(shownName(name), checksums)
+      this.#checksums.set(displayName(name), checksums)
   }
 
   read(path: string, from: number, to: number, isBorrowed = false): Uint8Array {

@@ -11,7 +11,7 @@ import type { ArchivedLog } from '../../compaction/manifest.ts'
 import { NEWLINE, offsetIn, positionAt } from '../../core/records/lines.ts'
 import { BLOCK_BYTES, BlockSums } from '../../core/records/sums.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
-import { isWhole } from '../files/check.ts'
+import { matchesChecksums } from '../files/check.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { offsetAfter, type Readable } from '../files/lines.ts'
 import { writeChunk } from '../files/source.ts'
@@ -48,7 +48,7 @@ export class LiveCopy {
    * @throws {DamageError} if the old file is damaged where it is needed, or lacks the head
    */
   async fill(path: string, archived: ArchivedLog, signal?: AbortSignal): Promise<void> {
-    const hasHead = await isWhole(path, archived.head, signal)
+    const hasHead = await matchesChecksums(path, archived.head, signal)
     signal?.throwIfAborted()
     const file = await open(path, constants.O_RDWR | constants.O_CREAT)
     try {
@@ -64,13 +64,13 @@ export class LiveCopy {
   }
 
   /** From now on, the server reads and writes the new file. This cannot fail on a full disk. */
-  enter(): void {
+  activate(): void {
     this.#files.follow(this.log, null)
     const pending = this.#waiting.map((lines, index) => ({
       lines,
       written: index === 0 ? this.#writtenBytesOfFirst : 0,
     }))
-    this.#files.move(this.log, this.#descriptor!, this.#sums, pending)
+    this.#files.switchFile(this.log, this.#descriptor!, this.#sums, pending)
     this.#descriptor = null
   }
 

@@ -21,7 +21,7 @@ export const stagedLivePath = (directory: string, compaction: number, log: strin
   join(stagingFolder(directory, compaction), log + LIVE_ENDING)
 
 /** While this file exists, private files such as the journal may contain erased lines, and must be purged of them. */
-export const uncleanPath = (directory: string): string => join(privateFolder(directory), 'unclean')
+export const purgeMarkerPath = (directory: string): string => join(privateFolder(directory), 'unclean')
 
 export async function stagingFolders(directory: string): Promise<string[]> {
   const privatePath = privateFolder(directory)

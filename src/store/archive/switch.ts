@@ -24,16 +24,16 @@ import { ifMissing } from '../../platform/disk/missing.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import { type PublicFiles, publicPath } from '../files/files.ts'
 import type { Archive, SnapshotId, StoredManifest } from './archive.ts'
-import { logsToMove, stagedManifest } from './fetch.ts'
+import { logsNeedingNewFile, stagedManifest } from './fetch.ts'
 import { LiveCopy } from './live-copy.ts'
 import {
   archiveFolder,
   archivePath,
   clearStaging,
   LIVE_ENDING,
+  purgeMarkerPath,
   stagedLivePath,
   stagingFolder,
-  uncleanPath,
 } from './paths.ts'
 
 export class Switch {
@@ -78,8 +78,8 @@ export class Switch {
    * Changes segments and live files in one tick (W4). The server must have all lines up to the compaction, or must not
    * append any of them later.
    */
-  enter(): void {
-    for (const copy of this.#liveCopies) copy.enter()
+  activate(): void {
+    for (const copy of this.#liveCopies) copy.activate()
     this.#archive.adopt(this.stored)
     this.#files.indexArchive()
     this.#archive.isSwitching = true
@@ -91,7 +91,7 @@ export class Switch {
     if (this.#completesErasure) await retryWhenFull(() => markPurgeDue(directory), onFull)
     await write()
     await retryWhenFull(() => placeLiveFiles(directory, this.stored), onFull)
-    this.#files.settle()
+    this.#files.completeSwitch()
     await tidyArchive(this.#archive)
     this.#archive.isSwitching = false
   }
@@ -106,7 +106,7 @@ export class Switch {
     const { cut: compaction, manifest } = this.stored
     const folder = stagingFolder(directory, compaction)
     await mkdir(folder, { recursive: true })
-    const logsWithNewFile = logsToMove(this.#archive, manifest, (log) => this.#files.find(log))
+    const logsWithNewFile = logsNeedingNewFile(this.#archive, manifest, (log) => this.#files.find(log))
     // The server may have caught up since a live file was downloaded. That file must go, or it would count (W2).
     for (const log of await stagedLogs(folder))
       if (!logsWithNewFile.includes(log)) await rm(stagedLivePath(directory, compaction, log))
@@ -126,7 +126,7 @@ async function moveIntoArchive(archive: Archive, { cut: compaction, manifest, by
   const lengths = [...filesOf(manifest)].map(([name, checksums]): [string, number] => [name, checksums.bytes])
   await mkdir(archiveFolder(directory), { recursive: true })
   for (const [name, length] of [...lengths, [manifestName(compaction), bytes.length] as const]) {
-    if (archive.stated.has(name)) continue
+    if (archive.checksums.has(name)) continue
     const from = join(stagingFolder(directory, compaction), name)
     const to = archivePath(directory, name)
     if (existsSync(from)) await rename(from, to)
@@ -138,7 +138,7 @@ async function moveIntoArchive(archive: Archive, { cut: compaction, manifest, by
 }
 
 async function markPurgeDue(directory: string): Promise<void> {
-  await (await open(uncleanPath(directory), 'w')).close()
+  await (await open(purgeMarkerPath(directory), 'w')).close()
   await syncPath(privateFolder(directory))
 }
 
@@ -169,7 +169,7 @@ export async function placeLiveFiles(directory: string, snapshot: SnapshotId | n
  * with names that no snapshot can have are left alone.
  */
 export async function tidyArchive(archive: Archive): Promise<void> {
-  const { directory, base: snapshot } = archive
+  const { directory, snapshotId: snapshot } = archive
   const folder = archiveFolder(directory)
   const names = await readdir(folder).catch(ifMissing(null))
   const obsoleteNames = (names ?? []).filter((name) => isArchiveName(name) && archive.readable(name) === null)
@@ -179,7 +179,7 @@ export async function tidyArchive(archive: Archive): Promise<void> {
     // A symbolic link is the operator's, and stays.
     if (names?.length === obsoleteNames.length && (await lstat(folder)).isDirectory()) await rmdir(folder)
   } else if (existsSync(stagingFolder(directory, snapshot.cut)))
-    for (const [name, { bytes }] of archive.stated) await truncateIfLonger(archivePath(directory, name), bytes)
+    for (const [name, { bytes }] of archive.checksums) await truncateIfLonger(archivePath(directory, name), bytes)
   await clearStaging(directory)
 }
 

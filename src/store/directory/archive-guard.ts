@@ -11,16 +11,16 @@ import { join } from 'node:path'
 import { manifestName } from '../../compaction/manifest.ts'
 import { syncPath } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
-import { type Archive, shownName } from '../archive/archive.ts'
+import { type Archive, displayName } from '../archive/archive.ts'
 import { archiveFolder, archivePath } from '../archive/paths.ts'
 import { assemble, wantedFile } from '../files/assemble.ts'
-import { readRest } from '../files/check.ts'
-import { readAt } from '../files/lines.ts'
+import { checkSlowly } from '../files/check.ts'
+import { readRangeOfPath } from '../files/lines.ts'
 import { MovedError } from '../files/moved.ts'
 import type { RepairSource } from '../files/source.ts'
 import { asideName, makeAside } from './aside.ts'
 import type { CheckedFiles } from './checked.ts'
-import { type MendOptions, mendedPath } from './mend.ts'
+import { type RepairOptions, repairCopyPath } from './repair.ts'
 import type { Scrub } from './scrub.ts'
 
 /** The metadata of this many files is checked in one round, which takes about a millisecond. */
@@ -28,7 +28,7 @@ const FILES_PER_ROUND = 200
 
 export type ArchiveGuard = {
   /** Checks the next files, or all. Resolves when the damage that was found is repaired, or cannot be repaired now. */
-  look(isAll?: boolean): Promise<void>
+  check(isAll?: boolean): Promise<void>
   /** Resolves when nothing is running. The signal must be aborted. */
   ended(): Promise<unknown>
 }
@@ -46,7 +46,7 @@ export type ArchiveWatch = {
 
 const fingerprintOf = (stats: Stats | undefined): string => (stats ? `${stats.ino} ${stats.size} ${stats.ctimeMs}` : '')
 
-export function guardArchive(options: MendOptions, archive: Archive, watch: ArchiveWatch): ArchiveGuard {
+export function guardArchive(options: RepairOptions, archive: Archive, watch: ArchiveWatch): ArchiveGuard {
   const { directory, logger, changes } = options
   const { signal, checked, scrub } = watch
   const fingerprints = new Map<string, string>()
@@ -72,7 +72,7 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
     if (damaged.has(name) || !isInSnapshot(name)) return
     damaged.set(name, text)
     checked.delete(name)
-    changes.found(shownName(name), text)
+    changes.found(displayName(name), text)
     logger.warn(`${text}. Repairing it`)
   }
 
@@ -82,9 +82,9 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
     if (fingerprintOf(stats) === previous) return
     fingerprints.set(name, fingerprintOf(stats))
     const { length } = archive.readable(name)!
-    if (stats === undefined) reportDamage(name, `${shownName(name)} is missing`)
+    if (stats === undefined) reportDamage(name, `${displayName(name)} is missing`)
     else if (stats.size !== length)
-      reportDamage(name, `${shownName(name)} has ${stats.size} bytes instead of ${length}`)
+      reportDamage(name, `${displayName(name)} has ${stats.size} bytes instead of ${length}`)
     else if (previous === undefined && checked.has(name, stats)) scrub.add(() => archive.readable(name), length)
     else (previous === undefined ? neverRead : archive.suspects).add(name)
   }
@@ -93,13 +93,13 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
     const file = archive.readable(name)
     if (file === null || damaged.has(name)) return
     // Only the manifest has no checksums of blocks. Its correct bytes are in memory.
-    if (!archive.stated.has(name)) {
-      const stored = await readAt(archivePath(directory, name), 0, file.length)
-      if (!stored.equals(await file.read(0, file.length))) reportDamage(name, `${shownName(name)} was changed`)
+    if (!archive.checksums.has(name)) {
+      const stored = await readRangeOfPath(archivePath(directory, name), 0, file.length)
+      if (!stored.equals(await file.read(0, file.length))) reportDamage(name, `${displayName(name)} was changed`)
       return
     }
     const stats = statOf(name)
-    await readRest(() => file, file.length, signal).catch((error: Error) => {
+    await checkSlowly(() => file, file.length, signal).catch((error: Error) => {
       if (error instanceof DamageError) reportDamage(name, error.message)
       else if (!(error instanceof MovedError)) throw error
     })
@@ -115,8 +115,8 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
 
   const repair = async (name: string): Promise<void> => {
     const path = archivePath(directory, name)
-    const repairCopy = mendedPath(directory, name)
-    const checksums = archive.stated.get(name)
+    const repairCopy = repairCopyPath(directory, name)
+    const checksums = archive.checksums.get(name)
     let donor = 'this server'
     if (checksums === undefined)
       await writeFile(repairCopy, await archive.readable(name)!.read(0, Infinity), { flush: true })
@@ -124,11 +124,11 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
       const isComplete = await watch.withSource((source) => {
         const onBytes = (): void => {
           donor = source.name
-          changes.advanced(shownName(name))
+          changes.advanced(displayName(name))
         }
         return assemble(repairCopy, wantedFile(name, checksums, [path]), { source, signal, onBytes })
       })
-      if (!isComplete) return signal.aborted ? undefined : changes.stuck(shownName(name))
+      if (!isComplete) return signal.aborted ? undefined : changes.stuck(displayName(name))
     }
     const aside = statOf(name) === undefined ? null : await makeAside(directory)
     // Nothing is awaited until the file is in place, so the repair cannot bring back a file that a new snapshot has
@@ -142,9 +142,9 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
     archive.suspects.delete(name)
     if (aside !== null) await syncPath(aside)
     for (const folder of [archiveFolder(directory), directory]) await syncPath(folder)
-    changes.repaired(shownName(name))
+    changes.repaired(displayName(name))
     const asideNote = aside === null ? '' : `; the changed file is kept in ${aside}`
-    logger.warn(`${shownName(name)} was repaired with bytes from ${donor}${asideNote}`)
+    logger.warn(`${displayName(name)} was repaired with bytes from ${donor}${asideNote}`)
   }
 
   const verifyAndRepair = async (): Promise<void> => {
@@ -153,19 +153,19 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
       if (signal.aborted) return
       if (isInSnapshot(name) && watch.isSettled()) await repair(name).catch(logFailure)
       if (isInSnapshot(name) || !damaged.delete(name)) continue
-      await rm(mendedPath(directory, name), { force: true })
-      changes.repaired(shownName(name))
+      await rm(repairCopyPath(directory, name), { force: true })
+      changes.repaired(displayName(name))
     }
   }
 
   return {
-    async look(isAll = false) {
+    async check(isAll = false) {
       if (isAll) await checking
-      const snapshot = archive.base
+      const snapshot = archive.snapshotId
       if (snapshot === null || signal.aborted || !watch.isSettled()) return
       if (snapshot.cut !== compaction) {
         compaction = snapshot.cut
-        names = [manifestName(compaction), ...archive.stated.keys()]
+        names = [manifestName(compaction), ...archive.checksums.keys()]
         for (const name of fingerprints.keys()) if (!isInSnapshot(name)) fingerprints.delete(name)
       }
       try {

@@ -10,7 +10,14 @@ import { BLOCK_BYTES, BlockSums, type Checksummed } from '../../core/records/sum
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { publicPath } from '../files/files.ts'
-import { archiveNames, type Folder, manifestBytes, readRight, serversIn, steadily } from '../files/folder.ts'
+import {
+  archiveNames,
+  examineFolders,
+  type Folder,
+  manifestBytes,
+  readFromGoodCopies,
+  serversIn,
+} from '../files/server-folders.ts'
 
 const CHUNK_BYTES = 256 * BLOCK_BYTES
 
@@ -54,7 +61,7 @@ export async function findChangedFiles(
     }
     return changed
   }
-  return steadily(dataDir, await serversIn(dataDir), examine, (changed) => changed.length === 0)
+  return examineFolders(dataDir, await serversIn(dataDir), examine, (changed) => changed.length === 0)
 }
 
 /** Missing bytes are no loss if another server has a newer snapshot, because this server will fetch that snapshot. */
@@ -135,7 +142,7 @@ async function checkCopies(
   const from = size < sums.length ? 0 : Math.max(0, sums.length - lastBytes)
   let isChanged = false
   for (let offset = from - (from % BLOCK_BYTES); offset < sums.length; offset += CHUNK_BYTES) {
-    const read = await readRight(paths, sums, offset, Math.min(offset + CHUNK_BYTES, sums.length))
+    const read = await readFromGoodCopies(paths, sums, offset, Math.min(offset + CHUNK_BYTES, sums.length))
     if (read === null) return 'lost'
     isChanged ||= read.isChanged
   }

@@ -99,7 +99,10 @@ export class CheckedFiles {
  * For a server that would otherwise check its log files completely before it starts.
  * @returns how many bytes of a log's file to check: only the end, if the file is as it was listed, or has grown since
  */
-export function unlessListed({ directory, checkedAtOnce = CHECKED_AT_ONCE }: CheckOptions): (log: string) => number {
+export function bytesToCheckUnlessListed({
+  directory,
+  checkedAtOnce = CHECKED_AT_ONCE,
+}: CheckOptions): (log: string) => number {
   const fingerprints = readFingerprints(directory)
   return (log) =>
     isUnchangedOrGrown(fingerprints.get(log), statSync(publicPath(directory, log)))

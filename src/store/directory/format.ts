@@ -17,7 +17,7 @@ import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, NO_CLUSTER } from '../../protocol/replica.ts'
 import type { SnapshotId } from '../archive/archive.ts'
 import { type FileState, hasAllSums } from '../files/sums.ts'
-import type { Claim } from '../journal/segments.ts'
+import type { ExpectedSegment } from '../journal/segments.ts'
 
 /**
  * Format 2 added the cluster's identity. Format 3 has checksums of the public files' blocks instead of a digest of each
@@ -28,7 +28,7 @@ export const FORMAT = 5
 /** The format of a checkpoint without a snapshot, and of a marker (marker.ts) at the first feature level. */
 export const PLAIN_FORMAT = 4
 
-export type Saved = {
+export type StoredCheckpoint = {
   format: number
   /** The number of the server to which the directory belongs. */
   rank: number
@@ -38,7 +38,7 @@ export type Saved = {
   /** The state of each public file at the checkpoint. */
   files: Record<string, FileState>
   /** The journal segments that existed when this was written, oldest first. Older segments are not needed. */
-  journal: Claim[]
+  journal: ExpectedSegment[]
   /** After a clean stop: the checksum of the file `window`, which has the ids of the latest requests (window.ts). */
   window?: number
 }
@@ -69,16 +69,16 @@ const STORED_CHECKPOINT = z.strictObject({
 })
 
 /** The checkpoint file of the built-in engine, with which the servers order the events themselves. */
-export const SAVED_FILE = 'server.json'
-export const savedPath = (directory: string): string => join(privateFolder(directory), SAVED_FILE)
+export const BUILTIN_CHECKPOINT_FILE = 'server.json'
+export const checkpointPath = (directory: string): string => join(privateFolder(directory), BUILTIN_CHECKPOINT_FILE)
 
 /** Replaces `server.json`, durably. */
-export const writeSaved = (directory: string, stored: Saved): Promise<void> =>
-  replaceFile(savedPath(directory), showChecked(stored))
+export const writeCheckpointFile = (directory: string, stored: StoredCheckpoint): Promise<void> =>
+  replaceFile(checkpointPath(directory), showChecked(stored))
 
 /** The checkpoint file of a server that follows an external log on etcd or RabbitMQ. */
-export const FOLLOWER_FILE = 'log.json'
-export const followerPath = (directory: string): string => join(privateFolder(directory), FOLLOWER_FILE)
+export const LOG_CHECKPOINT_FILE = 'log.json'
+export const logCheckpointPath = (directory: string): string => join(privateFolder(directory), LOG_CHECKPOINT_FILE)
 
 /** This file is in the data directory while `compasso new-log` changes the servers' directories. */
 export const planPath = (dataDir: string): string => join(dataDir, 'new-log.json')
@@ -89,7 +89,7 @@ export const restoredPath = (dataDir: string): string => join(dataDir, 'restored
 /** The rank in the checkpoint of a restored folder that no server has taken yet. */
 export const ANY_RANK = 0
 
-export type CheckpointFile = typeof SAVED_FILE | typeof FOLLOWER_FILE
+export type CheckpointFile = typeof BUILTIN_CHECKPOINT_FILE | typeof LOG_CHECKPOINT_FILE
 
 /**
  * A server of formats 1 to 3 leaves this file if it finds damage while it runs. The next start then checks everything
@@ -98,7 +98,7 @@ export type CheckpointFile = typeof SAVED_FILE | typeof FOLLOWER_FILE
 export const suspectPath = (directory: string): string => join(privateFolder(directory), 'suspect')
 
 /** The content of `server.json` for a new directory. */
-export const firstSaved = (rank: number): Saved => ({
+export const initialCheckpoint = (rank: number): StoredCheckpoint => ({
   format: PLAIN_FORMAT,
   rank,
   checkpoint: EMPTY_CHECKPOINT,
@@ -111,13 +111,13 @@ export const firstSaved = (rank: number): Saved => ({
  * @throws {StartError} if a newer version wrote it
  * @throws an error that says what is wrong with it
  */
-export function readSaved(text: string, path: string): Saved {
+export function parseCheckpoint(text: string, path: string): StoredCheckpoint {
   // Early versions kept the services' state in a file `registry.json`, and its digest here.
-  const { registry: _, ...value } = readChecked(text) as Partial<Saved> & { registry?: unknown }
+  const { registry: _, ...value } = readChecked(text) as Partial<StoredCheckpoint> & { registry?: unknown }
   refuseNewer(value.format, path)
   const result = STORED_CHECKPOINT.safeParse(value)
   if (result.success)
-    return { ...(result.data as Saved), format: result.data.base === undefined ? PLAIN_FORMAT : FORMAT }
+    return { ...(result.data as StoredCheckpoint), format: result.data.base === undefined ? PLAIN_FORMAT : FORMAT }
   const issue = result.error.issues[0]!
   throw new Error(`${issue.path.join('.') || 'it'}: ${issue.message}`)
 }

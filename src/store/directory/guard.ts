@@ -20,15 +20,15 @@ import { everySecond } from '../../platform/base/every-second.ts'
 import { pause } from '../../platform/base/waiting.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import type { Archive } from '../archive/archive.ts'
-import { readRest } from '../files/check.ts'
+import { checkSlowly } from '../files/check.ts'
 import { type PublicFiles, publicPath } from '../files/files.ts'
 import { watchForeignWrites } from '../files/foreign-writes.ts'
-import { readAt } from '../files/lines.ts'
+import { readRangeOfPath } from '../files/lines.ts'
 import type { RepairSource } from '../files/source.ts'
 import { guardArchive } from './archive-guard.ts'
 import { CheckedFiles, type CheckOptions } from './checked.ts'
-import { type MendOptions, mendedPath } from './mend.ts'
 import { Rebuild } from './rebuild.ts'
+import { type RepairOptions, repairCopyPath } from './repair.ts'
 import { Scrub } from './scrub.ts'
 
 /** A file up to this size is read whenever its times have changed, which takes about a millisecond. */
@@ -75,7 +75,7 @@ type FileWatch = {
 
 /** @param source is closed whenever no repair needs it */
 export function guardFiles(
-  options: MendOptions & CheckOptions,
+  options: RepairOptions & CheckOptions,
   files: PublicFiles,
   source: RepairSource & { close(): void },
   archive?: Archive,
@@ -107,7 +107,7 @@ export function guardFiles(
   const scrub = new Scrub()
   const storeChecked = (isStopping?: boolean): void => {
     try {
-      if (isOwnFolder()) checked.store((name) => watches.has(name) || archive?.stated.has(name) === true, isStopping)
+      if (isOwnFolder()) checked.store((name) => watches.has(name) || archive?.checksums.has(name) === true, isStopping)
     } catch {
       // The list only saves work. If it cannot be written, as on a full disk, the next start reads more.
     }
@@ -172,7 +172,7 @@ export function guardFiles(
       return repairReplaced(watch, openStats, pathStats)
     const size = Number(openStats.size)
     if (size !== file.end) return repair(watch, `${log}.jsonl has ${size} bytes instead of ${file.end}`)
-    files.forgetLines(log)
+    files.resetRecentLines(log)
     const stats = fstatSync(file.descriptor)
     const damage = await findDamage(watch, ...rangeToRead(watch, openStats))
     if (damage !== null) await repair(watch, damage)
@@ -196,7 +196,7 @@ export function guardFiles(
     }
     for (const { log, file, signal } of unchecked) {
       // A read that finds damage makes the file a suspect.
-      await readRest(() => files.find(log)!, file.uncheckedBytes, signal).catch((error: Error) => {
+      await checkSlowly(() => files.find(log)!, file.uncheckedBytes, signal).catch((error: Error) => {
         if (!(error instanceof DamageError || signal.aborted)) files.fail(error)
       })
       if (!signal.aborted) file.uncheckedBytes = 0
@@ -265,7 +265,7 @@ export function guardFiles(
     for (let offset = 0; isSame && offset < size && !signal.aborted; offset += CHUNK_BYTES) {
       const to = Math.min(offset + CHUNK_BYTES, size)
       const bytes = await openFile.read(offset, to).catch(() => null)
-      isSame = bytes?.equals(await readAt(path, offset, to)) ?? false
+      isSame = bytes?.equals(await readRangeOfPath(path, offset, to)) ?? false
     }
     await repair(watch, isSame ? null : `${log}.jsonl was replaced by a different file`)
   }
@@ -301,7 +301,7 @@ export function guardFiles(
       }
     }
     await withSource(repairUntilDone).finally(() => rebuild.close())
-    if (watch.replaced.aborted) rmSync(mendedPath(directory, log), { force: true })
+    if (watch.replaced.aborted) rmSync(repairCopyPath(directory, log), { force: true })
   }
 
   const onRepaired = (watch: FileWatch, text: string | null, { donor }: Rebuild, aside: string | null): void => {
@@ -317,7 +317,7 @@ export function guardFiles(
 
   const examineAll = (): void => {
     if (stopping.signal.aborted) return
-    void archiveGuard?.look()
+    void archiveGuard?.check()
     for (const watch of files.logs.map(watchOf))
       watch.work ??= examine(watch)
         .catch(({ message }: Error) => logOnce(`${watch.log}.jsonl cannot be checked: ${message}`))
@@ -333,16 +333,16 @@ export function guardFiles(
       examineAll()
       await watches.get(watch.log)!.work
     }
-    await isDoneWithin(Promise.all([...files.logs.map(watchOf).map(examineAgain), archiveGuard?.look(true)]), limitMs)
+    await isDoneWithin(Promise.all([...files.logs.map(watchOf).map(examineAgain), archiveGuard?.check(true)]), limitMs)
   }
 
   // The start has found the files intact, so what an interrupted repair has left is of no use.
-  for (const log of files.logs) rmSync(mendedPath(directory, log), { force: true })
+  for (const log of files.logs) rmSync(repairCopyPath(directory, log), { force: true })
   const checking = checkOldParts()
   examineAll()
   const stopTimer = everySecond(() => {
     examineAll()
-    scrub.turn()
+    scrub.tick()
     storeChecked()
   })
   return {

@@ -23,7 +23,13 @@ import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import { segmentPath } from '../journal/segments.ts'
 import { asideName, isAside, movablePaths, moveAside } from './aside.ts'
-import { type CheckpointFile, FOLLOWER_FILE, PLAIN_FORMAT, refuseNewer, SAVED_FILE } from './format.ts'
+import {
+  BUILTIN_CHECKPOINT_FILE,
+  type CheckpointFile,
+  LOG_CHECKPOINT_FILE,
+  PLAIN_FORMAT,
+  refuseNewer,
+} from './format.ts'
 import { hasMarker, putMarker, readMarker, refuseUnknownLevel } from './marker.ts'
 import { checkMounts } from './mounts.ts'
 
@@ -60,7 +66,7 @@ export async function isFlat(directory: string, file: CheckpointFile): Promise<b
  * @throws {StartError} if a newer version wrote the directory, or a part of it is a mount of its own. Then nothing was
  * changed.
  */
-export function arrange(options: LayoutOptions, file: CheckpointFile): Promise<void> {
+export function arrangeLayout(options: LayoutOptions, file: CheckpointFile): Promise<void> {
   const { directory, onFull } = options
   const privatePath = privateFolder(directory)
   return retryWhenFull(async () => {
@@ -69,7 +75,7 @@ export function arrange(options: LayoutOptions, file: CheckpointFile): Promise<v
     const wasMigrated = !wasFlat && ((await readFormat(privatePath, file))?.format ?? 0) >= PLAIN_FORMAT
     await mkdir(privatePath, { recursive: true })
     await syncPath(directory)
-    const otherEngineFile = file === SAVED_FILE ? FOLLOWER_FILE : SAVED_FILE
+    const otherEngineFile = file === BUILTIN_CHECKPOINT_FILE ? LOG_CHECKPOINT_FILE : BUILTIN_CHECKPOINT_FILE
     if (hasMarker(directory, otherEngineFile) && !hasCheckpoint(directory, otherEngineFile))
       await rm(join(directory, otherEngineFile))
     if (wasFlat) await copyCheckpointToPrivate(options, file)

@@ -20,15 +20,21 @@ import type { Application } from '../../protocol/service.ts'
 import { Archive, type SnapshotId } from '../archive/archive.ts'
 import { archiveFolder } from '../archive/paths.ts'
 import { placeLiveFiles } from '../archive/switch.ts'
-import { type AtOnce, type CheckedFile, checkFiles, closeFiles, type DamagedFile } from '../files/check.ts'
+import { type BytesToCheck, type CheckedFile, checkFiles, closeFiles, type DamagedFile } from '../files/check.ts'
 import { publicPath } from '../files/files.ts'
 import { offsetAfter, type Readable, readRange } from '../files/lines.ts'
 import { checkedFile } from '../files/sums.ts'
 import { type JournalFound, type JournalLayout, PRIVATE_LAYOUT, readJournal } from '../journal/load.ts'
 import { findSegments } from '../journal/segments.ts'
-import { ANY_RANK, firstSaved, readSaved, SAVED_FILE, type Saved } from './format.ts'
+import {
+  ANY_RANK,
+  BUILTIN_CHECKPOINT_FILE,
+  initialCheckpoint,
+  parseCheckpoint,
+  type StoredCheckpoint,
+} from './format.ts'
 import { readSnapshotState } from './snapshot-store.ts'
-import { type Folded, loadState } from './state-cache.ts'
+import { type LoadedState, loadState } from './state-cache.ts'
 import { loadWindow } from './window.ts'
 
 const CHUNK_BYTES = 4 << 20
@@ -40,9 +46,9 @@ export type Damage = { of: 'all' | 'journal'; text: string } | DamagedSnapshot |
 export type DamagedSnapshot = { of: 'snapshot'; isManifest: boolean; text: string }
 
 /** Looks up a file `<log>.jsonl` by its log, or a file of `archive/` by its name. */
-export type LentFiles = (name: string) => Readable | null
+export type FileLookup = (name: string) => Readable | null
 
-export type Recovered = { recovery: Recovery; folded: Folded }
+export type Recovered = { recovery: Recovery; folded: LoadedState }
 
 /** The log files and the snapshot, compared with a checkpoint of the built-in engine or of an external log. */
 export type CheckedDirectory = {
@@ -56,12 +62,12 @@ export type CheckedDirectory = {
 }
 
 export type Loaded = Omit<CheckedDirectory, 'stateFile'> & {
-  saved: Saved
+  stored: StoredCheckpoint
   journal: JournalFound
   /** What the server starts with; null if there is damage. */
   recovery: Recovery | null
   /** How the state at the checkpoint was found; null if there is damage. */
-  folded: Folded | null
+  folded: LoadedState | null
 }
 
 /**
@@ -76,14 +82,14 @@ export async function loadDirectory(
   directory: string,
   rank: number,
   app: Application,
-  bytesToCheck: AtOnce = Number.POSITIVE_INFINITY,
+  bytesToCheck: BytesToCheck = Number.POSITIVE_INFINITY,
   layout = PRIVATE_LAYOUT,
 ): Promise<Loaded> {
   const saved = await loadCheckpoint(directory, rank, layout)
   if ('text' in saved) return allDamaged(directory, rank, saved.text)
   const journal = await readJournal(directory, saved.journal, layout)
   const { stateFile, ...checked } = await checkDirectory(directory, app, saved, bytesToCheck)
-  const loaded: Loaded = { ...checked, saved, journal, recovery: null, folded: null }
+  const loaded: Loaded = { ...checked, stored: saved, journal, recovery: null, folded: null }
   const { files, damages } = loaded
   if (journal.damage !== null) damages.unshift({ of: 'journal', text: journal.damage })
   try {
@@ -98,10 +104,10 @@ export async function loadDirectory(
 export async function checkDirectory(
   directory: string,
   app: Application,
-  recorded: { files: Saved['files']; base?: SnapshotId | undefined },
-  bytesToCheck: AtOnce,
+  recorded: { files: StoredCheckpoint['files']; base?: SnapshotId | undefined },
+  bytesToCheck: BytesToCheck,
 ): Promise<CheckedDirectory> {
-  const { whole: files, damaged } = await checkFiles(directory, recorded.files, bytesToCheck)
+  const { intact: files, damaged } = await checkFiles(directory, recorded.files, bytesToCheck)
   const damages = damaged.map((damage): Damage => ({ of: 'file', ...damage }))
   const checked: CheckedDirectory = { files, archive: new Archive(directory), stateFile: null, damages }
   try {
@@ -110,7 +116,7 @@ export async function checkDirectory(
   } catch (error) {
     damages.push({
       of: 'snapshot',
-      isManifest: checked.archive.base === null,
+      isManifest: checked.archive.snapshotId === null,
       text: await messageOfDamage(error, files),
     })
   }
@@ -128,13 +134,17 @@ async function messageOfDamage(error: unknown, files: CheckedDirectory['files'])
  * What other servers can read during a repair. An undamaged block in a damaged file may be exactly what one of them
  * needs, so the damaged files are opened, too, and added to `files`.
  */
-export async function lendFiles({ files, archive, damages }: Omit<CheckedDirectory, 'stateFile'>): Promise<LentFiles> {
+export async function openFilesForPeers({
+  files,
+  archive,
+  damages,
+}: Omit<CheckedDirectory, 'stateFile'>): Promise<FileLookup> {
   for (const damage of damages) {
     if (damage.of !== 'file' || 'sha256' in damage.state) continue
     const { log, state } = damage
     const handle = await open(publicPath(archive.directory, log)).catch(() => null)
     if (handle !== null)
-      files.set(log, { handle, bytes: state.bytes, sums: BlockSums.from(state), unread: state.bytes })
+      files.set(log, { handle, bytes: state.bytes, sums: BlockSums.from(state), uncheckedBytes: state.bytes })
   }
   return (name) => {
     const file = files.get(name)
@@ -149,10 +159,10 @@ export async function finishSwitch(directory: string, rank: number): Promise<voi
 }
 
 function allDamaged(directory: string, rank: number, text: string): Loaded {
-  const journal = { records: [], claims: [], used: [], free: [], next: 1, damage: null }
+  const journal = { records: [], expectedSegments: [], used: [], free: [], next: 1, damage: null }
   const damages: Damage[] = [{ of: 'all', text }]
   const archive = new Archive(directory)
-  return { saved: firstSaved(rank), journal, archive, files: new Map(), damages, recovery: null, folded: null }
+  return { stored: initialCheckpoint(rank), journal, archive, files: new Map(), damages, recovery: null, folded: null }
 }
 
 /** Reads `server.json`; returns a description if it is damaged. An empty directory gets the initial checkpoint. */
@@ -160,17 +170,18 @@ async function loadCheckpoint(
   directory: string,
   rank: number,
   layout: JournalLayout,
-): Promise<Saved | { text: string }> {
-  const name = join(layout.folder, SAVED_FILE)
+): Promise<StoredCheckpoint | { text: string }> {
+  const name = join(layout.folder, BUILTIN_CHECKPOINT_FILE)
   const path = join(directory, name)
   try {
-    const saved = readSaved(await reading(name, () => readFile(path, 'utf8')), path)
+    const saved = parseCheckpoint(await reading(name, () => readFile(path, 'utf8')), path)
     if (saved.rank === ANY_RANK) return { ...saved, rank }
     return saved.rank === rank ? saved : { text: `${name} belongs to rank ${saved.rank}, not ${rank}` }
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     // `server.json` is written before any data, so only a directory without data may lack it.
-    if (code === 'ENOENT') return (await isEmpty(directory, layout)) ? firstSaved(rank) : { text: `${name} is missing` }
+    if (code === 'ENOENT')
+      return (await isEmpty(directory, layout)) ? initialCheckpoint(rank) : { text: `${name} is missing` }
     if (error instanceof StartError || code !== undefined) throw error
     return { text: error instanceof DamageError ? message : `${name} is damaged: ${message}` }
   }
@@ -178,14 +189,14 @@ async function loadCheckpoint(
 
 async function isEmpty(directory: string, { folder, ending }: JournalLayout): Promise<boolean> {
   const { used } = await findSegments(join(directory, folder), ending)
-  const { whole: intact } = await checkFiles(directory, {}, 0)
+  const { intact } = await checkFiles(directory, {}, 0)
   await closeFiles(intact)
   return used.length + intact.size === 0 && !existsSync(archiveFolder(directory))
 }
 
 async function recoverFrom(
   directory: string,
-  { saved, journal, files }: Loaded,
+  { stored: saved, journal, files }: Loaded,
   app: Application,
   stateFile: SnapshotState | null,
 ): Promise<Recovered> {

@@ -12,7 +12,7 @@ import { showChecked } from '../../platform/disk/checked-json.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import { isMap, parseJson } from '../../protocol/envelope.ts'
 import { describeUnknownLevel, isLevel, LEVELS, NEWEST_LEVEL } from '../../protocol/levels.ts'
-import { type CheckpointFile, FOLLOWER_FILE, PLAIN_FORMAT, SAVED_FILE } from './format.ts'
+import { BUILTIN_CHECKPOINT_FILE, type CheckpointFile, LOG_CHECKPOINT_FILE, PLAIN_FORMAT } from './format.ts'
 
 /**
  * The format of a marker with the key `rules`, which is the level. Versions that know only the first level refuse it.
@@ -43,8 +43,12 @@ function markedLevelIn(directory: string, file: CheckpointFile): number | null {
 export const hasMarker = (directory: string, file: CheckpointFile): boolean => markedLevelIn(directory, file) !== null
 
 /** The level that a version must know to use a directory. */
-export const pledgeOf = (directory: string): number =>
-  Math.max(LEVELS.first, markedLevelIn(directory, SAVED_FILE) ?? 0, markedLevelIn(directory, FOLLOWER_FILE) ?? 0)
+export const requiredLevelOf = (directory: string): number =>
+  Math.max(
+    LEVELS.first,
+    markedLevelIn(directory, BUILTIN_CHECKPOINT_FILE) ?? 0,
+    markedLevelIn(directory, LOG_CHECKPOINT_FILE) ?? 0,
+  )
 
 /** @throws {StartError} if this version does not know the level */
 export function refuseUnknownLevel(directory: string, level: number): void {

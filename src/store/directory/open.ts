@@ -11,25 +11,25 @@ import { StartError, unusable } from '../../platform/base/start-error.ts'
 import { retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { ViewId } from '../../protocol/replica.ts'
-import { type AtOnce, closeFiles, describeDamage } from '../files/check.ts'
+import { type BytesToCheck, closeFiles, describeDamage } from '../files/check.ts'
 import { PublicFiles, publicPath } from '../files/files.ts'
 import { Journal } from '../journal/journal.ts'
 import { FLAT_LAYOUT } from '../journal/load.ts'
 import { segmentPath } from '../journal/segments.ts'
-import { wayOut } from './changes.ts'
-import { CHECKED_AT_ONCE, unlessListed } from './checked.ts'
-import { SAVED_FILE, type Saved, suspectPath, writeSaved } from './format.ts'
-import { arrange, isFlat } from './layout.ts'
+import { bytesToCheckUnlessListed, CHECKED_AT_ONCE } from './checked.ts'
+import { recoveryAdvice } from './damage-tracker.ts'
+import { BUILTIN_CHECKPOINT_FILE, type StoredCheckpoint, suspectPath, writeCheckpointFile } from './format.ts'
+import { arrangeLayout, isFlat } from './layout.ts'
 import {
   type Damage,
+  type FileLookup,
   finishSwitch,
-  type LentFiles,
   type Loaded,
-  lendFiles,
   loadDirectory,
+  openFilesForPeers,
   type Recovered,
 } from './load.ts'
-import { repairDamage, resumeRepair, setAside } from './mend.ts'
+import { repairDamage, resumeRepair, setAside } from './repair.ts'
 import { SnapshotStore } from './snapshot-store.ts'
 import { startStateCache } from './state-cache.ts'
 import { type StartupState, Store, type StoreOptions } from './store.ts'
@@ -43,7 +43,7 @@ import { type StartupState, Store, type StoreOptions } from './store.ts'
 export async function openStore(options: StoreOptions): Promise<{ store: Store; restored: Restored }> {
   try {
     await refuseDamagedFlatLayout(options)
-    await arrange(options, SAVED_FILE)
+    await arrangeLayout(options, BUILTIN_CHECKPOINT_FILE)
     await finishSwitch(options.directory, options.rank)
     return await openForWriting(options, await loadAndRepair(options))
   } catch (error) {
@@ -57,17 +57,17 @@ const PEER_TIMEOUT_MS = 1000
 
 /** A damaged directory in the old, flat layout is refused before anything in it moves, if nobody can repair it. */
 async function refuseDamagedFlatLayout({ directory, rank, app, others }: StoreOptions): Promise<void> {
-  if (!(await isFlat(directory, SAVED_FILE)) || (await others.areThere())) return
+  if (!(await isFlat(directory, BUILTIN_CHECKPOINT_FILE)) || (await others.areThere())) return
   const { files, damages } = await loadDirectory(directory, rank, app, Number.POSITIVE_INFINITY, FLAT_LAYOUT)
   await closeFiles(files)
   if (damages.length > 0) throw await damageError(directory, damages)
 }
 
 /** Nobody can repair the files of a server that is alone, so it checks all of each file that it has never checked. */
-async function bytesToCheckFirst(options: StoreOptions): Promise<AtOnce> {
+async function bytesToCheckFirst(options: StoreOptions): Promise<BytesToCheck> {
   const { directory, others, checkedAtOnce = CHECKED_AT_ONCE } = options
   if (existsSync(suspectPath(directory))) return Number.POSITIVE_INFINITY
-  return (await others.areThere(PEER_TIMEOUT_MS)) ? checkedAtOnce : unlessListed(options)
+  return (await others.areThere(PEER_TIMEOUT_MS)) ? checkedAtOnce : bytesToCheckUnlessListed(options)
 }
 
 async function loadAndRepair(options: StoreOptions): Promise<Loaded & Recovered> {
@@ -85,8 +85,8 @@ async function loadAndRepair(options: StoreOptions): Promise<Loaded & Recovered>
       if (await resumeRepair(options, damages)) continue
       if (!(await others.areThere())) throw await damageError(directory, damages)
       if (await setAside(options, loaded)) continue
-      await others.lend(startupStateOf(loaded, await lendFiles(loaded)), async (source) => {
-        await repairDamage(options, damages, loaded.saved.base, source)
+      await others.lend(startupStateOf(loaded, await openFilesForPeers(loaded)), async (source) => {
+        await repairDamage(options, damages, loaded.stored.base, source)
       })
     } finally {
       await closeFiles(loaded.files)
@@ -98,11 +98,11 @@ async function damageError(directory: string, damages: readonly Damage[]): Promi
   const texts: string[] = []
   for (const damage of damages) texts.push(damage.of === 'file' ? await describeDamage(directory, damage) : damage.text)
   const reason = 'no other server can supply the lost data, so nothing was changed'
-  return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${reason}. To go on, ${wayOut()}`)
+  return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${reason}. To go on, ${recoveryAdvice()}`)
 }
 
 /** What a server under repair tells the others: its position, and the views (lists of members) in its journal. */
-function startupStateOf({ saved, journal }: Loaded, readable: LentFiles): StartupState {
+function startupStateOf({ stored: saved, journal }: Loaded, readable: FileLookup): StartupState {
   const { cluster, position, digest } = saved.checkpoint
   let known: ViewId | null = null
   let recorded = 0
@@ -121,12 +121,12 @@ async function openForWriting(
   options: StoreOptions,
   loaded: Loaded & Recovered,
 ): Promise<{ store: Store; restored: Restored }> {
-  const { saved, archive, recovery } = loaded
+  const { stored: saved, archive, recovery } = loaded
   await closeFiles(loaded.files)
   // `server.json` is written first, so a directory that has content but lacks this file is known to be damaged.
   if (loaded.journal.used.length === 0) await storeCheckpoint(options, saved)
   const files = new PublicFiles(options, archive)
-  for (const [log, { sums, unread: uncheckedBytes }] of loaded.files) {
+  for (const [log, { sums, uncheckedBytes }] of loaded.files) {
     await truncateTail(options, log, sums.length)
     files.open(log, sums, uncheckedBytes)
   }
@@ -135,7 +135,7 @@ async function openForWriting(
   for (const number of loaded.journal.used) await syncPath(segmentPath(privatePath, number))
   const journal = new Journal({ ...options, directory: privatePath, found: loaded.journal })
   const { number, bytes } = journal.segment
-  const opened = { ...saved, journal: [...loaded.journal.claims, { segment: number, groups: 0, bytes }] }
+  const opened = { ...saved, journal: [...loaded.journal.expectedSegments, { segment: number, groups: 0, bytes }] }
   await storeCheckpoint(options, opened)
   for (const [log, lines] of recovery.append) files.append(log, lines)
   await rm(suspectPath(options.directory), { force: true })
@@ -146,8 +146,8 @@ async function openForWriting(
   return { store, restored }
 }
 
-const storeCheckpoint = ({ directory, onFull }: StoreOptions, saved: Saved): Promise<void> =>
-  retryWhenFull(() => writeSaved(directory, saved), onFull)
+const storeCheckpoint = ({ directory, onFull }: StoreOptions, saved: StoredCheckpoint): Promise<void> =>
+  retryWhenFull(() => writeCheckpointFile(directory, saved), onFull)
 
 /** Truncates the end of a file that does not match the journal. */
 async function truncateTail({ directory, logger }: StoreOptions, log: string, length: number): Promise<void> {

@@ -10,19 +10,19 @@ import { join } from 'node:path'
 import { type Sums, wrongBlocks } from '../../core/records/sums.ts'
 import { syncPathSync } from '../../platform/disk/atomic.ts'
 import { fillChunk } from '../files/assemble.ts'
-import { type PublicFiles, publicPath, type Recent } from '../files/files.ts'
-import { salvage } from '../files/lines.ts'
+import { type PublicFiles, publicPath, type RecentLines } from '../files/files.ts'
+import { readRangeLeniently } from '../files/lines.ts'
 import { CHUNK_BYTES, type RepairSource, writeChunk } from '../files/source.ts'
 import { asideName, makeAside } from './aside.ts'
-import { type MendOptions, mendedPath } from './mend.ts'
+import { type RepairOptions, repairCopyPath } from './repair.ts'
 
 export class Rebuild {
-  readonly #options: MendOptions
+  readonly #options: RepairOptions
   readonly #files: PublicFiles
   readonly #log: string
   /** The bytes that `#sums` covers must be found somewhere. The later ones come from memory. */
   readonly #sums: Sums
-  readonly #recent: Recent
+  readonly #recent: RecentLines
   #copy: FileHandle | null = null
   /** How far the open file has been copied, right or wrong. */
   #copiedBytes = 0
@@ -33,11 +33,11 @@ export class Rebuild {
   /** The other server that has supplied bytes last; null if none was needed. */
   donor: string | null = null
 
-  constructor(options: MendOptions, files: PublicFiles, log: string) {
+  constructor(options: RepairOptions, files: PublicFiles, log: string) {
     this.#options = options
     this.#files = files
     this.#log = log
-    this.#recent = files.keepLines(log)
+    this.#recent = files.retainRecentLines(log)
     this.#sums = this.#recent.precedingSums
     this.#copyLength = this.#sums.length
   }
@@ -47,7 +47,7 @@ export class Rebuild {
    * @returns whether the copy is complete; false if nobody has the next bytes now, or the signal is aborted
    */
   async fill(source: RepairSource, signal: AbortSignal): Promise<boolean> {
-    this.#copy ??= await open(mendedPath(this.#options.directory, this.#log), 'w+')
+    this.#copy ??= await open(repairCopyPath(this.#options.directory, this.#log), 'w+')
     const copy = this.#copy
     for (this.#appendRecentLines(); !signal.aborted; this.#appendRecentLines()) {
       if (this.#copiedBytes < this.#sums.length) await this.#copyNextChunk(copy)
@@ -67,7 +67,7 @@ export class Rebuild {
   async finish(keepsAside: boolean, signal: AbortSignal): Promise<string | null> {
     const { directory } = this.#options
     const path = publicPath(directory, this.#log)
-    const repairCopy = mendedPath(directory, this.#log)
+    const repairCopy = repairCopyPath(directory, this.#log)
     await this.#copy!.datasync()
     const exists = lstatSync(path, { throwIfNoEntry: false }) !== undefined
     const aside = keepsAside && exists ? await makeAside(directory) : null
@@ -83,7 +83,7 @@ export class Rebuild {
       closeSync(descriptor)
       throw error
     }
-    this.#files.continueIn(this.#log, descriptor)
+    this.#files.continueInRepairedFile(this.#log, descriptor)
     try {
       if (aside !== null) syncPathSync(aside)
       syncPathSync(directory)
@@ -105,7 +105,7 @@ export class Rebuild {
     const offset = this.#copiedBytes
     const chunk = Buffer.alloc(Math.min(CHUNK_BYTES, this.#sums.length - offset))
     const { descriptor } = this.#files.file(this.#log)
-    chunk.set(await salvage(descriptor, offset, offset + chunk.length))
+    chunk.set(await readRangeLeniently(descriptor, offset, offset + chunk.length))
     await writeChunk(copy, chunk, offset)
     if (wrongBlocks(this.#sums, chunk, offset).length > 0) this.#wrongChunks.push(offset)
     this.#copiedBytes += chunk.length

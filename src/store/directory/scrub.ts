@@ -30,7 +30,7 @@ export class Scrub {
   }
 
   /** Call this every second. */
-  turn(): void {
+  tick(): void {
     const next = this.#pending.at(-1)
     if (++this.#ticks <= DELAY_TICKS || next === undefined || this.#reading !== null) return
     const file = next.file()

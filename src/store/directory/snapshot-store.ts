@@ -30,7 +30,7 @@ import { CUTS_LOG } from '../../protocol/storage.ts'
 import type { Archive, SnapshotId } from '../archive/archive.ts'
 import { fetchSnapshot } from '../archive/fetch.ts'
 import type { FileAccessPlan } from '../archive/file-access.ts'
-import { archivePath, clearStaging, uncleanPath } from '../archive/paths.ts'
+import { archivePath, clearStaging, purgeMarkerPath } from '../archive/paths.ts'
 import { Switch, tidyArchive } from '../archive/switch.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { openingFolder } from '../files/foreign-writes.ts'
@@ -58,11 +58,11 @@ export type CommitSwitch = (write: () => Promise<void>) => Promise<void>
  * @throws {StartError} if a newer version wrote it
  */
 export async function readSnapshotState(app: Application, archive: Archive): Promise<SnapshotState | null> {
-  const bytes = await archive.snapshot()
+  const bytes = await archive.readStateFile()
   try {
     return bytes && readStateFile(app, bytes, WINDOW_POSITIONS)
   } catch (error) {
-    const path = archivePath(archive.directory, stateFileName(archive.base!.cut))
+    const path = archivePath(archive.directory, stateFileName(archive.snapshotId!.cut))
     throw new StartError(`${path}: ${(error as Error).message}`)
   }
 }
@@ -83,7 +83,7 @@ export class SnapshotStore {
     this.#files = files
     this.#stateCache = stateCache
     this.#exceedsLimit = watchGrowth(options.app.catalog, files, this.#closing.signal)
-    this.#needsPurge = existsSync(uncleanPath(archive.directory))
+    this.#needsPurge = existsSync(purgeMarkerPath(archive.directory))
   }
 
   /** Deletes what an interrupted task has left. The directory must have been checked and found intact. */
@@ -100,7 +100,7 @@ export class SnapshotStore {
 
   /** The snapshot, whether a purge is due, and how many bytes the log files have gained since the snapshot. */
   get schedulerInputs(): Pick<SchedulerInputs, 'snapshot' | 'isUnclean' | 'grown' | 'exceedsLimit'> {
-    const { manifest, base } = this.archive
+    const { manifest, snapshotId: base } = this.archive
     const grownIn = (log: string): number => this.#files.file(log).end - archivedOf(manifest, log).head.bytes
     const grown = this.#files.logs.reduce((sum, log) => sum + (log === CUTS_LOG ? 0 : grownIn(log)), 0)
     return {
@@ -143,7 +143,7 @@ export class SnapshotStore {
     const files = this.#files
     if (this.archive.isSwitching) throw new Error('the files are being switched to a new base')
     if (files.logs.some((log) => files.isBehind(log))) throw new Error('lines are waiting for room on the disk')
-    return { directory: this.archive.directory, cut: null, previous: this.archive.manifest, live: files.stated() }
+    return { directory: this.archive.directory, cut: null, previous: this.archive.manifest, live: files.checksums() }
   }
 
   /**
@@ -193,17 +193,17 @@ export class SnapshotStore {
    * checkpoint may be under way until the commit has ended, and this one must not begin a state cache. If the
    * server has not reached the snapshot's position, it must append nothing until it has gone on from `load()`.
    */
-  enter(): CommitSwitch {
+  activate(): CommitSwitch {
     const prepared = this.#prepared
     if (prepared === null) throw new Error('no switch is prepared')
     this.#prepared = null
     const dropped = this.#stateCache.drop()
-    prepared.enter()
+    prepared.activate()
     this.#stateCache.countFrom(prepared.stored.manifest)
     return async (write) => {
       await dropped
       await prepared.commit(write, this.#options.onFull)
-      this.#needsPurge = existsSync(uncleanPath(this.archive.directory))
+      this.#needsPurge = existsSync(purgeMarkerPath(this.archive.directory))
     }
   }
 
@@ -232,13 +232,13 @@ export class SnapshotStore {
     const privatePath = privateFolder(directory)
     await this.#stateCache.drop()
     // A repair that is under way concerns a file of the new snapshot, which has no erased lines.
-    const isInUse = (name: string): boolean => this.#files.isMending(name) || this.archive.readable(name) !== null
+    const isInUse = (name: string): boolean => this.#files.isRepairing(name) || this.archive.readable(name) !== null
     const isStale = (name: string): boolean => name.endsWith('.mended') && !isInUse(name.slice(0, -'.mended'.length))
     for (const name of await readdir(privatePath))
       if (isAside(name) || isStale(name)) await rm(join(privatePath, name), { recursive: true, force: true })
     rmSync(openingFolder(directory), { recursive: true, force: true })
     for (const folder of [directory, privatePath, indexFolder(directory)].filter(existsSync)) await syncPath(folder)
-    await rm(uncleanPath(directory), { force: true })
+    await rm(purgeMarkerPath(directory), { force: true })
     await syncPath(privatePath)
     this.#needsPurge = false
   }
@@ -259,7 +259,7 @@ export class SnapshotStore {
   async #stage<T>({ cut: compaction }: SnapshotId, work: () => Promise<T>): Promise<T> {
     this.#abandonPreparedSwitch()
     // The staging folder of the server's own snapshot would count at the next start.
-    const ownCompaction = this.archive.base?.cut ?? 0
+    const ownCompaction = this.archive.snapshotId?.cut ?? 0
     if (compaction <= ownCompaction)
       throw new Error(`cut ${compaction} is not after this server's base, cut ${ownCompaction}`)
     try {

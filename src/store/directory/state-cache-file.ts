@@ -24,7 +24,7 @@ const SUM_BYTES = 4
 /** For each public file that has lines up to a position: their length and checksum. */
 type SourceFiles = Record<string, [bytes: number, checksum: number]>
 /** The first line of the file. `rules` lists the write services that have made the state. */
-export type Head = { format: number; rules: readonly string[]; position: number; files: SourceFiles }
+export type CacheHeader = { format: number; rules: readonly string[]; position: number; files: SourceFiles }
 
 /** The public files whose effects are in a state cache. */
 export const cachedLogs = (app: Application): string[] =>
@@ -33,7 +33,11 @@ export const cachedLogs = (app: Application): string[] =>
     .sort()
 
 /** Describes the log files up to a position. @param files must have all lines up to `position` */
-export async function headOf(app: Application, files: readonly Readable[], position: number): Promise<Head> {
+export async function cacheHeaderOf(
+  app: Application,
+  files: readonly Readable[],
+  position: number,
+): Promise<CacheHeader> {
   const { format, rules } = app.stateCodec
   const sources: SourceFiles = {}
   for (const log of cachedLogs(app)) {
@@ -50,7 +54,7 @@ export async function headOf(app: Application, files: readonly Readable[], posit
  */
 export async function writeStateCache(
   directory: string,
-  head: Head,
+  head: CacheHeader,
   pieces: Iterable<Uint8Array>,
   signal?: AbortSignal,
 ): Promise<number> {
@@ -85,7 +89,7 @@ export async function writeStateCache(
 }
 
 /** Splits the bytes of the file. @throws if they are damaged */
-export function splitStateCache(bytes: Buffer): { head: Head; body: Buffer } {
+export function splitStateCache(bytes: Buffer): { head: CacheHeader; body: Buffer } {
   const end = bytes.length - SUM_BYTES
   if (end <= 0 || crc32(bytes.subarray(0, end)) !== bytes.readUInt32LE(end)) throw new Error('its checksum is wrong')
   const start = bytes.indexOf(NEWLINE) + 1
@@ -103,7 +107,7 @@ export async function readStateCache(
   app: Application,
   files: readonly Readable[],
   upTo: number,
-): Promise<{ head: Head; body: Buffer } | null> {
+): Promise<{ head: CacheHeader; body: Buffer } | null> {
   const bytes = await readFile(stateCachePath(directory)).catch(ifMissing(null))
   if (bytes === null) return null
   const { head, body } = splitStateCache(bytes)
@@ -112,7 +116,7 @@ export async function readStateCache(
   if (!(format <= stateCodec.format)) throw new Error(`it has format ${format}, not ${stateCodec.format}`)
   if (!isDeepStrictEqual(head.rules, stateCodec.rules)) throw new Error('it was made with other rules or services')
   if (!(position <= upTo)) throw new Error(`its position ${position} is ahead of the checkpoint at ${upTo}`)
-  const actual = await headOf(app, files, position)
+  const actual = await cacheHeaderOf(app, files, position)
   const differingLog = Object.keys({ ...head.files, ...actual.files }).find(
     (log) => !isDeepStrictEqual(head.files[log], actual.files[log]),
   )

@@ -24,7 +24,14 @@ import type { Capture } from '../../protocol/snapshot.ts'
 import type { PublicFiles } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
 import { readState } from './fold.ts'
-import { cachedLogs, type Head, headOf, readStateCache, tidyStateCache, writeStateCache } from './state-cache-file.ts'
+import {
+  type CacheHeader,
+  cachedLogs,
+  cacheHeaderOf,
+  readStateCache,
+  tidyStateCache,
+  writeStateCache,
+} from './state-cache-file.ts'
 
 /** Fewer bytes of lines are not worth a state cache: a start folds them in about a third of a second. */
 const CACHE_AFTER_BYTES = 16 << 20
@@ -35,14 +42,14 @@ const STOP_MS = 1000
 const DROPPED = new Error('the snapshot is no longer wanted')
 
 /** The state at a checkpoint, and how a start has obtained it. */
-export type Folded = {
+export type LoadedState = {
   state: unknown
   /** The state cache that was used. */
-  snapshot: { position: number; bytes: number } | null
+  cache: { position: number; bytes: number } | null
   /** Why the state cache was not used, if there is one. */
-  ignored: string | null
+  ignoredBecause: string | null
   /** How many bytes of the built-in services' files were folded. */
-  read: number
+  foldedBytes: number
   /** The lengths of the files at the checkpoint. */
   lengths: Map<string, number>
 }
@@ -59,14 +66,14 @@ export async function loadState(
   files: readonly Readable[],
   { cluster, position }: Pick<Checkpoint, 'cluster' | 'position'>,
   stateFile: SnapshotState | null = null,
-): Promise<Folded> {
+): Promise<LoadedState> {
   const lengths = new Map(files.map(({ log, length }) => [log, length]))
-  const folded: Folded = { state: null, snapshot: null, ignored: null, read: 0, lengths }
+  const folded: LoadedState = { state: null, cache: null, ignoredBecause: null, foldedBytes: 0, lengths }
   let from: FoldFrom = {
     state: stateFile?.state ?? inCluster(app.create(), cluster),
     position: stateFile?.checkpoint.position ?? 0,
   }
-  let covered: Head['files'] = {}
+  let covered: CacheHeader['files'] = {}
   try {
     const stored = await readStateCache(directory, app, files, position)
     if (stored !== null && stored.head.position >= from.position) {
@@ -75,16 +82,16 @@ export async function loadState(
       app.stateCodec.restore(body, state)
       from = { state, position: head.position }
       covered = head.files
-      folded.snapshot = { position: head.position, bytes: body.length }
+      folded.cache = { position: head.position, bytes: body.length }
     }
   } catch (error) {
-    folded.ignored = firstLine(error)
+    folded.ignoredBecause = firstLine(error)
   }
   const counted = files.map(countingReads)
   folded.state = await readState(app, counted, from)
   // The search for a position reads bytes too, which are not folded.
   for (const { log, length, count } of counted)
-    if (cachedLogs(app).includes(log)) folded.read += Math.min(count.bytes, length - (covered[log]?.[0] ?? 0))
+    if (cachedLogs(app).includes(log)) folded.foldedBytes += Math.min(count.bytes, length - (covered[log]?.[0] ?? 0))
   return folded
 }
 
@@ -126,7 +133,7 @@ export type StateCache = {
 export async function startStateCache(
   options: StateCacheOptions,
   files: PublicFiles,
-  { state, snapshot: cache, ignored: ignoredBecause, read: foldedBytes, lengths }: Folded,
+  { state, cache, ignoredBecause, foldedBytes, lengths }: LoadedState,
 ): Promise<StateCache> {
   const { directory, app, logger, cacheAfterBytes = CACHE_AFTER_BYTES } = options
   const hasSnapshot = files.archive.manifest !== null
@@ -153,7 +160,7 @@ export async function startStateCache(
     capture = null
   }
   const write = async (position: number, { format, pieces }: Capture, signal: AbortSignal): Promise<void> => {
-    const head = await headOf(app, files.readable(), position)
+    const head = await cacheHeaderOf(app, files.readable(), position)
     cacheBytes = await writeStateCache(directory, { ...head, format }, pieces, signal)
     logger.info({ position, bytes: cacheBytes }, 'wrote a snapshot')
   }

@@ -20,14 +20,14 @@ import { readAgainIfMoved } from '../files/moved.ts'
 import type { RepairSource } from '../files/source.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { WriterOptions } from '../journal/writer.ts'
-import type { Changes } from './changes.ts'
 import type { CheckOptions } from './checked.ts'
-import { FORMAT, PLAIN_FORMAT, SAVED_FILE, type Saved, writeSaved } from './format.ts'
+import type { DamageTracker } from './damage-tracker.ts'
+import { BUILTIN_CHECKPOINT_FILE, FORMAT, PLAIN_FORMAT, type StoredCheckpoint, writeCheckpointFile } from './format.ts'
 import type { Guard } from './guard.ts'
 import { putMarker } from './marker.ts'
 import type { CommitSwitch, SnapshotStore } from './snapshot-store.ts'
 import type { StateCache, StateCacheOptions } from './state-cache.ts'
-import { keepWindow } from './window.ts'
+import { storeWindow } from './window.ts'
 
 /** How many places in the files are remembered, so that several servers can go on copying without a search. */
 const MAX_COPY_HINTS = 4
@@ -36,7 +36,7 @@ const MAX_COPY_HINTS = 4
 type Opened = {
   files: PublicFiles
   journal: Journal
-  saved: Saved
+  saved: StoredCheckpoint
   window: Window
   stateCache: StateCache
   snapshots: SnapshotStore
@@ -51,7 +51,7 @@ export class Store {
   readonly #window: Window
   readonly #stateCache: StateCache
   /** The content of `server.json`. */
-  #storedCheckpoint: Saved
+  #storedCheckpoint: StoredCheckpoint
   #copyHints: CopyOffsets[] = []
   #checkpointing: Promise<void> = Promise.resolve()
 
@@ -79,8 +79,8 @@ export class Store {
   }
 
   /** Closes the directory to versions that do not know a feature level. That is durable when this returns. */
-  pledge(level: number): void {
-    putMarker(this.#options.directory, SAVED_FILE, level)
+  requireLevel(level: number): void {
+    putMarker(this.#options.directory, BUILTIN_CHECKPOINT_FILE, level)
   }
 
   /** Appends whole lines to a public file. */
@@ -98,13 +98,13 @@ export class Store {
   checkpoint({ checkpoint, carry, switches, purges }: CheckpointEffect, position: Position, done: () => void): void {
     const { directory, onFailure } = this.#options
     const commit = switches ? this.#activateSwitch() : null
-    const { files, sync } = this.#files.mark()
+    const { files, sync } = this.#files.beginCheckpoint()
     const mayCacheState = position === checkpoint.position && !switches && !purges
     const writeStateCache = mayCacheState ? this.#stateCache.begin(position, files) : null
     // A recycled journal file still has its old records, which may be erased ones, so a purge keeps no such file.
     if (purges) {
       this.#isPurging = true
-      this.#journal.keepFree(false)
+      this.#journal.setKeepsFreeFiles(false)
     }
     const rotated = this.#journal.rotate(carry)
     const { number, bytes } = this.#journal.segment
@@ -115,7 +115,7 @@ export class Store {
       // The name of a new public file must be durable before a checkpoint lists it.
       files: () => sync().then(() => syncPath(directory)),
       server: () => (commit === null ? this.#storeCheckpoint(saved) : commit(() => this.#storeCheckpoint(saved))),
-      forget: () => this.#journal.forget(number),
+      forget: () => this.#journal.releaseBefore(number),
     }
     const run = async (): Promise<void> => {
       // The steps take some fifteen turns of the event loop, and a change of the cluster's members waits for them. With
@@ -127,7 +127,7 @@ export class Store {
       if (!purges) return
       await this.snapshots.purge()
       this.#isPurging = false
-      this.#journal.keepFree(!this.#savesSpace)
+      this.#journal.setKeepsFreeFiles(!this.#savesSpace)
     }
     this.#checkpointing = run().then(done, onFailure)
   }
@@ -137,10 +137,10 @@ export class Store {
    * keeps the journal.
    * @param done gets the snapshot's state, from which the core goes on, when the snapshot is durable
    */
-  rebase(cluster: Cluster, done: (snapshot: SnapshotState) => void): void {
+  installSnapshot(cluster: Cluster, done: (snapshot: SnapshotState) => void): void {
     const { directory, onFailure } = this.#options
     const commit = this.#activateSwitch()
-    const { files, sync } = this.#files.mark()
+    const { files, sync } = this.#files.beginCheckpoint()
     const run = async (): Promise<SnapshotState> => {
       const snapshot = await this.snapshots.load()
       const { checkpoint: previous, journal } = this.#storedCheckpoint
@@ -159,9 +159,9 @@ export class Store {
    * While this is on, the journal keeps no free files, which gives a compaction on a full disk up to 48 MiB. Writes are
    * slower meanwhile. Switch it on only while the disk counts as full and there is something to remove.
    */
-  saveRoom(isOn: boolean): void {
+  saveSpace(isOn: boolean): void {
     this.#savesSpace = isOn
-    this.#journal.keepFree(!isOn && !this.#isPurging)
+    this.#journal.setKeepsFreeFiles(!isOn && !this.#isPurging)
   }
 
   /**
@@ -207,7 +207,7 @@ export class Store {
     if (finalCheckpoint !== null) this.checkpoint(finalCheckpoint, finalCheckpoint.checkpoint.position, () => {})
     await this.#checkpointing
     await this.#journal.close()
-    await this.#files.mark().sync()
+    await this.#files.beginCheckpoint().sync()
     await this.#recordJournalEnd(finalCheckpoint !== null)
     await this.#stateCache.close()
     this.snapshots.close()
@@ -217,18 +217,22 @@ export class Store {
   #activateSwitch(): CommitSwitch {
     // The hints are offsets in files that the switch may replace.
     this.#copyHints = []
-    return this.snapshots.enter()
+    return this.snapshots.activate()
   }
 
-  #describeCheckpoint(checkpoint: Checkpoint, files: Saved['files'], journal: Saved['journal']): Saved {
-    const { base } = this.snapshots.archive
+  #describeCheckpoint(
+    checkpoint: Checkpoint,
+    files: StoredCheckpoint['files'],
+    journal: StoredCheckpoint['journal'],
+  ): StoredCheckpoint {
+    const { snapshotId: base } = this.snapshots.archive
     const format = base === null ? PLAIN_FORMAT : FORMAT
     return { format, rank: this.#options.rank, checkpoint, ...(base && { base }), files, journal }
   }
 
-  async #storeCheckpoint(saved: Saved): Promise<void> {
+  async #storeCheckpoint(saved: StoredCheckpoint): Promise<void> {
     const { directory, onFull } = this.#options
-    await retryWhenFull(() => writeSaved(directory, saved), onFull)
+    await retryWhenFull(() => writeCheckpointFile(directory, saved), onFull)
     this.#storedCheckpoint = saved
   }
 
@@ -239,12 +243,12 @@ export class Store {
   async #recordJournalEnd(storesWindow: boolean): Promise<void> {
     const { directory } = this.#options
     const { journal } = this.#storedCheckpoint
-    const written = this.#journal.claims
+    const written = this.#journal.expectedSegments
     const earlierSegments = journal.filter(({ segment }) => segment < written[0]!.segment)
-    const updated: Saved = { ...this.#storedCheckpoint, journal: [...earlierSegments, ...written] }
+    const updated: StoredCheckpoint = { ...this.#storedCheckpoint, journal: [...earlierSegments, ...written] }
     try {
-      if (storesWindow) updated.window = await keepWindow(directory, this.#window)
-      await writeSaved(directory, updated)
+      if (storesWindow) updated.window = await storeWindow(directory, this.#window)
+      await writeCheckpointFile(directory, updated)
     } catch (error) {
       if (!isFull(error as Error)) throw error
     }
@@ -256,7 +260,7 @@ export type StoreOptions = WriterOptions &
   CheckOptions & {
     rank: number
     others: RepairPeers
-    changes: Changes
+    changes: DamageTracker
     /** Starts to guard the public files once they are open. */
     guard?(files: PublicFiles, archive?: Archive): Guard
     /** See `JournalOptions`. */

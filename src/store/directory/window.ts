@@ -15,7 +15,7 @@ const windowPath = (directory: string): string => join(privateFolder(directory),
 const checksumOf = (bytes: Uint8Array): number => crc32(bytes, WINDOW_FORMAT)
 
 /** Writes a window. @returns its checksum, with which it can be loaded */
-export async function keepWindow(directory: string, window: Window): Promise<number> {
+export async function storeWindow(directory: string, window: Window): Promise<number> {
   const bytes = Buffer.concat(encodeWindow(window))
   await replaceFile(windowPath(directory), bytes)
   return checksumOf(bytes)

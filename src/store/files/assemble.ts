@@ -14,8 +14,8 @@ import {
   type Sums,
   wrongBlocks,
 } from '../../core/records/sums.ts'
-import { readAt, salvage } from './lines.ts'
-import { ask, type BlockSupply, CHUNK_BYTES, WRONG_ANSWERS, writeChunk } from './source.ts'
+import { readRangeLeniently, readRangeOfPath } from './lines.ts'
+import { type BlockSupply, CHUNK_BYTES, MAX_WRONG_ANSWERS, requestBytes, writeChunk } from './source.ts'
 
 /** While one chunk is checked and written, the next is on its way. */
 const PARALLEL_CHUNKS = 2
@@ -82,7 +82,7 @@ export async function fillChunk(
   const { name, sums, nearby } = wanted
   const end = Math.min(offset + CHUNK_BYTES, sums.length)
   const chunk = Buffer.alloc(end - offset)
-  const existing = await salvage(file.fd, offset, end)
+  const existing = await readRangeLeniently(file.fd, offset, end)
   chunk.set(existing)
   const initiallyWrong = wrongBlocks(sums, chunk, offset)
   if (initiallyWrong.length === 0 && existing.length === chunk.length) return true
@@ -93,12 +93,13 @@ export async function fillChunk(
     wrongOffsets = wrongBlocks(sums, chunk, offset)
     return true
   }
-  for (const path of nearby) if (wrongOffsets.length > 0) acceptBlocks(offset, await readAt(path, offset, end, salvage))
-  for (let wrongAnswers = 0, hasFailed = false; wrongOffsets.length > 0 && wrongAnswers < WRONG_ANSWERS; ) {
+  for (const path of nearby)
+    if (wrongOffsets.length > 0) acceptBlocks(offset, await readRangeOfPath(path, offset, end, readRangeLeniently))
+  for (let wrongAnswers = 0, hasFailed = false; wrongOffsets.length > 0 && wrongAnswers < MAX_WRONG_ANSWERS; ) {
     // A server sends nothing of a range with a damaged block, so after a failure only one block is requested.
     const first = wrongOffsets[0]!
     const last: number = hasFailed ? first : wrongOffsets.at(-1)!
-    const received = await ask(supply, name, first, Math.min(last + BLOCK_BYTES, end))
+    const received = await requestBytes(supply, name, first, Math.min(last + BLOCK_BYTES, end))
     if (received === null && first === last) break
     hasFailed = received === null || !acceptBlocks(first, received)
     if (received === null) continue

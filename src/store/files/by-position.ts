@@ -7,8 +7,8 @@
  */
 import { lastPosition, NEWLINE, positionAt } from '../../core/records/lines.ts'
 import { BLOCK_BYTES } from '../../core/records/sums.ts'
+import type { BufferPool } from './buffer-pool.ts'
 import type { Range, Readable, Stretch } from './lines.ts'
-import type { Rooms } from './rooms.ts'
 
 /** Reading over a gap of this size costs less than another read. */
 const MAX_GAP_BYTES = 2.5 * BLOCK_BYTES
@@ -54,7 +54,12 @@ const estimateOffset = ({ start, end, first, last }: Stretch, n: number): number
  * the call.
  * @throws {DamageError} if the file is damaged there
  */
-export function readRun(file: Readable, run: Run, buffers: Rooms, onLines: (lines: Buffer) => void): Promise<void> {
+export function readRun(
+  file: Readable,
+  run: Run,
+  buffers: BufferPool,
+  onLines: (lines: Buffer) => void,
+): Promise<void> {
   const { positions, bounds, likely, fileStart } = run
   const blockStartOf = (offset: number): number => offset - ((offset - fileStart) % BLOCK_BYTES)
   const roundDown = (offset: number): number =>

@@ -12,7 +12,7 @@ import { BLOCK_BYTES, BlockSums, type Checksummed } from '../../core/records/sum
 import { DamageError, reading } from '../../platform/disk/damage.ts'
 import { publicPath } from './files.ts'
 import { type Readable, readRange } from './lines.ts'
-import { checkedFile, FileCheck, type FileState, type HashedState } from './sums.ts'
+import { checkedFile, DigestCheck, type FileState, type HashedState } from './sums.ts'
 
 const CHUNK_BYTES = 1 << 20
 const BUFFER_BYTES = CHUNK_BYTES + 2 * BLOCK_BYTES
@@ -32,13 +32,13 @@ export type CheckedFile = {
   /** The checksums of that part. */
   sums: BlockSums
   /** The number of bytes at the beginning that are not checked yet. They are checked whenever they are read. */
-  unread: number
+  uncheckedBytes: number
 }
 
 /**
  * How many bytes at the end of a file are checked before the server starts: one number for all logs, or one for each.
  */
-export type AtOnce = number | ((log: string) => number)
+export type BytesToCheck = number | ((log: string) => number)
 
 /** `state` is what the checkpoint has recorded of the file, and `text` describes the damage. */
 export type DamagedFile = { log: string; state: FileState; text: string }
@@ -52,8 +52,8 @@ export type DamagedFile = { log: string; state: FileState; text: string }
 export async function checkFiles(
   directory: string,
   states: Readonly<Record<string, FileState>>,
-  bytesToCheck: AtOnce,
-): Promise<{ whole: Map<string, CheckedFile>; damaged: DamagedFile[] }> {
+  bytesToCheck: BytesToCheck,
+): Promise<{ intact: Map<string, CheckedFile>; damaged: DamagedFile[] }> {
   const existingLogs = (await readdir(directory))
     .map((name) => PUBLIC_FILE_NAME.exec(name)?.[1])
     .filter((log) => log !== undefined)
@@ -75,7 +75,7 @@ export async function checkFiles(
       damaged.push({ log, state, text: error.message })
     }
   }
-  return { whole: intact, damaged }
+  return { intact: intact, damaged }
 }
 
 /** Closes checked files. */
@@ -90,16 +90,16 @@ async function checkFile(
   bytesToCheck: number,
 ): Promise<CheckedFile> {
   const handle = await open(publicPath(directory, log))
-  if (state === undefined) return { handle, bytes: 0, sums: new BlockSums(), unread: 0 }
+  if (state === undefined) return { handle, bytes: 0, sums: new BlockSums(), uncheckedBytes: 0 }
   const { bytes } = state
   try {
     const { size } = await handle.stat()
     if (size < bytes) throw new DamageError(`${log}.jsonl was cut at byte ${size}; it had ${bytes} bytes`)
-    if ('sha256' in state) return { handle, bytes, sums: await checkDigest(handle, log, state), unread: 0 }
+    if ('sha256' in state) return { handle, bytes, sums: await checkDigest(handle, log, state), uncheckedBytes: 0 }
     const sums = BlockSums.from(state)
     const uncheckedBytes = Math.max(0, bytes - bytesToCheck)
     await checkRange(checkedFile(sums, log, handle.fd), uncheckedBytes, bytes)
-    return { handle, bytes, sums, unread: uncheckedBytes }
+    return { handle, bytes, sums, uncheckedBytes: uncheckedBytes }
   } catch (error) {
     await handle.close()
     throw error
@@ -107,7 +107,7 @@ async function checkFile(
 }
 
 /** Whether a file begins with bytes of the expected length and checksums. False if the signal is aborted. */
-export async function isWhole(path: string, expected: Checksummed, signal?: AbortSignal): Promise<boolean> {
+export async function matchesChecksums(path: string, expected: Checksummed, signal?: AbortSignal): Promise<boolean> {
   const handle = await open(path).catch(() => null)
   if (handle === null) return false
   try {
@@ -144,7 +144,7 @@ async function checkRange(file: Readable, from: number, to: number, signal?: Abo
  * @param signal ends the check early
  * @throws {DamageError}
  */
-export async function readRest(
+export async function checkSlowly(
   currentFile: () => Readable,
   uncheckedBytes: number,
   signal: AbortSignal,
@@ -159,12 +159,12 @@ export async function readRest(
 
 /** Compares a file with the single SHA-256 of an old checkpoint. @returns the checksums of its blocks */
 async function checkDigest(handle: FileHandle, log: string, state: HashedState): Promise<BlockSums> {
-  const check = new FileCheck()
+  const check = new DigestCheck()
   for (let offset = 0; offset < state.bytes; offset += CHUNK_BYTES) {
     const upTo = Math.min(offset + CHUNK_BYTES, state.bytes)
     check.update(await reading(`${log}.jsonl, bytes ${offset} to ${upTo}`, () => readRange(handle.fd, offset, upTo)))
   }
-  if (!check.isRight(state))
+  if (!check.matches(state))
     throw new DamageError(`${log}.jsonl, bytes 0 to ${state.bytes} differ from the checkpoint (SHA-256)`)
   return check.sums
 }

@@ -10,8 +10,8 @@ import { type FileHandle, open } from 'node:fs/promises'
 import { ARCHIVE, archivedOf, filesOf } from '../../compaction/manifest.ts'
 import { NEWLINE } from '../../core/records/lines.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
-import { archiveNames, type Folder, type FoundFile, steadily } from './folder.ts'
 import { fillFrom } from './lines.ts'
+import { archiveNames, examineFolders, type Folder, type FoundFile } from './server-folders.ts'
 
 export type FileReport = {
   server: string
@@ -43,7 +43,7 @@ export function compareServers(dataDir: string, servers: readonly string[]): Pro
       reports.push({ file: `${ARCHIVE}/${name}`, servers: await compareArchived(folders, name, identical) })
     return reports
   }
-  return steadily(dataDir, servers, compare, (reports) => reports.every((log) => !log.servers.some(differs)))
+  return examineFolders(dataDir, servers, compare, (reports) => reports.every((log) => !log.servers.some(differs)))
 }
 
 const differs = ({ result }: FileReport): boolean => result === 'differs'

@@ -31,7 +31,7 @@ import { joinFiles, type WholeLog } from './whole.ts'
  * The latest lines of a file, kept in memory for a repair. They follow the bytes that `precedingSums` covers, and
  * `freeBytes` more may be added.
  */
-export type Recent = { precedingSums: Sums; lines: Buffer[]; freeBytes: number }
+export type RecentLines = { precedingSums: Sums; lines: Buffer[]; freeBytes: number }
 
 /** The lines before those of the live files: what readers need of archive/archive.ts. */
 export type ArchivedSegments = { readonly manifest: Manifest | null; segments(log: string): readonly ReadableSegment[] }
@@ -47,7 +47,7 @@ type PublicFile = {
   /** How many bytes at its beginning were not checked at the start. The guard checks them. */
   uncheckedBytes: number
   /** If somebody changes the file's length, the next lines land at a wrong place, so a repair takes them from here. */
-  recent: Recent | null
+  recent: RecentLines | null
   /** A cache of the newest lines for readers; only some logs have one. */
   lastLines: LastLines | undefined
   /** Lines that are not completely in the file yet. `written` counts the bytes that are. */
@@ -112,7 +112,7 @@ export class PublicFiles {
    */
   indexArchive(): void {
     const logs = Object.keys(this.archive.manifest?.files ?? {})
-    this.#archiveIndex.keep(logs.flatMap((log) => this.archive.segments(log)))
+    this.#archiveIndex.setSegments(logs.flatMap((log) => this.archive.segments(log)))
     this.#invalidateLastLines()
   }
 
@@ -157,7 +157,7 @@ export class PublicFiles {
       isReplaced: false,
     })
     this.#files.get(log)!.index = openIndex(this.#options, log, () => this.find(log)!)
-    if (sums === undefined) this.forgetLines(log)
+    if (sums === undefined) this.resetRecentLines(log)
   }
 
   /** The part of an open file that the guard works with. */
@@ -175,25 +175,25 @@ export class PublicFiles {
   }
 
   /** Drops the recent lines from memory, because they are safely in the file, and begins to keep the next ones. */
-  forgetLines(log: string): void {
+  resetRecentLines(log: string): void {
     const file = this.#files.get(log)!
     file.recent = { precedingSums: file.sums.snapshot(), lines: [], freeBytes: MAX_RECENT_BYTES }
   }
 
   /** Keeps all further lines in memory, without a limit, for a repair. The caller takes them out. */
-  keepLines(log: string): Recent {
+  retainRecentLines(log: string): RecentLines {
     const file = this.#files.get(log)!
-    if (file.recent === null) this.forgetLines(log)
+    if (file.recent === null) this.resetRecentLines(log)
     return Object.assign(file.recent!, { freeBytes: Number.POSITIVE_INFINITY })
   }
 
   /** Whether a repair of a file is under way. */
-  isMending(log: string): boolean {
+  isRepairing(log: string): boolean {
     return this.#files.get(log)?.recent?.freeBytes === Number.POSITIVE_INFINITY
   }
 
   /** Ends a repair: goes on in the repaired file, which must contain all written lines durably. */
-  continueIn(log: string, descriptor: number): void {
+  continueInRepairedFile(log: string, descriptor: number): void {
     const file = this.#files.get(log)!
     const old = file.descriptor
     if (file.appender !== old) closeSync(file.appender)
@@ -207,7 +207,7 @@ export class PublicFiles {
       uncheckedBytes: 0,
     })
     if (file.pending[0] !== undefined) file.pending[0].written = 0
-    this.forgetLines(log)
+    this.resetRecentLines(log)
   }
 
   /** For a switch: passes `follower` the lines that are not written yet, and all later ones. Null ends that. */
@@ -221,7 +221,7 @@ export class PublicFiles {
    * For a switch: goes on in the staged file, which begins with a later line and has not been renamed into place.
    * @param pending the lines after those that `sums` covers
    */
-  move(log: string, descriptor: number, sums: BlockSums, pending: PublicFile['pending']): void {
+  switchFile(log: string, descriptor: number, sums: BlockSums, pending: PublicFile['pending']): void {
     const old = this.#files.get(log)
     if (old !== undefined) {
       old.replacement.abort()
@@ -229,13 +229,13 @@ export class PublicFiles {
       this.#replacedFiles.push(old)
     }
     this.#register(log, descriptor, sums)
-    this.forgetLines(log)
+    this.resetRecentLines(log)
     this.#writePending(Object.assign(this.#files.get(log)!, { pending, isStaged: true }))
     this.#resolveIfAllWritten()
   }
 
   /** Call this when the staged files are in place. Further reads of the old ones throw a `MovedError`. */
-  settle(): void {
+  completeSwitch(): void {
     for (const file of this.#files.values()) file.isStaged = false
     for (const file of this.#replacedFiles.splice(0)) {
       if (file.appender !== file.descriptor) closeSync(file.appender)
@@ -255,7 +255,7 @@ export class PublicFiles {
   }
 
   /** The length and checksums of the written part of each live file. */
-  stated(): Record<string, Checksummed> {
+  checksums(): Record<string, Checksummed> {
     return Object.fromEntries([...this.#files].map(([log, { sums }]) => [log, sums.encode()]))
   }
 
@@ -346,7 +346,7 @@ export class PublicFiles {
   }
 
   /** The state of every file for a checkpoint, and the function that makes the files durable up to there. */
-  mark(): { files: Record<string, FileState>; sync: () => Promise<void> } {
+  beginCheckpoint(): { files: Record<string, FileState>; sync: () => Promise<void> } {
     const states = this.logs.map((log): [string, FileState] => {
       const { sums, pending } = this.#files.get(log)!
       return [log, sums.followedBy(pending.map(({ lines }) => lines)).encode()]
@@ -366,7 +366,7 @@ export class PublicFiles {
 
   close(): void {
     if (this.#retryTimer !== null) clearTimeout(this.#retryTimer)
-    this.settle()
+    this.completeSwitch()
     this.#archiveIndex.close()
     for (const { index } of this.#files.values()) index?.close()
     const open = [...this.#files.values()].flatMap(({ descriptor, appender }) => [descriptor, appender])

@@ -5,7 +5,7 @@
  */
 import type { ArchivedLog } from '../../compaction/manifest.ts'
 
-export type Floors = {
+export type LowWaterMarks = {
   /** The position up to which lines with this `channel` have expired; 0 if none has. */
   of(channel: unknown): number
   /**
@@ -15,17 +15,17 @@ export type Floors = {
   forChannels(channels: readonly unknown[]): { lowest: number; highest: number }
 }
 
-export const NO_FLOORS: Floors = { of: () => 0, forChannels: () => ({ lowest: 0, highest: 0 }) }
+export const NO_LOW_WATER_MARKS: LowWaterMarks = { of: () => 0, forChannels: () => ({ lowest: 0, highest: 0 }) }
 
-const marksByLog = new WeakMap<ArchivedLog, Floors>()
+const marksByLog = new WeakMap<ArchivedLog, LowWaterMarks>()
 
-export function floorsOf(archived: ArchivedLog | undefined): Floors {
-  if (archived === undefined || archived.floors.length === 0) return NO_FLOORS
+export function floorsOf(archived: ArchivedLog | undefined): LowWaterMarks {
+  if (archived === undefined || archived.floors.length === 0) return NO_LOW_WATER_MARKS
   if (!marksByLog.has(archived)) marksByLog.set(archived, createLowWaterMarks(archived.floors))
   return marksByLog.get(archived)!
 }
 
-function createLowWaterMarks(storedMarks: ArchivedLog['floors']): Floors {
+function createLowWaterMarks(storedMarks: ArchivedLog['floors']): LowWaterMarks {
   const byChannel = new Map<unknown, number>(storedMarks)
   // The mark with the empty name applies to every line.
   const markOfAllChannels = byChannel.get('') ?? 0

@@ -8,7 +8,7 @@
 import { lastPosition, positionAt, SKIPPED, spans, textBeforePayload, textOf } from '../../core/records/lines.ts'
 import { PIECES_LOG } from '../../protocol/large.ts'
 import { channelIn } from '../../protocol/logs.ts'
-import { floorsOf, NO_FLOORS } from './floors.ts'
+import { floorsOf, NO_LOW_WATER_MARKS } from './floors.ts'
 import { readItem } from './item.ts'
 import { chunkAfter, offsetAfter } from './lines.ts'
 import type { WholeLog } from './whole.ts'
@@ -56,7 +56,7 @@ function withoutPieceContents(log: string, chunk: Buffer): Buffer {
 
 function withoutRemoved({ declared, archived, isErased }: WholeLog, chunk: Buffer): Buffer {
   const lowWaterMarks = floorsOf(archived)
-  if (lowWaterMarks === NO_FLOORS && isErased === undefined) return chunk
+  if (lowWaterMarks === NO_LOW_WATER_MARKS && isErased === undefined) return chunk
   const kept: Buffer[] = []
   for (const [start, end] of spans(chunk)) {
     const n = positionAt(chunk, start)

@@ -11,10 +11,18 @@ import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { channelIn, jobsIn, type LogDeclaration } from '../../protocol/logs.ts'
 import type { JobQuery, Query } from '../../protocol/service.ts'
-import { floorsOf, NO_FLOORS } from './floors.ts'
-import { naming } from './index/keys.ts'
+import { floorsOf, NO_LOW_WATER_MARKS } from './floors.ts'
+import { createJobMatcher } from './index/keys.ts'
 import { readItem, weightOf } from './item.ts'
-import { chunkAfter, type Index, linesAround, offsetAfter, type Range, type Readable, roomForChunks } from './lines.ts'
+import {
+  bufferForChunks,
+  chunkAfter,
+  type Index,
+  linesAround,
+  offsetAfter,
+  type Range,
+  type Readable,
+} from './lines.ts'
 import type { WholeLog } from './whole.ts'
 
 /**
@@ -51,7 +59,7 @@ export async function queryLines(log: WholeLog | null, query: FileQuery, upTo: n
   const file = ('job' in query && cachedTailOf(log, query.after)) || log
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
   // The lines of an open job are kept even below a low-water mark, so a query for a job ignores the marks.
-  const lowWaterMarks = 'job' in query ? NO_FLOORS : floorsOf(file.archived)
+  const lowWaterMarks = 'job' in query ? NO_LOW_WATER_MARKS : floorsOf(file.archived)
   const { lowest, highest } = lowWaterMarks.forChannels(query.anyOf.map((fields) => channelIn(file.declared, fields)))
   const after = Math.max(query.after ?? 0, lowest)
   const range = await ('job' in query ? rangeAround : rangeBetween)(file, after, last)
@@ -99,7 +107,7 @@ async function scan(file: WholeLog, range: Range, query: FileQuery, isKept: (mat
     if (part === null) break
     // The range that the index gives for a job may end in a long line, which growing chunks would read repeatedly.
     const isSingleRead = 'job' in query && part.end - part.start <= CHUNK_BYTES
-    if (scannedBytes >= CHUNK_BYTES && !isBackwards) buffer ??= roomForChunks(CHUNK_BYTES)
+    if (scannedBytes >= CHUNK_BYTES && !isBackwards) buffer ??= bufferForChunks(CHUNK_BYTES)
     const chunk = await (isBackwards ? chunkBefore : chunkAfter)(file, part, isSingleRead ? CHUNK_BYTES : size, buffer)
     for (const match of matches(file.declared, chunk, query, isBackwards)) {
       if (!isKept(match)) continue
@@ -140,7 +148,7 @@ type Match = { n: number; bytes: number; item: Data }
 function* matches(log: LogDeclaration, chunk: Buffer, query: Query | JobQuery, isBackwards: boolean): Iterable<Match> {
   const texts = 'job' in query ? [String(query.job)] : query.anyOf.flatMap(searchTextsOf)
   // A job's digits may also occur in the results of other jobs, so a cheap test comes before the parsing.
-  const namesJob = 'job' in query && log.jobs ? naming(log.jobs, query.job) : null
+  const namesJob = 'job' in query && log.jobs ? createJobMatcher(log.jobs, query.job) : null
   const candidateEndByStart = new Map<number, number>()
   for (const text of new Set(texts))
     for (let offset = chunk.indexOf(text); offset !== -1; ) {

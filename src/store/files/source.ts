@@ -8,7 +8,7 @@ import type { FileHandle } from 'node:fs/promises'
 /** The maximum number of bytes that a server sends for one request to its service `file`. */
 export const CHUNK_BYTES = 512 * 1024
 /** After this many wrong answers in a row, nobody seems to have the bytes. The next attempt asks the next servers. */
-export const WRONG_ANSWERS = 5
+export const MAX_WRONG_ANSWERS = 5
 
 /** Supplies bytes of other servers' public files. */
 export type RepairSource = {
@@ -23,7 +23,7 @@ export type RepairSource = {
   /** Reports that the bytes received for a file were wrong, so another server must be asked for it. */
   next(log: string): void
   /** For each other server that answers now, the number of its last compaction; 0 if it has no snapshot. */
-  cuts?(): Promise<number[]>
+  lastCompactions?(): Promise<number[]>
 }
 
 /** A source, with the signal and the progress callbacks of one download. */
@@ -39,7 +39,7 @@ export type BlockSupply = {
 }
 
 /** Requests bytes [from, to) of a file. @returns null if no server sends any of them now, or the signal is aborted */
-export async function ask(
+export async function requestBytes(
   { source, signal }: BlockSupply,
   name: string,
   from: number,

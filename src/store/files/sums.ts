@@ -51,7 +51,7 @@ export const hasAllSums = ({ bytes, sums }: Checksummed): boolean =>
   Buffer.from(sums, 'base64').length === 4 * Math.ceil(bytes / BLOCK_BYTES)
 
 /** Compares a file, given chunk by chunk, with the SHA-256 of an old checkpoint, and computes its blocks' checksums. */
-export class FileCheck {
+export class DigestCheck {
   readonly sums = new BlockSums()
   readonly #hash = createHash('sha256')
 
@@ -61,7 +61,7 @@ export class FileCheck {
   }
 
   /** Whether the bytes so far are exactly those of the checkpoint. */
-  isRight({ sha256 }: HashedState): boolean {
+  matches({ sha256 }: HashedState): boolean {
     return this.#hash.digest('hex') === sha256
   }
 }

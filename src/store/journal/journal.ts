@@ -12,7 +12,7 @@ import { closeSync, fdatasyncSync, writeSync } from 'node:fs'
 import { bytesOf, groupPieces, idleNote, makeGroup, nextNote, type Pieces } from '../../core/records/journal.ts'
 import { syncPath, syncPathSync } from '../../platform/disk/atomic.ts'
 import { isFull } from '../../platform/disk/full.ts'
-import type { Claim } from './segments.ts'
+import type { ExpectedSegment } from './segments.ts'
 import { deleteFree, type JournalSegment, makeFree, makeSegment, releaseSegment, SEGMENT_BYTES } from './segments.ts'
 import { createWriter, type Writer, type WriterOptions } from './writer.ts'
 
@@ -129,7 +129,7 @@ export class Journal {
   /**
    * Chooses whether free files are kept. Without them, every new segment begins empty, and every old one is deleted.
    */
-  keepFree(keeps: boolean): void {
+  setKeepsFreeFiles(keeps: boolean): void {
     const keptBefore = this.#keepsFreeFiles
     this.#keepsFreeFiles = keeps
     if (keeps && !keptBefore) this.#prepareFreeFile()
@@ -137,7 +137,7 @@ export class Journal {
   }
 
   /** Releases all segments before a number. Nothing in them may be needed any more. */
-  async forget(before: number): Promise<void> {
+  async releaseBefore(before: number): Promise<void> {
     const forgotten = this.#olderNumbers.filter((number) => number < before)
     this.#olderNumbers = this.#olderNumbers.filter((number) => number >= before)
     for (const number of forgotten) {
@@ -151,7 +151,7 @@ export class Journal {
   }
 
   /** What the next start must find of the segments that this process has written. Valid after `close`. */
-  get claims(): Claim[] {
+  get expectedSegments(): ExpectedSegment[] {
     return [...this.#olderOpenSegments.values(), this.#current].map(({ number, groups, end, bytes }) => ({
       segment: number,
       groups,

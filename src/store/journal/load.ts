@@ -12,10 +12,10 @@ import { packageFile } from '../../platform/base/installation.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { DamageError, reading } from '../../platform/disk/damage.ts'
 import { PRIVATE } from '../../platform/disk/private-folder.ts'
-import type { Claim } from './segments.ts'
+import type { ExpectedSegment } from './segments.ts'
 import { findSegments, SEGMENT_ENDING, segmentPath } from './segments.ts'
 
-/** The folder of a server's directory that holds its private files, and the ending of the segments' names. */
+/** The folder of a server's directory that contains its private files, and the ending of the segments' names. */
 export type JournalLayout = { folder: string; ending: string }
 export const PRIVATE_LAYOUT: JournalLayout = { folder: PRIVATE, ending: SEGMENT_ENDING }
 /** The places in formats 1 to 3. */
@@ -24,7 +24,7 @@ export const FLAT_LAYOUT: JournalLayout = { folder: '', ending: '.jsonl' }
 export type JournalFound = {
   records: JournalRecord[]
   /** The segments found, for the next `server.json`. */
-  claims: Claim[]
+  expectedSegments: ExpectedSegment[]
   /** The numbers of all segments in the folder, also of those that are no longer needed. */
   used: number[]
   /** The numbers of the free files, which are preallocated for later segments. */
@@ -42,12 +42,12 @@ export type JournalFound = {
  */
 export async function readJournal(
   directory: string,
-  expectedSegments: readonly Claim[],
+  expectedSegments: readonly ExpectedSegment[],
   { folder, ending } = PRIVATE_LAYOUT,
 ): Promise<JournalFound> {
   const { used, free } = await findSegments(join(directory, folder), ending)
   const next = Math.max(expectedSegments.at(-1)!.segment, ...used.map((number) => number + 1))
-  const found: JournalFound = { records: [], claims: [], used, free, next, damage: null }
+  const found: JournalFound = { records: [], expectedSegments: [], used, free, next, damage: null }
   try {
     await readSegments(directory, (number) => segmentPath(folder, number, ending), expectedSegments, found)
   } catch (error) {
@@ -60,7 +60,7 @@ export async function readJournal(
 async function readSegments(
   directory: string,
   nameOf: SegmentNamer,
-  expectedSegments: readonly Claim[],
+  expectedSegments: readonly ExpectedSegment[],
   found: JournalFound,
 ): Promise<void> {
   const needed = found.used.filter((number) => number >= expectedSegments[0]!.segment)
@@ -74,13 +74,14 @@ async function readSegments(
     const bytes = await reading(nameOf(number), () => readFile(join(directory, nameOf(number))))
     const segment = readSegment(bytes, number)
     if (segment.unknown !== null) throw newerVersionError(join(directory, nameOf(number)), segment.unknown)
-    const announced: Claim = previous?.next?.segment === number ? { groups: 0, ...previous.next } : NO_EXPECTATION
+    const announced: ExpectedSegment =
+      previous?.next?.segment === number ? { groups: 0, ...previous.next } : NO_EXPECTATION
     checkSegment(nameOf(number), bytes.length, segment, expectedByNumber.get(number) ?? announced)
     // The checkpoint file does not list this segment, so the one before it must announce it.
     if (number > lastListed) checkOrder(nameOf, number, segment.commits, previous)
     previous = { number, end: segment.end, next: segment.next }
     for (const record of segment.records) found.records.push(record)
-    found.claims.push({ segment: number, groups: segment.groups, bytes: bytes.length })
+    found.expectedSegments.push({ segment: number, groups: segment.groups, bytes: bytes.length })
   }
   if (previous !== null && previous.number >= lastListed && previous.next !== null)
     throw missingError(nameOf(previous.next.segment))
@@ -92,9 +93,14 @@ type SegmentNamer = (number: number) => string
 /** What is remembered of the previous segment. */
 type PreviousSegment = { number: number; end: number; next: Next | null }
 
-const NO_EXPECTATION: Claim = { segment: 0, groups: 0, bytes: 0 }
+const NO_EXPECTATION: ExpectedSegment = { segment: 0, groups: 0, bytes: 0 }
 
-function checkSegment(name: string, size: number, segment: ReturnType<typeof readSegment>, expectation: Claim): void {
+function checkSegment(
+  name: string,
+  size: number,
+  segment: ReturnType<typeof readSegment>,
+  expectation: ExpectedSegment,
+): void {
   const { corrupt, groups, end } = segment
   if (corrupt !== null) throw new DamageError(`${name}, ${corrupt}`)
   if (size < expectation.bytes)

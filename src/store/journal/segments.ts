@@ -121,4 +121,4 @@ export async function releaseSegment(
  * What must exist of a journal segment: the number of groups up to the last one with a record, and the least length of
  * the file. If both are 0, the file may be missing, because it was about to be made.
  */
-export type Claim = { segment: number; groups: number; bytes: number }
+export type ExpectedSegment = { segment: number; groups: number; bytes: number }

@@ -5,11 +5,11 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { longestFiles } from '../../../src/cli/commands/logs/longest.ts'
 import { type MergedEvent, mergeEvents } from '../../../src/cli/commands/logs/merged.ts'
-import { manifestName, showManifest } from '../../../src/compaction/manifest.ts'
+import { encodeManifest, manifestName } from '../../../src/compaction/manifest.ts'
 import { sha256Of, showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { findChangedFiles } from '../../../src/store/directory/audit.ts'
 import { compareServers } from '../../../src/store/files/compare.ts'
-import { steadily } from '../../../src/store/files/folder.ts'
+import { examineFolders } from '../../../src/store/files/server-folders.ts'
 import { compasso } from '../../support/clients/command.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { History } from '../compaction/history.ts'
@@ -26,7 +26,7 @@ function save({ files, base }: History, data: string, servers = SERVERS): void {
   for (const server of servers) {
     rmSync(join(data, server), { recursive: true, force: true })
     for (const [path, bytes] of files) put(join(data, server, path), bytes)
-    const saved = { files: {}, ...(base && { base: { cut: base.cut, sha256: sha256Of(showManifest(base)) } }) }
+    const saved = { files: {}, ...(base && { base: { cut: base.cut, sha256: sha256Of(encodeManifest(base)) } }) }
     put(join(data, server, 'private', 'server.json'), showChecked(saved))
   }
 }
@@ -207,6 +207,6 @@ test('a bad result counts only if no server has switched meanwhile', async (t) =
     history.cut()
     save(history, data)
   }
-  await steadily(data, SERVERS, examine, () => false)
+  await examineFolders(data, SERVERS, examine, () => false)
   assert.deepEqual(seen, [1, 2])
 })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { readManifest, showManifest } from '../../../src/compaction/manifest.ts'
+import { encodeManifest, readManifest } from '../../../src/compaction/manifest.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { ROOT } from '../../runner/files.ts'
 import { History, HOUR } from './history.ts'
@@ -26,8 +26,8 @@ test('the same history gives the stored manifest, with all fields of level 17', 
   history.age(2 * HOUR, routine)
   const manifest = history.age(2 * HOUR, routine)
   const fixture = join(ROOT, 'test/vectors/manifest-level-17.bin')
-  if (process.env.UPDATE) writeFileSync(fixture, showManifest(manifest))
+  if (process.env.UPDATE) writeFileSync(fixture, encodeManifest(manifest))
   const stored = readFileSync(fixture)
   for (const field of ['pins', 'ending', 'remains']) assert.ok(stored.includes(`"${field}":`), field)
-  for (const one of [manifest, readManifest(stored)]) assert.deepEqual(showManifest(one), stored)
+  for (const one of [manifest, readManifest(stored)]) assert.deepEqual(encodeManifest(one), stored)
 })

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { makeGroup, readSegment } from '../../../src/core/records/journal.ts'
 import { readWindow } from '../../../src/core/writes/window.ts'
 import { showChecked } from '../../../src/platform/disk/checked-json.ts'
-import { firstSaved, readSaved } from '../../../src/store/directory/format.ts'
+import { initialCheckpoint, parseCheckpoint } from '../../../src/store/directory/format.ts'
 
 test('the journal refuses a record of copied lines with malformed files', () => {
   for (const files of [[null], [7], [['../x', 0]]]) {
@@ -20,7 +20,7 @@ test('a window with too many slots, or a part of one, is not used', () => {
 
 test('a checkpoint must have one checksum for each block of a file', () => {
   for (const sums of ['', 'AAEC', 'AAECAwQFBgc=']) {
-    const text = showChecked({ ...firstSaved(1), files: { logins: { bytes: 90, sums } } })
-    assert.throws(() => readSaved(text, 'server.json'), /files\.logins/)
+    const text = showChecked({ ...initialCheckpoint(1), files: { logins: { bytes: 90, sums } } })
+    assert.throws(() => parseCheckpoint(text, 'server.json'), /files\.logins/)
   }
 })

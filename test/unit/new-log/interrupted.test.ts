@@ -1,4 +1,8 @@
-/** M5: a move is interrupted at each of its steps, and then run again. */
+/**
+ * `compasso new-log` moves the servers' directories to a new external log. These tests interrupt that move at each of
+ * its file operations, and run it again. Until the plan is stored nothing changes, and afterwards every step can be
+ * repeated from the plan alone (M5).
+ */
 import assert from 'node:assert/strict'
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -16,68 +20,77 @@ after(removeDirectories)
 
 const KILLED = new Error('killed')
 const VECTORS = join(import.meta.dirname, '..', '..', '..', '..', 'test', 'vectors')
+/** As with `--lost`: the old log cannot be read, so whatever the directories have counts. */
+const OLD_LOG_IS_LOST = true
+const POSITION_AFTER_ALL_OTHERS = 1e6
+/** A move has more steps than this, so fewer would mean that the test has interrupted nothing. */
+const MIN_STEPS = 20
 
-async function moved(dataDir: string, isLost = false): Promise<Record<string, string>> {
-  await move(dataDir, isLost)
+async function contentsAfterMove(dataDir: string, isOldLogLost = false): Promise<Record<string, string>> {
+  await move(dataDir, isOldLogLost)
   return contentsIn(dataDir)
 }
 
-for (const [name, isLost, left] of [
+for (const [name, isOldLogLost, lostServers] of [
   ['format-4-killed', false, ['server-2']],
   ['format-4-etcd', true, ['server-2', 'server-3']],
 ] as const)
   test(`${name}: after a kill or a power cut at any step, a second run gives the same directories`, async () => {
     const { dataDir: original, path } = unpack(name)
-    for (const server of left) rmSync(path(server), { recursive: true })
-    const untouched = publicFilesIn(original)
-    const plan = await decide(original, isLost)
-    const wanted = await moved(copyOf(original), isLost)
-    const planned = copyOf(original)
-    await savePlan(planned, plan)
+    for (const server of lostServers) rmSync(path(server), { recursive: true })
+    const originalFiles = publicFilesIn(original)
+    const plan = await decide(original, isOldLogLost)
+    const expected = await contentsAfterMove(copyOf(original), isOldLogLost)
+    const withPlan = copyOf(original)
+    await savePlan(withPlan, plan)
     let step = 0
     for (; ; step++) {
-      const dataDir = copyOf(planned)
+      const dataDir = copyOf(withPlan)
       const disk = new Disk()
-      if (!(await disk.run(() => move(dataDir, isLost), step, KILLED))) break
+      if (!(await disk.run(() => move(dataDir, isOldLogLost), step, KILLED))) break
       if (step % 2 === 1) disk.cutPower(() => true)
-      const now = publicFilesIn(dataDir)
-      for (const [server, files] of Object.entries(untouched))
+      const filesAfterKill = publicFilesIn(dataDir)
+      for (const [server, files] of Object.entries(originalFiles))
         for (const [file, bytes] of Object.entries(files))
-          assert.ok(now[server]![file]!.subarray(0, bytes.length).equals(bytes), `step ${step}: ${server}/${file}`)
-      if (existsSync(planPath(dataDir))) await move(dataDir, isLost)
-      assert.deepEqual(contentsIn(dataDir), wanted, `step ${step}`)
+          assert.ok(
+            filesAfterKill[server]![file]!.subarray(0, bytes.length).equals(bytes),
+            `step ${step}: ${server}/${file}`,
+          )
+      if (existsSync(planPath(dataDir))) await move(dataDir, isOldLogLost)
+      assert.deepEqual(contentsIn(dataDir), expected, `step ${step}`)
       rmSync(dataDir, { recursive: true })
     }
-    assert.ok(step > 20)
+    assert.ok(step > MIN_STEPS)
   })
 
-test('M7: a directory with an older snapshot gets the newest, also after a kill or a power cut', async () => {
-  const { dataDir: planned, path } = unpackWithoutBase()
+test('a directory with an older snapshot gets the newest, also after a kill or a power cut (M7)', async () => {
+  const { dataDir: withPlan, path } = unpackWithoutBase()
   rmSync(path('server-2'), { recursive: true })
-  await savePlan(planned, await decide(planned, true))
-  const wanted = await moved(copyOf(planned))
-  const of = (server: string): [string, string][] =>
-    Object.entries(wanted).flatMap(([file, bytes]) => {
+  await savePlan(withPlan, await decide(withPlan, OLD_LOG_IS_LOST))
+  const expected = await contentsAfterMove(copyOf(withPlan))
+  const sharedFilesOf = (server: string): [string, string][] =>
+    Object.entries(expected).flatMap(([file, bytes]) => {
       const name = new RegExp(`^${server}/(archive/.*|\\w+\\.jsonl|private/log\\.json)$`).exec(file)?.[1]
       return name === undefined ? [] : [[name, bytes]]
     })
-  assert.ok(of('server-3').some(([name]) => name.startsWith('archive/')))
-  assert.deepEqual(of('server-3'), of('server-1'))
-  assert.equal(wanted['server-3/private/unclean'], '', 'its private files may have erased lines')
-  // Most of the steps are those of the tests above.
+  assert.ok(sharedFilesOf('server-3').some(([name]) => name.startsWith('archive/')))
+  assert.deepEqual(sharedFilesOf('server-3'), sharedFilesOf('server-1'))
+  assert.equal(expected['server-3/private/unclean'], '', 'its private files may have erased lines')
+  // Most of the steps are those of the tests above, so only every seventh is interrupted.
   for (let step = 0; ; step += 7) {
-    const dataDir = copyOf(planned)
+    const dataDir = copyOf(withPlan)
     const disk = new Disk()
     if (!(await disk.run(() => move(dataDir), step, KILLED))) break
     if (step % 2 === 1) disk.cutPower(() => true)
     if (existsSync(planPath(dataDir))) await move(dataDir)
-    assert.deepEqual(contentsIn(dataDir), wanted, `step ${step}`)
+    assert.deepEqual(contentsIn(dataDir), expected, `step ${step}`)
     rmSync(dataDir, { recursive: true })
   }
 })
 
-test('M7: a directory with an older snapshot and later lines than all others is refused', async () => {
-  await assert.rejects(decide(unpackWithoutBase(1e6).dataDir, true), /server-3 has later lines .* has not applied cut/)
+test('a directory with an older snapshot and later lines than all others is refused (M7)', async () => {
+  const { dataDir } = unpackWithoutBase(POSITION_AFTER_ALL_OTHERS)
+  await assert.rejects(decide(dataDir, OLD_LOG_IS_LOST), /server-3 has later lines .* has not applied cut/)
 })
 
 test('until the plan is stored, the directories are as they were', async () => {
@@ -99,17 +112,17 @@ test('a file that was changed after an interruption is noticed, and the plan sta
   writeFileSync(file, Buffer.from(good).fill('#', 50, 51))
   await assert.rejects(move(dataDir), /server-2, publications.jsonl, bytes .* Put the file back/)
   writeFileSync(file, good)
-  assert.deepEqual(await moved(dataDir), await moved(unpack('format-4-stopped').dataDir))
+  assert.deepEqual(await contentsAfterMove(dataDir), await contentsAfterMove(unpack('format-4-stopped').dataDir))
 })
 
 test('every format of the plan has a fixture that is carried out, and a newer or damaged plan is refused', async () => {
   const sources = [() => unpack('format-4-killed'), unpackWithoutBase]
   for (let format = 1; format <= PLAN_FORMAT; format++) {
-    const wanted = await moved(sources[format - 1]!().dataDir, format === 2)
+    const expected = await contentsAfterMove(sources[format - 1]!().dataDir, format === 2)
     const { dataDir } = sources[format - 1]!()
     cpSync(join(VECTORS, `new-log-${format}.plan`), planPath(dataDir))
     assert.notEqual(await loadPlan(dataDir), null)
-    assert.deepEqual(await moved(dataDir), wanted)
+    assert.deepEqual(await contentsAfterMove(dataDir), expected)
   }
   const { dataDir } = unpack('format-4-stopped')
   writeFileSync(planPath(dataDir), showChecked({ format: PLAN_FORMAT + 1 }))

@@ -16,8 +16,8 @@ import { after, test } from 'node:test'
 import { StartError } from '../../../src/platform/base/start-error.ts'
 import { DamageError } from '../../../src/platform/disk/damage.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
-import { createChanges } from '../../../src/store/directory/changes.ts'
 import { CheckedFiles } from '../../../src/store/directory/checked.ts'
+import { createDamageTracker } from '../../../src/store/directory/damage-tracker.ts'
 import { watchGrowth } from '../../../src/store/directory/growth.ts'
 import { guardFiles } from '../../../src/store/directory/guard.ts'
 import { Scrub } from '../../../src/store/directory/scrub.ts'
@@ -57,7 +57,8 @@ async function listed(): Promise<{ directory: string; live: string; segment: str
   await publish(server, 'kept', 60)
   const { name } = (await cut(server)).manifest.files.publications!.pieces[0]!
   await publish(server, 'kept', 110, 'x'.repeat(30_000))
-  const [live, segment] = [join(directory, LIVE), join(directory, 'archive', name)]
+  const live = join(directory, LIVE)
+  const segment = join(directory, 'archive', name)
   for (const path of [live, segment]) utimesSync(path, 1, 1)
   await waitFor(() => new CheckedFiles({ directory }).has(name, statSync(segment)), 'the list')
   await server.stop()
@@ -70,7 +71,7 @@ test('K19: a start reads no old part of an unchanged file, and a read still find
     edit(path)
     utimesSync(path, 1, 1)
   }
-  const changes = createChanges(logger, 0)
+  const changes = createDamageTracker(logger, 0)
   await (await open(directory, { ...GUARDED, changes })).stop()
   assert.deepEqual(changes.list(), [])
   const server = await open(directory, GUARDED)
@@ -82,7 +83,7 @@ test('K19: a start reads no old part of an unchanged file, and a read still find
 test('K19: a file that was edited while the server stood is read', async () => {
   const { directory, live, segment } = await listed()
   edit(segment)
-  const changes = createChanges(logger, 0)
+  const changes = createDamageTracker(logger, 0)
   const server = await open(directory, { ...GUARDED, changes })
   await waitFor(() => changes.list().some(({ log }) => segment.endsWith(log)), 'the damage to be found')
   await server.stop()
@@ -101,7 +102,7 @@ test('K19: a file that has grown before a crash is read while the server runs; w
   writeFileSync(path, list.subarray(0, 50))
   await assert.rejects(open(directory, GUARDED), StartError)
   writeFileSync(path, list)
-  const changes = createChanges(logger, 0)
+  const changes = createDamageTracker(logger, 0)
   const server = await open(directory, { ...GUARDED, changes })
   await waitFor(() => changes.list().length > 0, 'the damage to be found')
   await server.close()
@@ -114,11 +115,12 @@ test('the stored format of the list is read', () => {
 })
 
 test('the scrub begins after an hour, and reads each byte once, a MiB in each turn', async () => {
-  const [scrub, file] = [new Scrub(), counting(inMemory('', Buffer.alloc(2_500_000)))]
+  const scrub = new Scrub()
+  const file = counting(inMemory('', Buffer.alloc(2_500_000)))
   scrub.add(() => file, file.length)
   scrub.add(() => null, 1e9)
   for (let turn = 1; turn < 3610; turn++) {
-    scrub.turn()
+    scrub.tick()
     await scrub.ended()
     assert.ok(file.bytes <= Math.max(0, turn - 3600) << 20)
   }

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { build, ownLogs } from '../../../src/compaction/build.ts'
-import { filesOf, type Manifest, manifestName, showManifest } from '../../../src/compaction/manifest.ts'
+import { encodeManifest, filesOf, type Manifest, manifestName } from '../../../src/compaction/manifest.ts'
 import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
 import { sha256Of } from '../../../src/platform/disk/checked-json.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
@@ -52,13 +52,14 @@ export async function buildCut(server: Server, cut: number, position: number): P
     windowPositions: WINDOW_POSITIONS,
   }
   const manifest = withFileAccess(plan, (access) => build(app, access, options))
-  return { cut, sha256: sha256Of(showManifest(manifest)), manifest }
+  return { cut, sha256: sha256Of(encodeManifest(manifest)), manifest }
 }
 
 /** Proposes a compaction, builds it, and agrees on it. */
 export async function agree(server: Server, terms: Data = {}): Promise<Built> {
   const { cuts, bases } = storageOf(server)
-  const [cut, now] = [cuts + 1, 1_700_000_000_000]
+  const cut = cuts + 1
+  const now = 1_700_000_000_000
   const usual = { now, ranks: [1], known: server.replica.position, room: 1 << 30, piece: 40_000, eager: true }
   await call(server, '(cut)', { op: 'cut', cut, after: bases.at(-1)?.cut ?? 0, ...usual, ...terms })
   const built = await buildCut(server, cut, server.replica.position)
@@ -71,7 +72,7 @@ export async function agree(server: Server, terms: Data = {}): Promise<Built> {
 export async function switchTo(server: Server, built: Built): Promise<void> {
   await server.store.snapshots.prepare(built)
   await server.feed({ type: 'switch', position: built.manifest.position })
-  assert.equal(server.store.snapshots.archive.base?.cut, built.cut)
+  assert.equal(server.store.snapshots.archive.snapshotId?.cut, built.cut)
 }
 
 export async function cut(server: Server, terms: Data = {}): Promise<Built> {
@@ -88,7 +89,7 @@ export function sourceOf(giver: () => Server | null): RepairSource & { close(): 
     asked,
     next() {},
     close() {},
-    cuts: async () => [giver()?.store.snapshots.archive.base?.cut ?? 0],
+    lastCompactions: async () => [giver()?.store.snapshots.archive.snapshotId?.cut ?? 0],
     async give(log, from, to) {
       asked.push(log)
       const file = giver()?.store.readable(log)

@@ -43,7 +43,7 @@ function archiveOf(t: TestContext, directory: string, contents: readonly Buffer[
     const part = { ...emptyPart(), ...sums.encode(), first: positionAt(bytes, 0), last: lastPosition(bytes) }
     return Object.assign(counting(inMemory(LOG, bytes)), { segment: { ...part, name: segmentName(LOG, part, 1) } })
   })
-  index.keep(files)
+  index.setSegments(files)
   const archived = { ...emptyArchived(), pieces: files.map(({ segment }) => segment) }
   const whole = joinFiles(
     LOG,
@@ -78,10 +78,8 @@ test('K12: queries have the items of a plain filter, while the indexes are built
         queue,
         jobs: [job],
       } = random.pick(lines)
-      const [after, before] = [
-        random.pick([null, random.between(0, 150)]),
-        random.pick([null, random.between(90, 250)]),
-      ]
+      const after = random.pick([null, random.between(0, 150)])
+      const before = random.pick([null, random.between(90, 250)])
       const wanted = lines.flatMap((one, n) =>
         n > (after ?? 0) &&
         n < (before ?? ALL) &&
@@ -135,7 +133,9 @@ test('each of several long results in one line is found without the lines of its
 })
 
 test('X3, X5: an index that is damaged, missing or of other lines is built again', async (t) => {
-  const [directory, other, lines] = [newDirectory(), newDirectory(), linesOf(1, 40, finish)]
+  const directory = newDirectory()
+  const other = newDirectory()
+  const lines = linesOf(1, 40, finish)
   await archiveOf(t, directory, [lines]).index.complete()
   await archiveOf(t, other, [linesOf(1, 40, (n) => ({ ...finish(n), queue: 'r' }))]).index.complete()
   const path = pathsIn(directory)[0]!
@@ -163,7 +163,7 @@ test('K8: the index of a segment that goes is deleted at once, also while it is 
     mkdirSync(indexFolder(directory))
     const { index, warnings } = archiveOf(t, directory, [linesOf(1, 20, finish), linesOf(21, 22, finish)])
     for (let turn = 0; turn < turns; turn++) await new Promise(setImmediate)
-    index.keep([])
+    index.setSegments([])
     assert.deepEqual(pathsIn(directory), [])
     await index.complete()
     assert.deepEqual([pathsIn(directory), warnings], [[], []])
@@ -171,7 +171,9 @@ test('K8: the index of a segment that goes is deleted at once, also while it is 
 })
 
 test('the stored format of a segment’s index is read, and a start reads no segment that has one', async (t) => {
-  const [directory, lines, fixture] = [newDirectory(), linesOf(1, 40, finish), vector('segment-index-1.bin')]
+  const directory = newDirectory()
+  const lines = linesOf(1, 40, finish)
+  const fixture = vector('segment-index-1.bin')
   await archiveOf(t, directory, [lines]).index.complete()
   if (process.env.UPDATE && !existsSync(fixture)) copyFileSync(pathsIn(directory)[0]!, fixture)
   copyFileSync(fixture, pathsIn(directory)[0]!)

@@ -39,7 +39,13 @@ async function outcomeOf(directory: string): Promise<Outcome & { cut: number }> 
     assertTidy(directory, server)
     const { isUnclean } = inputs
     const { known } = server.replica
-    return { cut: archive.base?.cut ?? 0, files: publicFiles(directory), essence: essenceOf(server), isUnclean, known }
+    return {
+      cut: archive.snapshotId?.cut ?? 0,
+      files: publicFiles(directory),
+      essence: essenceOf(server),
+      isUnclean,
+      known,
+    }
   } finally {
     await server.close()
   }
@@ -135,7 +141,8 @@ test('an interrupted switch leaves the old snapshot or the new one', async () =>
 })
 
 test('an interrupted snapshot installation leaves the old files or the new snapshot, and the journal', async () => {
-  const [template, own] = [newDirectory(), newDirectory()]
+  const template = newDirectory()
+  const own = newDirectory()
   const [giver, built] = await history(own, async (server) => {
     const behind = await open(template, QUIET)
     await behind.copyFrom(server)

@@ -18,7 +18,7 @@ import { after, type TestContext, test } from 'node:test'
 import { StartError } from '../../../src/platform/base/start-error.ts'
 import { DamageError } from '../../../src/platform/disk/damage.ts'
 import { DamagedFile } from '../../../src/store/archive/file-access.ts'
-import { createChanges } from '../../../src/store/directory/changes.ts'
+import { createDamageTracker } from '../../../src/store/directory/damage-tracker.ts'
 import { type Guard, guardFiles } from '../../../src/store/directory/guard.ts'
 import { MovedError } from '../../../src/store/files/moved.ts'
 import { waitFor } from '../../support/cluster/cluster.ts'
@@ -281,10 +281,10 @@ test('a journal that saves room has no free files, and goes on', async () => {
   const [directory, server] = await filled()
   const free = (): string[] => namesIn(directory, 'private').filter((name) => name.endsWith('.free'))
   await waitFor(() => free().length > 0, 'a free file')
-  server.store.saveRoom(true)
+  server.store.saveSpace(true)
   for (let round = 0; round < 3; round++) await publish(server, 'kept', 100)
   assert.deepEqual(free(), [])
-  server.store.saveRoom(false)
+  server.store.saveSpace(false)
   await waitFor(() => free().length > 0, 'a free file')
   await server.close()
 })
@@ -384,7 +384,7 @@ test('a start fetches a damaged manifest or snapshot, and without other servers 
       (error) => error instanceof StartError && error.message.includes(`archive/${names[0]}`),
     )
     assert.deepEqual(publicFiles(own), damaged)
-    const changes = createChanges(logger, 0)
+    const changes = createDamageTracker(logger, 0)
     const server = await open(own, { others: othersOf(giver), changes })
     assert.equal(changes.list()[0]?.log, `archive/${names[0]}`)
     assert.deepEqual(publicFiles(own), publicFiles(directory))

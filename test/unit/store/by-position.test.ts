@@ -120,7 +120,7 @@ test('recent lines need no read, also under load and after a switch, unless it m
     const file = counting(files.whole(LOG)!)
     assert.deepEqual(textsOf(await createLineReader()(file, [2], ALL, null)), [lines.get(2)])
     assert.equal(file.reads, 0)
-    files.move(LOG, openSync(join(directory, 'next'), 'a+'), new BlockSums(), [])
+    files.switchFile(LOG, openSync(join(directory, 'next'), 'a+'), new BlockSums(), [])
     Object.assign(files.archive, { manifest: { cut: 1, erasures: [], erasedAt: 0, files: {}, ...manifest } })
     files.indexArchive()
     const emptied = files.whole(LOG)!

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, test } from 'node:test'
 import { compareServers } from '../../../src/store/files/compare.ts'
-import { serversIn } from '../../../src/store/files/folder.ts'
+import { serversIn } from '../../../src/store/files/server-folders.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'compasso-compare-'))
 after(() => rmSync(root, { recursive: true, force: true }))

@@ -5,7 +5,7 @@ import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import { CATALOG } from '../../../src/services/logs.ts'
-import { createChanges } from '../../../src/store/directory/changes.ts'
+import { createDamageTracker } from '../../../src/store/directory/damage-tracker.ts'
 import { guardFiles, SMALL_BYTES } from '../../../src/store/directory/guard.ts'
 import { PublicFiles } from '../../../src/store/files/files.ts'
 import { waitFor } from '../../support/wait.ts'
@@ -37,7 +37,7 @@ async function guarded(t: TestContext, size: number, other: (good: Buffer) => Bu
   const directory = newDirectory()
   fs.mkdirSync(join(directory, 'private'))
   const path = join(directory, NAME)
-  const options = { directory, logger, changes: createChanges(logger, 0), onFull: () => assert.fail('full') }
+  const options = { directory, logger, changes: createDamageTracker(logger, 0), onFull: () => assert.fail('full') }
   const files = new PublicFiles({ app: { catalog: CATALOG }, ...options, onFailure: (error) => assert.fail(error) })
   let good = Buffer.alloc(0)
   let n = 0

@@ -45,7 +45,8 @@ function bodyOf(log: string, random: Random): Data {
 }
 
 function queryOf(log: string, last: number, random: Random): Query | JobQuery {
-  const [one, other] = [nameOf(random), nameOf(random)]
+  const one = nameOf(random)
+  const other = nameOf(random)
   const field = { publications: 'channel', messages: 'src', plays: 'user', queues: 'queue' }[log]!
   const anyOf = random.pick<Data[]>([
     [{ [field]: one }],

@@ -53,6 +53,9 @@ test('after a slow fsync, no group, idle mark or new segment blocks, until the d
   await commit()
   assert.ok(blocking > 0)
   await journal.close()
-  const { records, damage } = await readJournal(directory, journal.claims, { folder: '', ending: SEGMENT_ENDING })
+  const { records, damage } = await readJournal(directory, journal.expectedSegments, {
+    folder: '',
+    ending: SEGMENT_ENDING,
+  })
   assert.deepEqual([records.length, damage], [6, null])
 })

@@ -1,4 +1,4 @@
-/** Disk errors from real devices: /dev/full has no room, /dev/null cannot be fsynced, and a closed file fails. */
+/** Disk errors from real devices: /dev/full has no space, /dev/null cannot be fsynced, and a closed file fails. */
 import assert from 'node:assert/strict'
 import { closeSync, existsSync, openSync } from 'node:fs'
 import { test } from 'node:test'

@@ -72,7 +72,7 @@ test('a rotated journal begins with the carried records, and older segments can 
   const behind = commit(journal, record(3, 100))
   const { number: segment } = journal.segment
   assert.deepEqual(await Promise.all([before, rotated, behind]), ['later', undefined, 'later'])
-  await journal.forget(segment)
+  await journal.releaseBefore(segment)
   await commit(journal, record(4, 100))
   await journal.close()
   const { used } = await findSegments(directory)
@@ -87,7 +87,7 @@ test('a recycled file never returns its old groups', async () => {
   for (let round = 1; round <= 12; round++) {
     for (let i = 0; i < 5; i++) await commit(journal, record(round * 10 + i, 4_000_000))
     await journal.rotate([])
-    await journal.forget(journal.segment.number)
+    await journal.releaseBefore(journal.segment.number)
   }
   await commit(journal, record(999, 100))
   await journal.close()
@@ -116,7 +116,7 @@ test('journal files start short, and grow to their full length with use', async 
   await journal.close()
   // After a restart, long files are given back.
   const again = await openJournal(directory)
-  await again.forget(again.segment.number)
+  await again.releaseBefore(again.segment.number)
   await again.close()
   assert.ok(lengths().filter((length) => length > 256 << 10).length <= 2, `${lengths()}`)
 })

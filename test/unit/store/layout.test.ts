@@ -18,7 +18,7 @@ import { readChecked } from '../../../src/platform/disk/checked-json.ts'
 import { holderOf, lockDirectory } from '../../../src/platform/disk/lock.ts'
 import { loadSaved } from '../../../src/server/log-engine/directory.ts'
 import type { CheckpointFile } from '../../../src/store/directory/format.ts'
-import { arrange, hasCheckpoint } from '../../../src/store/directory/layout.ts'
+import { arrangeLayout, hasCheckpoint } from '../../../src/store/directory/layout.ts'
 import { contentsIn, filesOf } from '../../support/files.ts'
 import { oldData, unpackData } from '../../support/fixtures/old-data.ts'
 import { Disk } from './interrupt.ts'
@@ -71,7 +71,7 @@ function linked(directory: string): string {
 }
 
 const move = (directory: string, file: CheckpointFile, onFull: () => void = assert.fail): Promise<void> =>
-  arrange({ directory, logger, onFull }, file)
+  arrangeLayout({ directory, logger, onFull }, file)
 
 /** The files, whichever folder they were set aside in. */
 const outcomeOf = (directory: string): Record<string, string> =>

@@ -1,11 +1,11 @@
-/** U2: a directory is closed to versions that do not know its level of rules. */
+/** U2: a directory is closed to versions that do not know its feature level. */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { readChecked, showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { LEVELS, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
-import { pledgeOf } from '../../../src/store/directory/marker.ts'
+import { requiredLevelOf } from '../../../src/store/directory/marker.ts'
 import { newDirectory, open, removeDirectories, start } from './store-harness.ts'
 
 after(removeDirectories)
@@ -13,11 +13,11 @@ after(removeDirectories)
 test('a pledge outlives a restart, and one of an unknown level keeps the server from starting', async () => {
   const directory = newDirectory()
   const server = await start(directory)
-  assert.equal(pledgeOf(directory), LEVELS.first)
-  server.store.pledge(NEWEST_LEVEL)
+  assert.equal(requiredLevelOf(directory), LEVELS.first)
+  server.store.requireLevel(NEWEST_LEVEL)
   await server.stop()
   await (await open(directory)).close()
-  assert.equal(pledgeOf(directory), NEWEST_LEVEL)
+  assert.equal(requiredLevelOf(directory), NEWEST_LEVEL)
 
   const path = join(directory, 'server.json')
   const newer = showChecked({ ...(readChecked(readFileSync(path, 'utf8')) as object), rules: NEWEST_LEVEL + 1 })

@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Logger } from '../../../src/platform/logger/logger.ts'
 import { watchSpace } from '../../../src/store/directory/disk-full.ts'
-import { SAVED_FILE } from '../../../src/store/directory/format.ts'
-import { arrange } from '../../../src/store/directory/layout.ts'
+import { BUILTIN_CHECKPOINT_FILE } from '../../../src/store/directory/format.ts'
+import { arrangeLayout } from '../../../src/store/directory/layout.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { waitFor } from '../../support/wait.ts'
 
@@ -33,7 +33,7 @@ test('a start refuses a folder of which a part is on another file system', { ski
   for (const name of ['archive', 'private']) {
     const directory = temporaryFolder(t)
     symlinkSync(apart, join(directory, name))
-    const started = arrange({ directory, logger: {} as Logger, onFull() {} }, SAVED_FILE)
+    const started = arrangeLayout({ directory, logger: {} as Logger, onFull() {} }, BUILTIN_CHECKPOINT_FILE)
     await assert.rejects(started, new RegExp(`${name} .* must be one file system`))
   }
 })

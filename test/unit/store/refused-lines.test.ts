@@ -11,7 +11,8 @@ import { newDirectory, open, removeDirectories } from './store-harness.ts'
 after(removeDirectories)
 
 async function refusedIn(fixture: string, changes: Partial<Application> = {}): Promise<RefusedLine[]> {
-  const [folder, refused] = [newDirectory(), [] as RefusedLine[]]
+  const folder = newDirectory()
+  const refused = [] as RefusedLine[]
   unpackData(fixture, folder)
   const onRefusedLine = (line: RefusedLine): void => void refused.push(line)
   const server = await open(join(folder, 'server-1'), { app: { ...app, ...changes, onRefusedLine } })

@@ -19,8 +19,8 @@ const failingRead = (descriptor: number, buffer: Buffer, offset: number, length:
     : read(descriptor, buffer, offset, length, position)
 Object.assign(fs.read, { [promisify.custom]: failingRead })
 syncBuiltinESMExports()
-const { createChanges } = await import('../../../src/store/directory/changes.ts')
-const { repairDamage } = await import('../../../src/store/directory/mend.ts')
+const { createDamageTracker: createChanges } = await import('../../../src/store/directory/damage-tracker.ts')
+const { repairDamage } = await import('../../../src/store/directory/repair.ts')
 const { logged, logger, newDirectory, removeDirectories } = await import('./store-harness.ts')
 
 after(removeDirectories)
@@ -50,7 +50,8 @@ const onlyBlocks =
 /** A directory whose one file has other bytes than its checkpoint states. */
 function damaged(bytes: Buffer, state: FileState = BY_BLOCKS) {
   const directory = newDirectory()
-  const [path, inside] = [join(directory, 'logins.jsonl'), join(directory, 'private')]
+  const path = join(directory, 'logins.jsonl')
+  const inside = join(directory, 'private')
   fs.mkdirSync(inside)
   fs.writeFileSync(path, bytes)
   logged.length = 0
@@ -134,6 +135,6 @@ test('wrong bytes are no progress, so a server gives up a file that the others h
   }
   const options = { directory, logger, changes: createChanges(logger), onFull() {} }
   const damages = [{ of: 'file' as const, log: 'logins', state: BY_DIGEST, text: 'logins.jsonl differs' }]
-  const source = { name: 'server-2', give, next() {}, cuts: async () => [3] }
+  const source = { name: 'server-2', give, next() {}, lastCompactions: async () => [3] }
   assert.equal(await repairDamage(options, damages, undefined, source), false)
 })

@@ -1,4 +1,4 @@
-/** F2: the room that a server reserves for the switch of a compaction. */
+/** The disk space that a server reserves for the switch to the snapshot of a compaction (F2). */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Storage } from '../../../src/protocol/storage.ts'

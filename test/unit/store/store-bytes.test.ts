@@ -12,7 +12,7 @@ import { readSegment } from '../../../src/core/records/journal.ts'
 import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
 import { sha256Of } from '../../../src/platform/disk/checked-json.ts'
 import { createApplication } from '../../../src/services/index.ts'
-import { readSaved } from '../../../src/store/directory/format.ts'
+import { parseCheckpoint } from '../../../src/store/directory/format.ts'
 import { type Loaded, loadDirectory } from '../../../src/store/directory/load.ts'
 import { closeFiles } from '../../../src/store/files/check.ts'
 import { readJournal } from '../../../src/store/journal/load.ts'
@@ -63,7 +63,7 @@ before(async () => {
   assert.ok(segments.length >= 3, `${segments.length} segments`)
 })
 
-const savedIn = (of: string) => readSaved(textOf(of, 'private/server.json'), of)
+const savedIn = (of: string) => parseCheckpoint(textOf(of, 'private/server.json'), of)
 
 function filesOf(of: string): { segments: number[]; logs: string[] } {
   const names = readdirSync(of)

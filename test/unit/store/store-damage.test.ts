@@ -7,7 +7,7 @@ import { readSegment } from '../../../src/core/records/journal.ts'
 import { StartError } from '../../../src/platform/base/start-error.ts'
 import { showChecked } from '../../../src/platform/disk/checked-json.ts'
 import type { State } from '../../../src/services/index.ts'
-import { firstSaved } from '../../../src/store/directory/format.ts'
+import { initialCheckpoint } from '../../../src/store/directory/format.ts'
 import type { RepairPeers, StartupState } from '../../../src/store/directory/store.ts'
 import { contentsIn } from '../../support/files.ts'
 import { waitFor } from '../../support/wait.ts'
@@ -91,7 +91,7 @@ const DAMAGES: Record<string, { kind: Kind; place: RegExp; damage(directory: str
   'server.json of another rank': {
     kind: 'all',
     place: /server\.json belongs to rank 2, not 1/,
-    damage: (directory) => writeFileSync(join(directory, 'private/server.json'), showChecked(firstSaved(2))),
+    damage: (directory) => writeFileSync(join(directory, 'private/server.json'), showChecked(initialCheckpoint(2))),
   },
   'a journal with another byte': {
     kind: 'journal',
@@ -227,7 +227,8 @@ for (const distance of [64 << 10, 1 << 20])
 
 test('two public files are repaired from two servers if neither has both', async () => {
   const directory = await makeDirectory()
-  const [one, two] = [copyOf(directory), copyOf(directory)]
+  const one = copyOf(directory)
+  const two = copyOf(directory)
   const texts = publicNames(directory).map((name) => textOf(directory, name))
   flip(one, 'logins.jsonl', 5)
   flip(two, 'publications.jsonl', 5)

@@ -14,10 +14,10 @@ import { type Instance, makeOrigin, type Rank } from '../../../src/protocol/repl
 import type { Application } from '../../../src/protocol/service.ts'
 import { createApplication, type State, withInternal } from '../../../src/services/index.ts'
 import type { Archive } from '../../../src/store/archive/archive.ts'
-import { createChanges } from '../../../src/store/directory/changes.ts'
+import { createDamageTracker } from '../../../src/store/directory/damage-tracker.ts'
 import type { Guard } from '../../../src/store/directory/guard.ts'
-import type { MendOptions } from '../../../src/store/directory/mend.ts'
 import { openStore } from '../../../src/store/directory/open.ts'
+import type { RepairOptions } from '../../../src/store/directory/repair.ts'
 import type { RepairPeers, StartupState, Store } from '../../../src/store/directory/store.ts'
 import type { PublicFiles } from '../../../src/store/files/files.ts'
 
@@ -109,10 +109,10 @@ export type ServerOptions = {
   segmentBytes?: number
   checkedAtOnce?: number
   cacheAfterBytes?: number
-  guard?: (options: MendOptions, files: PublicFiles, archive?: Archive) => Guard
+  guard?: (options: RepairOptions, files: PublicFiles, archive?: Archive) => Guard
   onFailure?: (error: Error) => void
   onFull?: () => void
-  changes?: MendOptions['changes']
+  changes?: RepairOptions['changes']
 }
 
 let lives = 0
@@ -131,7 +131,7 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
     logger,
     onFailure,
     onFull,
-    changes: options.changes ?? createChanges(logger, 0),
+    changes: options.changes ?? createDamageTracker(logger, 0),
     others,
     segmentBytes,
     checkedAtOnce,
@@ -207,7 +207,7 @@ function createHands(
         })
       case 'rebase':
         return new Promise((resolve) =>
-          store.rebase(replica.cluster, (base) => resolve({ type: 'rebased', snapshot: base })),
+          store.installSnapshot(replica.cluster, (base) => resolve({ type: 'rebased', snapshot: base })),
         )
       case 'write':
         store.write(effect.log, effect.lines)

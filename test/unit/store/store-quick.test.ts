@@ -17,7 +17,7 @@ import {
 import { StartError } from '../../../src/platform/base/start-error.ts'
 import { readChecked, sha256Of, showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { createApplication } from '../../../src/services/index.ts'
-import type { Saved } from '../../../src/store/directory/format.ts'
+import type { StoredCheckpoint } from '../../../src/store/directory/format.ts'
 import { loadDirectory } from '../../../src/store/directory/load.ts'
 import { closeFiles } from '../../../src/store/files/check.ts'
 import { copyOf, fill, newDirectory, open, othersWith, removeDirectories, request, start } from './store-harness.ts'
@@ -54,7 +54,7 @@ const idsOf = ({ hi, lo, outcome }: Window): string[] =>
 
 test('after a clean stop no event is replayed, and the window equals the one built from the lines', async () => {
   const kept = await load(directory)
-  assert.notEqual(kept.saved.window, undefined)
+  assert.notEqual(kept.stored.window, undefined)
   assert.ok(kept.journal.records.every(({ type }) => type === 'known' || type === 'installed'))
   const copy = copyOf(directory)
   rmSync(join(copy, 'private/window'))
@@ -121,7 +121,7 @@ test('a single server checks all files before it starts', async () => {
 test('a directory of format 2 is checked and repaired by its digest of each public file', async () => {
   const copy = copyOf(directory)
   const path = join(copy, 'private/server.json')
-  const { window: _, ...saved } = readChecked(readFileSync(path, 'utf8')) as Saved
+  const { window: _, ...saved } = readChecked(readFileSync(path, 'utf8')) as StoredCheckpoint
   const files = Object.entries(saved.files).map(([log, { bytes }]) => {
     const sha256 = sha256Of(readFileSync(join(copy, `${log}.jsonl`)).subarray(0, bytes))
     return [log, { bytes, sha256 }]

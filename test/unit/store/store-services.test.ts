@@ -9,7 +9,7 @@ import type { Application } from '../../../src/protocol/service.ts'
 import { CATALOGUE } from '../../../src/services/course/music/tracks.ts'
 import { createApplication, type State } from '../../../src/services/index.ts'
 import { readState } from '../../../src/store/directory/fold.ts'
-import { type Saved, savedPath } from '../../../src/store/directory/format.ts'
+import { checkpointPath, type StoredCheckpoint } from '../../../src/store/directory/format.ts'
 import type { Readable } from '../../../src/store/files/lines.ts'
 import { fill, newDirectory, removeDirectories, request, type Server, start, textOf } from './store-harness.ts'
 
@@ -102,7 +102,7 @@ test('many names from before and after the last checkpoint keep their order acro
   const names = Array.from({ length: 3000 }, (_, i) => `user ${(i * 7919) % 3000} é`)
   await Promise.all(names.map((user) => server.feed(request('login', { user }))))
   for (const user of ['zoe', 'abel']) await server.feed(request('login', { user }))
-  const { checkpoint } = readChecked(textOf(directory, 'private/server.json')) as Saved
+  const { checkpoint } = readChecked(textOf(directory, 'private/server.json')) as StoredCheckpoint
   const { position } = server.replica
   assert.ok(checkpoint.position > 0 && checkpoint.position < position, `${checkpoint.position} of ${position}`)
   const { users } = server.replica.state as State
@@ -119,8 +119,8 @@ test('a directory of a version that kept the state in registry.json is taken ove
   await fill(server, 3)
   const state = showState(server.replica.state)
   await server.close()
-  const saved = readChecked(textOf(directory, 'private/server.json')) as Saved
-  writeFileSync(savedPath(directory), showChecked({ ...saved, registry: 'ab'.repeat(32) }))
+  const saved = readChecked(textOf(directory, 'private/server.json')) as StoredCheckpoint
+  writeFileSync(checkpointPath(directory), showChecked({ ...saved, registry: 'ab'.repeat(32) }))
   writeFileSync(join(directory, 'registry.json'), '{}')
   const again = await restart(directory)
   assert.equal(showState(again.replica.state), state)
@@ -137,7 +137,7 @@ test('a view change reads only the level of the state, however large it is', asy
   const server = await restart(directory, app)
   await server.install()
   assert.equal(
-    (readChecked(textOf(directory, 'private/server.json')) as Saved).journal[0]!.groups,
+    (readChecked(textOf(directory, 'private/server.json')) as StoredCheckpoint).journal[0]!.groups,
     1,
     'there was a checkpoint',
   )

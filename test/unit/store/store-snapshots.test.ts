@@ -1,4 +1,4 @@
-/** A start from a snapshot: it gives the state of all lines (S1), and a snapshot that does not fit is ignored (S2). */
+/** A start from the state cache gives the state of all lines (S1), and a cache that does not fit is ignored (S2). */
 import assert from 'node:assert/strict'
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +13,7 @@ import { openJobs } from '../../../src/services/queues/feed.ts'
 import { createQueues } from '../../../src/services/queues/snapshot.ts'
 import { restoreState, SNAPSHOT_FIELDS, SNAPSHOT_FORMAT, stateBytes } from '../../../src/services/snapshot.ts'
 import { loadDirectory } from '../../../src/store/directory/load.ts'
-import type { Folded } from '../../../src/store/directory/state-cache.ts'
+import type { LoadedState } from '../../../src/store/directory/state-cache.ts'
 import { splitStateCache, stateCachePath, writeStateCache } from '../../../src/store/directory/state-cache-file.ts'
 import { closeFiles } from '../../../src/store/files/check.ts'
 import { waitFor } from '../../support/wait.ts'
@@ -57,7 +57,7 @@ async function logIn(server: Server, prefix: string, count: number): Promise<voi
 }
 
 /** The state that a start finds, and how. */
-async function load(directory: string, of = app): Promise<Folded & { text: string }> {
+async function load(directory: string, of = app): Promise<LoadedState & { text: string }> {
   const { files, damages, folded } = await loadDirectory(directory, 1, of)
   await closeFiles(files)
   assert.deepEqual(damages, [])
@@ -86,12 +86,13 @@ test('a snapshot and the lines after it give the state of all lines, and the sam
       const server = await start(directory, OFTEN)
       await write(server, random, random.between(200, 500), succeeded)
       await (random.chance(0.5) ? server.stop() : server.close())
-      const [quick, full] = [await load(directory), await load(withoutSnapshot(directory))]
-      assert.notEqual(quick.snapshot, null, `seed ${seed}: ${quick.ignored}`)
+      const quick = await load(directory)
+      const full = await load(withoutSnapshot(directory))
+      assert.notEqual(quick.cache, null, `seed ${seed}: ${quick.ignoredBecause}`)
       assert.equal(quick.text, showState(server.replica.state), `seed ${seed}`)
       assert.equal(quick.text, full.text, `seed ${seed}`)
       assert.deepEqual(stateBytes(quick.state as State), stateBytes(server.replica.state as State), `seed ${seed}`)
-      if (quick.snapshot!.position < server.replica.position) withLinesAfter++
+      if (quick.cache!.position < server.replica.position) withLinesAfter++
     }
   }
   assert.ok(withLinesAfter > 2)
@@ -143,7 +144,8 @@ async function readFixture(format: number, kind: string, emptyFields: string[]):
   }
   const { head, body } = splitStateCache(readFileSync(path))
   assert.equal(head.format, format)
-  const [state, empty] = [APP.create(), APP.create()]
+  const state = APP.create()
+  const empty = APP.create()
   restoreState(body, state)
   assert.deepEqual(stateBytes(state), body, 'the bytes of a state have changed; add a format')
   const unused = SNAPSHOT_FIELDS.filter((field) => showState(state[field]) === showState(empty[field]))
@@ -170,7 +172,8 @@ test('a large state comes in small pieces, and its names are found again', () =>
 })
 
 test('neither a small server nor one that only publishes writes a snapshot', async () => {
-  const [small, publishing] = [newDirectory(), newDirectory()]
+  const small = newDirectory()
+  const publishing = newDirectory()
   const said = logged.length
   const first = await start(small, { checkpointBytes: 5000 })
   await logIn(first, 'user', 100)
@@ -189,7 +192,7 @@ test('publications count towards a snapshot while there is a queue', async () =>
   await server.feed(request('queue.set', { queue: 'emails' }))
   await fill(server, 200)
   await server.stop()
-  const { snapshot, read, state } = await load(directory)
+  const { cache: snapshot, foldedBytes: read, state } = await load(directory)
   assert.deepEqual([snapshot?.position, read], [server.replica.position, 0])
   assert.equal(openJobs((state as State).queues.byName.get('emails')!), 200)
 })
@@ -264,7 +267,7 @@ test('a start without a snapshot says so, and the next checkpoint writes the sam
 test('what a crash has left of a new snapshot is removed, and the last one is used', async () => {
   const directory = copyOf(base)
   writeFileSync(`${stateCachePath(directory)}.new`, 'half')
-  assert.equal((await load(directory)).snapshot?.position, 50)
+  assert.equal((await load(directory)).cache?.position, 50)
   await (await open(directory)).close()
   assert.deepEqual(
     ['', '.new'].map((end) => existsSync(stateCachePath(directory) + end)),
@@ -289,7 +292,7 @@ for (const [what, block, said, skip] of FAILURES)
     assert.match(saidSince(count), said)
     await logIn(server, 'last', 1)
     await server.stop()
-    const { snapshot, state } = await load(directory)
+    const { cache: snapshot, state } = await load(directory)
     assert.deepEqual([snapshot?.position, (state as State).users.size], [50, 101])
   })
 
@@ -328,12 +331,12 @@ test("a plug-in's file is folded whole, and a new version of it does not spoil t
     await logIn(server, `user-${i}`, 10)
   }
   await server.stop()
-  const { snapshot, state } = await load(directory, withPlugin(counter(3)))
+  const { cache: snapshot, state } = await load(directory, withPlugin(counter(3)))
   assert.notEqual(snapshot, null)
   assert.deepEqual([(state as State).plugins, (state as State).users.size], [{ counter: { sum: 30 } }, 100])
 })
 
 test('a snapshot is ignored when a plug-in switches queues off', async () => {
-  const { snapshot, ignored } = await load(base, withPlugin(counter(1, 'enqueue')))
+  const { cache: snapshot, ignoredBecause: ignored } = await load(base, withPlugin(counter(1, 'enqueue')))
   assert.deepEqual([snapshot, ignored], [null, 'it was made with other rules or services'])
 })

@@ -4,8 +4,8 @@ import type { Config } from '../../../platform/config/config.ts'
 import type { FileChange } from '../../../protocol/changes.ts'
 import { isStarting } from '../../../protocol/status.ts'
 import { fileOf, findChangedFiles } from '../../../store/directory/audit.ts'
-import { noGoodCopy, wayOut } from '../../../store/directory/changes.ts'
-import { serversIn } from '../../../store/files/folder.ts'
+import { noGoodCopy, recoveryAdvice } from '../../../store/directory/damage-tracker.ts'
+import { serversIn } from '../../../store/files/server-folders.ts'
 import { readStatus } from '../../cluster/status.ts'
 import { type Finding, warning, wrong } from './finding.ts'
 
@@ -61,5 +61,5 @@ function findingsOf(answers: readonly Answer[]): Finding[] {
           )
         : wrong('files', `server ${rank}: ${text}`, `the server repairs it when it runs; then check with ${verify}`),
     )
-  return [...[...lost].map((log) => wrong('files', noGoodCopy(log), wayOut())), ...others]
+  return [...[...lost].map((log) => wrong('files', noGoodCopy(log), recoveryAdvice())), ...others]
 }

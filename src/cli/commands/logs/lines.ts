@@ -3,8 +3,8 @@ import { open } from 'node:fs/promises'
 import { NEWLINE } from '../../../core/records/lines.ts'
 import { BLOCK_BYTES, BlockSums } from '../../../core/records/sums.ts'
 import { isMap, parseJson } from '../../../protocol/envelope.ts'
-import { readRight } from '../../../store/files/folder.ts'
 import { readRange } from '../../../store/files/lines.ts'
+import { readFromGoodCopies } from '../../../store/files/server-folders.ts'
 import { Failure } from '../../failure.ts'
 import { Damage, type LogFile } from './longest.ts'
 
@@ -34,7 +34,7 @@ export async function* linesIn(file: LogFile, onBytes: (bytes: number) => void):
 async function* chunksOfSegment(segment: LogFile['segments'][number]): AsyncGenerator<Buffer> {
   const sums = BlockSums.from(segment).snapshot()
   for (let at = 0; at < segment.bytes; at += CHUNK_BYTES) {
-    const read = await readRight(segment.paths, sums, at, Math.min(at + CHUNK_BYTES, segment.bytes))
+    const read = await readFromGoodCopies(segment.paths, sums, at, Math.min(at + CHUNK_BYTES, segment.bytes))
     if (read === null) throw new Damage(`archive/${segment.name} is missing or damaged on every server`)
     yield read.bytes
   }

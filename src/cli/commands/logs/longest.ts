@@ -2,8 +2,8 @@
 import { join } from 'node:path'
 import { ARCHIVE, archivedOf, type Manifest, manifestName, type Segment } from '../../../compaction/manifest.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { type Folder, readFolders, serversIn, stampOf } from '../../../store/files/folder.ts'
-import { offsetAfter, readAt } from '../../../store/files/lines.ts'
+import { offsetAfter, readRangeOfPath } from '../../../store/files/lines.ts'
+import { type Folder, fingerprintOf, readFolders, serversIn } from '../../../store/files/server-folders.ts'
 import { Failure } from '../../failure.ts'
 
 /** The lines of one log. */
@@ -41,7 +41,8 @@ export async function longestFiles(dataDir: string): Promise<Longest> {
   const [newest] = folders.toSorted((a, b) => (b.snapshotId?.cut ?? 0) - (a.snapshotId?.cut ?? 0))
   const manifest = newest?.manifest ?? null
   if (newest?.snapshotId != null && manifest === null) {
-    if (stampOf(await readFolders(dataDir, await serversIn(dataDir))) !== stampOf(folders)) return longestFiles(dataDir)
+    if (fingerprintOf(await readFolders(dataDir, await serversIn(dataDir))) !== fingerprintOf(folders))
+      return longestFiles(dataDir)
     throw new Damage(`${join(newest.path, ARCHIVE, manifestName(newest.snapshotId.cut))} is missing or damaged`)
   }
   const logs = new Set([...folders.flatMap(({ live }) => [...live.keys()]), ...Object.keys(manifest?.files ?? {})])
@@ -58,7 +59,11 @@ async function longestOf(folders: readonly Folder[], manifest: Manifest | null, 
     if (found === undefined) continue
     // A server at an older snapshot may be further. Its file begins earlier, with lines that may have been removed
     // since.
-    const file = { log, length: found.bytes, read: (start: number, end: number) => readAt(found.path, start, end) }
+    const file = {
+      log,
+      length: found.bytes,
+      read: (start: number, end: number) => readRangeOfPath(found.path, start, end),
+    }
     const isOlder = archivedOf(folder.manifest, log).from < from
     const start = isOlder ? await offsetAfter(file, from).catch(() => found.bytes) : 0
     if (longest.inode === null || found.bytes - start > longest.bytes - longest.start)

@@ -9,8 +9,8 @@ import { sentId } from '../../../protocol/id-scope.ts'
 import { PIECES_LOG } from '../../../protocol/large.ts'
 import { RULES_LOG } from '../../../protocol/levels.ts'
 import { PASSWORDS_LOG } from '../../../protocol/names.ts'
-import { stampOf } from '../../../store/files/folder.ts'
 import { keepPayloads } from '../../../store/files/item.ts'
+import { fingerprintOf } from '../../../store/files/server-folders.ts'
 import { damageAt, type Line, linesIn, maySwitchCause, parseEvent } from './lines.ts'
 import { type LogFile, type Longest, longestFiles } from './longest.ts'
 import { findRemoved } from './removed.ts'
@@ -39,7 +39,7 @@ async function throughSwitches<T>(first: Longest, read: (longest: Longest) => Pr
     } catch (error) {
       if (!maySwitchCause(error)) throw error
       const now = await longestFiles(longest.dataDir)
-      if (stampOf(now.folders) === stampOf(longest.folders)) throw error
+      if (fingerprintOf(now.folders) === fingerprintOf(longest.folders)) throw error
       longest = now
     }
   }

@@ -15,7 +15,7 @@ import { WINDOW_POSITIONS } from '../../../core/writes/window.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Application } from '../../../protocol/service.ts'
 import { CUTS_LOG, type Erasure, type Subject } from '../../../protocol/storage.ts'
-import { readRight } from '../../../store/files/folder.ts'
+import { readFromGoodCopies } from '../../../store/files/server-folders.ts'
 import { linesIn, parseEvent } from './lines.ts'
 import { copiesOf, Damage, type Longest } from './longest.ts'
 
@@ -81,7 +81,7 @@ async function unfinished(app: Application, { manifest, folders }: Longest): Pro
   if (manifest === null || manifest.isErased || manifest.erasures.length === 0) return []
   const { snapshot, cut } = manifest
   const name = stateFileName(cut)
-  const read = await readRight(copiesOf(folders, name), BlockSums.from(snapshot).snapshot(), 0, snapshot.bytes)
+  const read = await readFromGoodCopies(copiesOf(folders, name), BlockSums.from(snapshot).snapshot(), 0, snapshot.bytes)
   if (read === null) throw new Damage(`archive/${name} is missing or damaged on every server`)
   return app.compactable!.storage(readStateFile(app, read.bytes, WINDOW_POSITIONS).state).open
 }

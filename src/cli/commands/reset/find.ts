@@ -8,9 +8,9 @@ import { basename, join } from 'node:path'
 import { ARCHIVE, isArchiveName } from '../../../compaction/manifest.ts'
 import { KEY_FOLDERS } from '../../../platform/keys/client-keys.ts'
 import { parseClusterKey } from '../../../platform/keys/cluster-key.ts'
-import { FOLLOWER_FILE, restoredPath, SAVED_FILE } from '../../../store/directory/format.ts'
+import { BUILTIN_CHECKPOINT_FILE, LOG_CHECKPOINT_FILE, restoredPath } from '../../../store/directory/format.ts'
 import { hasMarker } from '../../../store/directory/marker.ts'
-import { serversIn } from '../../../store/files/folder.ts'
+import { serversIn } from '../../../store/files/server-folders.ts'
 
 export type Folder = {
   path: string
@@ -75,7 +75,7 @@ async function findServer(path: string, logs: readonly string[]): Promise<Folder
   const hasCheckpoint = /"checkpoint":\s*\{[^{]*"position"/.test(texts)
   const hasMark = /^\{"cluster":"[\w-]*","name":"[\w.-]+"\}$/m.test(texts)
   const hasJournal = folder.own.some((name) => name.endsWith('.wal'))
-  const isMarked = hasMarker(path, SAVED_FILE) || hasMarker(path, FOLLOWER_FILE)
+  const isMarked = hasMarker(path, BUILTIN_CHECKPOINT_FILE) || hasMarker(path, LOG_CHECKPOINT_FILE)
   return hasCheckpoint || hasMark || hasJournal || isMarked ? folder : null
 }
 

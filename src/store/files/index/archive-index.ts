@@ -17,7 +17,7 @@ import { privateFolder } from '../../../platform/disk/private-folder.ts'
 import { readSpace } from '../../../platform/disk/space.ts'
 import type { Index, Readable } from '../lines.ts'
 import type { IndexOptions } from './file-index.ts'
-import { type Keys, keysOf, wantedBy } from './keys.ts'
+import { type IndexedFields, indexedFieldsOf, wantedBy } from './keys.ts'
 import { SHAPE } from './nodes.ts'
 import { mayHave, type Outline, readOutline, writeSegmentIndex } from './segment-index.ts'
 import { Tree } from './tree.ts'
@@ -33,7 +33,7 @@ export type ReadableSegment = Readable & { segment: Segment }
 type IndexEntry = {
   file: ReadableSegment
   /** Which fields of the log's lines are indexed. */
-  keys: Keys
+  keys: IndexedFields
   path: string
   isStored: boolean
   outline: Promise<Outline> | null
@@ -66,13 +66,13 @@ export class ArchiveIndex {
   }
 
   /** Sets the segments of the current snapshot: builds the indexes that they lack, and deletes all others. */
-  keep(files: readonly ReadableSegment[]): void {
+  setSegments(files: readonly ReadableSegment[]): void {
     const { catalog } = this.#options.app
     const unusedPaths = new Set(this.#storedPaths())
-    const keysByLog = new Map<string, Keys | null>([[catalog.pieces.log, null]])
+    const keysByLog = new Map<string, IndexedFields | null>([[catalog.pieces.log, null]])
     const entries = new Map<string, IndexEntry>()
     for (const file of files.toSorted((a, b) => b.segment.last - a.segment.last)) {
-      if (!keysByLog.has(file.log)) keysByLog.set(file.log, keysOf(catalog.of(file.log)))
+      if (!keysByLog.has(file.log)) keysByLog.set(file.log, indexedFieldsOf(catalog.of(file.log)))
       const { name } = file.segment
       const keys = keysByLog.get(file.log)
       if (!keys) continue

@@ -19,7 +19,7 @@ import { DamageError } from '../../../platform/disk/damage.ts'
 import { privateFolder } from '../../../platform/disk/private-folder.ts'
 import type { Application } from '../../../protocol/service.ts'
 import type { Index, Range, Readable, Stretch } from '../lines.ts'
-import { type Keys, keysOf, wantedBy } from './keys.ts'
+import { type IndexedFields, indexedFieldsOf, wantedBy } from './keys.ts'
 import { SHAPE, type Shape } from './nodes.ts'
 import { IndexDamage } from './records.ts'
 import { Tree } from './tree.ts'
@@ -45,14 +45,14 @@ export const indexPath = (directory: string, log: string): string => join(privat
  * @returns undefined if this file has no index
  */
 export function openIndex(options: IndexOptions, log: string, file: () => Readable): FileIndex | undefined {
-  const keys = keysOf(options.app.catalog.of(log))
+  const keys = indexedFieldsOf(options.app.catalog.of(log))
   return keys === null ? undefined : new FileIndex(options, log, keys, file)
 }
 
 export class FileIndex implements Index {
   readonly #options: IndexOptions
   readonly #log: string
-  readonly #keys: Keys
+  readonly #keys: IndexedFields
   readonly #file: () => Readable
   readonly #loaded: Promise<void>
   /** Null until the index is loaded, and after it is closed. */
@@ -66,7 +66,7 @@ export class FileIndex implements Index {
   #isFailing = false
   readonly #closing = new AbortController()
 
-  constructor(options: IndexOptions, log: string, keys: Keys, file: () => Readable) {
+  constructor(options: IndexOptions, log: string, keys: IndexedFields, file: () => Readable) {
     this.#options = options
     this.#log = log
     this.#keys = keys

@@ -19,12 +19,12 @@ import type { JobQuery, Query } from '../../../protocol/service.ts'
  */
 export type WantedKeys = { coarse: number[][]; fine: number[][]; job: number | null }
 /** Receives the keys and the job numbers that are found in lines. `at` is the offset of the job's number. */
-export type Notes = { key(key: number): void; job(job: number, at: number): void }
+export type KeySink = { key(key: number): void; job(job: number, at: number): void }
 
 /** An indexed field. `text` is how it begins in a line, and `skips` is the table of Horspool's search for that text. */
 type Field = { name: string; text: Buffer; skips: Uint8Array; seed: number; isFine: boolean }
 /** What is indexed in one log. `lists` has the texts with which the lists of jobs begin in a line. */
-export type Keys = { fields: readonly Field[]; lists: readonly Buffer[] | null }
+export type IndexedFields = { fields: readonly Field[]; lists: readonly Buffer[] | null }
 
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
@@ -40,7 +40,7 @@ const JOBS_PER_KEY = 64
 const JOB_NUMBER_FIELD = Buffer.from('"n":')
 
 /** @returns null if the log has no index */
-export function keysOf({ indexed, jobs }: LogDeclaration): Keys | null {
+export function indexedFieldsOf({ indexed, jobs }: LogDeclaration): IndexedFields | null {
   if (indexed === undefined) return null
   const fields = [...indexed, ...(jobs ? [jobs.kind] : [])].map((name, index): Field => {
     const text = Buffer.from(`,"${name}":"`)
@@ -52,7 +52,7 @@ export function keysOf({ indexed, jobs }: LogDeclaration): Keys | null {
 }
 
 /** @returns null if the query can match lines with any keys */
-export function wantedBy({ fields, lists }: Keys, query: Query | JobQuery): WantedKeys | null {
+export function wantedBy({ fields, lists }: IndexedFields, query: Query | JobQuery): WantedKeys | null {
   const job = lists !== null && 'job' in query ? query.job : null
   const keysIn = (indexedFields: readonly Field[]): number[][] =>
     query.anyOf.map((alternative) =>
@@ -67,7 +67,7 @@ export function wantedBy({ fields, lists }: Keys, query: Query | JobQuery): Want
 }
 
 /** @returns a test of whether the line in bytes [start, end) names a job. It is much faster than parsing the line. */
-export function naming(lines: JobLines, job: number): (bytes: Buffer, start: number, end: number) => boolean {
+export function createJobMatcher(lines: JobLines, job: number): (bytes: Buffer, start: number, end: number) => boolean {
   const lists = listsOf(lines)
   return (bytes, start, end) => {
     let isNamed = false
@@ -81,7 +81,13 @@ export function naming(lines: JobLines, job: number): (bytes: Buffer, start: num
 const listsOf = ({ lists }: JobLines): Buffer[] => lists.map((name) => Buffer.from(`"${name}":[`))
 
 /** Reports the keys of the whole lines in bytes [from, to). It runs for every publication, and allocates nothing. */
-export function noteKeys({ fields, lists }: Keys, bytes: Buffer, from: number, to: number, sink: Notes): void {
+export function extractKeys(
+  { fields, lists }: IndexedFields,
+  bytes: Buffer,
+  from: number,
+  to: number,
+  sink: KeySink,
+): void {
   for (let start = from, end = from; start < to; start = end) {
     // In most lines the next brace begins the next line, so one search finds both.
     const found = bytes.indexOf(OPEN_BRACE, start + 1)
@@ -119,7 +125,7 @@ function keyAt(seed: number, bytes: Buffer, start: number, limit: number): numbe
  * Reports the jobs in a line's lists, whose items are numbers (at depth 2) or objects with `n` (at depth 3). It follows
  * the nesting of the JSON, so that the numbers in a job's result are not taken for jobs.
  */
-function noteJobs(lists: readonly Buffer[], bytes: Buffer, start: number, end: number, note: Notes['job']): void {
+function noteJobs(lists: readonly Buffer[], bytes: Buffer, start: number, end: number, note: KeySink['job']): void {
   let depth = 0
   let isInList = false
   for (let at = start; at < end; at++) {
@@ -141,7 +147,7 @@ function beginsList(lists: readonly Buffer[], bytes: Buffer, at: number): boolea
 }
 
 /** Notes the number that begins at an offset, if one does. */
-function noteJob(bytes: Buffer, start: number, note: Notes['job']): void {
+function noteJob(bytes: Buffer, start: number, note: KeySink['job']): void {
   let job = 0
   let at = start
   for (; bytes[at]! >= ZERO && bytes[at]! <= NINE; at++) job = job * 10 + bytes[at]! - ZERO

@@ -6,7 +6,7 @@
  */
 
 import { NEWLINE, positionAt } from '../../../core/records/lines.ts'
-import { type Keys, keyOfGroup, keyOfJob, keyOfRest, type Notes, noteKeys } from './keys.ts'
+import { extractKeys, type IndexedFields, type KeySink, keyOfGroup, keyOfJob, keyOfRest } from './keys.ts'
 import { doubled, entryOf, type IndexedRange, type Node, type Shape } from './nodes.ts'
 
 const RECENT_ENTRIES = 256
@@ -24,7 +24,7 @@ export class Leaf implements Node, IndexedRange {
   end: number
   /** The position of its last line. */
   last = 0
-  readonly #keys: Keys
+  readonly #keys: IndexedFields
   readonly #shape: Shape
   /** In any order, and some of them more than once. */
   #entries = new Float64Array(64)
@@ -34,9 +34,9 @@ export class Leaf implements Node, IndexedRange {
   /** By group, the first jobs that the last stretch names. */
   readonly #jobsByGroup = new Map<number, number[]>()
   #lastJobOffset = 0
-  readonly #observer: Notes | undefined
+  readonly #observer: KeySink | undefined
 
-  constructor(keys: Keys, shape: Shape, start: number, observer?: Notes) {
+  constructor(keys: IndexedFields, shape: Shape, start: number, observer?: KeySink) {
     this.#observer = observer
     this.#keys = keys
     this.#shape = shape
@@ -65,7 +65,7 @@ export class Leaf implements Node, IndexedRange {
       }
       const stop = lines.indexOf(NEWLINE, Math.min(at + this.#freeBytesInStretch(), lines.length) - 1) + 1
       if (stop === 0) throw new Error('a public file has a line without an end')
-      noteKeys(this.#keys, lines, at, stop, this.#sink)
+      extractKeys(this.#keys, lines, at, stop, this.#sink)
       this.end += stop - at
       this.children.at(-1)!.end = this.end
       at = stop
@@ -95,7 +95,7 @@ export class Leaf implements Node, IndexedRange {
     return stretch === undefined ? 0 : stretch.start + this.#shape.stretchBytes - stretch.end
   }
 
-  readonly #sink: Notes = {
+  readonly #sink: KeySink = {
     key: (key) => {
       this.#observer?.key(key)
       this.#addEntry(key)

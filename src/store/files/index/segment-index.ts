@@ -7,8 +7,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
 import type { Checksummed } from '../../../core/records/sums.ts'
-import { chunkAfter, type Readable, roomForChunks } from '../lines.ts'
-import type { Keys, WantedKeys } from './keys.ts'
+import { bufferForChunks, chunkAfter, type Readable } from '../lines.ts'
+import type { IndexedFields, WantedKeys } from './keys.ts'
 import type { Branch, Shape } from './nodes.ts'
 import { IndexDamage, Records } from './records.ts'
 import { Tree } from './tree.ts'
@@ -44,7 +44,7 @@ export async function readOutline(path: string, { bytes, sums }: Checksummed): P
 export async function writeSegmentIndex(
   path: string,
   file: Readable & { segment: Checksummed },
-  { keys, shape, signal }: { keys: Keys; shape: Shape; signal: AbortSignal },
+  { keys, shape, signal }: { keys: IndexedFields; shape: Shape; signal: AbortSignal },
 ): Promise<Outline> {
   const seenKeys = new Set<number>()
   let oldestJob = Number.MAX_SAFE_INTEGER
@@ -60,7 +60,7 @@ export async function writeSegmentIndex(
   signal.addEventListener('abort', discard)
   try {
     const size = Math.min(CHUNK_BYTES, file.length)
-    const buffer = roomForChunks(size)
+    const buffer = bufferForChunks(size)
     for (let start = 0; start < file.length; start = tree.end) {
       if (start > 0) await sleep(PAUSE_MS, undefined, { signal })
       const chunk = await chunkAfter(file, { start, end: file.length }, size, buffer)

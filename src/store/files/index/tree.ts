@@ -6,7 +6,7 @@
  * parent, so only a few nodes have none; those are the roots.
  */
 import type { Range, Readable, Stretch } from '../lines.ts'
-import { type Keys, keyOfGroup, keyOfJob, keyOfRest, type Notes, type WantedKeys } from './keys.ts'
+import { type IndexedFields, type KeySink, keyOfGroup, keyOfJob, keyOfRest, type WantedKeys } from './keys.ts'
 import { Leaf } from './leaf.ts'
 import {
   type Branch,
@@ -25,13 +25,13 @@ const MAX_LEAVES = 4
 
 export class Tree {
   readonly records: Records
-  readonly #keys: Keys
+  readonly #keys: IndexedFields
   readonly #shape: Shape
   #roots: Branch[] = []
   readonly #leaves: Leaf[] = []
-  readonly #observer: Notes | undefined
+  readonly #observer: KeySink | undefined
 
-  constructor(path: string, keys: Keys, shape: Shape, observer?: Notes) {
+  constructor(path: string, keys: IndexedFields, shape: Shape, observer?: KeySink) {
     this.#observer = observer
     this.records = new Records(path)
     this.#keys = keys

@@ -9,7 +9,7 @@ import { fitMemory } from '../../platform/base/memory.ts'
 const BUFFER_BYTES = 128 * 1024
 const MAX_BUFFERS = fitMemory(48, 8)
 
-export class Rooms {
+export class BufferPool {
   /** The references are weak, so that the memory is freed when a backlog of jobs has drained. */
   readonly #free: WeakRef<Buffer>[] = []
   readonly #waiting: (() => void)[] = []

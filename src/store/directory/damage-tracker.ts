@@ -17,10 +17,10 @@ const REPORT_REPAIRED_MS = 5 * 60_000
 export const noGoodCopy = (log: string): string => `no server has a good copy of ${fileName(log)}`
 
 /** What a person can do about a file of which no server has a good copy. */
-export const wayOut = (): string =>
+export const recoveryAdvice = (): string =>
   `put the unchanged file back from a backup, or stop the cluster, move its folders away, and restore a backup. ${KEEP_IT}`
 
-export type Changes = {
+export type DamageTracker = {
   list(): FileChange[]
   /** Call this when damage is found. @param text describes the damage */
   found(log: string, text: string): void
@@ -31,7 +31,7 @@ export type Changes = {
   repaired(log: string): void
 }
 
-export function createChanges(logger: Logger, timeoutMs: number = REPAIR_TIMEOUT_MS): Changes {
+export function createDamageTracker(logger: Logger, timeoutMs: number = REPAIR_TIMEOUT_MS): DamageTracker {
   const changes = new Map<string, FileChange & { since: number; isLogged: boolean }>()
   const setState = (log: string, state: FileChange['state']): void => {
     const change = changes.get(log)
@@ -51,7 +51,8 @@ export function createChanges(logger: Logger, timeoutMs: number = REPAIR_TIMEOUT
       const change = changes.get(log)
       if (change === undefined || performance.now() - change.since < timeoutMs) return
       change.state = 'lost'
-      if (!change.isLogged) logger.error(`${noGoodCopy(log)}. If a server is down, start it. Otherwise ${wayOut()}`)
+      if (!change.isLogged)
+        logger.error(`${noGoodCopy(log)}. If a server is down, start it. Otherwise ${recoveryAdvice()}`)
       change.isLogged = true
     },
     advanced: (log) => setState(log, 'repairing'),

@@ -22,35 +22,36 @@ import { retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
-import { Archive, type SnapshotId, shownName } from '../archive/archive.ts'
+import { Archive, displayName, type SnapshotId } from '../archive/archive.ts'
 import { fetchManifest } from '../archive/fetch.ts'
 import { archiveFolder, archivePath } from '../archive/paths.ts'
 import { assemble, fillChunk, type WantedFile, wantedFile } from '../files/assemble.ts'
 import type { DamagedFile } from '../files/check.ts'
 import { publicPath } from '../files/files.ts'
-import { readAt, salvage } from '../files/lines.ts'
-import { ask, type BlockSupply, CHUNK_BYTES, type RepairSource, writeChunk } from '../files/source.ts'
-import { FileCheck, type HashedState } from '../files/sums.ts'
+import { readRangeLeniently, readRangeOfPath } from '../files/lines.ts'
+import { type BlockSupply, CHUNK_BYTES, type RepairSource, requestBytes, writeChunk } from '../files/source.ts'
+import { DigestCheck, type HashedState } from '../files/sums.ts'
 import { segmentPath } from '../journal/segments.ts'
 import { movablePaths, moveAside } from './aside.ts'
-import type { Changes } from './changes.ts'
-import { SAVED_FILE, writeSaved } from './format.ts'
+import type { DamageTracker } from './damage-tracker.ts'
+import { BUILTIN_CHECKPOINT_FILE, writeCheckpointFile } from './format.ts'
 import type { Damage, DamagedSnapshot, Loaded } from './load.ts'
 
 const RETRY_MS = 500
 /** After this many attempts without progress, a server that has the same snapshot would have answered. */
 const ATTEMPTS_BEFORE_OUTDATED = 4
 
-export type MendOptions = { directory: string; logger: Logger; changes: Changes; onFull(): void }
+export type RepairOptions = { directory: string; logger: Logger; changes: DamageTracker; onFull(): void }
 
 /** The temporary file in which a damaged file is rebuilt. */
-export const mendedPath = (directory: string, log: string): string => join(privateFolder(directory), `${log}.mended`)
+export const repairCopyPath = (directory: string, log: string): string =>
+  join(privateFolder(directory), `${log}.mended`)
 
 /**
  * Moves damaged files aside that cannot be repaired. If it returns true, the directory must be loaded again; false
  * means that there was no such damage.
  */
-export async function setAside(options: MendOptions, loaded: Loaded): Promise<boolean> {
+export async function setAside(options: RepairOptions, loaded: Loaded): Promise<boolean> {
   const textOfDamage = (of: string): string | undefined => loaded.damages.find((damage) => damage.of === of)?.text
   const totalDamage = textOfDamage('all')
   const journalDamage = textOfDamage('journal')
@@ -60,9 +61,9 @@ export async function setAside(options: MendOptions, loaded: Loaded): Promise<bo
 }
 
 /** Leaves an empty directory. @param totalDamage describes what is damaged */
-async function setAllAside({ directory, logger, changes }: MendOptions, totalDamage: string): Promise<void> {
+async function setAllAside({ directory, logger, changes }: RepairOptions, totalDamage: string): Promise<void> {
   for (const { log } of changes.list()) changes.repaired(log)
-  const keptPaths = [privateFolder(directory), join(directory, SAVED_FILE)]
+  const keptPaths = [privateFolder(directory), join(directory, BUILTIN_CHECKPOINT_FILE)]
   const paths = [...(await movablePaths(directory)), ...(await movablePaths(privateFolder(directory)))]
   const movedPaths = paths.filter((path) => !keptPaths.includes(path))
   const aside = await moveAside(directory, movedPaths)
@@ -72,12 +73,12 @@ async function setAllAside({ directory, logger, changes }: MendOptions, totalDam
   )
 }
 
-async function setJournalAside({ directory, logger }: MendOptions, loaded: Loaded, text: string): Promise<void> {
-  const { saved, journal } = loaded
+async function setJournalAside({ directory, logger }: RepairOptions, loaded: Loaded, text: string): Promise<void> {
+  const { stored: saved, journal } = loaded
   const segments = journal.used.map((number) => segmentPath(privateFolder(directory), number))
   const aside = await moveAside(directory, segments)
   const withEmptyJournal = { ...saved, journal: [{ segment: journal.next, groups: 0, bytes: 0 }] }
-  await writeSaved(directory, withEmptyJournal)
+  await writeCheckpointFile(directory, withEmptyJournal)
   const { position } = saved.checkpoint
   logger.error(
     { aside, position },
@@ -92,7 +93,7 @@ export async function isOutdated(
   attempts: number,
 ): Promise<boolean> {
   if (attempts < ATTEMPTS_BEFORE_OUTDATED) return false
-  const compactions = (await source.cuts?.()) ?? []
+  const compactions = (await source.lastCompactions?.()) ?? []
   const ownCompaction = snapshot?.cut ?? 0
   return compactions.some((compaction) => compaction > ownCompaction) && !compactions.includes(ownCompaction)
 }
@@ -116,7 +117,7 @@ type Repair = {
  * @returns false if the other servers have a newer snapshot. Then everything was set aside.
  */
 export async function repairDamage(
-  options: MendOptions,
+  options: RepairOptions,
   damages: readonly Damage[],
   snapshot: SnapshotId | undefined,
   source: RepairSource,
@@ -154,17 +155,17 @@ export async function repairDamage(
  * that were missing then.
  * @returns whether a file was repaired. Then the directory must be loaded again.
  */
-export async function resumeRepair(options: MendOptions, damages: readonly Damage[]): Promise<boolean> {
+export async function resumeRepair(options: RepairOptions, damages: readonly Damage[]): Promise<boolean> {
   const noSource: RepairSource = { name: '', give: async () => null, next() {} }
   for (const damage of damages) {
-    if (damage.of !== 'file' || !existsSync(mendedPath(options.directory, damage.log))) continue
+    if (damage.of !== 'file' || !existsSync(repairCopyPath(options.directory, damage.log))) continue
     if (await fileRepair(options, damage).attempt(noSource)) return true
   }
   return false
 }
 
 /** Fetches the manifest and the state file, as far as they are damaged. */
-function snapshotRepair(options: MendOptions, snapshot: SnapshotId, { isManifest, text }: DamagedSnapshot): Repair {
+function snapshotRepair(options: RepairOptions, snapshot: SnapshotId, { isManifest, text }: DamagedSnapshot): Repair {
   const { directory, logger, onFull } = options
   const manifest = manifestName(snapshot.cut)
   const stateFile = stateFileName(snapshot.cut)
@@ -172,22 +173,22 @@ function snapshotRepair(options: MendOptions, snapshot: SnapshotId, { isManifest
     const replace = async (name: string): Promise<void> => {
       await mkdir(archiveFolder(directory), { recursive: true })
       const aside = await putInPlace(directory, name, archivePath(directory, name))
-      logger.warn({ aside }, `${shownName(name)} was repaired with bytes from ${source.name || 'this server'}`)
+      logger.warn({ aside }, `${displayName(name)} was repaired with bytes from ${source.name || 'this server'}`)
     }
     if ((await Archive.open(directory, snapshot).catch(nullIfDamaged)) === null) {
       const stored = await fetchManifest(snapshot, { source })
       if (stored === null) return false
-      await writeFile(mendedPath(directory, manifest), stored.bytes, { flush: true })
+      await writeFile(repairCopyPath(directory, manifest), stored.bytes, { flush: true })
       await replace(manifest)
     }
     const archive = await Archive.open(directory, snapshot)
-    if ((await archive.snapshot().catch(nullIfDamaged)) !== null) return true
+    if ((await archive.readStateFile().catch(nullIfDamaged)) !== null) return true
     const wanted = wantedFile(stateFile, archive.manifest!.snapshot, [archivePath(directory, stateFile)])
-    if (!(await assemble(mendedPath(directory, stateFile), wanted, { source }))) return false
+    if (!(await assemble(repairCopyPath(directory, stateFile), wanted, { source }))) return false
     await replace(stateFile)
     return true
   }
-  const name = shownName(isManifest ? manifest : stateFile)
+  const name = displayName(isManifest ? manifest : stateFile)
   return { name, text, progress: 0, attempt: (source) => retryWhenFull(() => fetchDamaged(source), onFull) }
 }
 
@@ -197,9 +198,9 @@ function nullIfDamaged(error: Error): null {
 }
 
 /** Rebuilds a log file. What an unfinished repair has left is kept: it may contain lines that no other file has. */
-function fileRepair({ directory, logger, changes, onFull }: MendOptions, { log, state, text }: DamagedFile): Repair {
+function fileRepair({ directory, logger, changes, onFull }: RepairOptions, { log, state, text }: DamagedFile): Repair {
   const path = publicPath(directory, log)
-  const repairCopy = mendedPath(directory, log)
+  const repairCopy = repairCopyPath(directory, log)
   const onBytes = (): void => {
     repair.progress++
     changes.advanced(log)
@@ -254,19 +255,19 @@ function fillByBlocks(wanted: WantedFile, onChunk: () => void): Fill {
 
 /** One digest does not tell which blocks are right, so all bytes are fetched, and then compared with it. */
 function fillByDigest(log: string, state: HashedState): Fill {
-  let check = new FileCheck()
+  let check = new DigestCheck()
   return async (file, supply) => {
     for (let offset = check.sums.length; offset < state.bytes; offset = check.sums.length) {
-      const received = await ask(supply, log, offset, Math.min(offset + CHUNK_BYTES, state.bytes))
+      const received = await requestBytes(supply, log, offset, Math.min(offset + CHUNK_BYTES, state.bytes))
       if (received === null) return false
       await writeChunk(file, received, offset)
       check.update(received)
       supply.onBytes?.(received.length)
     }
-    if (check.isRight(state)) return true
+    if (check.matches(state)) return true
     supply.onWrongBytes?.()
     supply.source.next(log)
-    check = new FileCheck()
+    check = new DigestCheck()
     return false
   }
 }
@@ -274,7 +275,7 @@ function fillByDigest(log: string, state: HashedState): Fill {
 /** Copies the old file's bytes after the checkpoint. The next load compares them with the journal. */
 async function copyTail(damagedPath: string, file: FileHandle, from: number): Promise<void> {
   for (let offset = from; ; offset += CHUNK_BYTES) {
-    const bytes = await readAt(damagedPath, offset, offset + CHUNK_BYTES)
+    const bytes = await readRangeOfPath(damagedPath, offset, offset + CHUNK_BYTES)
     await writeChunk(file, bytes, offset)
     if (bytes.length < CHUNK_BYTES) return
   }
@@ -286,8 +287,8 @@ async function describeDifference(damagedPath: string, repairCopy: string, lengt
   let last = -1
   for (let offset = 0; offset < length; offset += CHUNK_BYTES) {
     const end = Math.min(offset + CHUNK_BYTES, length)
-    const damagedBytes = await readAt(damagedPath, offset, end, salvage)
-    const repairedBytes = await readAt(repairCopy, offset, end)
+    const damagedBytes = await readRangeOfPath(damagedPath, offset, end, readRangeLeniently)
+    const repairedBytes = await readRangeOfPath(repairCopy, offset, end)
     if (damagedBytes.equals(repairedBytes)) continue
     if (first === -1) first = offset + repairedBytes.findIndex((byte, index) => byte !== damagedBytes[index])
     last = offset + repairedBytes.findLastIndex((byte, index) => byte !== damagedBytes[index])
@@ -301,7 +302,7 @@ async function describeDifference(damagedPath: string, repairCopy: string, lengt
  */
 async function putInPlace(directory: string, name: string, path: string): Promise<string | undefined> {
   const aside = existsSync(path) ? await moveAside(directory, [path]) : undefined
-  await rename(mendedPath(directory, name), path)
+  await rename(repairCopyPath(directory, name), path)
   for (const folder of new Set([dirname(path), directory])) await syncPath(folder)
   return aside
 }

@@ -16,7 +16,7 @@ import { readChecked, sha256Of } from '../../platform/disk/checked-json.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import { isMap } from '../../protocol/envelope.ts'
-import { readAt } from './lines.ts'
+import { readRangeOfPath } from './lines.ts'
 import type { FileState } from './sums.ts'
 
 /** A file, with its length when it was found. */
@@ -147,7 +147,7 @@ export const archiveNames = ({ snapshotId, manifest }: Folder): string[] =>
   snapshotId === null ? [] : [manifestName(snapshotId.cut), ...(manifest === null ? [] : filesOf(manifest).keys())]
 
 /** A text that changes with every step of a switch, and when a repair replaces a file, but not with appended lines. */
-export const stampOf = (folders: readonly Folder[]): string =>
+export const fingerprintOf = (folders: readonly Folder[]): string =>
   JSON.stringify(
     folders.map(({ snapshotId, archive, live, isStaging }) => [
       snapshotId,
@@ -161,7 +161,7 @@ export const stampOf = (folders: readonly Folder[]): string =>
  * Examines the folders. An error or a bad result counts only if no server has switched meanwhile; otherwise the folders
  * are examined again.
  */
-export async function steadily<T>(
+export async function examineFolders<T>(
   dataDir: string,
   servers: readonly string[],
   examine: (folders: readonly Folder[]) => Promise<T>,
@@ -171,7 +171,7 @@ export async function steadily<T>(
     const folders = await readFolders(dataDir, servers)
     const hasSwitched = async (): Promise<boolean> => {
       if (folders.some(({ archive }) => archive.size > 0)) await sleep(SWITCH_MS)
-      return stampOf(await readFolders(dataDir, servers)) !== stampOf(folders)
+      return fingerprintOf(await readFolders(dataDir, servers)) !== fingerprintOf(folders)
     }
     try {
       const result = await examine(folders)
@@ -188,7 +188,7 @@ export async function steadily<T>(
  * @param start where a block begins
  * @returns null if some block is wrong in every copy. `isChanged` says that the first path had a wrong block.
  */
-export async function readRight(
+export async function readFromGoodCopies(
   paths: readonly string[],
   sums: Sums,
   start: number,
@@ -196,7 +196,7 @@ export async function readRight(
 ): Promise<{ bytes: Buffer; isChanged: boolean } | null> {
   const bytes = Buffer.alloc(end - start)
   for (const [index, path] of paths.entries()) {
-    const candidate = await readAt(path, start, end)
+    const candidate = await readRangeOfPath(path, start, end)
     if (index === 0) bytes.set(candidate)
     else repairBlocks(sums, bytes, start, candidate)
     if (wrongBlocks(sums, bytes, start).length === 0) return { bytes, isChanged: index > 0 }
