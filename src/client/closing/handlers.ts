@@ -1,4 +1,8 @@
-/** The running handlers of all workers of one client, as `close()` sees them. */
+/**
+ * Lists the running handlers of all queue workers and RPC workers of one client, for `client.close()`. If closing takes
+ * too long, `interrupt` asks each of these handlers to end. `forCaller` solves the special case of a handler that calls
+ * `close()` itself, and would otherwise wait for its own end.
+ */
 import { pause } from '../../platform/base/waiting.ts'
 import type { Warn } from '../warnings.ts'
 import { seesRejections } from './probe.ts'
@@ -7,13 +11,14 @@ import { canWatchSignals } from './watch-signal.ts'
 
 export type RunningHandler = { readonly handlerRun: HandlerRun; interrupt(): void }
 
-/** How often a `close()` inside a handler looks whether the other handlers have ended. */
-const LOOK_MS = 100
+/** How often a `close()` inside a handler checks whether the other handlers have ended. */
+const POLL_MS = 100
 
 const UNKNOWN_RUNTIME =
   'the library does not recognise the promises or signals of this runtime, so jobs that close() interrupts may run again'
 
 export class RunningHandlers {
+  /** For each worker, a function that lists its running handlers. */
   readonly #workers = new Set<() => RunningHandler[]>()
 
   /** @returns the function that removes the worker */
@@ -32,27 +37,30 @@ export class RunningHandlers {
   }
 
   /**
-   * What the caller of `close()` waits for. A handler that awaited `closing` would wait for itself.
-   * @param patienceMs a handler has so long to end, because one that does not await may end the process in a `then`
+   * Returns the promise that the caller of `close()` gets. For most callers that is `closing`. A running handler would
+   * deadlock on it, so its promise also resolves when all handlers that still run have called `close()`.
+   * @param closing resolves when the client is closed completely
+   * @param minWaitMs how long such a handler first gets to end by itself. One that does not await the promise may exit
+   *   the process in a `then`, and its outcome should be stored before that.
    */
-  forCaller(closing: Promise<void>, patienceMs: number): Promise<void> {
+  forCaller(closing: Promise<void>, minWaitMs: number): Promise<void> {
     const run = currentRun()
-    if (run === undefined || !this.#has(run)) return closing
+    if (run === undefined || !this.#isRunning(run)) return closing
     run.hasCalledClose = true
-    return this.#waitForOthers(run, closing, patienceMs)
+    return this.#waitForOthers(run, closing, minWaitMs)
   }
 
-  async #waitForOthers(run: HandlerRun, closing: Promise<void>, patienceMs: number): Promise<void> {
+  async #waitForOthers(run: HandlerRun, closing: Promise<void>, minWaitMs: number): Promise<void> {
     const closed = new AbortController()
     const onClosed = (): void => closed.abort()
     closing.then(onClosed, onClosed)
-    await pause(patienceMs, closed.signal)
-    for (; this.#has(run) && !closed.signal.aborted; await pause(LOOK_MS, closed.signal))
+    await pause(minWaitMs, closed.signal)
+    for (; this.#isRunning(run) && !closed.signal.aborted; await pause(POLL_MS, closed.signal))
       if (this.#list().every(({ handlerRun }) => handlerRun.hasCalledClose)) return
     return closing
   }
 
-  #has(run: HandlerRun): boolean {
+  #isRunning(run: HandlerRun): boolean {
     return this.#list().some(({ handlerRun }) => handlerRun === run)
   }
 

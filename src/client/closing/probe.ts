@@ -1,6 +1,8 @@
 /**
- * Checks that `Rejections` reads this runtime's promise hooks correctly, by rejecting a promise that known handlers
- * share. A handler that it missed would have its half-done work counted as done.
+ * A self-test of `Rejections`, which uses V8's promise hooks to find the handlers that a rejected promise reaches. The
+ * behaviour of those hooks is undocumented and differs between runtimes. So before `client.close()` relies on them,
+ * this file lets some sample handlers share one promise, rejects it, and checks that each of them is reported. If a
+ * real handler were missed, its half-done work would count as done.
  */
 import { Rejections } from './rejections.ts'
 import { currentRun, HandlerRun } from './run.ts'
@@ -11,11 +13,11 @@ const catchAndReturn: Handler = async (shared) => {
   try {
     await shared
   } catch {
-    // It has noticed the rejection, and only the hooks show that.
+    // The handler has noticed the rejection, but only the hooks can reveal that.
   }
 }
 
-const SHARING: readonly Handler[] = [
+const SAMPLE_HANDLERS: readonly Handler[] = [
   catchAndReturn,
   (shared) => shared.catch(() => {}),
   async (shared) => {
@@ -24,21 +26,23 @@ const SHARING: readonly Handler[] = [
   },
 ]
 
+/** @returns whether `Rejections` works in this runtime */
 export async function seesRejections(): Promise<boolean> {
   let reject = (): void => {}
   const shared = new Promise((_, rejectShared) => (reject = rejectShared))
-  const missed = new Set<HandlerRun | undefined>()
+  const unreported = new Set<HandlerRun | undefined>()
   const begin = (handler: Handler): void => {
     const run = new HandlerRun()
-    missed.add(run)
+    unreported.add(run)
     void run.start(() => handler(shared))
   }
-  // Like real handlers, these await before the hooks are set.
-  SHARING.forEach(begin)
-  const rejections = new Rejections(() => missed.delete(currentRun()))
+  // Like real handlers, these begin to wait before the hooks are installed.
+  SAMPLE_HANDLERS.forEach(begin)
+  const rejections = new Rejections(() => unreported.delete(currentRun()))
   rejections.spread(reject)
   await new Promise((resolve) => setImmediate(resolve))
+  // This handler awaits the promise only after it has been rejected.
   begin(catchAndReturn)
   rejections.stop()
-  return missed.size === 0
+  return unreported.size === 0
 }

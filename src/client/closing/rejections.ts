@@ -1,19 +1,32 @@
-/** Finds the handlers that a rejected wait reaches. They may share its promise, as through a cache. */
+/**
+ * Finds out which code a promise's rejection reaches. When `client.close()` rejects a handler's wait for a job's
+ * result, other handlers may be affected too, because they can share that promise, for example through a cache. This
+ * class performs the rejection in an event-loop callback of its own, and uses V8's promise hooks to report everything
+ * that runs as a consequence.
+ */
 import { createHook } from './create-hook.ts'
 
 export class Rejections {
   readonly #onReached: () => void
+  /** The promises that were settled as a consequence of a rejection. */
   readonly #settled = new WeakSet<object>()
   readonly #unhook: () => void
+  /** True while a rejection and its promise callbacks run. */
   #isSpreading = false
 
-  /** @param onReached called in the context of code that a rejection resumes, or that later awaits what it settled */
+  /**
+   * @param onReached called in the async context of code that a rejection resumes, or that later awaits a promise that
+   *   the rejection has settled
+   */
   constructor(onReached: () => void) {
     this.#onReached = onReached
     this.#unhook = this.#hook()
   }
 
-  /** Calls `reject` in a turn of its own, so that whatever else runs in that turn is its consequence. */
+  /**
+   * Calls `reject` in a callback of its own, so that all promise callbacks that follow it directly are its
+   * consequences.
+   */
   spread(reject: () => void): void {
     setImmediate(() => {
       this.#isSpreading = true
@@ -27,7 +40,8 @@ export class Rejections {
   }
 
   #hook(): () => void {
-    // From Node 24 on, `before` misses an `await` that began without a hook. But its function soon awaits or ends.
+    // From Node 24 on, `before` is not called for an `await` that began before the hook was installed. The resumed
+    // function soon awaits again or ends, which `init` or `settled` reports.
     return createHook({
       init: (_, parent) => void ((this.#isSpreading || this.#settled.has(parent)) && this.#onReached()),
       before: () => void (this.#isSpreading && this.#onReached()),

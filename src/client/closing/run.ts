@@ -1,4 +1,11 @@
-/** One run of a handler, for a job or an RPC call. README.md has the rules of an interruption. */
+/**
+ * A `HandlerRun` stands for one execution of a user's handler, for a job or an RPC call. `AsyncLocalStorage` makes it
+ * available to all code that the handler starts, through `currentRun`.
+ *
+ * If `client.close()` takes too long, it *interrupts* each run: it aborts the handler's signal, and rejects the
+ * handler's waits for the results of other jobs. A run that may have noticed this is *cut short*. Its work may be
+ * incomplete, so its outcome is discarded and its job runs again. A run that has noticed nothing counts as usual.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { sharedByCopies } from '../../platform/base/copies.ts'
 import { onAbort } from '../../platform/base/waiting.ts'
@@ -7,45 +14,53 @@ import { countFetches, removeFetchListeners } from './fetches.ts'
 import { Rejections } from './rejections.ts'
 import { abortAndWatch, dependantsOf } from './watch-signal.ts'
 
-/** It is retriable, so the caller of an RPC worker gets another run. */
+/** The reason of an interruption. It is retriable, so the caller of an RPC worker repeats its call. */
 export const CLOSING = sharedByCopies(
   'closing',
   () => new CallError('unavailable', "the worker's client is closing", true),
 )
 
-/** A handler may wait through a client of another copy of the library, which then calls the `wait` of its run. */
+/**
+ * All copies of the library in a process share this storage, because a handler may wait through a client of another
+ * copy, which then calls `wait` on the handler's run.
+ */
 const storage = sharedByCopies('runs', () => {
   const runs = new AsyncLocalStorage<HandlerRun | undefined>()
   countFetches(() => runs.getStore())
   return runs
 })
 
-/** The run of the handler that has called this, also through promises and timers. */
+/** Returns the run of the handler that has called this, directly or through promises and timers. */
 export const currentRun = (): HandlerRun | undefined => storage.getStore()
 
-/** For a worker's hooks, which may otherwise inherit the context of any handler. */
-export const outsideRuns = (hook: () => void): void => storage.run(undefined, hook)
+/** Calls a function outside any run. Otherwise the library's own callbacks might count as a handler's code. */
+export const outsideRuns = (callback: () => void): void => storage.run(undefined, callback)
 
-/** The runs that are interrupted and have not ended. Promises are watched only while there are some. */
+/** The runs that are interrupted and have not ended. `rejections` exists only while there are any. */
 const interrupted = new Set<HandlerRun>()
 let rejections: Rejections | null = null
 
-/** Each socket or timer that the handler makes keeps this alive, so it must not refer to the payload. */
+/** Each socket or timer that the handler creates keeps this object alive, so it must not refer to the job's payload. */
 export class HandlerRun {
   /** Whether the handler may have noticed an interruption, so that its outcome must not count. */
   isCutShort = false
   hasCalledClose = false
+  /** How many of the handler's `fetch` calls are still receiving their response. */
   openFetches = 0
-  /** Set if the runtime hides whom a rejection reaches. Any rejected wait then cuts this run short. */
+  /** Set if this runtime does not reveal whom a rejection reaches. Any rejected wait then cuts this run short. */
   mayShareWaits = false
   #hasEnded = false
+  /** Aborted at an interruption, which rejects the handler's current and later waits. */
   #waits: AbortController | null = null
 
   start<Result>(handler: () => Result): Result {
     return storage.run(this, handler)
   }
 
-  /** @param thrown the handler's error, which may come from a wait that it shares with another handler */
+  /**
+   * Call this when the handler has ended.
+   * @param thrown the handler's error. It may be `CLOSING`, from a wait that the handler shares with another one.
+   */
   end(thrown?: unknown): void {
     this.isCutShort ||= thrown === CLOSING
     this.#hasEnded = true
@@ -54,22 +69,25 @@ export class HandlerRun {
     rejections = null
   }
 
-  /** @param controller that of the handler's signal */
+  /** @param controller the controller of the handler's abort signal */
   interrupt(controller: AbortController): void {
     if (this.#hasEnded) return
     interrupted.add(this)
     rejections ??= new Rejections(() => {
       const run = currentRun()
-      if (run !== undefined && interrupted.has(run)) run.#notice()
+      if (run !== undefined && interrupted.has(run)) run.#markCutShort()
     })
     const { signal } = controller
     if (this.openFetches === 0) [signal, ...(dependantsOf(signal) ?? [])].forEach(removeFetchListeners)
-    if (!signal.aborted) abortAndWatch(controller, CLOSING, () => this.#notice())
+    if (!signal.aborted) abortAndWatch(controller, CLOSING, () => this.#markCutShort())
     this.#waits ??= new AbortController()
     this.#waits.abort()
   }
 
-  /** Runs a wait that ends at the caller's signal, or at an interruption. */
+  /**
+   * Runs a wait of the handler, and aborts it at the caller's signal or at an interruption.
+   * @param begin starts the wait, which must end when the signal that it gets is aborted
+   */
   async wait<Result>(
     signal: AbortSignal | undefined,
     begin: (signal: AbortSignal | undefined) => Promise<Result>,
@@ -78,12 +96,13 @@ export class HandlerRun {
     this.#waits ??= new AbortController()
     const ended = new AbortController()
     const reject = (): void => {
-      this.#notice()
+      this.#markCutShort()
       if (rejections === null) ended.abort(CLOSING)
-      // The context may be that of a handler which has called `close`, and which this rejection does not reach.
+      // The abort runs outside any run, because the current one may be a handler that has called `close`, and that this
+      // rejection does not reach.
       else
         rejections.spread(() => {
-          for (const run of interrupted) if (run.mayShareWaits) run.#notice()
+          for (const run of interrupted) if (run.mayShareWaits) run.#markCutShort()
           outsideRuns(() => ended.abort(CLOSING))
         })
     }
@@ -97,7 +116,8 @@ export class HandlerRun {
     }
   }
 
-  #notice(): void {
+  /** Records that the handler has noticed the interruption. That no longer matters once it has ended. */
+  #markCutShort(): void {
     this.isCutShort ||= !this.#hasEnded
   }
 }

@@ -1,4 +1,10 @@
-/** Finds out whether a handler notices the abort of its signal. One that has only looked at it earlier does not. */
+/**
+ * Aborts a handler's `AbortSignal`, and finds out whether the handler notices that. It notices if anything listens to
+ * the signal at that moment, or reads the signal's state afterwards. The same applies to the signals that
+ * `AbortSignal.any` has derived from it, its *dependants*. `client.close()` needs to know this, because the job of a
+ * handler that has noticed must run again. Parts of this rely on internals of Node, so they are tested on a dummy
+ * signal first, and in doubt the handler counts as having noticed.
+ */
 import { getEventListeners } from 'node:events'
 
 function listDependants(signal: AbortSignal): AbortSignal[] {
@@ -8,8 +14,9 @@ function listDependants(signal: AbortSignal): AbortSignal[] {
 }
 
 /**
- * The signals that `AbortSignal.any` has derived from this one, or null if the runtime hides them. Node 24.16 lists one
- * only while it has a listener. Otherwise each read of that signal reads its sources.
+ * Returns the signals that `AbortSignal.any` has derived from this one, or null if the runtime hides them. Node 24.16
+ * lists a derived signal only while it has a listener. That is enough, because reading an unlisted one reads its
+ * source.
  */
 export function dependantsOf(signal: AbortSignal): AbortSignal[] | null {
   const probe = new AbortController().signal
@@ -21,7 +28,7 @@ export function dependantsOf(signal: AbortSignal): AbortSignal[] | null {
   return isListed ? listDependants(signal) : null
 }
 
-/** Node's own functions may read a signal's state from its symbols, without the public getters. */
+/** Reports each read of the signal's state, also through its symbols, which Node uses instead of the public getters. */
 function watchReads(signal: AbortSignal, onRead: () => void): void {
   const keys = ['aborted', 'reason', 'throwIfAborted', ...Object.getOwnPropertySymbols(signal)]
   const values = new Map<string | symbol, unknown>(keys.map((key) => [key, Reflect.get(signal, key)]))
@@ -45,7 +52,7 @@ function hidesReads(): boolean {
   return isHidden
 }
 
-/** If not, every handler whose signal is aborted counts as having noticed that. */
+/** Whether this runtime reveals all uses of a signal. If not, every aborted signal counts as noticed. */
 export const canWatchSignals = (): boolean => dependantsOf(new AbortController().signal) !== null && !hidesReads()
 
 /** @param onNoticed called at once if anything listens to the signal, and whenever its state is read later */

@@ -10,7 +10,7 @@ test('the counts of a lease follow from the transitions of its attempts', () => 
   const states = new AttemptStates([job, attempt(2), attempt(3)], 2)
   const counts = (['running', 'lost', 'ended', 'settled'] as const).map((state) => {
     states.move(job, state)
-    return `${states.usedSlots} ${states.busy} ${states.held}`
+    return `${states.usedSlots} ${states.unfinished} ${states.unsettled}`
   })
   assert.deepEqual(counts, ['2 3 3', '2 3 3', '1 2 3', '1 2 2'])
 })

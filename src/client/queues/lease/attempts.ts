@@ -1,4 +1,9 @@
-/** Makes the attempts of a take, with what their handlers need for steps and progress. */
+/**
+ * Creates an `Attempt`, the object that a handler gets, for each job that a worker has just leased. It connects each
+ * attempt to its lease and its worker, for progress reports and for workflows. In a workflow, a handler awaits other
+ * jobs (*steps*), sleeps or signals, and meanwhile its job may be *parked*: returned to the cluster until there is a
+ * reason to run it again. This file also has the warnings that explain why a job could not be parked.
+ */
 import type { CallError } from '../../error.ts'
 import { supports } from '../../features.ts'
 import { Attempt, type AttemptHost, type Outcome } from '../job.ts'
@@ -8,8 +13,8 @@ import type { Obstacle } from '../steps/watching.ts'
 import type { OnGone } from './checker.ts'
 import type { Holder, Taken } from './types.ts'
 
-/** When a job tries again after the cluster had no room for its wait. */
-const NO_ROOM_MS = 30_000
+/** How long a job is postponed if the cluster has no capacity to store its wait. */
+const NO_CAPACITY_DELAY_MS = 30_000
 const OWN_WORK = 'its handler awaits a promise of its own, such as one of a concurrency limiter'
 const OBSTACLES: Record<Obstacle, string> = {
   compiler: 'its handler seems to be compiled for ES2016 or lower; set the target of the compiler to ES2017 or later',
@@ -19,28 +24,29 @@ const OBSTACLES: Record<Obstacle, string> = {
     'the library does not recognise the promises of this runtime; upgrade the library, and neither replace Promise nor freeze Error',
 }
 
+/** What the attempts need from their lease. */
 export type AttemptsHost = Pick<AttemptHost, 'report'> &
   Pick<ParkingHost, 'onWaiting'> & {
     onGone: OnGone
-    /** Ends an attempt whose handler still waits. */
+    /** Ends an attempt with this outcome while its handler still waits. The handler's promises stay pending. */
     suspend(outcome: Outcome): void
   }
 
 export function createAttempts(
-  taken: Taken,
-  holder: Holder,
+  reply: Taken,
+  worker: Holder,
   { report, onWaiting, onGone, suspend }: AttemptsHost,
 ): Attempt[] {
-  const { lease, level = 0, alone: isSuspect = false } = taken
-  const { queue, call, warn, strictSteps, linger, watching } = holder
+  const { lease, level = 0, alone: isSuspect = false } = reply
+  const { queue, call, warn, strictSteps, linger, watching } = worker
   const hasWaits = supports(level, 'waits')
-  if (holder.park) watching.keepOn()
+  if (worker.park) watching.keepOn()
   const warnOfKeptSlot = ({ n }: Attempt, obstacle: Obstacle | null): void =>
     warn(`a job is not parked, because ${obstacle === null ? OWN_WORK : OBSTACLES[obstacle]}`, { queue, n })
   const parkingOf = (job: Attempt): ParkingHost => ({
     run: job.handlerRun,
     hasWaits,
-    parksForSteps: holder.park && hasWaits,
+    parksForSteps: worker.park && hasWaits,
     isSuspect,
     linger,
     watching,
@@ -56,19 +62,19 @@ export function createAttempts(
     onPark: (after) => suspend(job.parked(after)),
     onNoRoom({ message }) {
       warn('a job is postponed, because the cluster has no room to park it', { queue, n: job.n, why: message })
-      suspend(job.postponed(NO_ROOM_MS))
+      suspend(job.postponed(NO_CAPACITY_DELAY_MS))
     },
   })
   const host: AttemptHost = {
     hasWaits,
     watching: hasWaits ? watching : null,
     isLinked: supports(level, 'linkedSteps'),
-    isLast: isLastAttempt(taken),
-    onLastUnknown: holder.onLastUnknown,
+    isLast: isLastAttempt(reply),
+    onLastUnknown: worker.onLastUnknown,
     createSteps: (job) => {
       const { channel, n, inherit } = job
       const onFailure = (error: unknown): void =>
-        (error as CallError).code === 'lease_lost' ? onGone(error, (one) => one === job) : job.abort(error)
+        (error as CallError).code === 'lease_lost' ? onGone(error, (other) => other === job) : job.abort(error)
       return new Steps(
         { queue, channel, n, lease, inherit },
         { call, warn, strictSteps, onFailure, parking: parkingOf(job) },
@@ -77,10 +83,13 @@ export function createAttempts(
     onLateStep: ({ message }) => warn('a step was not added', { queue, why: message }),
     report,
   }
-  return taken.jobs.map((item) => new Attempt(item, lease, host))
+  return reply.jobs.map((item) => new Attempt(item, lease, host))
 }
 
-/** A last attempt has a lease to itself, and only a last attempt must run alone. */
+/**
+ * Whether the leased jobs are in their last attempt, or undefined if the cluster is too old to say so. A job in its
+ * last attempt always has a lease to itself, and only such a job is marked `alone`.
+ */
 function isLastAttempt({ last, alone, jobs, level = 0 }: Taken): boolean | undefined {
   if (last || alone) return true
   const isKnown = jobs.length > 1 || supports(level, 'fairJobs')

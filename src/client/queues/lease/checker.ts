@@ -1,16 +1,22 @@
-/** Finds out which jobs have left a lease. Unlike an extension, a check stores nothing. */
+/**
+ * Finds out which jobs a worker has lost from a lease, for example because somebody has dropped them. It asks the
+ * cluster every few seconds while handlers run, and before a job begins that has waited in the worker. A *check* is a
+ * `queue.extend` with `check: true`, which lists the lease's jobs, but neither extends the lease nor stores anything.
+ */
 import type { Data } from '../../../protocol/envelope.ts'
 import { CallError } from '../../error.ts'
 import type { Attempt } from '../job.ts'
 import { handlers } from '../yielding.ts'
 
-/** How often a worker asks whether jobs of a lease were dropped. With many leases, it asks less often for each. */
+/**
+ * The seconds between two checks of one lease. With many leases, they grow so that the process keeps to the rate below.
+ */
 const CHECK_SECONDS = 2
-const CHECKS_PER_SECOND = 50
-/** A job begins only within this time after an answer that has shown it in its lease. */
+const MAX_CHECKS_PER_SECOND = 50
+/** A job may begin without a check only for this long after the cluster has confirmed that it is still in its lease. */
 const FRESH_MS = 20
 
-/** Without `isGone`, all jobs have left the lease. */
+/** Reports that jobs may have left the lease. `isGone` says which ones; without it, all have. */
 export type OnGone = (refusal: unknown, isGone?: (job: Attempt) => boolean) => void
 
 export class Checker {
@@ -19,7 +25,7 @@ export class Checker {
   #secondsUnchecked = 0
   #answeredAt = performance.now()
 
-  /** @param ask null if the servers would take the question for an extension */
+  /** @param ask sends a check; null if the servers are too old for checks, and would extend the lease instead */
   constructor(ask: ((fields?: Data) => Promise<Data>) | null, onGone: OnGone) {
     this.#ask = ask
     this.#onGone = onGone
@@ -30,34 +36,38 @@ export class Checker {
     return this.#ask !== null && performance.now() - this.#answeredAt > FRESH_MS
   }
 
-  /** Call this once a second, while the lease has a job to lose. */
+  /** Call this once a second, while the lease has jobs that it could lose. */
   onSecond(): void {
     if (this.#ask === null || ++this.#secondsUnchecked !== CHECK_SECONDS) return
     void this.check().finally(() => {
-      this.#secondsUnchecked = Math.min(0, CHECK_SECONDS - Math.ceil(handlers.openLeases.size / CHECKS_PER_SECOND))
+      // A negative count delays the next check.
+      this.#secondsUnchecked = Math.min(0, CHECK_SECONDS - Math.ceil(handlers.openLeases.size / MAX_CHECKS_PER_SECOND))
     })
   }
 
-  /** If the question is refused, so is the next extension, unless the whole queue is gone. */
+  /**
+   * Asks the cluster, and reports the lost jobs. `not_found` means that the whole queue is gone. Other refusals are
+   * ignored here, because the next extension of the lease gets them too.
+   */
   async check(): Promise<void> {
     await this.#ask?.().then(
-      (reply) => this.hear(reply),
+      (reply) => this.handleReply(reply),
       (refusal) => refusal?.code === 'not_found' && this.#onGone(refusal),
     )
     this.#answeredAt = performance.now()
   }
 
-  /** Older servers do not say it. */
+  /** Whether the cluster confirms that the job is done or dropped. Older servers never do. */
   async isClosed({ n }: Attempt): Promise<boolean> {
     const reply = await this.#ask?.({ ask_closed: [n] }).catch(() => null)
     return Array.isArray(reply?.closed) && reply.closed.includes(n)
   }
 
-  /** @param reply to a `queue.extend`. Older servers do not list the jobs. */
-  hear(reply: Data): void {
+  /** Reports the jobs that are missing from a reply to `queue.extend`. Older servers do not list any jobs. */
+  handleReply(reply: Data): void {
     if (!Array.isArray(reply.jobs)) return
-    const held = new Set(reply.jobs)
+    const stillLeased = new Set(reply.jobs)
     const why = 'the job has left its lease: it was dropped, retried or erased, or the lease has ended'
-    this.#onGone(new CallError('lease_lost', why, false), ({ n }) => !held.has(n))
+    this.#onGone(new CallError('lease_lost', why, false), ({ n }) => !stillLeased.has(n))
   }
 }

@@ -1,10 +1,17 @@
-/** Extends one lease. Times are measured on this machine, from the sending of each request. */
+/**
+ * Keeps one lease alive. A lease reserves jobs for a worker for a limited time, so while the worker has those jobs,
+ * this class extends the lease after each third of that time. It tells its owner if an extension is refused, or stays
+ * unanswered for another third. Times are measured on this machine from the sending of each request, so they do not
+ * depend on the servers' clocks.
+ */
 import type { Data } from '../../../protocol/envelope.ts'
 
-/** A lease is extended after this part of its time, so that an extension may be late. */
-const EXTEND_AFTER = 1 / 3
-/** The same while handlers block, because the next one may need nearly a whole lease. */
-const WHILE_BLOCKED = 1 / 10
+/** A lease is extended after this fraction of its time, so that a late extension still arrives in time. */
+const EXTEND_FRACTION = 1 / 3
+/**
+ * The fraction while handlers block the event loop, because the next handler may block for most of the lease's time.
+ */
+const BLOCKED_EXTEND_FRACTION = 1 / 10
 
 export type ExtenderHost = {
   /** Makes the request, and repeats it until it is answered or the signal is aborted. */
@@ -15,15 +22,16 @@ export type ExtenderHost = {
 }
 
 export class Extender {
-  /** Whether an extension has been without an answer for so long that the lease is near its end. */
+  /** Whether an extension has gone unanswered for a third of the lease's time, so that the lease may soon end. */
   isOverdue = false
   readonly #host: ExtenderHost
   #leaseMs: number
+  /** When the newest extension was sent, or the lease began. Infinity after `stop`. */
   #renewedAt: number
   #timer: NodeJS.Timeout | undefined
   #request: AbortController | null = null
 
-  /** @param leftMs how much of the lease was left when the take was answered; after an outage, that may be nothing */
+  /** @param leftMs how much of the lease was left when the worker got it; after an outage, that may be nothing */
   constructor(leaseMs: number, leftMs: number, host: ExtenderHost) {
     this.#host = host
     this.#leaseMs = leaseMs
@@ -31,9 +39,14 @@ export class Extender {
     this.#whenDue(() => this.#extend())
   }
 
-  /** Does what the timer may have no chance to do. @returns whether it has made a request */
+  /**
+   * Extends the lease if that is due. Call this between handlers, which may keep the timer from firing.
+   * @param isBlocked whether handlers are blocking the event loop
+   * @returns whether it has made a request
+   */
   catchUp(isBlocked: boolean): boolean {
-    const isDue = performance.now() - this.#renewedAt >= this.#leaseMs * (isBlocked ? WHILE_BLOCKED : EXTEND_AFTER)
+    const isDue =
+      performance.now() - this.#renewedAt >= this.#leaseMs * (isBlocked ? BLOCKED_EXTEND_FRACTION : EXTEND_FRACTION)
     if (isDue) this.#extend()
     return isDue
   }
@@ -47,7 +60,7 @@ export class Extender {
 
   #whenDue(action: () => void): void {
     clearTimeout(this.#timer)
-    const ms = this.#renewedAt + this.#leaseMs * EXTEND_AFTER - performance.now()
+    const ms = this.#renewedAt + this.#leaseMs * EXTEND_FRACTION - performance.now()
     this.#timer = setTimeout(action, Math.max(0, Math.round(ms)))
   }
 
@@ -64,8 +77,8 @@ export class Extender {
       ({ lease_ms: leaseMs }) => {
         if (signal.aborted) return
         this.#leaseMs = (leaseMs as number | null) ?? this.#leaseMs
-        // An extension that was answered late may have counted from its sending.
-        this.isOverdue &&= performance.now() - this.#renewedAt > this.#leaseMs * EXTEND_AFTER
+        // After a late answer, the lease may still be near its end, because its new time may count from the sending.
+        this.isOverdue &&= performance.now() - this.#renewedAt > this.#leaseMs * EXTEND_FRACTION
         this.#whenDue(() => this.#extend())
       },
       (refusal) => {

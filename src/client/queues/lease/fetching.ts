@@ -1,11 +1,17 @@
-/** Fetches the large payload of a leased job. An outage costs no attempt, because the fetch has no deadline. */
+/**
+ * Fetches a large payload before the job's handler begins. Such a payload is stored in pieces, and does not come with
+ * the job. The fetch is repeated through any outage, so an outage costs the job no attempt. It fails if the payload is
+ * invalid, or if the servers keep refusing it although the job is still leased to this worker.
+ */
 import { pause } from '../../../platform/base/waiting.ts'
 import { InvalidValue } from '../../large/value.ts'
 import { JobError } from '../job.ts'
 import { isRetriable } from '../polling.ts'
 
-/** An erased job leaves its lease within so many tries. A job that stays fails, so that it cannot block its queue. */
-const MOST_REFUSALS = 6
+/**
+ * An erased job leaves its lease within this many tries. Any other job then fails, so that it cannot block its queue.
+ */
+const MAX_REFUSALS = 6
 const PAUSE_MS = 500
 
 /**
@@ -22,7 +28,7 @@ export async function fetchPayload(
       return await fetch()
     } catch (error) {
       if (error instanceof InvalidValue) throw new JobError(error.description, { final: true })
-      if (signal.aborted || (!isRetriable(error) && ++refusals === MOST_REFUSALS)) throw error
+      if (signal.aborted || (!isRetriable(error) && ++refusals === MAX_REFUSALS)) throw error
       await checkLease()
     }
   }

@@ -1,6 +1,11 @@
 /**
- * The jobs of one take, until the cluster knows all their outcomes. It joins the parts in this folder, and decides what
- * a stop, the time limit and a loss do to the attempts in each state.
+ * A `Lease` manages the jobs that a worker has got from one *take* (a `queue.take` request), until the cluster has
+ * answered the outcomes of all of them. Each job has an attempt, whose state is in `AttemptStates`. The work is done by
+ * parts that this class connects: `PrefetchBuffer` has the jobs that wait for a free slot, `Runner` runs the handlers,
+ * `Outbox` sends their outcomes, `Extender` keeps the lease alive, and `Checker` notices lost jobs.
+ *
+ * The class itself decides what happens to each attempt when the worker stops, the queue's time limit is reached, or a
+ * job is lost. To *release* a job is to return it to its queue without using up an attempt.
  */
 import { CallError } from '../../error.ts'
 import { supports } from '../../features.ts'
@@ -20,13 +25,13 @@ import type { Holder, Taken } from './types.ts'
 const PARKED = new CallError('timeout', 'the job waits without a worker, and will be replayed', true)
 
 export class Lease {
-  /** Set when a job is known to wait for open steps in its slot. A suspect then no longer runs alone. */
+  /** Set when a job waits for steps (other jobs) while it keeps its slot. If it had to run alone, that ends then. */
   hasWaited = false
-  /** Whether a release of prefetched jobs is not answered yet. A take that overtook it would get newer jobs first. */
+  /** Whether a release of prefetched jobs is unanswered. A take that overtook it would get newer jobs before those. */
   isReturningPrefetched = false
-  readonly #holder: Holder
+  readonly #worker: Holder
   /** How many jobs the take has asked for. Any further ones are prefetched. */
-  readonly #max: number
+  readonly #requestedJobs: number
   readonly #states: AttemptStates
   readonly #buffer: PrefetchBuffer | null = null
   readonly #runner: Runner
@@ -36,20 +41,20 @@ export class Lease {
   readonly #cancelTimeLimit: (() => void) | null = null
   #progress: Progress | null = null
 
-  constructor(taken: Taken, holder: Holder, max: number) {
+  constructor(taken: Taken, worker: Holder, requestedJobs: number) {
     const { lease, until, timestamp, level = 0, serial: isSerial = false, deadline = Number.POSITIVE_INFINITY } = taken
-    this.#holder = holder
-    this.#max = max
+    this.#worker = worker
+    this.#requestedJobs = requestedJobs
     const report = (n: number, value: unknown): void => {
-      this.#progress ??= new Progress((progress) => holder.ask('queue.extend', { lease, progress }, holder.givenUp))
+      this.#progress ??= new Progress((progress) => worker.ask('queue.extend', { lease, progress }, worker.givenUp))
       this.#progress.report(n, value)
     }
-    const attempts = createAttempts(taken, holder, {
+    const attempts = createAttempts(taken, worker, {
       report,
-      onGone: this.#lose,
+      onGone: this.#onJobsGone,
       onWaiting: () => {
         this.hasWaited = true
-        holder.onChange()
+        worker.onChange()
       },
       suspend: (outcome) => {
         outcome.job.steps!.suspend()
@@ -58,9 +63,10 @@ export class Lease {
         outcome.job.abort(PARKED)
       },
     })
-    this.#states = new AttemptStates(attempts, max)
-    if (taken.jobs.length > max) this.#buffer = new PrefetchBuffer(this.#states, (job) => this.#returnPrefetched(job))
-    this.#runner = new Runner(this.#states, holder, {
+    this.#states = new AttemptStates(attempts, requestedJobs)
+    if (taken.jobs.length > requestedJobs)
+      this.#buffer = new PrefetchBuffer(this.#states, (job) => this.#returnPrefetched(job))
+    this.#runner = new Runner(this.#states, worker, {
       isSerial,
       end: (job, outcome) => this.#end(job, outcome),
       release: () => this.release(),
@@ -70,25 +76,25 @@ export class Lease {
     this.#outbox = new Outbox(this.#states, {
       isSerial,
       knowsReceived: supports(level, 'received'),
-      finish: (fields) => holder.finish({ lease, ...fields }),
+      finish: (fields) => worker.finish({ lease, ...fields }),
       isClosed: (job) => this.#checker.isClosed(job),
-      onRefused: holder.onError,
-      onDone: holder.onDone,
+      onRefused: worker.onError,
+      onDone: worker.onDone,
       onBroken: () => this.release(),
-      onSettled: holder.onChange,
+      onSettled: worker.onChange,
       onDrained: () => this.#onDrained(),
     })
-    const check = (fields = {}) => holder.ask('queue.extend', { lease, check: true, ...fields }, holder.givenUp)
-    this.#checker = new Checker(supports(level, 'linkedSteps') ? check : null, this.#lose)
+    const check = (fields = {}) => worker.ask('queue.extend', { lease, check: true, ...fields }, worker.givenUp)
+    this.#checker = new Checker(supports(level, 'linkedSteps') ? check : null, this.#onJobsGone)
     this.#extender = new Extender(taken.lease_ms, until - timestamp, {
       extend: (signal) =>
-        holder.ask('queue.extend', { lease }, signal).then((reply) => {
+        worker.ask('queue.extend', { lease }, signal).then((reply) => {
           if ((reply.until as number) >= deadline) this.#extender.stop()
-          this.#checker.hear(reply)
+          this.#checker.handleReply(reply)
           return reply
         }),
-      onOverdue: holder.onOverdue,
-      onRefused: this.#lose,
+      onOverdue: worker.onOverdue,
+      onRefused: this.#onJobsGone,
     })
     if (until >= deadline) this.#extender.stop()
     if (Number.isFinite(deadline)) this.#cancelTimeLimit = startTimeLimit(deadline - timestamp, () => this.#timeOut())
@@ -103,30 +109,30 @@ export class Lease {
     return this.#states.all('running', 'lost')
   }
 
-  /** Whether all its jobs wait for steps. */
+  /** Whether all its jobs are running, and only wait for steps, sleeps or signals. */
   get isWaiting(): boolean {
     const first = this.#states.first('running')
-    const areAllRunning = this.#states.count('running') === this.held
+    const areAllRunning = this.#states.count('running') === this.unsettled
     return areAllRunning && first?.steps != null && this.running.every(({ steps }) => steps?.isWaiting)
   }
 
-  /** The number of jobs without an outcome. */
-  get busy(): number {
-    return this.#states.busy
+  /** The number of jobs that have no outcome yet. */
+  get unfinished(): number {
+    return this.#states.unfinished
   }
 
-  /** The number of jobs whose outcome the cluster has not answered yet, those without one included. */
-  get held(): number {
-    return this.#states.held
+  /** The number of jobs that have no outcome yet, or one that the cluster has not answered yet. */
+  get unsettled(): number {
+    return this.#states.unsettled
   }
 
   get usedSlots(): number {
     return this.#states.usedSlots
   }
 
-  /** The part of `held` that counts towards the worker's limit, which is not for prefetched jobs. */
-  get counted(): number {
-    return Math.min(this.held, this.#max)
+  /** Like `unsettled`, but without prefetched jobs, which do not count towards the worker's limit. */
+  get countedJobs(): number {
+    return Math.min(this.unsettled, this.#requestedJobs)
   }
 
   get fetching(): number {
@@ -141,34 +147,41 @@ export class Lease {
     this.#runner.run()
   }
 
-  /** Starts up to so many prefetched jobs, unless the lease itself still waits. */
+  /** Starts at most `slots` prefetched jobs, unless the worker has not started this lease yet. */
   runPrefetched(slots: number): void {
     const mayStart = this.#runner.wasRun && slots > 0
     if (!mayStart || !this.#buffer?.fill(slots)) return
     this.run()
-    // The last prefetched job may be slow.
+    // The outcomes so far are sent now, because the last prefetched job may be slow.
     if (!this.hasPrefetched) this.#outbox.sendSoon()
   }
 
+  /**
+   * Makes the requests that are due while handlers keep timers from firing.
+   * @returns a function that sends them at once, or null if there are none
+   */
   catchUp(isBlocked: boolean): (() => void) | null {
     const sendsOutcomes = isBlocked && this.#outbox.hasUnsent
     if (sendsOutcomes) void this.#outbox.send()
-    return this.#extender.catchUp(isBlocked) || sendsOutcomes ? this.#holder.flush : null
+    return this.#extender.catchUp(isBlocked) || sendsOutcomes ? this.#worker.flush : null
   }
 
-  /** Makes the request with the outcomes now, if all jobs have ended. A take that is made next can share its commit. */
+  /** Sends the outcomes now if all jobs have ended, so that the servers can commit them together with the next take. */
   finishIfOver(): void {
-    if (this.busy === 0 && this.#outbox.hasUnsent) void this.#outbox.send()
+    if (this.unfinished === 0 && this.#outbox.hasUnsent) void this.#outbox.send()
   }
 
-  /** Gives back the jobs that have not begun. */
+  /** Releases the jobs that have not begun. */
   release(): void {
     this.#runner.abortFetch()
-    for (const job of this.#states.all('pending', 'fetching')) this.#giveBack(job)
+    for (const job of this.#states.all('pending', 'fetching')) this.#releaseJob(job)
     this.#buffer?.release()
   }
 
-  /** Gives back the jobs of a key that have not begun. A plain release might arrive before the key is held. */
+  /**
+   * Postpones the jobs of a key that have not begun, because another job has postponed that whole key. They are not
+   * simply released, since a release might arrive before that postponement.
+   */
   postponeKey(key: string, delayMs: number): void {
     for (const job of this.#states.all('prefetched', 'pending', 'fetching')) {
       if (job.key !== key) continue
@@ -179,44 +192,53 @@ export class Lease {
 
   /** Call this once a second. */
   onSecond(): void {
-    const hasJobsToLose = this.busy > this.#states.count('lost')
+    const hasJobsToLose = this.unfinished > this.#states.count('lost')
     if (hasJobsToLose) this.#checker.onSecond()
   }
 
-  /** Gives back the jobs that wait for steps. Their next attempt finds the same steps. */
+  /** Releases the jobs that wait for steps. The steps go on, and the next attempt finds them again. */
   releaseParents(reason: unknown): void {
     for (const job of this.running) {
       if (!job.steps?.isWaiting) continue
       job.steps.suspend()
-      this.#giveBack(job)
+      this.#releaseJob(job)
       job.abort(reason)
     }
   }
 
-  /** Aborts the running jobs, and gives them back with the others. Whatever their handlers return is ignored. */
-  cut(reason: unknown): void {
+  /**
+   * Releases all jobs and aborts the running ones, when the time for a stop is over. Their handlers' results are
+   * ignored.
+   */
+  abortAll(reason: unknown): void {
     this.releaseParents(reason)
     const { running } = this
-    const about = { queue: this.#holder.queue, jobs: running.map(({ n }) => n).join(' ') }
-    if (running.length > 0) this.#holder.warn('the time for a stop is over, and running jobs are given back', about)
+    const logFields = { queue: this.#worker.queue, jobs: running.map(({ n }) => n).join(' ') }
+    if (running.length > 0) this.#worker.warn('the time for a stop is over, and running jobs are given back', logFields)
     for (const job of running) job.steps?.suspend()
-    for (const job of running) this.#giveBack(job)
+    for (const job of running) this.#releaseJob(job)
     this.release()
     for (const job of running) job.abort(reason)
   }
 
-  /** A lost job has used its attempt. A release would undo that, and revive the job if it has died of the loss. */
-  #giveBack(job: Attempt): void {
+  /**
+   * Releases one job. For a lost job nothing is sent: it has used its attempt, and a release would undo that, and even
+   * revive the job if the loss has made it dead.
+   */
+  #releaseJob(job: Attempt): void {
     const outcome = job.released()
     this.#end(job, this.#states.of(job) === 'lost' ? null : outcome)
   }
 
   #returnPrefetched(job: Attempt): void {
     this.isReturningPrefetched = true
-    this.#giveBack(job)
+    this.#releaseJob(job)
   }
 
-  /** The jobs that run or fetch fail, and their slots are free again. Whatever their handlers return is ignored. */
+  /**
+   * Called at the queue's time limit. The jobs that run or fetch their payload fail, and their handlers' results are
+   * ignored. The others are released.
+   */
   #timeOut(): void {
     const failures = this.#states.all('fetching', 'running', 'lost').map((job) => ({
       job,
@@ -224,28 +246,32 @@ export class Lease {
     }))
     this.#runner.abortFetch()
     this.#extender.stop()
-    for (const job of this.#states.all('pending')) this.#giveBack(job)
+    for (const job of this.#states.all('pending')) this.#releaseJob(job)
     this.#buffer?.release()
-    // All have ended before the application hears of one, because it may then stop the worker.
+    // All attempts end before the application is told of any, because its callback may stop the worker.
     for (const { job, error } of failures) this.#end(job, job.failed(error))
     for (const { job, error } of failures) {
       job.abort(error)
-      this.#holder.onError(error, job)
+      this.#worker.onError(error, job)
     }
   }
 
-  /** A result is still offered: it counts if the job is open, and nobody else has taken it meanwhile. */
-  readonly #lose: OnGone = (refusal, isGone = () => true) => {
+  /**
+   * Marks the running jobs that have left the lease as lost, and aborts their signals. If any job has left, those that
+   * have not begun are released. A lost job's result is still sent, and counts if nobody else has taken the job
+   * meanwhile.
+   */
+  readonly #onJobsGone: OnGone = (refusal, isGone = () => true) => {
     const running = this.#states.all('running').filter(isGone)
     const isAnyGone = running.length > 0 || this.#states.all('prefetched', 'pending', 'fetching').some(isGone)
     if (isAnyGone) this.release()
     if (running.length === 0) return
     for (const job of running) this.#states.move(job, 'lost')
-    this.#holder.onLost(refusal, running)
+    this.#worker.onLost(refusal, running)
     for (const job of running) job.abort(refusal)
   }
 
-  /** Every attempt ends here, exactly once. With null, the cluster is told nothing. */
+  /** Every attempt ends here, exactly once. If the outcome is null, nothing is sent to the cluster. */
   #end(job: Attempt, outcome: Outcome | null): void {
     job.activity?.stop()
     if (outcome === null) this.#states.move(job, 'settled')
@@ -253,20 +279,20 @@ export class Lease {
       this.#outbox.add(outcome)
       this.#progress?.forget(job.n)
     }
-    this.#holder.onChange()
-    if (this.busy === 0) this.#runner.reportPace()
+    this.#worker.onChange()
+    if (this.unfinished === 0) this.#runner.reportPace()
     if (outcome?.kind === 'postponed' && outcome.wholeKey) {
-      this.#holder.onKeyHeld(job.key!, outcome.delayMs)
-      // The key must be held before the take for the free slot arrives.
+      this.#worker.onKeyHeld(job.key!, outcome.delayMs)
+      // The postponement of the key must reach the servers before the take for the slot that has become free.
       void this.#outbox.send()
     }
-    // The outcomes wait for those of the prefetched jobs, and share their commit.
+    // While jobs are prefetched, outcomes wait for theirs, so that all are sent in one request.
     if (!this.hasPrefetched) this.#outbox.sendSoon()
   }
 
   #onDrained(): void {
     this.isReturningPrefetched = false
-    if (this.held > 0) return
+    if (this.unsettled > 0) return
     this.#extender.stop()
     this.#cancelTimeLimit?.()
     handlers.openLeases.delete(this)

@@ -1,6 +1,8 @@
 /**
- * Takes the attempts of a lease from `ended` to `settled`. One batch is under way at a time, with all outcomes that are
- * ready and fit, so those of a serial queue arrive in order.
+ * Sends the outcomes of a lease's attempts, such as results and failures, to the cluster. An attempt is `ended` when
+ * its outcome is added here, and `settled` when the cluster has answered it. Only one batch is under way at a time,
+ * with as many waiting outcomes as fit. So the outcomes of a *serial* queue, whose jobs must be done strictly one after
+ * the other, arrive in order.
  */
 import { countFitting, type Finishing, finishByParent } from '../finish.ts'
 import type { Outcome } from '../job.ts'
@@ -21,8 +23,10 @@ export class Outbox {
   #unsent: Outcome[] = []
   #isSending = false
   #isSendPlanned = false
-  /** Set in a serial queue when an outcome was refused. What has run since must run again, after that job. */
-  #isBroken = false
+  /**
+   * Set in a serial queue when an outcome was refused. The later jobs are released, so that they run again after it.
+   */
+  #isOrderBroken = false
 
   constructor(states: AttemptStates, host: OutboxHost) {
     this.#states = states
@@ -33,13 +37,13 @@ export class Outbox {
     return this.#unsent.length > 0
   }
 
-  /** Ends the attempt. Its outcome waits for `send` or `sendSoon`. */
+  /** Marks the attempt as ended. Its outcome is kept until `send` or `sendSoon`. */
   add(outcome: Outcome): void {
     this.#states.move(outcome.job, 'ended')
     this.#unsent.push(outcome)
   }
 
-  /** After the promises of this tick, so that the jobs that end together are finished together. */
+  /** Sends at the end of this turn of the event loop, so that jobs that end together share a request. */
   sendSoon(): void {
     if (this.#isSending || this.#isSendPlanned) return
     this.#isSendPlanned = true
@@ -53,11 +57,11 @@ export class Outbox {
     if (this.#isSending) return
     this.#isSending = true
     while (this.hasUnsent) {
-      if (this.#isBroken) this.#unsent = this.#unsent.map(({ job }) => job.released())
+      if (this.#isOrderBroken) this.#unsent = this.#unsent.map(({ job }) => job.released())
       const outcomes = this.#unsent.splice(0, countFitting(this.#unsent, this.#host.isSerial))
       const isAccepted = await finishByParent(outcomes, this.#host)
       if (!isAccepted && this.#host.isSerial) {
-        this.#isBroken = true
+        this.#isOrderBroken = true
         this.#host.onBroken()
       }
       for (const { job } of outcomes) this.#states.move(job, 'settled')

@@ -1,36 +1,43 @@
-/** Sends the progress of a lease's jobs: the newest value of each, at most once a second. */
+/**
+ * Implements `job.progress(value)` for the jobs of one lease. A handler may report as often as it likes, so only the
+ * newest value of each job is kept. The first value is sent at once, and further ones at most once a second, in a
+ * `queue.extend` request.
+ */
 import { capturePlain } from '../../../protocol/capture.ts'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { checkJson } from '../../../protocol/json-values.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 
-const PAUSE_MS = 1000
+const SEND_INTERVAL_MS = 1000
 
-/** A share of an empty list is 0 / 0, which must not fail the job. It becomes null, as in `JSON.stringify`. */
-function finite(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(finite)
-  if (isMap(value)) return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, finite(inner)]))
+/** Replaces NaN and infinity by null, as `JSON.stringify` does. A progress such as 0 / 0 must not fail the job. */
+function withFiniteNumbers(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withFiniteNumbers)
+  if (isMap(value))
+    return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, withFiniteNumbers(inner)]))
   return typeof value === 'number' && !Number.isFinite(value) ? null : value
 }
 
 export class Progress {
   readonly #send: (progress: Data[]) => Promise<unknown>
+  /** The unsent values, by the number of their job. */
   readonly #values = new Map<number, unknown>()
-  #isWaiting = false
+  /** Whether a flush is planned or under way. */
+  #isFlushPlanned = false
 
-  /** @param send makes a `queue.extend`. If that fails, the lease's own extensions find out why. */
+  /** @param send sends a `queue.extend`. Its errors are ignored, because the lease's own extensions get them too. */
   constructor(send: (progress: Data[]) => Promise<unknown>) {
     this.#send = send
   }
 
   /** @throws {TypeError} if the servers would refuse the value */
   report(n: number, given: unknown): void {
-    const value = finite(capturePlain(given, 'the progress') ?? null)
+    const value = withFiniteNumbers(capturePlain(given, 'the progress') ?? null)
     const refusal = checkJson('the progress', value, LIMITS.progress)
     if (refusal !== null) throw new TypeError(refusal.description)
     this.#values.set(n, value)
-    if (this.#isWaiting) return
-    this.#isWaiting = true
+    if (this.#isFlushPlanned) return
+    this.#isFlushPlanned = true
     setImmediate(this.#flush)
   }
 
@@ -40,11 +47,11 @@ export class Progress {
   }
 
   readonly #flush = async (): Promise<void> => {
-    const all = [...this.#values].map(([n, value]) => ({ n, value }))
+    const unsent = [...this.#values].map(([n, value]) => ({ n, value }))
     this.#values.clear()
-    this.#isWaiting = all.length > 0
-    if (!this.#isWaiting) return
-    while (all.length > 0) await this.#send(all.splice(0, LIMITS.progressJobs)).catch(() => {})
-    setTimeout(this.#flush, PAUSE_MS).unref()
+    this.#isFlushPlanned = unsent.length > 0
+    if (!this.#isFlushPlanned) return
+    while (unsent.length > 0) await this.#send(unsent.splice(0, LIMITS.progressJobs)).catch(() => {})
+    setTimeout(this.#flush, SEND_INTERVAL_MS).unref()
   }
 }

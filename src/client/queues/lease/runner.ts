@@ -1,4 +1,9 @@
-/** Runs the handlers of a lease's pending jobs, and makes an outcome of what each returns or throws. */
+/**
+ * Runs the user's handler for the jobs of one lease, and turns what it returns or throws into an outcome. It starts the
+ * jobs whose state is `pending`, which means that they have a slot in the worker: all at once, or one after the other
+ * if the queue is *serial*. Before a job begins, the runner fetches its payload if that is large, and checks that the
+ * job is still leased if it has waited. To *release* a job is to return it to its queue without using up an attempt.
+ */
 import { pause } from '../../../platform/base/waiting.ts'
 import { type Attempt, GIVE_BACK, JobError, type Outcome } from '../job.ts'
 import type { Failure } from '../steps/steps.ts'
@@ -7,14 +12,16 @@ import { fetchPayload } from './fetching.ts'
 import type { AttemptStates } from './states.ts'
 import type { Holder } from './types.ts'
 
-/** A released job comes back at once, so one that awaits an upgrade keeps its slot for so long. */
+/**
+ * How long a job that needs a newer cluster keeps its slot before it is released. Otherwise it would return at once.
+ */
 const UPGRADE_PAUSE_MS = 3000
 
 export type RunnerHost = {
   isSerial: boolean
-  /** Ends the attempt. With null, the cluster is told nothing. */
+  /** Ends the attempt. If the outcome is null, nothing is sent to the cluster. */
   end(job: Attempt, outcome: Outcome | null): void
-  /** Gives back the jobs that have not begun. */
+  /** Releases the jobs that have not begun. */
   release(): void
   /** Asks which jobs have left the lease, and acts on the answer. */
   check(): Promise<void>
@@ -24,16 +31,18 @@ export type RunnerHost = {
 
 export class Runner {
   readonly #states: AttemptStates
-  readonly #holder: Holder
+  readonly #worker: Holder
   readonly #host: RunnerHost
-  /** When it was first run, how many jobs have begun since, and the most slots that they have had at one time. */
+  /**
+   * When `run` was first called, how many jobs have begun since, and the highest number of slots in use at one time.
+   */
   #pace: { since: number; begun: number; slots: number } | null = null
   #fetch: AbortController | null = null
   #isChecking = false
 
-  constructor(states: AttemptStates, holder: Holder, host: RunnerHost) {
+  constructor(states: AttemptStates, worker: Holder, host: RunnerHost) {
     this.#states = states
-    this.#holder = holder
+    this.#worker = worker
     this.#host = host
   }
 
@@ -41,38 +50,40 @@ export class Runner {
     return this.#pace !== null
   }
 
-  /** Tells the worker about how long each job has had its slot. Call this when all have ended. */
+  /** Tells the worker roughly how long each job has occupied its slot. Call this when all jobs have ended. */
   reportPace(): void {
     const pace = this.#pace
-    if (pace?.begun) this.#holder.onTimed((performance.now() - pace.since) / Math.ceil(pace.begun / pace.slots))
+    if (pace?.begun) this.#worker.onTimed((performance.now() - pace.since) / Math.ceil(pace.begun / pace.slots))
   }
 
-  /** Starts the jobs. Each gets a callback of its own, so that what its promises do is over before the next begins. */
+  /**
+   * Starts the pending jobs. Each starts in a callback of its own, so the previous job's promise callbacks run first.
+   */
   run(): void {
     this.#pace ??= { since: performance.now(), begun: 0, slots: 0 }
     this.#pace.slots = Math.max(this.#pace.slots, this.#states.usedSlots)
     const first = this.#states.first('pending')
     if (first?.unfetched !== undefined) return void this.#fetchAndRun(first)
-    const hasNeighbours = this.#states.held > 1 || handlers.openLeases.size > 1
-    if (hasNeighbours) watchPromises()
+    const hasOtherJobs = this.#states.unsettled > 1 || handlers.openLeases.size > 1
+    if (hasOtherJobs) watchPromises()
     const callbacks = this.#host.isSerial ? 1 : this.#states.count('pending')
     for (let i = 1; i < callbacks; i++) setImmediate(this.#startNext)
     this.#startNext()
   }
 
-  /** The caller must end the attempt that is `fetching`, if there is one. */
+  /** Cancels the fetch of a payload. The caller must end the attempt that is `fetching`, if there is one. */
   abortFetch(): void {
     this.#fetch?.abort()
     this.#fetch = null
   }
 
-  /** A job with a large payload is alone in its lease. It has not begun, so a stop or a lost lease releases it. */
+  /** A job with a large payload has a lease to itself. During the fetch, a stop or a lost lease still releases it. */
   async #fetchAndRun(job: Attempt): Promise<void> {
     this.#states.move(job, 'fetching')
     this.#fetch = new AbortController()
     const { signal } = this.#fetch
     try {
-      const payload = await fetchPayload(() => this.#holder.fetch(job, signal), this.#host.check, signal)
+      const payload = await fetchPayload(() => this.#worker.fetch(job, signal), this.#host.check, signal)
       Object.assign(job, { payload, message: '' })
     } catch (error) {
       if (signal.aborted) return
@@ -81,7 +92,7 @@ export class Runner {
     }
     this.#fetch = null
     if (!signal.aborted) this.#states.move(job, 'pending')
-    this.#holder.onChange()
+    this.#worker.onChange()
     this.run()
   }
 
@@ -90,6 +101,7 @@ export class Runner {
       if (!betweenHandlers()) return void setImmediate(this.#startNext)
       if (this.#host.isStale()) return void this.#checkAndRun()
       this.#start(this.#states.first('pending')!)
+      // In a serial queue, the loop goes on if the handler has ended synchronously.
       const isNextDue = this.#host.isSerial && this.#states.count('running') + this.#states.count('lost') === 0
       if (!isNextDue) return
     }
@@ -106,7 +118,7 @@ export class Runner {
     this.#states.move(job, 'running')
     this.#pace!.begun++
     try {
-      const result = job.run(this.#holder.queue, this.#holder.handler)
+      const result = job.run(this.#worker.queue, this.#worker.handler)
       if (!isThenable(result) && job.steps === null && job.postponedWith === undefined) {
         job.handlerRun.end()
         return this.#succeed(job, result)
@@ -120,12 +132,12 @@ export class Runner {
     }
   }
 
-  /** A job keeps running until the steps that its handler has begun are stored. */
+  /** Decides the outcome. If the handler has begun steps (other jobs), that waits until they are stored. */
   #afterHandler(job: Attempt, result: unknown, thrown: Failure | null): void {
     job.handlerRun.end(thrown?.error)
     if (job.handlerRun.isCutShort && thrown === null) {
-      const about = { queue: this.#holder.queue, n: job.n }
-      this.#holder.warn('a handler has returned after close() interrupted it, so its job will run again', about)
+      const logFields = { queue: this.#worker.queue, n: job.n }
+      this.#worker.warn('a handler has returned after close() interrupted it, so its job will run again', logFields)
     }
     const conclude = (failure: Failure | null): void => {
       if (job.handlerRun.isCutShort) return this.#fail(job, GIVE_BACK)
@@ -136,7 +148,7 @@ export class Runner {
       if (this.#host.isSerial) this.#startNext()
     }
     if (job.steps === null) return conclude(thrown)
-    // A postponement is no failure of the steps that are still awaited, so the job leaves them as at a stop.
+    // A postponement is no failure of the steps that are still awaited, so their promises stay pending.
     if (job.postponedWith !== undefined && job.steps.isWaiting) {
       job.steps.suspend()
       job.abort(job.postponedWith)
@@ -145,8 +157,8 @@ export class Runner {
   }
 
   async #releaseLater(job: Attempt): Promise<void> {
-    this.#holder.onError(job.postponedWith, job)
-    await pause(UPGRADE_PAUSE_MS, this.#holder.givenUp)
+    this.#worker.onError(job.postponedWith, job)
+    await pause(UPGRADE_PAUSE_MS, this.#worker.givenUp)
     this.#fail(job, GIVE_BACK)
   }
 
@@ -163,11 +175,11 @@ export class Runner {
   #fail(job: Attempt, error: unknown): void {
     if (this.#hasEnded(job)) return
     const outcome = error === GIVE_BACK ? job.released() : job.failed(error)
-    // The abort has probably caused the failure, and the job's history is to say that its lease ran out.
+    // The loss of the lease has probably caused this error. Nothing is sent, so the job's history shows that loss.
     const isCausedByLoss = this.#states.of(job) === 'lost' && !(error instanceof JobError)
     this.#host.end(job, isCausedByLoss ? null : outcome)
     if (this.#host.isSerial) this.#host.release()
-    if (outcome.kind === 'failed') this.#holder.onError(error, job)
+    if (outcome.kind === 'failed') this.#worker.onError(error, job)
     betweenHandlers()
   }
 

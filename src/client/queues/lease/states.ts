@@ -1,26 +1,28 @@
 /**
- * The state of each attempt of a lease. Only `move` changes a state, and all counts follow from it.
- * The Python package has the same states in `_lease/states.py`.
+ * The state machine of the attempts in one lease, which is the set of jobs that a worker has got from one request. Only
+ * `move` changes a state, and it refuses any transition that is not in the table. The class also counts the attempts in
+ * each state, from which the worker knows how many of its *slots* are free (one slot runs one handler). The Python
+ * package has the same states in `_lease/states.py`.
  */
 import type { Attempt } from '../job.ts'
 
 export type AttemptState =
-  /** It came beyond the take's `max`, and waits for a slot. */
+  /** The worker has fetched it in advance, and it waits for a slot. */
   | 'prefetched'
   /** It has a slot, and its handler has not begun. */
   | 'pending'
   /** It has a slot, and its large payload is being fetched. */
   | 'fetching'
-  /** Its handler runs, or the steps that the handler has begun are being stored. */
+  /** Its handler runs, or has ended while the steps (other jobs) that it has begun are still being stored. */
   | 'running'
-  /** It still runs, but its job has left the lease. */
+  /** Its handler still runs, but the job no longer belongs to the lease. */
   | 'lost'
   /** It has an outcome, which the cluster has not answered. Whatever its handler still does is ignored. */
   | 'ended'
-  /** Its outcome is answered, or it gets none. */
+  /** The cluster has answered its outcome, or no outcome is sent. */
   | 'settled'
 
-/** Nothing leads back from `running` or `ended`, so an attempt begins at most once, and gets at most one outcome. */
+/** No path leads back from `running` or `ended`, so an attempt begins at most once, and gets at most one outcome. */
 const TRANSITIONS: Readonly<Record<AttemptState, readonly AttemptState[]>> = {
   prefetched: ['pending', 'ended'],
   pending: ['running', 'fetching', 'ended'],
@@ -31,14 +33,15 @@ const TRANSITIONS: Readonly<Record<AttemptState, readonly AttemptState[]>> = {
   settled: [],
 }
 
-/** How many attempts have a state, and an index before which none has it. */
-type Tally = { readonly state: AttemptState; readonly next: readonly AttemptState[]; count: number; from: number }
+/** One state, with the number of attempts in it. None of those attempts has an index below `searchFrom`. */
+type Tally = { readonly state: AttemptState; readonly next: readonly AttemptState[]; count: number; searchFrom: number }
 
-const tallyOf = (state: AttemptState): Tally => ({ state, next: TRANSITIONS[state], count: 0, from: 0 })
+const tallyOf = (state: AttemptState): Tally => ({ state, next: TRANSITIONS[state], count: 0, searchFrom: 0 })
 
 export class AttemptStates {
-  /** In the order of the take. A settled attempt is forgotten, so that a slow neighbour keeps no payloads in memory. */
+  /** In the order in which they were leased. A settled attempt is removed, so that its payload can be freed. */
   readonly #jobs: (Attempt | undefined)[]
+  /** The index in `#jobs` of each attempt that is not settled. */
   readonly #indexes = new Map<Attempt, number>()
   /** For each of `#jobs`, the tally of its state. */
   readonly #states: Tally[] = []
@@ -52,7 +55,7 @@ export class AttemptStates {
     settled: tallyOf('settled'),
   }
 
-  /** @param slots so many of the jobs begin as `pending`, and the others as `prefetched` */
+  /** @param slots this many of the jobs begin as `pending`, and the others as `prefetched` */
   constructor(jobs: readonly Attempt[], slots: number) {
     this.#jobs = [...jobs]
     jobs.forEach((job, index) => {
@@ -64,18 +67,18 @@ export class AttemptStates {
   }
 
   /** The number of attempts that are not settled. */
-  get held(): number {
+  get unsettled(): number {
     return this.#indexes.size
   }
 
   /** The number of attempts that have not ended. */
-  get busy(): number {
-    return this.held - this.#tallies.ended.count
+  get unfinished(): number {
+    return this.unsettled - this.#tallies.ended.count
   }
 
-  /** The part of `busy` that has a slot. */
+  /** The number of attempts that have not ended, and have a slot. */
   get usedSlots(): number {
-    return this.busy - this.#tallies.prefetched.count
+    return this.unfinished - this.#tallies.prefetched.count
   }
 
   count(state: AttemptState): number {
@@ -87,15 +90,15 @@ export class AttemptStates {
     return index === undefined ? 'settled' : this.#states[index]!.state
   }
 
-  /** The search goes on where the last one ended, so working through a lease in order takes linear time. */
+  /** Returns the first attempt in a state. The search resumes at the last hit, so a whole lease takes linear time. */
   first(state: Exclude<AttemptState, 'settled'>): Attempt | undefined {
     const tally = this.#tallies[state]
     if (tally.count === 0) return undefined
-    tally.from = this.#states.indexOf(tally, tally.from)
-    return this.#jobs[tally.from]
+    tally.searchFrom = this.#states.indexOf(tally, tally.searchFrom)
+    return this.#jobs[tally.searchFrom]
   }
 
-  /** In the order of the take. Unless there are none, this reads the whole lease. */
+  /** Returns the attempts in any of these states, in their order. Unless there are none, this scans the whole lease. */
   all(...states: Exclude<AttemptState, 'settled'>[]): Attempt[] {
     const tallies = states.map((state) => this.#tallies[state])
     if (tallies.every(({ count }) => count === 0)) return []
@@ -111,7 +114,7 @@ export class AttemptStates {
     this.#states[index]!.count--
     this.#states[index] = tally
     tally.count++
-    tally.from = Math.min(tally.from, index)
+    tally.searchFrom = Math.min(tally.searchFrom, index)
     if (state !== 'settled') return
     this.#jobs[index] = undefined
     this.#indexes.delete(job)

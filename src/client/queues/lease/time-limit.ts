@@ -1,7 +1,13 @@
-/** The timer for a queue's time limit, which may be longer than one timer of the runtime can wait. */
+/**
+ * The timer for a queue's time limit, after which a running attempt fails. That limit may exceed the 24.8 days that one
+ * `setTimeout` supports, so this chains as many timers as it needs.
+ */
 import { LONGEST_TIMER_MS } from '../../calls/waits.ts'
 
-/** @returns the function that cancels it */
+/**
+ * Calls `onReached` after `ms`.
+ * @returns the function that cancels the timer
+ */
 export function startTimeLimit(ms: number, onReached: () => void): () => void {
   let timer: NodeJS.Timeout
   const wait = (leftMs: number): void => {

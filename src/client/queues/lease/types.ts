@@ -1,4 +1,8 @@
-/** What a lease is made from: the reply to a take, and its worker. */
+/**
+ * The two inputs of a `Lease`, the object that runs the jobs that a worker has got from one *take* (a `queue.take`
+ * request). `TakeReply` is the servers' reply to that request. `LeaseOwner` is what the lease needs from its worker:
+ * options, ways to reach the cluster, and callbacks.
+ */
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Finishing } from '../finish.ts'
 import type { Attempt } from '../job.ts'
@@ -7,17 +11,26 @@ import type { StepsHost } from '../steps/steps.ts'
 import type { Watching } from '../steps/watching.ts'
 import type { WorkflowHandler } from '../types.ts'
 
+/** Its times are in milliseconds since 1970, by the servers' clock. Older servers omit some of the optional fields. */
 export type Taken = {
+  /** The number of the lease. */
   lease: number
   lease_ms: number
+  /** When the lease ends, unless it is extended. */
   until: number
   timestamp: number
   jobs: Data[]
+  /** Whether the queue's jobs must run one after the other. */
   serial?: boolean
+  /** Whether the job must run alone, because it may have crashed its previous worker. It may be set without a job. */
   alone?: boolean
+  /** Whether the job is in its last attempt. */
   last?: boolean
+  /** When the attempts reach the queue's time limit. */
   deadline?: number
+  /** Whether the queue has further jobs that did not fit into this reply. */
   full?: boolean
+  /** The cluster's feature level, which says what it supports. */
   level?: number
   warning?: string
 }
@@ -26,31 +39,32 @@ export type Taken = {
 export type Holder = Pick<StepsHost, 'call' | 'warn' | 'strictSteps'> & {
   queue: string
   handler: WorkflowHandler
+  /** Whether a job that awaits a slow step (another job) is parked, which returns it to the cluster meanwhile. */
   park: boolean
   linger: Linger
   watching: Watching
   /** Makes a request about the queue, and repeats it until it is answered or the signal is aborted. */
   ask(service: string, fields: Data, signal: AbortSignal): Promise<Data>
-  /** The same for `queue.finish`, until `givenUp`. */
+  /** Sends a `queue.finish`, and repeats it until it is answered or `givenUp` is aborted. */
   finish(fields: Data): Promise<Data>
   /** Fetches a large payload, through any outage. */
   fetch(job: Attempt, signal: AbortSignal): Promise<unknown>
-  /** Aborted when the worker no longer waits for the cluster. */
+  /** Aborted when a stopping worker no longer waits for the cluster. */
   givenUp: AbortSignal
   /** Sends the requests made so far, without waiting for the event loop. */
   flush(): void
   onError(error: unknown, job: Attempt): void
   onDone: Finishing['onDone']
-  /** Called when a handler reads `isLast`, and the cluster has not said it. */
+  /** Called when a handler reads `job.isLast`, and the cluster is too old to tell. */
   onLastUnknown(): void
-  /** Called when a job has postponed its whole key. */
+  /** Called when a job has postponed all jobs with its key. */
   onKeyHeld(key: string, delayMs: number): void
-  /** Called when an extension is overdue. */
+  /** Called when an extension of the lease has gone unanswered for a third of the lease's time. */
   onOverdue(): void
   /** Called when these jobs turn out to have left the lease while they run. */
   onLost(refusal: unknown, jobs: readonly Attempt[]): void
-  /** Called when all handlers have ended, with about how long each has taken. */
+  /** Called when all handlers have ended, with roughly how long each has taken. */
   onTimed(jobMs: number): void
-  /** Called after `busy`, `held` or `fetching` has fallen, or `hasWaited` is set. */
+  /** Called when one of the lease's counts of jobs has fallen, or a job has begun to wait in its slot. */
   onChange(): void
 }

@@ -1,10 +1,13 @@
 /**
- * The application's OpenTelemetry, without an import. All copies of `@opentelemetry/api` 1.x share their provider
- * through the symbols below, so this works with any version, and in a bundle.
+ * Gives access to the application's OpenTelemetry setup, without importing that package. All copies of
+ * `@opentelemetry/api` 1.x publish their tracer provider and context manager under a global symbol, so reading that
+ * works with any version, and in a bundle. The types here are the few parts of OpenTelemetry's API that the library
+ * uses.
  */
 
 const REGISTRY = Symbol.for('opentelemetry.js.api.1')
 export const SPAN_KEY = Symbol.for('OpenTelemetry Context Key SPAN')
+/** OpenTelemetry's `SpanKind.PRODUCER` and `SpanKind.CONSUMER`. */
 export const KINDS = { send: 3, process: 4 } as const
 export const STATUS_ERROR = 2
 
@@ -42,16 +45,19 @@ type Registry = {
   context?: { active(): Context; with<Value>(context: Context, run: () => Value): Value }
 }
 
-/** It is read at each use, because an application may register its provider after it has connected. */
+/** Reads the global registry anew at each use, because an application may register its provider after `connect`. */
 export const registry = (): Registry | undefined => (globalThis as { [REGISTRY]?: Registry })[REGISTRY]
 
+/** Creates an immutable context with these values. */
 export const contextOf = (values: Record<symbol, unknown> = {}): Context => ({
   getValue: (key) => values[key],
   setValue: (key, value) => contextOf({ ...values, [key]: value }),
   deleteValue: (key) => contextOf({ ...values, [key]: undefined }),
 })
 
-/** A faulty sampler or span processor must not affect a job. */
+/**
+ * Calls into the application's tracing code, and returns null if that throws. A faulty tracer must not affect a job.
+ */
 export function guarded<Value>(use: () => Value): Value | null {
   try {
     return use()

@@ -1,4 +1,8 @@
-/** The spans of an add and of an attempt, with OpenTelemetry's names for messaging. */
+/**
+ * Creates OpenTelemetry spans for jobs, with the standard attribute names for messaging. Adding jobs gets a `send`
+ * span, and each attempt at a job gets a `process` span, whose parent is the span that is stored in the job's `meta`.
+ * Spans exist only if the application has registered a tracer provider, and errors of that provider are ignored.
+ */
 import { CallError } from '../../error.ts'
 import { isError, textOf } from '../../error-text.ts'
 import type { Job } from '../types.ts'
@@ -14,7 +18,7 @@ const activeContext = (): Context => registry()?.context?.active() ?? contextOf(
 function startSpan(
   operation: keyof typeof KINDS,
   queue: string,
-  more: object,
+  extraAttributes: object,
   parent: Context,
   links: object[] = [],
 ): Span | null {
@@ -23,7 +27,7 @@ function startSpan(
     'messaging.destination.name': queue,
     'messaging.operation.name': operation,
     'messaging.operation.type': operation,
-    ...more,
+    ...extraAttributes,
   }
   const options = { kind: KINDS[operation], attributes, links }
   return guarded(() => registry()!.trace!.getTracer('compasso').startSpan(`${operation} ${queue}`, options, parent))
@@ -50,14 +54,17 @@ export function endSpan(span: Span, outcome?: SpanOutcome): void {
   guarded(() => span.end())
 }
 
-/** Calls `send` at once, with the trace for its jobs. @param count the number of jobs, if they are a list */
+/**
+ * Runs `send` in a span. It is called synchronously, with the trace to store in its jobs.
+ * @param count the number of jobs, if they are a list
+ */
 export async function traceSend<Added extends { n: number } | unknown[]>(
   queue: string,
   count: number | undefined,
   send: (carrier: Carrier | null) => Promise<Added>,
 ): Promise<Added> {
-  const more = count === undefined ? {} : { 'messaging.batch.message_count': count }
-  const span = startSpan('send', queue, more, activeContext())
+  const extraAttributes = count === undefined ? {} : { 'messaging.batch.message_count': count }
+  const span = startSpan('send', queue, extraAttributes, activeContext())
   if (span === null) return send(null)
   try {
     const added = await send(guarded(() => carrierOf(span.spanContext())))
@@ -70,7 +77,7 @@ export async function traceSend<Added extends { n: number } | unknown[]>(
   }
 }
 
-/** The active context is not its parent: that belongs to whatever has started the worker, or to another job. */
+/** The span's parent comes from the job. The active context belongs to the worker's creator, or to another job. */
 export function startAttemptSpan(queue: string, { n, attempt, meta }: Job): Span | null {
   const parent = parentIn(meta ?? {})
   const context = contextOf(parent ? { [SPAN_KEY]: { spanContext: () => parent, isRecording: () => false } } : {})
@@ -88,6 +95,6 @@ export const runInSpan = (span: Span, run: () => unknown): unknown => runIn(cont
 /** For a worker's callbacks, whose spans would otherwise all join the trace in which the worker was started. */
 export const runOutsideTraces = (run: () => unknown): void => void runIn(contextOf(), run)
 
-/** The trace for a step or follow-up: the span that the handler has made active, or else that of its attempt. */
+/** The trace for a job that a handler adds: the span that the handler has made active, or else that of its attempt. */
 export const carrierWithin = (attempt: Span): Carrier | null =>
   guarded(() => carrierOf(((activeContext().getValue(SPAN_KEY) as Span | undefined) ?? attempt).spanContext()))
