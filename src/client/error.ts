@@ -1,14 +1,21 @@
-/** The error of a call that was refused or not answered. */
+/**
+ * Defines `CallError`, with which a call rejects if the cluster refuses it or does not answer in time. Programs tell
+ * errors apart by `code`, and `retriable` says whether trying again can help. This file also lists the codes that the
+ * library adds to those of the servers, and turns an error reply into a `CallError`.
+ */
 import { recogniseInCopies } from '../platform/base/copies.ts'
 import { isMismatch } from '../platform/net/ports.ts'
 import type { Data } from '../protocol/envelope.ts'
 import type { ErrorCode, Reason } from '../protocol/errors.ts'
 import { readReason } from '../protocol/read-reason.ts'
 
-/** `code` is one of those in protocol/errors.ts, or one that a worker in another language chose. */
+/**
+ * The error of a call that was refused or not answered. `code` is one of Compasso's codes, or one that an RPC worker
+ * chose.
+ */
 export class CallError extends Error {
   readonly code: string
-  /** Tells apart causes that have the same code. Most errors have none, and a later release may add others. */
+  /** Distinguishes causes that have the same code. Most errors have none, and a later release may add others. */
   readonly reason: Reason | undefined
   readonly description: string
   /** Whether the same request may succeed later. After a `timeout`, the request may have taken effect. */
@@ -25,7 +32,7 @@ export class CallError extends Error {
 }
 recogniseInCopies(CallError, 'CallError', ['code', 'description', 'retriable'])
 
-/** The codes of the errors of queues. Only an RPC worker can choose others. */
+/** The codes that the methods of queues, jobs and workers can throw. Only an RPC worker can choose others. */
 export type QueueErrorCode =
   | ErrorCode
   /** The broker has refused the connection's key, or needs one. The cluster's log has the cause. */
@@ -47,7 +54,10 @@ export type QueueErrorCode =
 export const isQueueError = (error: unknown): error is CallError & { readonly code: QueueErrorCode } =>
   error instanceof CallError
 
-/** The error in a reply's data, or null if the call succeeded. Old workers send only a text, without a code. */
+/**
+ * The error in a reply's data, or null if the call succeeded. The status `erro` is the protocol's spelling. Old RPC
+ * workers send only a text, without a code.
+ */
 export function errorIn(data: Data): CallError | null {
   if (data.status !== 'erro') return null
   const text = data.description ?? data.message

@@ -1,10 +1,14 @@
-/** The level of rules that each feature needs. The Python package has the same table in `_features.py`. */
+/**
+ * Says which *feature level* each feature of the library needs. A cluster's level is a number that rises when all its
+ * servers have been upgraded, and replies state it. The library uses this table to avoid what a cluster cannot do yet,
+ * and to explain an older server's refusal. The Python package has the same table in `_features.py`.
+ */
 import type { Data } from '../protocol/envelope.ts'
 import { LEVELS } from '../protocol/levels.ts'
 
 /**
- * `names` matches the feature's services, and its fields after their service. The fields of `send` belong to
- * follow-ups.
+ * `names` matches what an older server may refuse: a service, such as `queue.purge`, or a service and one of its
+ * fields, such as `queue.set rate`. The pseudo-service `send` stands for the follow-up messages in a `queue.finish`.
  */
 type Row = { level: number; names?: RegExp }
 
@@ -17,13 +21,15 @@ const FEATURES = {
   listeners: { level: LEVELS.terms, names: /^(routes(\.set)?|listener(\.hold)?|queue\.take upto)$/ },
   deletion: { level: LEVELS.terms, names: /^(channel\.delete|queue\.set (keep_bytes|deletable))$/ },
   overlap: { level: LEVELS.workflows, names: /^schedule\.set overlap$/ },
-  /** The servers link steps to their parents, and report which jobs a lease still holds. */
+  /** The servers link the steps of workflows to their parent jobs, and report which jobs are still in a lease. */
   linkedSteps: { level: LEVELS.workflows },
-  /** A take may ask for its jobs as lines. Python does not, because it decodes MessagePack in C. */
+  /**
+   * A worker may ask for its jobs as stored JSON lines. Python does not, because it decodes MessagePack faster, in C.
+   */
   jobLines: { level: LEVELS.fewerCommits },
   ahead: { level: LEVELS.fewerCommits, names: /^queue\.take ahead$/ },
   largeValues: { level: LEVELS.largeValues, names: /^upload:(begin|piece|end|read)$/ },
-  /** From this level on, a take also says whether its job is in its last attempt. */
+  /** From this level on, the reply to `queue.take` also says whether its job is in its last attempt. */
   fairJobs: {
     level: LEVELS.fairJobs,
     names: /^((enqueue|send|schedule\.set) dedupe_until|schedule\.set dedupe|queue\.set (per_key|dead_to|replace))$/,
@@ -38,11 +44,14 @@ export type Feature = keyof typeof FEATURES
 
 export const supports = (level: number, feature: Feature): boolean => level >= FEATURES[feature].level
 
-/** @param name a service, or a service and a field with a space between them */
+/**
+ * The level that a name needs, if any.
+ * @param name a service, or a service and a field with a space between them
+ */
 export const levelNeededBy = (name: string): number | undefined =>
   Object.values<Row>(FEATURES).find(({ names }) => names?.test(name))?.level
 
-/** The level that a reply proves. Servers of version 0.2.0 state only `stacks`, and earlier servers nothing. */
+/** The lowest level that a reply proves. Servers of version 0.2.0 state only `stacks`, and earlier servers nothing. */
 export function statedLevel({ level, stacks }: Data): number {
   if (typeof level === 'number') return level
   return stacks === true ? FEATURES.stacks.level : 0

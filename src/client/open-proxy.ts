@@ -1,2 +1,6 @@
-/** As an option of `connect`: whether the key is only for the brokers, as with ACCESS=passwords. This is not public. */
+/**
+ * The name of a private option of `connect`, for Compasso's own commands and console. If the option is true, the client
+ * presents its key only to the brokers, and connects to the proxies (which deliver publications) without one. A cluster
+ * with ACCESS=passwords needs that, because its proxies are open to everybody.
+ */
 export const OPEN_PROXY = Symbol('open proxy')

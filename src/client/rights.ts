@@ -1,4 +1,8 @@
-/** Asks the servers for the rights of the client's key. */
+/**
+ * Asks the servers what the client's access key may do. An operator can limit a key, for example to sending to certain
+ * channels. The commands use the answer to adapt to such a key, and subscriptions use it to find out why a proxy has
+ * refused the key.
+ */
 import { KEY_RIGHTS, type Rights } from '../protocol/rights.ts'
 import type { Requests } from './calls/requests.ts'
 import { CallError } from './error.ts'
@@ -9,7 +13,7 @@ export async function askRights(call: Requests['call'], options?: CallOptions): 
   try {
     return (await call(KEY_RIGHTS, {}, options)).rights as Rights | null
   } catch (error) {
-    // An older server gets only the requests of full keys.
+    // A server that lacks this service is only ever sent the requests of keys with all rights.
     if (error instanceof CallError && error.code === 'unknown_service') return null
     throw error
   }

@@ -1,4 +1,9 @@
-/** The public types of the client library. */
+/**
+ * The public types of the client: the options of `connect`, the `Client` that it returns, and the messages that
+ * subscriptions deliver. A client sends its calls to a *broker*, which passes them to the servers, and receives
+ * publications through a *proxy*. The types of queues are in queues/types.ts, and those of RPC workers in
+ * serve/types.ts.
+ */
 import type { Data } from '../protocol/envelope.ts'
 import type { ServiceTypes } from '../services/types.ts'
 import type { CallError } from './error.ts'
@@ -13,7 +18,9 @@ import type {
 } from './queues/types.ts'
 import type { ServeHandler, ServeOptions, Serving } from './serve/types.ts'
 
-/** Receives the library's warnings: a pino logger, or `console`. At level debug, a pino logger also gets every message. */
+/**
+ * Receives the library's warnings: a pino logger, or `console`. At level debug, pino also gets every network message.
+ */
 export type ClientLog = {
   warn(fields: Record<string, unknown>, text: string): void
   isLevelEnabled?(level: string): boolean
@@ -26,14 +33,14 @@ export type ClientOptions = {
   /** Endpoints of proxies, needed only for `subscribe`. The client subscribes to all of them. */
   proxy?: string | string[] | undefined
   /**
-   * For a cluster with ACCESS=keys: the path of a file from `compasso keys add`, which also has the default endpoints, or
-   * the three keys in it, of 32 bytes each.
+   * For a cluster with ACCESS=keys: the path of a file from `compasso keys add`, which also has the default endpoints.
+   * Alternatively the three keys in that file, of 32 bytes each.
    */
   key?: string | Record<'serverKey' | 'publicKey' | 'secretKey', Uint8Array> | undefined
   log?: ClientLog | undefined
   /**
-   * Keeps each user's token; a `new Map()` will do. The client stores the token of every login there, and sends it
-   * whenever it acts as that user. Leave it out if the client makes calls for strangers.
+   * Stores each user's token; a `new Map()` will do. The client stores the token of every login there, and sends it
+   * whenever it acts as that user. Leave it out if the client makes calls on behalf of people whom you do not trust.
    */
   tokens?: TokenStore | undefined
   /**
@@ -46,7 +53,10 @@ export type ClientOptions = {
 export type TokenStore = { get(user: string): string | undefined; set(user: string, token: string): unknown }
 
 export type CallOptions = {
-  /** Idempotency key: a repeated request with the same id has no second effect and gets the same answer. Default: a new ULID. */
+  /**
+   * The idempotency key: a request that repeats an id has no second effect, and gets the same answer. Default: a new
+   * ULID.
+   */
   id?: string | undefined
   /** How long to try, in milliseconds; may be Infinity. Default: 15,000. A call's `wait_ms` is added. */
   deadlineMs?: number | undefined
@@ -82,7 +92,7 @@ export type Publication = {
   meta?: Data
 } & EventFields
 
-/** A message to a user. `from` and `user` are the same as `src` (the sender), `to` is the same as `dst` (the receiver). */
+/** A message to a user. `from` and `user` repeat `src`, the sender, and `to` repeats `dst`, the receiver. */
 export type DirectMessage = {
   type: 'message'
   src: string
@@ -96,12 +106,13 @@ export type DirectMessage = {
 } & EventFields
 
 export type EventFields = {
-  /** When the server took the request, in milliseconds since 1970. */
+  /** When the server accepted the request, in milliseconds since 1970. */
   timestamp: number
   /** The event's Lamport clock. */
   clock: number
-  /** The event's origin, such as `server-1@4`, and its number among the events of this origin. */
+  /** The server that has accepted the request, such as `server-1@4`. */
   origin: string
+  /** The event's number among the events of that origin. */
   seq: number
   /** The id of the request. */
   id: string
@@ -125,14 +136,16 @@ export type SubscribeOptions = LiveOptions | OrderedOptions
 /** A subscription is read with `for await`, in one loop. Leaving the loop closes it. */
 export type Subscription<Item = Data> = AsyncIterable<Item> & {
   /**
-   * Live: resolves when the subscription is active: a proxy and its servers know it. Delivery remains best effort.
-   * Rejects with `bad_request` if the topic has more than 256 bytes or is not well-formed Unicode.
-   * With `from`: resolves when the starting position is known. Every message after it arrives. Rejects with the same error as
-   * the first read (`unknown_channel`, `unknown_user`, `expired`).
-   * Also resolves when the subscription is closed.
+   * For a live subscription, it resolves when a proxy and its servers know the subscription. Delivery remains best
+   * effort. It rejects with `bad_request` if the topic has more than 256 bytes or is not well-formed Unicode.
+   *
+   * With `from`, it resolves when the starting position is known, and every message after that arrives. It rejects with
+   * the same error as the first read (`unknown_channel`, `unknown_user`, `expired`).
+   *
+   * It also resolves when the subscription is closed.
    */
   ready: Promise<void>
-  /** How many publications were dropped, oldest first, because the program read them too slowly. Always 0 with `from`. */
+  /** How many publications were dropped, oldest first, because the program read too slowly. Always 0 with `from`. */
   readonly missed: number
   /** Ends the subscription. The loop still gets the messages that have already arrived. */
   close(): void
@@ -142,8 +155,8 @@ export type Client = {
   /**
    * Sends a request, and repeats it until it is answered.
    * @returns the reply's data
-   * @throws {CallError} if the request was refused, or not answered in time (code `timeout`); at once if 100,000 calls of this
-   * client already wait for an answer (code `unavailable`)
+   * @throws {CallError} if the request was refused, or not answered in time (code `timeout`); at once if 100,000 calls
+   *   of this client already wait for an answer (code `unavailable`)
    * @throws the signal's reason if the signal is aborted
    */
   call<Name extends ServiceName | (string & {})>(
@@ -153,7 +166,8 @@ export type Client = {
   ): Promise<ReplyOf<Name>>
   /**
    * With `from`: all messages in a channel or to a user after a position, old and new, in order, each once, without
-   * gaps. The loop throws a `CallError` with the code `expired` if a policy has removed messages before they were read.
+   * gaps. The loop throws a `CallError` with the code `expired` if a retention policy has removed messages before they
+   * were read.
    */
   subscribe(channel: string, options: OrderedOptions): Subscription<Positioned<Publication>>
   subscribe(of: OfUser, options: OrderedOptions): Subscription<Positioned<DirectMessage>>
@@ -192,10 +206,11 @@ export type Client = {
    * Ends all subscriptions, stops the workers and waits for their handlers. Then it accepts no more calls, waits up to
    * 5 s for those in flight, and closes all connections. After that, the client does not keep the process alive.
    *
-   * After 5 s, it aborts the handlers' signals and rejects their waits for results. The job of a handler that notices
-   * this is given back when the handler has ended. Inside a handler, it waits for that handler only for those 5 s.
-   * @param graceMs a limit for all of this, after which running jobs are given back. A later call can shorten it.
-   * Until that limit, no signal is aborted.
+   * If handlers still run after 5 s, it aborts their signals and rejects their waits for results. The job of a handler
+   * that notices this returns to its queue when the handler has ended. If a handler itself calls `close`, that call
+   * waits for the calling handler only for those 5 s.
+   * @param graceMs a limit for all of this, after which running jobs return to their queues. A later call can shorten
+   *   it. Until that limit, no signal is aborted.
    */
   close(graceMs?: number): Promise<void>
 }

@@ -1,45 +1,60 @@
-/** A call that waits for its reply, and the batches in which calls travel. */
+/**
+ * The records that a client keeps about its unanswered requests. A `Call` is one request of the program, from its start
+ * until it is answered, however often it is sent. A `Batch` is one message to a broker, with one or more calls. A call
+ * that is sent again moves to a new batch. A *long poll* is a call that waits in the broker until there is something to
+ * report, such as a *take*, with which a worker asks for jobs.
+ */
 import type { Data, Envelope } from '../../protocol/envelope.ts'
 import type { CallError } from '../error.ts'
 import type { CallOptions } from '../types.ts'
 
+/** The options of a call: the public ones, and those that only the library itself uses. */
 export type WaitOptions = CallOptions & {
-  /** Aborting it ends a call's wait in the broker. Unlike with `signal`, the caller still gets the answer. */
+  /**
+   * Aborting it makes the broker answer a long poll at once. Unlike with `signal`, the caller still gets that answer.
+   */
   endPoll?: AbortSignal | undefined
-  /** Whether the data is the library's own copy, which needs no second one. */
+  /** Whether the data is already the library's own copy, so that it need not be copied again. */
   isCopy?: boolean
-  /** Whether the reply keeps its fields `large`, because the caller fetches their pieces itself, or needs none. */
+  /**
+   * Whether large values in the reply stay references (`large`), because the caller fetches them itself, or needs none.
+   */
   keepsLarge?: boolean
-  /** For a take: whether its worker can run jobs that have begun a wait. */
+  /** For a take: whether its worker can run jobs that sleep or wait for signals. */
   knowsWaits?: boolean
   /** Whether `deadlineMs` begins anew with each piece of a large value, as the default deadline does. */
   perRequest?: boolean
 }
 
 export type Call = {
-  /** Whether it is a take that was answered without jobs. Another copy of it may still lease some. */
+  /** Whether it is a take that was answered without jobs. Another copy of the request may still lease some. */
   gotNoJobs?: true
   envelope: Envelope
   /** The time at which the call fails with `timeout`, in milliseconds of the client's steady clock. */
   deadline: number
-  /** How often the call was sent again or postponed. */
+  /** How often the call has been sent again, or scheduled for that. */
   attempts: number
   /** The number of the latest batch with this call; 0 if it is in none. */
   batch: number
+  /** Whether the caller has got its answer or error. */
   settled: boolean
-  /** Whether it is sent in a body of its own, because a batch with it was refused as a whole or its reply was too large. */
+  /**
+   * Whether it gets a batch to itself: on request, as a long poll, or because a batch with it has failed as a whole.
+   */
   alone: boolean
-  /** Whether the reply to a batch had no room for its answer. */
-  hadNoRoom: boolean
+  /**
+   * Whether it was refused as `too_large` in a batch, perhaps only because the reply to the whole batch was too large.
+   */
+  wasTooLargeInBatch: boolean
   /** Why the last attempt failed. */
   error: CallError | null
   /** The last refusal of any attempt, also of one that was replaced by a later attempt. */
   refusal?: CallError | undefined
-  /** For a call that waits in the broker: when its wait ends. */
+  /** For a long poll: when its wait in the broker ends. */
   waitUntil?: number | undefined
   onRetry?: ((refusal: CallError) => void) | undefined
   options?: WaitOptions
-  /** @param data a promise if the call goes on outside the table, with its large values */
+  /** @param data the reply, or a promise for it if large values must still be transferred */
   resolve(data: Data | Promise<Data>): void
   /** @param reason a CallError, or the reason with which the caller aborted the call */
   reject(reason: unknown): void
@@ -47,6 +62,7 @@ export type Call = {
 
 export type Batch = {
   calls: Call[]
+  /** The index of the broker to which it was sent. */
   broker: number
   sentAt: number
   /** The earliest time to send it again. */
@@ -56,7 +72,7 @@ export type Batch = {
   /** Whether its calls have been sent again in a newer batch. */
   stale: boolean
   /** Whether it must be sent again because its connection has ended. */
-  isCut: boolean
+  isDisconnected: boolean
 }
 
 /** The earliest deadline of the calls that still wait; infinity if none does. */
@@ -66,7 +82,11 @@ export function firstDeadline(calls: readonly Call[]): number {
   return first
 }
 
-/** A worker that has met an older server takes without `waits`, until a server asks. @returns whether it was added */
+/**
+ * Adds `waits: true` to a take if the server asks for it. A worker omits that field after an older server has refused
+ * it.
+ * @returns whether it was added, so that the take must be sent again
+ */
 export function offerWaits({ envelope: { data }, options }: Call, { reason }: CallError): boolean {
   const isWanted = reason === 'needs_waits' && options?.knowsWaits === true && data.waits !== true
   if (isWanted) data.waits = true

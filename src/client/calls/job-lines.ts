@@ -1,6 +1,8 @@
 /**
- * Reads a reply to `queue.take` that has the jobs' lines from the file. The result is exactly the reply that the server
- * would have built from them (store/files/item.ts).
+ * Decodes the compact form of a reply to `queue.take`, the request with which a worker asks for jobs. To save work, a
+ * server may send the jobs as the raw JSON lines of its file, with a list of their attempt numbers. This file turns
+ * those into exactly the `jobs` that the server would otherwise have built (store/files/item.ts). A payload is always
+ * the last field of its line, so it can be split off and decoded in the form that the client wants.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { sentId } from '../../protocol/id-scope.ts'
@@ -11,37 +13,46 @@ import { KEEP, type ReadPayload } from '../../protocol/msgpack/split-payloads.ts
 import { LONG_TEXT_BYTES } from '../../protocol/msgpack/utf8-text.ts'
 import { asBuffer } from '../../protocol/msgpack/values.ts'
 
-/** Matches tagged values and long integers, which `JSON.parse` would change. A false match only costs time. */
+/**
+ * Matches what `JSON.parse` would get wrong: tagged values such as bytes, and long integers. A false match costs only
+ * time.
+ */
 const INEXACT = /\{"\$|\d{16}/
 const PAYLOAD_KEY = ',"payload":'
 const EMPTY_TEXT = encode('')
 
-/** Replaces the reply's `lines` and `attempts` by `jobs`. @throws {MalformedError} */
+/**
+ * Replaces the reply's `lines` and `attempts` by `jobs`.
+ * @param readPayload converts a payload from MessagePack, or returns `KEEP` for the ordinary decoding
+ * @throws {MalformedError}
+ */
 export function expandLines(reply: Data, readPayload: ReadPayload): void {
   const { lines, attempts } = reply
   const keepsText = readPayload(EMPTY_TEXT, 0, EMPTY_TEXT.length) === KEEP
-  const join = (head: string, json: string | Buffer): Data => {
-    // The next `packJson` overwrites these bytes. Only decoded values may have views of them.
+  // Decodes a line from its `head` (all before the payload, without the closing brace) and the payload's JSON.
+  const decodeParts = (head: string, json: string | Buffer): Data => {
+    // The next `packJson` overwrites its result. Values from `asValue` may be views of those bytes, so they need a
+    // copy.
     const packed = readPayload === asValue ? Buffer.from(packJson(json)) : packJson(json)
     const value = readPayload(packed, 0, packed.length)
     return Object.assign(JSON.parse(`${head}}`), { payload: value === KEEP ? decode(Buffer.from(packed)) : value })
   }
   const readLongLine = (line: Buffer): Data => {
-    const key = line.indexOf(PAYLOAD_KEY)
-    if (key === -1) return JSON.parse(line.toString())
-    return join(line.toString('utf8', 0, key), line.subarray(key + PAYLOAD_KEY.length, -1))
+    const payloadAt = line.indexOf(PAYLOAD_KEY)
+    if (payloadAt === -1) return JSON.parse(line.toString())
+    return decodeParts(line.toString('utf8', 0, payloadAt), line.subarray(payloadAt + PAYLOAD_KEY.length, -1))
   }
   const readLine = (line: string): Data => {
-    const key = line.indexOf(PAYLOAD_KEY)
-    const start = key + PAYLOAD_KEY.length
-    if (key === -1 || (line[start] === '"' && keepsText)) return JSON.parse(line)
+    const payloadAt = line.indexOf(PAYLOAD_KEY)
+    const start = payloadAt + PAYLOAD_KEY.length
+    if (payloadAt === -1 || (line[start] === '"' && keepsText)) return JSON.parse(line)
     const json = line.slice(start, -1)
     if (readPayload === asValue && !INEXACT.test(json)) return JSON.parse(line)
-    return join(line.slice(0, key), json)
+    return decodeParts(line.slice(0, payloadAt), json)
   }
   try {
     const bytes = asBuffer(lines as Uint8Array)
-    // Only a reader of values needs long payloads as strings.
+    // Long payloads are not converted to strings, unless they must become JavaScript values.
     const staysBytes = readPayload !== asValue && bytes.length > LONG_TEXT_BYTES * (attempts as number[]).length
     const split = staysBytes ? splitLines(bytes) : bytes.toString().split('\n')
     reply.jobs = (attempts as number[]).map((attempt, index) => {
@@ -65,6 +76,7 @@ function splitLines(bytes: Buffer): Buffer[] {
   return [...lines, bytes.subarray(start)]
 }
 
+/** Builds a job from a stored line. The fields up to `time` describe the event, and the later ones are the message. */
 function jobOf(line: Data, attempt: number): Data {
   const { n, clock, origin, seq, time: timestamp, channel } = line
   const id = sentId(line.id as string)

@@ -1,15 +1,22 @@
-/** Decides which requests say `large` (H6). Older servers refuse the field, so a server must ask for it. */
+/**
+ * Decides which long polls carry the field `large`, by which a client says that it can fetch large payloads and results
+ * in pieces. A server refuses to hand such a value to a request without that field (H6), but older servers refuse the
+ * field itself. So the client omits it until a server asks for it with `needs_large`, and remembers that queue for its
+ * later requests.
+ */
 import type { Envelope } from '../../protocol/envelope.ts'
 import type { CallError } from '../error.ts'
 import { LONG_POLLS } from './waits.ts'
 
-const MOST_QUEUES = 1000
+/** When this many queues are remembered, all are forgotten. That costs each only one more refusal. */
+const MAX_QUEUES = 1000
 
 export class LargeQueues {
   readonly #queues = new Set<unknown>()
-  /** The requests that have the field from here, and not from their caller. */
+  /** The requests to which this class, and not their caller, has added the field. */
   readonly #marked = new WeakSet<Envelope>()
 
+  /** Adds the field if the request is a long poll for a remembered queue. */
   mark(request: Envelope): void {
     if (this.#queues.size === 0 || !LONG_POLLS.has(request.service) || !this.#queues.has(request.data.queue)) return
     request.data.large = true
@@ -20,11 +27,11 @@ export class LargeQueues {
   adapt(request: Envelope, { reason, description }: CallError): 'now' | 'later' | null {
     const { service, data } = request
     if (reason === 'needs_large' && LONG_POLLS.has(service)) {
-      const isNews = data.large !== true
-      if (this.#queues.size >= MOST_QUEUES) this.#queues.clear()
+      const lackedField = data.large !== true
+      if (this.#queues.size >= MAX_QUEUES) this.#queues.clear()
       this.#queues.add(data.queue)
       this.mark(request)
-      return isNews ? 'now' : 'later'
+      return lackedField ? 'now' : 'later'
     }
     if (!this.#marked.has(request) || !description.includes('unknown field "large"')) return null
     // The cluster has gone back to an older release.

@@ -1,4 +1,9 @@
-/** The connection to one broker. Messages are frames `[batch number, '', body]`; a reply has the same first two frames. */
+/**
+ * A client's connection to one broker. Each message has the frames `[batch number, '', body]`, where the body is a
+ * *batch* of one or more calls, and a reply repeats the first two frames. While the connection is down or congested,
+ * batches wait in a bounded queue here. A batch may be dropped at any time, because the caller sends unanswered calls
+ * again.
+ */
 
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { dial } from '../../platform/net/zmtp/zmtp.ts'
@@ -17,58 +22,61 @@ export type LinkOptions = {
 
 export type BrokerLink = {
   send(batch: number, body: Uint8Array): void
-  /** Writes what was sent now, instead of at the end of the event. */
+  /** Writes the sent batches to the socket now, instead of at the end of the current callback. */
   flush(): void
   isConnected(): boolean
   close(): void
 }
 
-type Waiting = { batch: number; body: Uint8Array }
+type QueuedBatch = { batch: number; body: Uint8Array }
 
 const EMPTY = Buffer.alloc(0)
 const NUMBER_BYTES = 6
-/** The most bytes to hand to the connection in advance. Further batches wait here, where they can still be dropped. */
-const MAX_UNSENT = 256 * 1024
-/** The most bytes to queue for a broker that accepts none. Further batches are dropped, and sent again like lost ones. */
-const MAX_BYTES = 64 << 20
+/**
+ * The most bytes to hand to the connection in advance. Further batches are queued here, where they can still be
+ * dropped.
+ */
+const MAX_UNSENT_BYTES = 256 * 1024
+/** The most bytes in the queue. Further batches are dropped, and their calls are sent again like lost ones. */
+const MAX_QUEUED_BYTES = 64 << 20
 const MIN_PRUNE_LENGTH = 64
 
 export function connectBroker(url: string, options: LinkOptions): BrokerLink {
   const { credentials, onHandshake, onLost, isWanted, onReply } = options
-  let waiting: Waiting[] = []
-  let bytes = 0
+  let queued: QueuedBatch[] = []
+  let queuedBytes = 0
   /** At this queue length, batches that nobody waits for are removed: their calls were aborted or sent again. */
   let pruneAtLength = MIN_PRUNE_LENGTH
 
-  const isOpen = (): boolean => connection.isOpen && connection.unsent < MAX_UNSENT
-  const write = ({ batch, body }: Waiting): void => {
+  const canWrite = (): boolean => connection.isOpen && connection.unsent < MAX_UNSENT_BYTES
+  const write = ({ batch, body }: QueuedBatch): void => {
     const number = Buffer.allocUnsafe(NUMBER_BYTES)
     number.writeUIntBE(batch, 0, NUMBER_BYTES)
     connection.send([number, EMPTY, body])
   }
   const dropUnwanted = (): void => {
-    waiting = waiting.filter(({ batch }) => isWanted(batch))
-    bytes = waiting.reduce((sum, { body }) => sum + body.length, 0)
+    queued = queued.filter(({ batch }) => isWanted(batch))
+    queuedBytes = queued.reduce((sum, { body }) => sum + body.length, 0)
   }
-  const goOn = (): void => {
-    if (waiting.length === 0) return
+  const writeQueued = (): void => {
+    if (queued.length === 0) return
     dropUnwanted()
     let sent = 0
-    for (; sent < waiting.length && isOpen(); sent++) {
-      write(waiting[sent]!)
-      bytes -= waiting[sent]!.body.length
+    for (; sent < queued.length && canWrite(); sent++) {
+      write(queued[sent]!)
+      queuedBytes -= queued[sent]!.body.length
     }
-    waiting = waiting.slice(sent)
-    pruneAtLength = Math.max(MIN_PRUNE_LENGTH, 2 * waiting.length)
+    queued = queued.slice(sent)
+    pruneAtLength = Math.max(MIN_PRUNE_LENGTH, 2 * queued.length)
   }
-  const wait = (one: Waiting): void => {
-    if (waiting.length >= pruneAtLength || bytes + one.body.length > MAX_BYTES) {
+  const enqueue = (entry: QueuedBatch): void => {
+    if (queued.length >= pruneAtLength || queuedBytes + entry.body.length > MAX_QUEUED_BYTES) {
       dropUnwanted()
-      pruneAtLength = Math.max(MIN_PRUNE_LENGTH, 2 * waiting.length)
+      pruneAtLength = Math.max(MIN_PRUNE_LENGTH, 2 * queued.length)
     }
-    if (bytes + one.body.length > MAX_BYTES) return
-    waiting.push(one)
-    bytes += one.body.length
+    if (queuedBytes + entry.body.length > MAX_QUEUED_BYTES) return
+    queued.push(entry)
+    queuedBytes += entry.body.length
   }
   const connection = dial(url, {
     port: 'clients',
@@ -77,21 +85,21 @@ export function connectBroker(url: string, options: LinkOptions): BrokerLink {
     onOpen: () => onHandshake?.(null),
     onLost: () => onLost?.(),
     onRefused: (why) => onHandshake?.(why),
-    onMessage([number, delimiter, body, ...more]) {
-      if (body !== undefined && more.length === 0 && number!.length === NUMBER_BYTES && delimiter!.length === 0)
+    onMessage([number, delimiter, body, ...extraFrames]) {
+      if (body !== undefined && extraFrames.length === 0 && number!.length === NUMBER_BYTES && delimiter!.length === 0)
         onReply(number!.readUIntBE(0, NUMBER_BYTES), body)
     },
-    onRoom: goOn,
+    onRoom: writeQueued,
   })
   return {
     send(batch, body) {
-      if (waiting.length === 0 && isOpen()) write({ batch, body })
-      else wait({ batch, body })
+      if (queued.length === 0 && canWrite()) write({ batch, body })
+      else enqueue({ batch, body })
     },
     flush: () => connection.flushEagerly(),
     isConnected: () => connection.isOpen,
     close() {
-      waiting = []
+      queued = []
       connection.close()
     },
   }

@@ -1,4 +1,10 @@
-/** Connects the table of calls with the connections to the brokers and with timers. */
+/**
+ * Implements `client.call`. It copies and checks a call's data, gives the call an id and a deadline, and adds it to the
+ * `CallTable`, which batches and retries calls. This file connects that table to the outside: to one connection per
+ * broker, to the timers that drive it, and to the callers' abort signals. Calls with large payloads are handed to
+ * `LargeCalls`, which sends them in pieces. A *long poll* is a call that waits in the broker, such as a *take*, with
+ * which a worker asks for jobs.
+ */
 
 import { onAbort } from '../../platform/base/waiting.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
@@ -20,11 +26,14 @@ import { LONGEST_TIMER_MS, releaseOf, waitOf } from './waits.ts'
 
 export type { WaitOptions }
 
-/** The points at which ../large takes over a call. */
+/** The hooks with which ../large takes over a call that has large payloads or results. */
 export type LargeCalls = Required<Pick<CallTableOptions, 'afterReply' | 'afterTooLarge'>> & {
-  /** @throws {CallError} */
+  /**
+   * Refuses a payload that is too large, before it is copied.
+   * @throws {CallError}
+   */
   beforeCopy(service: string, data: Data): void
-  /** @returns null if the request is sent as it is */
+  /** @returns the reply if the request is sent with uploads, or null if it is to be sent as it is */
   beforeSending(request: Call['envelope'], options: WaitOptions): Promise<Data> | null
   transfers: { readonly isIdle: boolean; drain(graceMs: number): Promise<void> }
 }
@@ -38,14 +47,16 @@ export type Requests = {
   flush(): void
   /** Whether there is a connection to any broker. */
   isConnected(): boolean
-  /** Accepts no more calls, ends those that wait in a broker, gives the others `graceMs`, and disconnects. */
+  /** Accepts no more calls, ends the long polls, gives the other calls `graceMs`, and disconnects. */
   close(graceMs: number): Promise<void>
 }
 
 export const DEADLINE_MS = 15_000
+/** How often the table checks for lost and expired calls. */
 const SWEEP_MS = 50
-/** A sweep visits every call. If more than this many are pending, all long polls, skip seven sweeps in eight. */
-const MANY_WAITING = 200
+/** A sweep visits every call. If more than this many are pending, and all are long polls, most sweeps are skipped. */
+const MANY_LONG_POLLS = 200
+const SWEEP_ONE_IN = 8
 /** The most calls of one client that may wait for an answer. Further calls fail at once. */
 export const MAX_PENDING = 100_000
 export const tooManyError = (): CallError =>
@@ -107,28 +118,30 @@ export function createRequests<Large extends LargeCalls>(
   const now = (): number => performance.now()
   const schedule = createSchedule(table, now)
 
-  const refusing = new Set<number>()
-  /** If all brokers refuse the key, waiting for the deadline would only hide the reason. */
+  const refusingBrokers = new Set<number>()
+  /**
+   * If all brokers refuse the key, all calls fail at once, because waiting for their deadline would hide the reason.
+   */
   function noteHandshake(broker: number, refusal: string | null): void {
-    if (refusal === null) return void refusing.delete(broker)
+    if (refusal === null) return void refusingBrokers.delete(broker)
     warn('a broker refused the connection', { broker: urls[broker], why: refusal })
-    if (refusing.add(broker).size < urls.length) return
+    if (refusingBrokers.add(broker).size < urls.length) return
     table.abort(keyRefused(urls[broker]!, refusal))
     schedule.settled()
   }
 
   function receive(broker: number, batch: number, body: Buffer): void {
-    let wrong: string | null
-    // By Lamport's rule, the clock counts even if nobody waits for the reply any more.
-    const carried = lastClock(body, 'clock') ?? firstClock(body)
-    clock.merge(carried)
-    messages?.received('broker>client', body, carried, clock.now)
+    let problem: string | null
+    // The Lamport clock must advance with every message, even if nobody waits for this reply any more.
+    const carriedClock = lastClock(body, 'clock') ?? firstClock(body)
+    clock.merge(carriedClock)
+    messages?.received('broker>client', body, carriedClock, clock.now)
     try {
-      wrong = table.receive(broker, batch, body, now())
+      problem = table.receive(broker, batch, body, now())
     } catch (error) {
-      wrong = error instanceof Error ? error.message : String(error)
+      problem = error instanceof Error ? error.message : String(error)
     }
-    if (wrong !== null) warn('a reply could not be read', { broker: urls[broker], wrong })
+    if (problem !== null) warn('a reply could not be read', { broker: urls[broker], wrong: problem })
     schedule.settled()
   }
   let closed = false
@@ -148,7 +161,7 @@ export function createRequests<Large extends LargeCalls>(
       closed = true
       for (const call of [...table.waiting]) abandon(call, closedError())
       const until = now() + graceMs
-      // A transfer makes calls, and the answer to a call may begin a transfer.
+      // This repeats, because the transfer of a large value makes calls, and the answer to a call may begin a transfer.
       do {
         if (!large.transfers.isIdle) await large.transfers.drain(Math.max(0, until - now()))
         await schedule.idle(Math.max(0, until - now()))
@@ -179,7 +192,7 @@ export function createRequests<Large extends LargeCalls>(
         batch: 0,
         settled: false,
         alone: alone || waitMs > 0,
-        hadNoRoom: false,
+        wasTooLargeInBatch: false,
         error: null,
         refusal: undefined,
         waitUntil: waitMs > 0 ? waitUntil : undefined,
@@ -195,7 +208,9 @@ export function createRequests<Large extends LargeCalls>(
     })
   }
 
-  /** Rejects a call. A take that waits stays until its answer has come, so that any jobs in it are given back. */
+  /**
+   * Rejects a call. A take stays in the table until its answer has come, so that any jobs in that answer are released.
+   */
   function abandon(call: Call, reason: unknown): void {
     if (call.waitUntil === undefined) return table.cancel(call, reason)
     const { service, data } = call.envelope
@@ -231,7 +246,10 @@ export function createRequests<Large extends LargeCalls>(
   }
 }
 
-/** Decides when the table is flushed and swept. One timer serves all calls, because one for each would cost more. */
+/**
+ * Decides when the table sends its new calls (`flush`) and checks for lost ones (`sweep`). One timer serves all calls,
+ * because a timer for each would cost more.
+ */
 function createSchedule(table: CallTable, now: () => number) {
   let scheduled = false
   let sweeper: NodeJS.Timeout | null = null
@@ -247,7 +265,8 @@ function createSchedule(table: CallTable, now: () => number) {
   }
   let sweeps = 0
   const sweep = (): void => {
-    if (table.pending === table.waiting.size && table.pending > MANY_WAITING && ++sweeps % 8 !== 0) return
+    const hasOnlyLongPolls = table.pending === table.waiting.size
+    if (hasOnlyLongPolls && table.pending > MANY_LONG_POLLS && ++sweeps % SWEEP_ONE_IN !== 0) return
     table.sweep(now())
     settled()
     if (table.pending === 0) stop()

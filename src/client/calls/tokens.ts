@@ -1,8 +1,12 @@
+/**
+ * Implements the client's option `tokens`. A user with a password gets a token at login, and must send it with each
+ * later request. `withTokens` wraps `call`, so that it stores the token from each login, and adds it to every call that
+ * names the same user as `src`, `user` or `from`.
+ */
 import type { TokenStore } from '../types.ts'
 import { plainData } from './fields.ts'
 import type { Requests } from './requests.ts'
 
-/** Makes calls carry the token of the user as whom they act, and keeps the tokens that logins return. */
 export const withTokens =
   (call: Requests['call'], tokens: TokenStore): Requests['call'] =>
   async (service, given, options) => {

@@ -1,6 +1,6 @@
 /**
- * Generates ULIDs: 48 bits of time and 80 random bits, as 26 characters in Crockford's base 32. The ULIDs of one generator
- * sort in the order of their creation.
+ * Generates ULIDs, which the client uses as the ids of its requests. A ULID has 48 bits of time and 80 random bits, as
+ * 26 characters in Crockford's base 32. The ULIDs of one generator sort in the order of their creation.
  */
 import { randomFillSync } from 'node:crypto'
 import { perProcess } from '../../platform/base/per-process.ts'
@@ -11,16 +11,16 @@ const GROUPS = Array.from({ length: 32 ** 3 }, (_, i) => DIGITS[i >> 10]! + DIGI
 const COUNTER_END = 2 ** 30
 const RANDOM_BYTES = 14
 const POOL_BYTES = 1024 * RANDOM_BYTES
-/** Random bytes, generated in advance, because each call of the system's generator takes longer than everything else here. */
+/** Random bytes are generated in advance, because a call of the system's generator takes longer than all the rest. */
 const pool = perProcess(() => ({ bytes: Buffer.alloc(POOL_BYTES), used: POOL_BYTES }))
 
 /**
  * Creates a generator.
- * @returns a function that takes the time in milliseconds and returns the next ULID; if the time steps back, it is ignored
+ * @returns a function that takes the time in milliseconds, and returns the next ULID. A step back in time is ignored.
  */
 export function createUlids(): (now: number) => string {
   let time = -1
-  /** The time and the first 50 random bits. The last 30 bits are a counter that starts at a random number each millisecond. */
+  /** The time and the first 50 random bits. The last 30 bits are a counter, with a random start in each millisecond. */
   let prefix = ''
   let counter = 0
   return (now) => {
@@ -28,7 +28,7 @@ export function createUlids(): (now: number) => string {
       time = now
       const random = nextRandom()
       prefix = timeDigits(now) + randomDigits(random.subarray(0, 10))
-      // The highest bit starts as 0, so that the counter has room for half a billion ULIDs per millisecond.
+      // The counter's highest bit starts as 0, so that at least half a billion ULIDs fit into each millisecond.
       counter = random.readUInt32BE(10) >>> 3
     } else if (++counter === COUNTER_END) {
       time++

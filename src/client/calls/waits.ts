@@ -1,4 +1,8 @@
-/** Calls that wait in the broker (protocol/park.ts). */
+/**
+ * Helpers for *long polls*: requests with a `wait_ms`, which the broker keeps until there is something to report or
+ * that time is over (protocol/park.ts). The most important one is the *take*, with which a worker asks for jobs. If a
+ * take is cancelled but still returns jobs, `releaseOf` builds the request that returns them to their queue.
+ */
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 
@@ -7,14 +11,14 @@ export const LONGEST_TIMER_MS = 2 ** 31 - 1
 
 export const LONG_POLLS: ReadonlySet<string> = new Set(['queue.take', 'queue.job', 'queue:results', 'step:wait'])
 
-/** How long a call asks to wait, in ms. 0 also if the servers will refuse its `wait_ms`. */
+/** How long a call asks to wait, in milliseconds. It is 0 for an ordinary call, and if `wait_ms` is invalid. */
 export function waitOf(service: string, data: Data): number {
   if (!LONG_POLLS.has(service)) return 0
   const { wait_ms: ms } = data
   return typeof ms === 'number' && Number.isInteger(ms) && ms > 0 && ms <= LIMITS.waitMs ? ms : 0
 }
 
-/** The `queue.finish` that gives back the jobs in the reply to a take; null if it has none. */
+/** The data of a `queue.finish` that releases all jobs in the reply to a take, or null if the reply has none. */
 export function releaseOf(request: Data, { lease, jobs }: Data): Data | null {
   if (!Array.isArray(jobs) || jobs.length === 0) return null
   return { queue: request.queue, lease, released: jobs.map((job: Data) => job.n) }

@@ -1,7 +1,9 @@
 /**
- * The automatic client of the course. It logs in, creates one of the bots' five channels if any is missing, and
- * subscribes to up to three. Then it works in rounds: it picks one and sends ten messages to it, and sometimes writes
- * to another bot or plays a track. It logs the messages that it receives, and retries failed requests.
+ * A *bot*: the automatic chat client that the university course behind this project requires. It uses the client
+ * library like any other program, and gives a new cluster some traffic. It logs in, creates one of the bots' five
+ * channels if any is missing, and subscribes to up to three. Then it works in rounds: it picks a channel and sends ten
+ * messages to it, and sometimes writes to another bot or plays a track. It logs the messages that it receives, and
+ * retries failed requests.
  */
 import { createFew } from '../../platform/base/few.ts'
 import { pause } from '../../platform/base/waiting.ts'
@@ -26,7 +28,7 @@ export type BotOptions = {
 }
 
 const SUBSCRIPTIONS = 3
-const MESSAGES_A_ROUND = 10
+const MESSAGES_PER_ROUND = 10
 /** On average, one round in DIRECT_ROUNDS sends a direct message, and one in MUSIC_ROUNDS plays a track. */
 const DIRECT_ROUNDS = 2
 const MUSIC_ROUNDS = 2
@@ -38,9 +40,9 @@ export async function runBot(options: BotOptions): Promise<void> {
   if ((await callUntilAnswered(options, 'login', { user: name })) === null) return pause(RETRY_MS, signal)
   logger.tell('info', 'logged in', { user: name })
   options.onReady()
-  const show = createDisplay(logger)
-  const shownOf = createFew((messages) => logger.tell('info', 'sent further messages in that second', { messages }))
-  void listen(options, name, show)
+  const logReceived = createReceiveLog(logger)
+  const logQuota = createFew((messages) => logger.tell('info', 'sent further messages in that second', { messages }))
+  void listen(options, name, logReceived)
   const subscribed = new Set<string>()
   const ask = (service: string, data: Data): Promise<Data | null> => callUntilAnswered(options, service, data)
   const listenToMusic = createListener(name, ask, options.random, logger)
@@ -49,20 +51,20 @@ export async function runBot(options: BotOptions): Promise<void> {
     for (const channel of sample(channels, SUBSCRIPTIONS - subscribed.size, options.random)) {
       if (subscribed.has(channel)) continue
       subscribed.add(channel)
-      void listen(options, channel, show)
+      void listen(options, channel, logReceived)
     }
     if (channels.length === 0) await pause(RETRY_MS, signal)
-    else await chat(options, pick(channels, options.random), shownOf)
+    else await chat(options, pick(channels, options.random), logQuota)
     if (options.random() < 1 / DIRECT_ROUNDS) await writeToSomebody(options)
     if (options.random() < 1 / MUSIC_ROUNDS) await listenToMusic()
   }
 }
 
 /** Sends ten messages to a channel, `rate` per second. */
-async function chat(options: BotOptions, channel: string, shownOf: (time: number) => number): Promise<void> {
+async function chat(options: BotOptions, channel: string, logQuota: (time: number) => number): Promise<void> {
   const { logger, name, rate, random, signal } = options
   let sent = 0
-  for (; sent < MESSAGES_A_ROUND && !signal.aborted; sent++) {
+  for (; sent < MESSAGES_PER_ROUND && !signal.aborted; sent++) {
     const message = randomText(random)
     const reply = await callUntilAnswered(options, 'publish', { user: name, channel, message })
     if (reply === null) {
@@ -70,7 +72,7 @@ async function chat(options: BotOptions, channel: string, shownOf: (time: number
       return
     }
     logger.debug({ channel, message }, 'published')
-    if (shownOf(Date.now()) > 0) logger.tell('info', 'sent a message', { user: name, channel, text: message })
+    if (logQuota(Date.now()) > 0) logger.tell('info', 'sent a message', { user: name, channel, text: message })
     await pause(1000 / rate, signal)
   }
   logger.info({ channel, messages: sent }, 'published')
@@ -78,8 +80,8 @@ async function chat(options: BotOptions, channel: string, shownOf: (time: number
 
 /** Lists the bots' channels, and creates one first if any is missing. */
 async function someChannels(options: BotOptions): Promise<string[]> {
-  const all = namesIn(await callUntilAnswered(options, 'channels', {}), 'channels')
-  const channels = BOT_CHANNELS.filter((name) => all.includes(name))
+  const existing = namesIn(await callUntilAnswered(options, 'channels', {}), 'channels')
+  const channels = BOT_CHANNELS.filter((name) => existing.includes(name))
   const channel = BOT_CHANNELS.find((name) => !channels.includes(name))
   if (channel === undefined) return channels
   const reply = await callUntilAnswered(options, 'channel', { channel, user: options.name })
@@ -102,8 +104,8 @@ async function writeToSomebody(options: BotOptions): Promise<void> {
 
 /**
  * Repeats a request until it is answered.
- * @returns `existed: true` if another bot or an earlier run has made the same thing; null if the request was refused
- *   for good, or the bot is stopping
+ * @returns the reply, or `{ existed: true }` if another bot or an earlier run has created the same thing; null if the
+ *   request was refused for good, or the bot is stopping
  */
 async function callUntilAnswered(options: BotOptions, service: string, data: Data): Promise<Data | null> {
   const { client, logger, signal } = options
@@ -126,25 +128,29 @@ async function callUntilAnswered(options: BotOptions, service: string, data: Dat
   return null
 }
 
-async function listen(options: BotOptions, topic: string, show: (map: Data) => void): Promise<void> {
+async function listen(options: BotOptions, topic: string, logReceived: (publication: Data) => void): Promise<void> {
   const subscription = options.client.subscribe(topic, { signal: options.signal })
   options.logger.tell('info', 'subscribed', { topic })
-  for await (const map of subscription) show(map)
+  for await (const publication of subscription) logReceived(publication)
 }
 
-/** Logs received messages with the times at which they were sent and received, a few per second. */
-function createDisplay(logger: Logger): (map: Data) => void {
-  const shownOf = createFew((messages) => logger.tell('info', 'received further messages in that second', { messages }))
-  return (map) => {
+/**
+ * Logs received messages with the times at which they were sent and received. Only a few per second get level `info`.
+ */
+function createReceiveLog(logger: Logger): (publication: Data) => void {
+  const logQuota = createFew((messages) =>
+    logger.tell('info', 'received further messages in that second', { messages }),
+  )
+  return (publication) => {
     const now = Date.now()
-    const sentAt = readTimestamp(map.timestamp)
+    const sentAt = readTimestamp(publication.timestamp)
     const sent = sentAt === null ? null : new Date(sentAt).toISOString()
     const received = new Date(now).toISOString()
-    const direct = map.type === 'message'
-    const user = direct ? (map.src ?? map.from) : map.user
-    const channel = direct ? undefined : map.channel
-    const fields: LogFields['received'] = { user, channel, text: map.message, sent, received }
-    if (shownOf(now) === 0) logger.debug(fields, 'received')
+    const direct = publication.type === 'message'
+    const user = direct ? (publication.src ?? publication.from) : publication.user
+    const channel = direct ? undefined : publication.channel
+    const fields: LogFields['received'] = { user, channel, text: publication.message, sent, received }
+    if (logQuota(now) === 0) logger.debug(fields, 'received')
     else logger.tell('info', direct ? 'received a direct message' : 'received', fields)
   }
 }

@@ -1,6 +1,7 @@
 /**
- * The music of the automatic client: it plays random tracks and adds them to a playlist, so that the log output and the
- * public files of a new cluster show these services too.
+ * The music part of a bot, which is an automatic chat client. In some rounds, the bot plays a random track from the
+ * catalogue, and adds it to its playlist. That makes the log output and the stored files of a new cluster show the
+ * music services too.
  */
 import type { Logger } from '../../platform/logger/logger.ts'
 import { isMap } from '../../protocol/envelope.ts'
@@ -11,11 +12,11 @@ import { pick, type Random } from './names.ts'
 type Ask = (service: string, data: Data) => Promise<Data | null>
 
 const PLAYLIST = 'favourites'
-const ENOUGH = 20
+const MAX_PLAYLIST_TRACKS = 20
 
 /** @returns a function that plays one track; it does nothing if the cluster has no catalogue */
 export function createListener(user: string, ask: Ask, random: Random, logger: Logger): () => Promise<void> {
-  const kept = new Set<string>()
+  const inPlaylist = new Set<string>()
   let tracks: Data[] | null = null
   return async () => {
     if (tracks === null) {
@@ -26,11 +27,11 @@ export function createListener(user: string, ask: Ask, random: Random, logger: L
     const { id, title, artist } = pick(tracks, random)
     if ((await ask('play', { user, track: id })) === null) return
     logger.tell('info', 'played', { title, artist })
-    if (kept.size >= ENOUGH || kept.has(String(id))) return
-    if (kept.size === 0 && (await ask('playlist.create', { user, name: PLAYLIST })) === null) return
+    if (inPlaylist.size >= MAX_PLAYLIST_TRACKS || inPlaylist.has(String(id))) return
+    if (inPlaylist.size === 0 && (await ask('playlist.create', { user, name: PLAYLIST })) === null) return
     const added = await ask('playlist.add', { user, name: PLAYLIST, track: id })
     if (added === null) return
-    kept.add(String(id))
+    inPlaylist.add(String(id))
     if (added.existed === true) return
     logger.info({ playlist: PLAYLIST, title }, 'added to a playlist')
   }

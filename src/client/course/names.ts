@@ -1,7 +1,11 @@
-/** The names, channels and texts of the automatic clients. Names and channels are the same at every start. */
+/**
+ * The user names, channels and message texts of the bots, which are automatic chat clients. A bot's name follows from
+ * its number, so it is the same at every start. The prefixes `bot-` and `bots-` keep the bots apart from real users and
+ * their channels. The texts are random sentences about Brazilian music.
+ */
 import { createHash } from 'node:crypto'
 
-const FIRST = ['ana', 'bento', 'clara', 'davi', 'elis', 'franco', 'gal', 'heitor', 'iara', 'joana', 'luiz', 'nara']
+const NAMES = ['ana', 'bento', 'clara', 'davi', 'elis', 'franco', 'gal', 'heitor', 'iara', 'joana', 'luiz', 'nara']
 const OPENINGS = ['Listen to', 'I keep coming back to', 'Does anybody know', 'Nothing beats', 'Tonight:', 'Who plays']
 const WORKS = ['Carinhoso', 'Wave', 'Asa Branca', 'Construção', 'Águas de Março', 'Brasileirinho', 'Odeon', 'Retrato']
 const CLOSINGS = ['slowly', 'in three four', 'on a seven-string guitar', 'the way it was recorded', 'again', 'by ear']
@@ -10,20 +14,25 @@ export type Random = () => number
 
 export const pick = <T>(items: readonly T[], random: Random): T => items[Math.floor(random() * items.length)]!
 
-/** The only channels that bots use. ZeroMQ matches topics by their beginning, so none begins like a person's. */
-export const BOT_CHANNELS: readonly string[] = ['choro', 'samba', 'bossa', 'forro', 'frevo'].map((one) => `bots-${one}`)
+/** The only channels that bots use. ZeroMQ matches topics by prefix, so none may begin like a channel of real users. */
+export const BOT_CHANNELS: readonly string[] = ['choro', 'samba', 'bossa', 'forro', 'frevo'].map(
+  (genre) => `bots-${genre}`,
+)
 
-/** The user of the bot with this number, from 1: bot-ana, bot-bento … bot-nara, bot-ana-2 … */
+/** The user name of the bot with this number, counted from 1: bot-ana, bot-bento … bot-nara, bot-ana-2 … */
 export function botName(number: number): string {
-  const round = Math.ceil(number / FIRST.length)
-  return `bot-${FIRST[(number - 1) % FIRST.length]}${round === 1 ? '' : `-${round}`}`
+  const round = Math.ceil(number / NAMES.length)
+  return `bot-${NAMES[(number - 1) % NAMES.length]}${round === 1 ? '' : `-${round}`}`
 }
 
-const BOT_NAME = new RegExp(`^bot-(${FIRST.join('|')})(-\\d+)?$`)
+const BOT_NAME = new RegExp(`^bot-(${NAMES.join('|')})(-\\d+)?$`)
 
 export const isBotName = (user: string): boolean => BOT_NAME.test(user)
 
-/** A number for a bot that was given none. It is above those of a launcher or Compose, and follows from the place. */
+/**
+ * Derives a number from a bot's host and port, if it was given none. It is above those that a launcher or Compose
+ * gives.
+ */
 export const numberAt = (host: string, port: number): number =>
   1000 + (createHash('sha256').update(`${host}:${port}`).digest().readUInt32BE() % 10_000_000)
 

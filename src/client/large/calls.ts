@@ -1,4 +1,9 @@
-/** Takes over the calls that send or receive large values. Any other call is only looked at, and nothing is copied. */
+/**
+ * Makes large values transparent to the callers of `client.call`. A payload or result above 256 KiB cannot be stored in
+ * one piece, so it is uploaded in pieces before its request, and a reply has only a reference to it, in the field
+ * `large`. This file has the hooks that inspect each request and reply, and start an upload or a fetch where one is
+ * needed. Ordinary calls pass through without being copied.
+ */
 import { type Data, type Envelope, isMap } from '../../protocol/envelope.ts'
 import type { Large } from '../../protocol/large.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -19,20 +24,25 @@ import { type Transfer, Transfers } from './transfers.ts'
 import { checkSize, LargeValue, leastBytesOf } from './value.ts'
 import { withLargeValues, write } from './writes.ts'
 
-/** Fetches a value of a reply that has kept its `large`. */
+/** Fetches the value that a reference in a reply stands for. */
 export type FetchLarge = (source: Source, large: Large, options: WaitOptions) => Promise<unknown>
 
-/** Schedules have no large values, and an RPC worker may have their names. */
-const ownOf = (places: PayloadFields): ReadonlyMap<string, readonly PayloadField[]> =>
+/**
+ * The services that support large values, each with the fields that may have one. Schedules do not, and neither do the
+ * services whose names an RPC worker may have.
+ */
+const withLargeSupport = (places: PayloadFields): ReadonlyMap<string, readonly PayloadField[]> =>
   new Map(Object.entries(places).filter(([service]) => !SHARED_NAMES.has(service) && !WITHOUT_PIECES.includes(service)))
-const [WRITES, READS] = [ownOf(IN_REQUESTS), ownOf(IN_REPLIES)]
+const WRITES = withLargeSupport(IN_REQUESTS)
+const READS = withLargeSupport(IN_REPLIES)
 
-/** How the built-in services and the library itself refuse a long value. A plug-in's own refusal stands. */
+/** Matches how built-in services and the library refuse a long value. A plug-in's own refusal causes no upload. */
 const TOO_LONG = /bytes as JSON|^the request has more than/
 
-type Test = (holder: Data, field: string) => boolean
+type FieldTest = (container: Data, field: string) => boolean
 
-function someHolder(data: Data, places: readonly PayloadField[], test: Test): boolean {
+/** Whether the test is true for any payload field of the data, or of the items in its lists. */
+function somePayloadField(data: Data, places: readonly PayloadField[], test: FieldTest): boolean {
   for (const { name, inner } of places) {
     if (inner === null) {
       if (test(data, name)) return true
@@ -43,25 +53,33 @@ function someHolder(data: Data, places: readonly PayloadField[], test: Test): bo
 }
 
 const exceeds =
-  (most: number): Test =>
-  (holder, field) =>
-    holder[field] instanceof LargeValue || leastBytesOf(holder[field]) > most
-const [exceedsLine, exceedsFrame] = [exceeds(LIMITS.payloadBytes), exceeds(LIMITS.frameBytes - 1)]
+  (maxBytes: number): FieldTest =>
+  (container, field) =>
+    container[field] instanceof LargeValue || leastBytesOf(container[field]) > maxBytes
+const exceedsPayloadLimit = exceeds(LIMITS.payloadBytes)
+const exceedsFrame = exceeds(LIMITS.frameBytes - 1)
 
 export function createLargeCalls(
   send: Requests['call'],
   { readPayload, keepsLarge }: Shared,
 ): LargeCalls & { fetch: FetchLarge } {
   const transfers = new Transfers(send)
-  /** The services that have taken an upload. Any other may be a plug-in's, which gets whatever fits into a frame. */
-  const builtIn = new Set<string>()
+  /**
+   * The services that have accepted an upload. Any other may belong to a plug-in, which supports no uploads, so a
+   * request for it is first sent whole if it fits into a network frame.
+   */
+  const acceptsUploads = new Set<string>()
 
+  /**
+   * Sends a request with uploads.
+   * @returns null if none of its values is large
+   */
   function upload(request: Envelope, options: WaitOptions, deadline?: number): Promise<Data> | null {
     try {
       const data = hasPayloads(request.service, request.data) ? withLargeValues(request) : null
       const work = async (transfer: Transfer): Promise<Data> => {
         const reply = await write(transfer, { ...request, data: data! }, options)
-        builtIn.add(request.service)
+        acceptsUploads.add(request.service)
         return reply
       }
       return data && transfers.run(options, work, deadline)
@@ -77,8 +95,8 @@ export function createLargeCalls(
     },
     beforeSending(request, options) {
       const places = WRITES.get(request.service)
-      if (places === undefined || !someHolder(request.data, places, exceedsLine)) return null
-      return builtIn.has(request.service) || someHolder(request.data, places, exceedsFrame)
+      if (places === undefined || !somePayloadField(request.data, places, exceedsPayloadLimit)) return null
+      return acceptsUploads.has(request.service) || somePayloadField(request.data, places, exceedsFrame)
         ? upload(request, options)
         : null
     },
@@ -86,7 +104,7 @@ export function createLargeCalls(
       WRITES.has(envelope.service) && TOO_LONG.test(description) ? upload(envelope, options, deadline) : null,
     afterReply({ envelope, options, deadline }, reply) {
       const places = READS.get(envelope.service)
-      if (places === undefined || (options?.keepsLarge ?? keepsLarge) || !someHolder(reply, places, hasLarge))
+      if (places === undefined || (options?.keepsLarge ?? keepsLarge) || !somePayloadField(reply, places, hasLarge))
         return reply
       const work = (transfer: Transfer): Promise<Data> =>
         envelope.service === 'queue.take'

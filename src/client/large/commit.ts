@@ -1,4 +1,8 @@
-/** Makes a write whose payloads or results include large values. */
+/**
+ * Sends a write whose payloads or results are too large for one request. Each such value is first stored as an
+ * *upload*, piece by piece. Then the write itself is sent (the *commit*), with a reference to the upload in place of
+ * each value. An upload may expire before its commit, and then the whole procedure is repeated.
+ */
 import { randomUUID } from 'node:crypto'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { IN_REQUESTS, mapHolders, placesOf } from '../../protocol/payload/fields.ts'
@@ -9,7 +13,7 @@ import { LargeValue } from './value.ts'
 
 export type LargeWrite = {
   service: string
-  /** It has a `LargeValue` at some places of payloads. */
+  /** The request's fields, with a `LargeValue` in place of each large payload or result. */
   data: Data
   id: string
   ask: Ask
@@ -18,59 +22,67 @@ export type LargeWrite = {
 }
 
 /** Only erasures and long pauses end an upload early, so a second attempt nearly always succeeds. */
-const MOST_ATTEMPTS = 10
+const MAX_ATTEMPTS = 10
 
 const isExpired = (error: unknown): boolean => error instanceof CallError && error.code === 'expired'
 
-/** H7: each attempt has an id that follows from the last one, so a caller's retry with its own id doubles nothing. */
+/**
+ * A commit that is refused with `expired` has no effect (H7), so it is tried again with new uploads and a new id. That
+ * id is derived from the previous one, so a caller who repeats the call with the same id causes no duplicate.
+ */
 export async function callWithUploads(write: LargeWrite): Promise<Data> {
-  const isNeeded = await needsUploads(write)
-  for (let [attempt, id] = [1, write.id]; ; attempt++, id = sha256Of(id).slice(0, 32)) {
+  const mustUpload = await needsUploads(write)
+  let id = write.id
+  for (let attempt = 1; ; attempt++, id = sha256Of(id).slice(0, 32)) {
     try {
-      return await tryOnce(write, id, isNeeded || attempt > 1)
+      return await tryOnce(write, id, mustUpload || attempt > 1)
     } catch (error) {
-      if (!isExpired(error) || attempt === MOST_ATTEMPTS) throw error
+      if (!isExpired(error) || attempt === MAX_ATTEMPTS) throw error
     }
   }
 }
 
-/** H9. No limit applies to results and follow-ups. */
+/**
+ * Asks the servers whether uploading is worthwhile. It is not if the queue is full, or all jobs exist already (H9). The
+ * results and follow-up messages of a `queue.finish` are always uploaded, because no queue limit applies to them.
+ */
 async function needsUploads({ service, data, ask }: LargeWrite): Promise<boolean> {
   if (service === 'queue.finish') return true
   const jobs = (Array.isArray(data.jobs) ? data.jobs : [data])
     .filter(isMap)
     .map(({ key, dedupe, delay_ms, due, priority }) => ({ key, dedupe, delay_ms, due, priority }))
   const { channel, to, queue, n: job, lease } = data
-  const place = service === 'step:add' ? { channel: to, queue, job, lease } : { channel }
+  const target = service === 'step:add' ? { channel: to, queue, job, lease } : { channel }
   try {
-    return (await ask('upload:check', service === 'publish' ? place : { ...place, jobs })).needed !== false
+    return (await ask('upload:check', service === 'publish' ? target : { ...target, jobs })).needed !== false
   } catch (error) {
-    // Older servers lack the service, and the write itself says what is wrong with it.
+    // Older servers lack this service. If the write is invalid, its own answer will say so.
     if (error instanceof CallError && !error.retriable) return true
     throw error
   }
 }
 
-function ownerOf({ service, data }: LargeWrite, holder: Data, field: string): Data {
+/** The fields of `upload:begin` that say which channel, job or user a value belongs to. */
+function ownerOf({ service, data }: LargeWrite, container: Data, field: string): Data {
   const { queue, lease, user, token } = data
-  if (field === 'result') return { queue, lease, job: holder.n }
-  if (service === 'step:add') return { channel: data.to, key: holder.key, queue, lease, job: data.n }
-  if (service === 'queue.finish') return { channel: holder.channel, key: holder.key, follow_up: true }
-  return { channel: data.channel, key: holder.key, user, token }
+  if (field === 'result') return { queue, lease, job: container.n }
+  if (service === 'step:add') return { channel: data.to, key: container.key, queue, lease, job: data.n }
+  if (service === 'queue.finish') return { channel: container.channel, key: container.key, follow_up: true }
+  return { channel: data.channel, key: container.key, user, token }
 }
 
-async function tryOnce(write: LargeWrite, id: string, isNeeded: boolean): Promise<Data> {
+async function tryOnce(write: LargeWrite, id: string, mustUpload: boolean): Promise<Data> {
   const { service, ask } = write
   const uploads: { upload: string; value: LargeValue; owner: Data }[] = []
-  const data = mapHolders(write.data, placesOf(IN_REQUESTS, service), (holder, field) => {
-    const { [field]: value, ...others } = holder
-    if (!(value instanceof LargeValue)) return holder
+  const data = mapHolders(write.data, placesOf(IN_REQUESTS, service), (container, field) => {
+    const { [field]: value, ...others } = container
+    if (!(value instanceof LargeValue)) return container
     const upload = randomUUID()
-    uploads.push({ upload, value, owner: ownerOf(write, holder, field) })
+    uploads.push({ upload, value, owner: ownerOf(write, container, field) })
     const digest = service === 'step:add' ? digestOf(value) : undefined
     return { ...others, large: { upload, preview: value.preview, digest } }
   })
-  if (!isNeeded) return write.commit(data, id)
+  if (!mustUpload) return write.commit(data, id)
   const abandon = (): Promise<unknown> => Promise.allSettled(uploads.map(({ upload }) => ask('upload:end', { upload })))
   let refusal: CallError | undefined
   try {
@@ -78,7 +90,7 @@ async function tryOnce(write: LargeWrite, id: string, isNeeded: boolean): Promis
   } catch (error) {
     const abandoned = abandon()
     if (!(error instanceof CallError) || error.retriable || error.code === 'unknown_service') throw error
-    // Only the write's own answer is final, because an earlier call with its id may have succeeded.
+    // The write is still sent, and only its answer is final, because an earlier call with its id may have succeeded.
     refusal = error
     await abandoned
   }
@@ -87,7 +99,8 @@ async function tryOnce(write: LargeWrite, id: string, isNeeded: boolean): Promis
   } catch (error) {
     throw isExpired(error) ? (refusal ?? error) : error
   } finally {
-    // Even a success leaves the uploads open if it repeats an earlier answer, or has found the job by its name.
+    // Even a success leaves the uploads open if it repeats an earlier answer, or has found a job with the same
+    // `dedupe`.
     if (refusal === undefined) void abandon()
   }
 }

@@ -1,4 +1,9 @@
-/** Replaces each `large` in a reply by its value. */
+/**
+ * Completes the replies that refer to large values. A payload or result above 256 KiB is stored in pieces, so a reply
+ * has only a reference to it, in the field `large`. `completeTake` fetches the payload of a job that a `queue.take` has
+ * leased. `completeRead` fetches the values in a page of history or in the results of jobs. Both cope with a value that
+ * is invalid, or is erased before it has been fetched.
+ */
 import { pause } from '../../platform/base/waiting.ts'
 import { type Data, type Envelope, isMap } from '../../protocol/envelope.ts'
 import type { Large } from '../../protocol/large.ts'
@@ -10,18 +15,18 @@ import { fetchPieces, isGone, type Source } from './transfer.ts'
 import type { Transfer } from './transfers.ts'
 import { fromLarge, InvalidValue } from './value.ts'
 
-/** A value counts as unreadable when so many current replies have named it, although its pieces were missing. */
-const MOST_MISSES = 6
+/** A value counts as unreadable when this many up-to-date replies have referred to it, but its pieces were missing. */
+const MAX_MISSES = 6
 const FIRST_PAUSE_MS = 100
 
 export type Reading = Transfer & { readPayload: ReadPayload }
 
-/** A plug-in or another publisher may have its own field of this name. */
-export const hasLarge = (holder: Data): holder is Data & { large: Large } =>
-  holder.large !== undefined &&
-  isMap(holder.large) &&
-  typeof holder.large.upload === 'string' &&
-  Array.isArray(holder.large.pieces)
+/** Whether `large` is a real reference. A plug-in or another publisher may have its own field of this name. */
+export const hasLarge = (entry: Data): entry is Data & { large: Large } =>
+  entry.large !== undefined &&
+  isMap(entry.large) &&
+  typeof entry.large.upload === 'string' &&
+  Array.isArray(entry.large.pieces)
 
 export const fetchValue = ({ inTurn, ask, readPayload }: Reading, source: Source, large: Large): Promise<unknown> =>
   inTurn('fetches', async () => fromLarge(await fetchPieces(ask, source, large), readPayload))
@@ -29,18 +34,21 @@ export const fetchValue = ({ inTurn, ask, readPayload }: Reading, source: Source
 /** The message as it would be with a small payload. */
 export const withPayload = ({ large: _, ...item }: Data, payload: unknown): Data => ({ ...item, message: '', payload })
 
-/** The reader goes on, and still learns of the message. */
+/** The message with an error as its text, so that the reader learns of it and can go on. */
 export const withoutPayload = (item: Data, { description }: CallError): Data => ({
   ...item,
   message: `[${description}]`,
 })
 
-/** The caller cannot extend the lease before it has the reply, nor release a job that it never gets. */
+/**
+ * Fetches the payload of the one job in the reply. The caller does not know the lease yet, so this extends it
+ * meanwhile. If the fetch fails, this releases the job, or fails it if its payload is invalid.
+ */
 export async function completeTake(reading: Reading, { queue }: Data, reply: Data): Promise<Data> {
   const { lease, jobs } = reply as { lease: number; jobs: [Data & { n: number; large: Large }] }
   const [{ n, large }] = jobs
   const extend = async (): Promise<void> => {
-    reply.until = (await reading.tidy('queue.extend', { queue, lease })).until ?? reply.until
+    reply.until = (await reading.cleanUp('queue.extend', { queue, lease })).until ?? reply.until
   }
   const extender = setInterval(extend, Number(reply.lease_ms) / 3)
   try {
@@ -49,7 +57,7 @@ export async function completeTake(reading: Reading, { queue }: Data, reply: Dat
   } catch (error) {
     const isInvalid = error instanceof InvalidValue
     const outcome = isInvalid ? { failed: [{ n, error: error.description, final: true }] } : { released: [n] }
-    const finished = reading.tidy('queue.finish', { queue, lease, ...outcome })
+    const finished = reading.cleanUp('queue.finish', { queue, lease, ...outcome })
     if (!isInvalid && !isGone(error)) throw error
     await finished
     return { ...reply, lease: null, until: null, jobs: [] }
@@ -58,35 +66,39 @@ export async function completeTake(reading: Reading, { queue }: Data, reply: Dat
   }
 }
 
-/** If a value has gone meanwhile, the read is repeated. Only its reply tells an erasure from an expiry (K7). */
-export async function completeRead(reading: Reading, request: Envelope, first: Data): Promise<Data> {
+/**
+ * Fetches all values of a read's reply. If one has disappeared meanwhile, the read is repeated, because only its reply
+ * can say whether that value was erased or has expired (K7).
+ */
+export async function completeRead(reading: Reading, request: Envelope, firstReply: Data): Promise<Data> {
   const { name, inner } = placesOf(IN_REPLIES, request.service)[0]!
   const isPage = inner?.[0]?.name === 'payload'
   const misses = new Map<string, number>()
-  let [reply, pauseMs] = [first, 0]
-  const complete = async (holder: Data): Promise<Data> => {
-    if (!hasLarge(holder)) return holder
-    const { large, ...others } = holder as Data & { large: Large }
+  let reply = firstReply
+  let pauseMs = 0
+  const complete = async (entry: Data): Promise<Data> => {
+    if (!hasLarge(entry)) return entry
+    const { large, ...others } = entry as Data & { large: Large }
     const { n, channel, queue = request.data.queue } = others
     try {
       const value = await fetchValue(reading, (isPage ? { n, channel } : { n, queue, result: true }) as Source, large)
-      return isPage ? withPayload(holder, value) : { ...others, result: value }
+      return isPage ? withPayload(entry, value) : { ...others, result: value }
     } catch (error) {
       if (isGone(error)) {
         const count = (misses.get(large.upload) ?? 0) + (reply.stale === true ? 0 : 1)
         misses.set(large.upload, count)
         pauseMs = FIRST_PAUSE_MS * 2 ** count
-        if (count < MOST_MISSES) throw error
+        if (count < MAX_MISSES) throw error
       } else if (!(error instanceof InvalidValue)) throw error
       return isPage
-        ? withoutPayload(holder, error as CallError)
+        ? withoutPayload(entry, error as CallError)
         : withoutResult(request.service, others, error as CallError)
     }
   }
   for (;;) {
     try {
       if (inner === null) return await complete(reply)
-      if (isPage) shorten(reply, name, request.data.after != null)
+      if (isPage) truncatePage(reply, name, request.data.after != null)
       const items: Data[] = []
       for (const item of reply[name] as Data[]) items.push(await complete(item))
       return { ...reply, [name]: items }
@@ -98,7 +110,7 @@ export async function completeRead(reading: Reading, request: Envelope, first: D
   }
 }
 
-/** One unreadable result must not fail the other jobs of a poll. */
+/** Reports a job whose result is unreadable as failed, so that the other jobs in the same reply are not affected. */
 function withoutResult(service: string, { n, end }: Data, { description: error }: CallError): Data {
   if (service === 'queue.job') throw new InvalidValue(error)
   return service === 'step:wait'
@@ -106,8 +118,8 @@ function withoutResult(service: string, { n, end }: Data, { description: error }
     : { n, state: 'missing', code: 'bad_request', error }
 }
 
-/** Ends a page before its large values have more bytes together than one may have. */
-function shorten(page: Data, field: string, isForward: boolean): void {
+/** Truncates a page so that its large values together do not exceed the limit for one value. The first item stays. */
+function truncatePage(page: Data, field: string, isForward: boolean): void {
   const items = page[field] as Data[]
   let bytes = 0
   const count = (isForward ? items : items.toReversed()).findIndex((item, index) => {

@@ -1,27 +1,37 @@
-/** Sends and fetches the pieces of one value. */
+/**
+ * Sends and fetches one large value, which is a payload or result that is too big for a single request. `sendPieces`
+ * opens an *upload* and sends the value in pieces of up to 192 KiB. `fetchPieces` reads the pieces that a reference
+ * lists, and joins them. Both keep two requests in flight.
+ */
 import type { Data } from '../../protocol/envelope.ts'
 import type { Large } from '../../protocol/large.ts'
 import { CallError } from '../error.ts'
 import { LargeValue } from './value.ts'
 
-/** Makes a request without copying its data, in a body of its own, and repeats it as any call. */
+/** Sends a request outside any batch and without copying its data, and retries it like any call. */
 export type Ask = (service: string, data: Data) => Promise<Data>
 
-/** With more bytes in flight, four transfers would time out on a link of 1 Mbit/s. The simulator uses small pieces. */
+/**
+ * With more bytes in flight, four transfers would time out on a link of 1 Mbit/s. The simulator lowers `pieceBytes`.
+ */
 export const TRANSFER = { pieceBytes: 192 * 1024, inFlight: 2 }
-/** A piece of a text ends between words if it can within so many bytes, so that `grep` finds every word. */
-const LOOK_BACK = 256
+/**
+ * A piece of text ends between words if it can within this many bytes, so that `grep` finds every word in the files.
+ */
+const LOOK_BACK_BYTES = 256
 const SEPARATORS = Buffer.from(' \n\t,')
+const startsUtf8Character = (byte: number): boolean => (byte & 0xc0) !== 0x80
 
-function cut({ as, bytes }: LargeValue): Buffer[] {
+/** Splits a value into pieces. Text and JSON are split between words, or else between characters. */
+function splitIntoPieces({ as, bytes }: LargeValue): Buffer[] {
   const pieces: Buffer[] = []
   for (let start = 0; start < bytes.length; ) {
     let end = start + TRANSFER.pieceBytes
     if (as !== 'bytes' && end < bytes.length) {
-      const from = Math.max(start + 1, end - LOOK_BACK)
-      const near = bytes.subarray(from, end + 1)
-      const between = near.findLastIndex((byte) => SEPARATORS.includes(byte))
-      end = from + Math.max(0, between >= 0 ? between : near.findLastIndex((byte) => (byte & 0xc0) !== 0x80))
+      const from = Math.max(start + 1, end - LOOK_BACK_BYTES)
+      const tail = bytes.subarray(from, end + 1)
+      const separatorAt = tail.findLastIndex((byte) => SEPARATORS.includes(byte))
+      end = from + Math.max(0, separatorAt >= 0 ? separatorAt : tail.findLastIndex(startsUtf8Character))
     }
     pieces.push(bytes.subarray(start, end))
     start = end
@@ -29,7 +39,7 @@ function cut({ as, bytes }: LargeValue): Buffer[] {
   return pieces
 }
 
-/** After a failure, no further work begins. */
+/** Runs `work` for each index, a few at a time. After a failure, no further work begins. */
 async function forEachIndex(count: number, work: (index: number) => Promise<unknown>): Promise<void> {
   let next = 0
   const run = async (): Promise<void> => {
@@ -42,7 +52,10 @@ async function forEachIndex(count: number, work: (index: number) => Promise<unkn
   }
 }
 
-/** @param owner the further fields of `upload:begin` */
+/**
+ * @param upload the id of the upload
+ * @param owner the fields of `upload:begin` that say whom the value belongs to
+ */
 export async function sendPieces(ask: Ask, upload: string, value: LargeValue, owner: Data): Promise<void> {
   const opening = { upload, as: value.as, bytes: value.bytes.length, ...owner }
   await ask('upload:begin', opening).catch((error) => {
@@ -50,11 +63,11 @@ export async function sendPieces(ask: Ask, upload: string, value: LargeValue, ow
     if (!(error instanceof CallError && error.description.includes('unknown field "follow_up"'))) throw error
     return ask('upload:begin', { ...opening, follow_up: undefined })
   })
-  const pieces = cut(value)
+  const pieces = splitIntoPieces(value)
   await forEachIndex(pieces.length, (index) => ask('upload:piece', { upload, index, data: pieces[index] }))
 }
 
-/** Whose value it is, as `upload:read` needs to know. */
+/** The message or job that a value belongs to, which `upload:read` must be told. */
 export type Source = { n: number; channel: string } | { n: number; queue: string; result?: true }
 
 export const isGone = (error: unknown): boolean => error instanceof CallError && error.code === 'not_found'

@@ -1,4 +1,9 @@
-/** Converts between a payload and the bytes that its pieces have together. */
+/**
+ * Decides whether a payload or result is *large*, and converts it to and from the bytes that are uploaded. A value
+ * whose JSON fits into 256 KiB travels inside its request, as MessagePack (`Encoded`). A bigger one becomes a
+ * `LargeValue`, which is sent in pieces, in one of three forms: raw `bytes`, UTF-8 `text`, or `json`. Measuring the
+ * JSON is expensive, so cheaper bounds are tried first.
+ */
 import { isUtf8 } from 'node:buffer'
 import { capture } from '../../protocol/capture.ts'
 import { describeTooLarge, type LargeForm } from '../../protocol/large.ts'
@@ -14,12 +19,12 @@ import { BadPayload, BIN, type PayloadBytes } from '../../protocol/payload/paylo
 import { isValidJson } from '../../protocol/payload/valid-json.ts'
 import { CallError } from '../error.ts'
 
-/** Stands at the place of a payload or result in a request for `callWithUploads`. */
+/** Takes the place of a payload or result in a request, until `callWithUploads` has uploaded it. */
 export class LargeValue {
   readonly as: LargeForm
   readonly bytes: Buffer
 
-  /** @param bytes they must not change */
+  /** @param bytes they are not copied, so the caller must not change them */
   constructor(as: LargeForm, bytes: Buffer) {
     this.as = as
     this.bytes = bytes
@@ -38,14 +43,14 @@ export class LargeValue {
   }
 }
 
-/** The bytes of a large value are not what its sender has announced. No server checks that. */
+/** A fetched value is not the text or JSON that its sender has announced. The servers do not check that. */
 export class InvalidValue extends CallError {
   constructor(description: string) {
     super('bad_request', description, false)
   }
 }
 
-/** What is known of a payload's size without reading it. */
+/** A lower bound for a value's size that needs no encoding: the length of a text or of bytes, and otherwise 0. */
 export const leastBytesOf = (value: unknown): number =>
   typeof value === 'string'
     ? value.length
@@ -59,13 +64,13 @@ function checkBytes(bytes: number, field: string, suffix = ''): void {
 
 /** @throws {CallError} for a text or bytes above the limit, without copying them */
 export function checkSize(value: unknown, field: string): void {
-  const least = leastBytesOf(value)
-  if (least > LIMITS.payloadBytes) checkBytes(typeof value === 'string' ? Buffer.byteLength(value) : least, field)
+  const minBytes = leastBytesOf(value)
+  if (minBytes > LIMITS.payloadBytes) checkBytes(typeof value === 'string' ? Buffer.byteLength(value) : minBytes, field)
 }
 
 /**
- * Takes over a program's payload or result.
- * @returns undefined if it means that, so that its field is left out
+ * Copies and encodes a payload or result that a program has given.
+ * @returns undefined if the value is undefined, so that its field is left out
  * @throws {CallError} if it is too large, or the errors of `capture`
  */
 export function captureValue(value: unknown, field: string): LargeValue | Encoded | undefined {
@@ -74,18 +79,24 @@ export function captureValue(value: unknown, field: string): LargeValue | Encode
   return copy === undefined ? undefined : prepareValue(copy, field)
 }
 
-/** Shorter MessagePack is too long as JSON only with many escapes or numbers. The servers then say so. */
-const DOUBTFUL_BYTES = 0.75 * LIMITS.payloadBytes
+/**
+ * MessagePack up to this length is assumed to fit as JSON. If many escapes or numbers defeat that, the servers say so.
+ */
+const MEASURE_ABOVE_BYTES = 0.75 * LIMITS.payloadBytes
 /** The most bytes of MessagePack for one byte of JSON. */
-const MOST_GROWTH = 3
+const MAX_MSGPACK_GROWTH = 3
 
 /**
  * @param value the library's own copy of a payload
- * @param doubtful the length as MessagePack above which its JSON is measured
- * @returns its MessagePack if it fits into a line
+ * @param measureAboveBytes if its MessagePack is longer than this, its JSON is measured
+ * @returns its MessagePack if it is small enough to travel in its request
  * @throws {CallError} if it cannot be stored at all
  */
-export function prepareValue(value: unknown, field: string, doubtful = DOUBTFUL_BYTES): LargeValue | Encoded {
+export function prepareValue(
+  value: unknown,
+  field: string,
+  measureAboveBytes = MEASURE_ABOVE_BYTES,
+): LargeValue | Encoded {
   if (value instanceof LargeValue) return value
   if (leastBytesOf(value) > LIMITS.payloadBytes) {
     checkSize(value, field)
@@ -93,15 +104,18 @@ export function prepareValue(value: unknown, field: string, doubtful = DOUBTFUL_
     if (typeof value === 'string' && value.isWellFormed()) return new LargeValue('text', Buffer.from(value))
   }
   const packed = encodeExactly(value)
-  return (packed.length > doubtful && toLarge(packed, field)) || new Encoded(packed)
+  return (packed.length > measureAboveBytes && toLarge(packed, field)) || new Encoded(packed)
 }
 
-/** @returns null if the payload fits into a line */
+/**
+ * Converts a value from MessagePack.
+ * @returns null if it is not large
+ */
 export function toLarge(packed: Buffer, field: string): LargeValue | null {
   const as = isTextType(packed[0]!) ? 'text' : isBytesType(packed[0]!) ? 'bytes' : 'json'
   let bytes = as === 'json' ? packed : packed.subarray(contentAt(packed, 0))
   if (as === 'json' || bytes.length <= LIMITS.payloadBytes) {
-    checkBytes(Math.floor(packed.length / MOST_GROWTH), field, ' or more')
+    checkBytes(Math.floor(packed.length / MAX_MSGPACK_GROWTH), field, ' or more')
     const json = toPayloadBytes(packed, 0, packed.length) as PayloadBytes | BadPayload
     if (json instanceof BadPayload)
       throw new CallError(json.refusal.code, `${field} ${json.refusal.description}`, false)
@@ -112,10 +126,13 @@ export function toLarge(packed: Buffer, field: string): LargeValue | null {
   return new LargeValue(as, bytes)
 }
 
-/** Matches what `JSON.parse` would change: tagged values and long integers. A plain client may send any JSON. */
+/** Matches what `JSON.parse` would get wrong: tagged values and long integers. Other clients may format JSON freely. */
 const INEXACT = /\{\s*"[$\\]|(?<![\d.])\d{16}/
 
-/** @throws {InvalidValue} */
+/**
+ * Decodes a fetched value, in the form that `readPayload` chooses.
+ * @throws {InvalidValue}
+ */
 export function fromLarge({ as, bytes }: LargeValue, readPayload: ReadPayload): unknown {
   try {
     if (as !== 'bytes' && !isUtf8(bytes)) throw new Error('it is not UTF-8')
@@ -131,7 +148,7 @@ export function fromLarge({ as, bytes }: LargeValue, readPayload: ReadPayload): 
     const value = readPayload(packed, 0, packed.length)
     return value === KEEP ? decodePayload(packed) : value
   } catch (error) {
-    // The parser's message quotes the value, which must not outlive its erasure in a log.
+    // The parser's message is not used, because it quotes the value, which a log would keep after an erasure.
     const why = error instanceof SyntaxError ? 'it has a syntax error' : (error as Error).message
     throw new InvalidValue(`a large value is not valid ${as}: ${why}`)
   }

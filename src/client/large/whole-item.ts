@@ -1,4 +1,8 @@
-/** For Compasso's own readers that keep `large` in their pages, so that they hold one payload at a time. */
+/**
+ * Fetches the large payload of one message. Compasso's commands and gateways read pages of history in which such
+ * payloads stay references (the field `large`), and call this for one message at a time. So they have only one large
+ * payload in memory, instead of those of a whole page.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Data } from '../../protocol/envelope.ts'
 import type { Requests, WaitOptions } from '../calls/requests.ts'
@@ -8,14 +12,15 @@ import { hasLarge } from './replies.ts'
 const PAUSE_MS = 250
 
 /**
- * Reads a channel's message again, with its whole payload.
- * @returns null if it has been erased meanwhile
+ * Reads a channel's message again, with its whole payload. If the server that answers is behind, the read is repeated.
+ * @returns null if the message has been erased meanwhile
  * @throws {CallError} `expired` if it has expired
  */
 export async function wholeItem(call: Requests['call'], item: Data, options?: WaitOptions): Promise<Data | null> {
   if (!hasLarge(item)) return item
   const { large: _, ...others } = item as Data
-  const [n, channel] = [Number(item.n), item.channel]
+  const n = Number(item.n)
+  const { channel } = item
   try {
     for (; ; await sleep(PAUSE_MS)) {
       const page = await call('history', { channel, after: n - 1, limit: 1 }, { ...options, keepsLarge: false })

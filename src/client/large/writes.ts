@@ -1,4 +1,8 @@
-/** Sends a call of the library whose payloads or results include large values. */
+/**
+ * Sends a call of the client that has large values: payloads or results that must be uploaded in pieces before the
+ * request itself. `withLargeValues` finds those values, and `write` uploads them and sends the request. If the cluster
+ * is too old for uploads, the caller gets `too_large`, with the reason.
+ */
 import { onAbort } from '../../platform/base/waiting.ts'
 import type { Data, Envelope } from '../../protocol/envelope.ts'
 import { LEVELS } from '../../protocol/levels.ts'
@@ -11,20 +15,28 @@ import type { Ask } from './transfer.ts'
 import type { Transfer } from './transfers.ts'
 import { LargeValue, prepareValue } from './value.ts'
 
-/** All uploads of a request stay open until its commit, and a cluster has room for only `LIMITS.large.uploads`. */
-const MOST_VALUES = 100
-/** One server may be behind, or a new cluster may still raise its level. So many refusals take about 1.5 s. */
-const LEVEL_REFUSALS = 5
+/**
+ * All uploads of a request stay open until it is stored, and a cluster allows only `LIMITS.large.uploads` open ones.
+ */
+const MAX_LARGE_VALUES = 100
+/**
+ * How many refusals show that the cluster is too old, which takes about 1.5 s. Fewer may come from one server that is
+ * behind, or from a new cluster that is still raising its feature level.
+ */
+const MAX_LEVEL_REFUSALS = 5
 const NEEDS_LEVEL = `needs level ${LEVELS.largeValues} of the rules`
 
-/** @returns the data with a `LargeValue` for each payload that needs one, or null if none does @throws {CallError} */
+/**
+ * @returns the data with a `LargeValue` for each large payload or result, or null if it has none
+ * @throws {CallError}
+ */
 export function withLargeValues({ service, data }: Envelope): Data | null {
   let count = 0
-  const replaced = mapHolders(data, placesOf(IN_REQUESTS, service), (holder, field, path) => {
-    const value = prepareValue(holder[field], path + field, 0)
-    if (!(value instanceof LargeValue)) return holder
-    if (++count <= MOST_VALUES) return { ...holder, [field]: value }
-    throw new CallError('too_large', `a request may have at most ${MOST_VALUES} large values`, false)
+  const replaced = mapHolders(data, placesOf(IN_REQUESTS, service), (container, field, path) => {
+    const value = prepareValue(container[field], path + field, 0)
+    if (!(value instanceof LargeValue)) return container
+    if (++count <= MAX_LARGE_VALUES) return { ...container, [field]: value }
+    throw new CallError('too_large', `a request may have at most ${MAX_LARGE_VALUES} large values`, false)
   })
   return count > 0 ? replaced : null
 }
@@ -32,8 +44,8 @@ export function withLargeValues({ service, data }: Envelope): Data | null {
 export async function write(transfer: Transfer, { service, data, id }: Envelope, options: WaitOptions): Promise<Data> {
   const ask: Ask = (name, fields) =>
     name === 'upload:begin'
-      ? begin(transfer, fields, options)
-      : (name === 'upload:end' ? transfer.tidy : transfer.ask)(name, fields)
+      ? beginUpload(transfer, fields, options)
+      : (name === 'upload:end' ? transfer.cleanUp : transfer.ask)(name, fields)
   const commit = (fields: Data, id: string): Promise<Data> => transfer.ask(service, fields, { id })
   try {
     const lane = service === 'queue.finish' ? 'outcomes' : 'messages'
@@ -46,13 +58,16 @@ export async function write(transfer: Transfer, { service, data, id }: Envelope,
   }
 }
 
-/** Below the level, it fails as on an older server. The servers' own refusal would be retried until the upgrade. */
-function begin(transfer: Transfer, fields: Data, options: WaitOptions): Promise<Data> {
+/**
+ * Opens an upload. If the cluster's feature level is too low, this fails with `unknown_service`, as on an older server.
+ * The servers' own refusal is retriable, so the call would otherwise wait for the upgrade.
+ */
+function beginUpload(transfer: Transfer, fields: Data, options: WaitOptions): Promise<Data> {
   const ended = new AbortController()
   const forget = onAbort(transfer.signal, () => ended.abort(transfer.signal.reason))
   let refusals = 0
   const onRetry = (refusal: CallError): void => {
-    if (!refusal.description.includes(NEEDS_LEVEL) || ++refusals < LEVEL_REFUSALS) options.onRetry?.(refusal)
+    if (!refusal.description.includes(NEEDS_LEVEL) || ++refusals < MAX_LEVEL_REFUSALS) options.onRetry?.(refusal)
     else ended.abort(new CallError('unknown_service', refusal.description, false))
   }
   return transfer.ask('upload:begin', fields, { signal: ended.signal, onRetry }).finally(forget)

@@ -7,7 +7,7 @@ import { capture } from '../../protocol/capture.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { Encoded, encodeExactly } from '../../protocol/msgpack/codec.ts'
-import { PIECE_MIN } from '../calls/batches.ts'
+import { MIN_BATCH_CALLS } from '../calls/batches.ts'
 import type { Requests } from '../calls/requests.ts'
 import { captureValue } from '../large/value.ts'
 import { jobFieldsOf } from './options.ts'
@@ -73,7 +73,7 @@ export function partsOf<Job extends Packed>(
 /** Adds all jobs of a part, or none. */
 export async function addPart(call: Requests['call'], channel: string, part: readonly Packed[]): Promise<Added[]> {
   const jobs = part.map(({ fields }) => fields)
-  const reply = await call('enqueue', { channel, jobs }, { isCopy: true, alone: jobs.length >= PIECE_MIN })
+  const reply = await call('enqueue', { channel, jobs }, { isCopy: true, alone: jobs.length >= MIN_BATCH_CALLS })
   const existingIndexes = new Set(reply.existed as number[])
   return (reply.ns as number[]).map((n, index) => ({ n, existed: existingIndexes.has(index) }))
 }

@@ -13,7 +13,7 @@ import { CallError } from '../error.ts'
 const ids = perProcess(() => ({ next: createUlids() }))
 export const nextId = (now: number): string => ids.next(now)
 /** The pause before a request that could not be served is made again. */
-export const BUSY_MS = 100
+export const RETRY_PAUSE_MS = 100
 
 export const isRetriable = (error: unknown): boolean => error instanceof CallError && error.retriable
 
@@ -33,7 +33,7 @@ export async function callUntilAnswered(
       return await call(service, data, { id, deadlineMs: Number.POSITIVE_INFINITY, ...options })
     } catch (error) {
       if (options.signal.aborted || !isRetriable(error)) throw error
-      await pause(BUSY_MS, options.signal)
+      await pause(RETRY_PAUSE_MS, options.signal)
     }
   }
 }

@@ -9,7 +9,7 @@
 import { sharedByCopies } from '../../platform/base/copies.ts'
 import { perProcess } from '../../platform/base/per-process.ts'
 import type { Lease } from './lease/lease.ts'
-import type { Taken } from './lease/types.ts'
+import type { TakeReply } from './lease/types.ts'
 
 /** A suspect waits at most this long for other jobs, and they for it, so that a hanging handler cannot stop a queue. */
 const ISOLATION_TIMEOUT_MS = 60_000
@@ -56,7 +56,7 @@ export class Suspects {
    * @param lease null if the reply has no jobs
    * @returns whether the lease may run; if not, the worker must release its jobs
    */
-  admit({ alone }: Taken, lease: Lease | null): boolean {
+  admit({ alone }: TakeReply, lease: Lease | null): boolean {
     this.areKnown = alone !== undefined
     if (this.isRunning) return false
     if (alone === true && (lease === null || this.isBusy)) {

@@ -22,7 +22,7 @@ type OpenLease = { catchUp(isBlocked: boolean): (() => void) | null }
 /**
  * The state of all workers in the process. Other copies of the library share this object, so its field names must stay.
  */
-export const handlers = sharedByCopies('handlers', () =>
+export const processState = sharedByCopies('handlers', () =>
   perProcess(() => ({
     openLeases: new Set<OpenLease>(),
     tickBeganAt: null as number | null,
@@ -32,7 +32,7 @@ export const handlers = sharedByCopies('handlers', () =>
 )
 
 const endTick = (): void => {
-  handlers.tickBeganAt = null
+  processState.tickBeganAt = null
 }
 
 /**
@@ -42,14 +42,14 @@ const endTick = (): void => {
  */
 export function betweenHandlers(onlyIfBlocked = false): boolean {
   const now = performance.now()
-  if (handlers.tickBeganAt === null) {
-    handlers.tickBeganAt = now
+  if (processState.tickBeganAt === null) {
+    processState.tickBeganAt = now
     setImmediate(endTick)
   }
-  const isBlocked = now - handlers.tickBeganAt > MAX_TICK_MS
-  if (now - handlers.caughtUpAt > MAX_TICK_MS && (isBlocked || !onlyIfBlocked)) {
-    handlers.caughtUpAt = now
-    for (const flush of new Set([...handlers.openLeases].map((lease) => lease.catchUp(isBlocked)))) flush?.()
+  const isBlocked = now - processState.tickBeganAt > MAX_TICK_MS
+  if (now - processState.caughtUpAt > MAX_TICK_MS && (isBlocked || !onlyIfBlocked)) {
+    processState.caughtUpAt = now
+    for (const flush of new Set([...processState.openLeases].map((lease) => lease.catchUp(isBlocked)))) flush?.()
   }
   return !isBlocked
 }
@@ -59,16 +59,16 @@ const UNHOOK_CHECK_MS = 1000
 
 /** Installs the promise hook. Call this before handlers run concurrently. It stays until the process has no leases. */
 export function watchPromises(): void {
-  if (handlers.isHooked) return
-  handlers.isHooked = true
+  if (processState.isHooked) return
+  processState.isHooked = true
   try {
     // Other runtimes than Node may accept the hook, and return nothing.
     const unhook = v8.promiseHooks.onBefore(() => void betweenHandlers(true))
     const timer = setInterval(() => {
-      if (handlers.openLeases.size > 0) return
+      if (processState.openLeases.size > 0) return
       clearInterval(timer)
       unhook?.()
-      handlers.isHooked = false
+      processState.isHooked = false
     }, UNHOOK_CHECK_MS).unref()
   } catch {
     // Other runtimes than Node lack these hooks.

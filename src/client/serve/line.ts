@@ -1,4 +1,9 @@
-/** A worker's own connection to one broker. The broker gives its calls to other workers when it closes. */
+/**
+ * An RPC worker's connection to one broker. The worker gets its calls by sending `serve` requests, each of which the
+ * broker answers with the next call. Each request has a number in its first frame, by which its reply is found. The
+ * connection is restored after each break, and each connected period is a `Session`. When one ends, the broker gives
+ * its unanswered calls to other workers.
+ */
 
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { dial } from '../../platform/net/zmtp/zmtp.ts'
@@ -17,9 +22,9 @@ export type Session = {
   /** Aborted at its end. */
   signal: AbortSignal
   /**
-   * Sends `serve`, once.
-   * @returns null if the session has ended
-   * @throws {CallError} at once if the data cannot be sent
+   * Sends one `serve` request, without retries.
+   * @returns null if the session ends before the reply
+   * @throws {CallError} synchronously if the data cannot be sent
    */
   ask(data: Data): Promise<Reply | null>
 }
@@ -29,9 +34,9 @@ export type LineOptions = {
   clock: Clock
   onSession(session: Session): void
   onRefused(why: string): void
-  /** Called when no caller waits for a call any more. */
+  /** Called with a call's token when no caller waits for that call any more. */
   onAbandoned(call: string): void
-  /** Called once whenever there has been no connection for a while, and with false when there is one again. */
+  /** Called with true when there has been no connection for two seconds, and with false when there is one again. */
   onAway(isAway: boolean): void
 }
 
@@ -42,11 +47,11 @@ const UNREADABLE: Data = { status: 'erro', description: 'the reply is not an env
 
 export function openLine(url: string, options: LineOptions): { close(): void } {
   const { credentials, clock, onSession, onRefused, onAway } = options
-  const waiting = new Map<number, (reply: Reply | null) => void>()
+  const replyResolvers = new Map<number, (reply: Reply | null) => void>()
   let ending = new AbortController()
   let lastNumber = 0
   let isAway = false
-  const absence = setTimeout(() => {
+  const awayTimer = setTimeout(() => {
     isAway = !connection.isOpen
     if (isAway) onAway(true)
   }, AWAY_MS)
@@ -58,12 +63,12 @@ export function openLine(url: string, options: LineOptions): { close(): void } {
     lastNumber = (lastNumber + 1) >>> 0
     number.writeUInt32BE(lastNumber)
     connection.send([number, EMPTY, body])
-    return new Promise((resolve) => waiting.set(lastNumber, resolve))
+    return new Promise((resolve) => replyResolvers.set(lastNumber, resolve))
   }
   const endSession = (): void => {
     ending.abort(new CallError('unavailable', 'the connection to the broker has ended', true))
-    for (const resolve of waiting.values()) resolve(null)
-    waiting.clear()
+    for (const resolve of replyResolvers.values()) resolve(null)
+    replyResolvers.clear()
   }
   const connection = dial(url, {
     port: 'clients',
@@ -77,7 +82,7 @@ export function openLine(url: string, options: LineOptions): { close(): void } {
       onSession({ signal, ask: (data) => ask(signal, data) })
     },
     onLost() {
-      absence.refresh()
+      awayTimer.refresh()
       endSession()
     },
     onRefused,
@@ -86,22 +91,26 @@ export function openLine(url: string, options: LineOptions): { close(): void } {
       const number = frame!.readUInt32BE(0)
       const data = dataOf(body)
       clock.merge(data.clock)
-      // A worker that was paused reads the call and this notice together, and must begin the call first.
+      // This is deferred, because a worker that was paused may read a call and this notice together, and must begin the
+      // call first.
       if (typeof data.abandoned === 'string') return void setImmediate(options.onAbandoned, data.abandoned)
-      waiting.get(number)?.({ data, body })
-      waiting.delete(number)
+      replyResolvers.get(number)?.({ data, body })
+      replyResolvers.delete(number)
     },
   })
   return {
     close() {
       endSession()
       connection.close()
-      clearTimeout(absence)
+      clearTimeout(awayTimer)
     },
   }
 }
 
-/** A frame that is too large would end the connection, and one that is malformed would leave a caller waiting. */
+/**
+ * Encodes and checks a request. One that is too large would end the connection, and a malformed one would leave the
+ * caller waiting.
+ */
 function encodeServe(data: Data): Buffer {
   let body: Buffer
   try {
@@ -109,9 +118,9 @@ function encodeServe(data: Data): Buffer {
   } catch (error) {
     throw new CallError('bad_request', error instanceof Error ? error.message : String(error), false)
   }
-  const wrong = scan(body)
-  if (wrong === null) return body
-  throw new CallError(body.length > LIMITS.frameBytes ? 'too_large' : 'bad_request', wrong, false)
+  const problem = scan(body)
+  if (problem === null) return body
+  throw new CallError(body.length > LIMITS.frameBytes ? 'too_large' : 'bad_request', problem, false)
 }
 
 function dataOf(body: Buffer): Data {

@@ -1,6 +1,9 @@
 /**
- * `client.serve`: an RPC worker. It asks every broker for as many calls as it can run. With several brokers it may
- * so get more than that, and these wait here for their turn.
+ * Implements `client.serve`, which makes the program an *RPC worker*: it offers a service by name, and the brokers pass
+ * it the calls to that service. The worker connects to every broker, registers its name, and then runs `concurrency`
+ * loops for each connection. Each loop sends a `serve` request, which delivers the outcome of its previous call and
+ * waits for the next one. With several brokers, the worker may thus get more calls than it may run, and those wait here
+ * for a free slot.
  */
 import { onAbort, pause } from '../../platform/base/waiting.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
@@ -34,12 +37,13 @@ export type ServeContext = {
   running: RunningHandlers
 }
 
+/** How long a `serve` request waits in the broker for a call. */
 const WAIT_MS = 20_000
-/** How long a stop waits for brokers, and for handlers whose callers have gone. */
-const UNWANTED_SECONDS = 10
+/** A stop without a time limit gives up when no caller has waited for any of the worker's calls for this long. */
+const STOP_IDLE_SECONDS = 10
 /** The pause after a refusal. */
 const PAUSE_MS = 500
-/** It is retriable, so a caller that comes back gets another run. */
+/** It is retriable, so a caller that repeats the call has it run again. */
 const ABANDONED = new CallError('unavailable', 'no caller waits for the reply any more', true)
 
 /** @throws {TypeError} if an argument is invalid */
@@ -52,28 +56,32 @@ export function startServing(
   checkArguments(name, options, handler)
   const { summary, concurrency = 1 } = options
   const schema = capturePlain(options.schema, 'schema')
-  // A refusal comes again twice a second.
+  // Warnings are throttled, because a refused request is repeated twice a second.
   const warnThrottled = createThrottledWarn({ warn: (fields, text) => warn(text, fields) })
   const withSlot = createSemaphore(concurrency)
   const stopping = new AbortController()
   /** The sessions whose broker has accepted the worker. */
   const accepted = new Set<Session>()
-  const running = new Set<Promise<void>>()
-  /** The calls without an outcome, by their tokens. */
-  const held = new Map<unknown, { session: Session; isWanted(): boolean; abort(reason: unknown): void }>()
+  /** One promise for each session, which resolves when its loops have ended. */
+  const sessionLoops = new Set<Promise<void>>()
+  /** The calls that have no outcome yet, by the tokens that the broker has given them. */
+  const openCalls = new Map<unknown, { session: Session; isWanted(): boolean; abort(reason: unknown): void }>()
   /** The calls whose handlers have begun, and not ended. */
   const begun = new Set<RunningHandler>()
   let isInterrupted = false
-  const unlist = handlers.addWorker(() => [...begun])
-  const refusing = new Set<string>()
+  const unregisterHandlers = handlers.addWorker(() => [...begun])
+  const refusingBrokers = new Set<string>()
   let isReady = false
   let settle: { resolve(): void; reject(error: unknown): void }
   const ready = new Promise<void>((resolve, reject) => {
     settle = { resolve, reject }
   })
 
-  /** A worker that has once been accepted goes on trying, because the operator may be changing something. */
-  const refused = (error: CallError, broker: string, isFinal: boolean): void => {
+  /**
+   * A final refusal ends a worker that was never accepted. Any other keeps trying, as the operator may be changing
+   * something.
+   */
+  const handleRefusal = (error: CallError, broker: string, isFinal: boolean): void => {
     if (isReady || !isFinal)
       return warnThrottled(`a broker refused the worker of ${name}`, { broker, why: error.message })
     settle.reject(error)
@@ -86,15 +94,18 @@ export function startServing(
       const reply = await session.ask({ name, watch: true, ...data })
       const error = reply === null ? null : errorIn(reply.data)
       if (error === null) return reply
-      refused(error, broker, !error.retriable)
+      handleRefusal(error, broker, !error.retriable)
       await pause(PAUSE_MS, stopping.signal)
       if (stopping.signal.aborted) return null
     }
   }
 
-  /** @returns the fields of the next `serve` that answer the call */
-  const run = async ({ data, body }: Reply, session: Session): Promise<Data> => {
-    // Node makes the signal only when it is asked for, which most handlers never do.
+  /**
+   * Runs the handler for one call.
+   * @returns the fields of the next `serve` request, which answer that call
+   */
+  const runCall = async ({ data, body }: Reply, session: Session): Promise<Data> => {
+    // The getter below lets Node create the signal only if the handler asks for it, which most never do.
     const ending = new AbortController()
     let isAborted = false
     const abort = (reason: unknown): void => {
@@ -111,9 +122,9 @@ export function startServing(
       },
     }
     const entry = { session, isWanted: () => !isAborted, abort }
-    held.set(data.call, entry)
+    openCalls.set(data.call, entry)
     const handlerRun = new HandlerRun()
-    const own: RunningHandler = {
+    const runningHandler: RunningHandler = {
       handlerRun,
       interrupt() {
         isInterrupted = true
@@ -125,7 +136,7 @@ export function startServing(
         if (session.signal.aborted) abort(session.signal.reason)
         if (isAborted) throw ending.signal.reason
         if (isInterrupted) throw CLOSING
-        begun.add(own)
+        begun.add(runningHandler)
         return replyOf(handlerRun.start(() => handler(requestOf(body, data), call)))
       })
       if (handlerRun.isCutShort) throw CLOSING
@@ -136,16 +147,16 @@ export function startServing(
       return { call: data.call, error: errorOf(isAborted ? ending.signal.reason : error) }
     } finally {
       handlerRun.end()
-      begun.delete(own)
+      begun.delete(runningHandler)
       // After a lost connection, the same call may have come again.
-      if (held.get(data.call) === entry) held.delete(data.call)
+      if (openCalls.get(data.call) === entry) openCalls.delete(data.call)
     }
   }
 
-  /** Runs one call after another. */
+  /** One loop of a session. It runs one call after another, until the session ends or the worker stops. */
   const takeCalls = async (session: Session, broker: string, first: Reply | null): Promise<void> => {
     for (let reply = first; ; ) {
-      const outcome = reply?.data.call === undefined ? null : await run(reply, session)
+      const outcome = reply?.data.call === undefined ? null : await runCall(reply, session)
       const isLast = stopping.signal.aborted
       if (isLast && outcome === null) return
       const next = isLast ? { last: true } : { wait_ms: WAIT_MS }
@@ -163,14 +174,15 @@ export function startServing(
     }
   }
 
-  const work = async (session: Session, broker: string): Promise<void> => {
-    refusing.delete(broker)
+  /** Registers the worker with a broker that has just connected, and runs the loops of that session. */
+  const runSession = async (session: Session, broker: string): Promise<void> => {
+    refusingBrokers.delete(broker)
     onAbort(session.signal, () => {
-      for (const call of held.values()) if (call.session === session) call.abort(session.signal.reason)
+      for (const call of openCalls.values()) if (call.session === session) call.abort(session.signal.reason)
     })
-    // Alone, so that the servers record the name once.
+    // The first request is sent alone, so that the servers record the name only once.
     const first = await callUntilAnswered(session, broker, { summary, schema }).catch((error: CallError) => {
-      refused(error, broker, true)
+      handleRefusal(error, broker, true)
       return null
     })
     if (first === null) return
@@ -181,46 +193,47 @@ export function startServing(
     accepted.delete(session)
   }
 
-  const lines = brokers.map((broker) =>
+  const connections = brokers.map((broker) =>
     openLine(broker, {
       credentials,
       clock,
       onSession(session) {
         if (stopping.signal.aborted) return
-        const working: Promise<void> = work(session, broker).finally(() => running.delete(working))
-        running.add(working)
+        const working: Promise<void> = runSession(session, broker).finally(() => sessionLoops.delete(working))
+        sessionLoops.add(working)
       },
       onAbandoned(call) {
-        if (held.has(call)) warn(`a call of ${name} takes so long that its caller has given up`)
-        held.get(call)?.abort(ABANDONED)
+        if (openCalls.has(call)) warn(`a call of ${name} takes so long that its caller has given up`)
+        openCalls.get(call)?.abort(ABANDONED)
       },
       onAway: (isAway) =>
         warn(`the worker of ${name} ${isAway ? 'has no connection, and keeps trying' : 'is connected'}`, { broker }),
-      onRefused: (why) => refused(keyRefused(broker, why), broker, refusing.add(broker).size === brokers.length),
+      onRefused: (why) =>
+        handleRefusal(keyRefused(broker, why), broker, refusingBrokers.add(broker).size === brokers.length),
     }),
   )
-  // While all brokers are away, nothing else would keep the process alive.
-  const alive = setInterval(() => {}, LONGEST_TIMER_MS)
+  // While no broker is connected, nothing else would keep the process alive.
+  const keepAlive = setInterval(() => {}, LONGEST_TIMER_MS)
 
   async function stop(graceMs?: number): Promise<void> {
     if (!stopping.signal.aborted) for (const session of accepted) void session.ask({ name, last: true })
     stopping.abort()
     let timer: NodeJS.Timeout | undefined
-    let watch: NodeJS.Timeout | undefined
-    let seconds = 0
-    const over = new Promise<void>((resolve) => {
-      watch = setInterval(() => {
-        seconds = [...held.values()].some(({ isWanted }) => isWanted()) ? 0 : seconds + 1
-        if (seconds >= UNWANTED_SECONDS && graceMs === undefined) resolve()
+    let idleCheck: NodeJS.Timeout | undefined
+    let idleSeconds = 0
+    const timeIsUp = new Promise<void>((resolve) => {
+      idleCheck = setInterval(() => {
+        idleSeconds = [...openCalls.values()].some(({ isWanted }) => isWanted()) ? 0 : idleSeconds + 1
+        if (idleSeconds >= STOP_IDLE_SECONDS && graceMs === undefined) resolve()
       }, 1000)
       timer = setTimeout(resolve, accepted.size === 0 ? 0 : Math.min(graceMs ?? LONGEST_TIMER_MS, LONGEST_TIMER_MS))
     })
-    await Promise.race([Promise.all(running), over])
+    await Promise.race([Promise.all(sessionLoops), timeIsUp])
     clearTimeout(timer)
-    clearInterval(watch)
-    clearInterval(alive)
-    unlist()
-    for (const line of lines.splice(0)) line.close()
+    clearInterval(idleCheck)
+    clearInterval(keepAlive)
+    unregisterHandlers()
+    for (const line of connections.splice(0)) line.close()
     settle.resolve()
   }
   return { ready, stop }
@@ -247,12 +260,12 @@ const errorOf = (error: unknown): WorkerError =>
     ? { code: error.code, description: error.description.slice(0, SERVED_LIMITS.errorLength).toWellFormed() }
     : { code: 'internal', description: firstLine(textOf(error)).slice(0, SERVED_LIMITS.errorLength).toWellFormed() }
 
-/** @returns a function that runs at most `most` tasks at a time, in order */
-function createSemaphore(most: number): (task: () => unknown) => Promise<unknown> {
+/** @returns a function that runs at most `limit` tasks at a time, in order */
+function createSemaphore(limit: number): (task: () => unknown) => Promise<unknown> {
   const waiting: (() => void)[] = []
   let busy = 0
   return async (task) => {
-    if (++busy > most) await new Promise<void>((resolve) => waiting.push(resolve))
+    if (++busy > limit) await new Promise<void>((resolve) => waiting.push(resolve))
     try {
       return await task()
     } finally {
@@ -271,9 +284,10 @@ function requestOf(body: Buffer, data: Data): Data {
   return request
 }
 
+/** The request as JSON, in which floats and long integers are exact. */
 function requestJson(body: Buffer, data: Data): string {
   const exact = toPayload(body, 0, body.length)
-  // It is nested too deeply for a payload.
+  // The request is nested too deeply for the exact conversion.
   if (!(exact instanceof Payload)) return JSON.stringify(data.request)
   return valueAt(exact.text, memberAt(exact.text, memberAt(exact.text, 0, 'data'), 'request'))
 }

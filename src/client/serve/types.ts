@@ -1,4 +1,8 @@
-/** The public types of `client.serve`. */
+/**
+ * The public types of `client.serve`, which makes a program an *RPC worker*. Such a worker offers a service by name,
+ * and the broker passes it the calls to that service. Unlike jobs, these calls are not stored: the caller waits for the
+ * reply, and repeats the call if it gets none.
+ */
 import type { Data } from '../../protocol/envelope.ts'
 
 export type ServeOptions = {
@@ -12,7 +16,7 @@ export type ServeOptions = {
 
 /** What a handler may know about its call, besides the request. */
 export type ServedCall = {
-  /** The id of the caller's request, if it has one. A call that runs again has the same. */
+  /** The id of the caller's request, if it has one. It stays the same if the caller repeats the call. */
   id: string | undefined
   /**
    * Aborted when nobody can get the reply: the caller has given up, the broker is lost, or a stop's time is over. Also
@@ -23,7 +27,7 @@ export type ServedCall = {
   readonly json: string
 }
 
-/** Returns the reply's data; another value than a map becomes its field `result`. A throw is an error reply. */
+/** Returns the reply's data. Any value other than a map becomes the field `result`. A throw becomes an error reply. */
 export type ServeHandler<Request = Data> = (request: Request, call: ServedCall) => unknown
 
 export type Serving = {

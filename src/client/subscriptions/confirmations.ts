@@ -1,7 +1,8 @@
 /**
- * Finds out when subscriptions are active. The proxy answers a subscription to a welcome topic with a publication on
- * it, once the servers know the earlier subscriptions of that connection. One question is open at a time, and its
- * answer confirms all subscriptions before it, however many there are.
+ * Finds out when a live subscription has become active, which ZeroMQ itself does not report. The client asks by
+ * subscribing to a unique *welcome topic*. The proxy (which passes publications from servers to subscribers) answers
+ * with a publication on that topic, once the servers know all earlier subscriptions of that connection. Only one such
+ * question is open at a time, and its answer confirms all subscriptions before it, however many there are.
  */
 import { randomBytes } from 'node:crypto'
 import { onAbort, pause } from '../../platform/base/waiting.ts'
@@ -15,17 +16,17 @@ const ASK_AGAIN_MAX_MS = 30_000
 export type Confirmations = {
   /** Resolves when all subscriptions made so far are active, or when the signal is aborted. */
   confirm(signal: AbortSignal): Promise<void>
-  /** Takes the topic of a publication that may be an answer. */
-  hear(topic: string): void
+  /** Call this with the topic of each publication that may be an answer. */
+  onPublication(topic: string): void
 }
 
 /** @param closed aborted when the socket is closed */
 export function createConfirmations(socket: SocketKinds['sub'], closed: AbortSignal): Confirmations {
   const prefix = `${WELCOME_TOPIC}/${randomBytes(8).toString('hex')}.`
-  let asked = 0
-  let open: { topic: string; answered(): void } | null = null
-  /** Those who wait for a question that has not been asked yet. */
-  let next = new Set<() => void>()
+  let questionCount = 0
+  let openQuestion: { topic: string; answered(): void } | null = null
+  /** The callbacks of the `confirm` calls that wait for the next question. */
+  let waitingForNext = new Set<() => void>()
   let isAsking = false
 
   /** Asks until there is an answer, or nobody waits for one. */
@@ -33,26 +34,26 @@ export function createConfirmations(socket: SocketKinds['sub'], closed: AbortSig
     let isAnswered = false
     for (let ms = ASK_AGAIN_MS; !isAnswered && waiting.size > 0; ms = Math.min(2 * ms, ASK_AGAIN_MAX_MS)) {
       if (closed.aborted) return
-      const topic = `${prefix}${++asked}`
+      const topic = `${prefix}${++questionCount}`
       await pause(ms, closed, (release) => {
         const answered = (): void => {
           isAnswered = true
           release()
         }
-        open = { topic, answered }
+        openQuestion = { topic, answered }
         socket.subscribe(topic)
       })
-      open = null
+      openQuestion = null
       if (!closed.aborted) socket.unsubscribe(topic)
     }
   }
 
   async function askForAll(): Promise<void> {
-    while (next.size > 0) {
-      const waiting = next
-      next = new Set()
+    while (waitingForNext.size > 0) {
+      const waiting = waitingForNext
+      waitingForNext = new Set()
       // On a new connection, ZeroMQ repeats all subscriptions in an order of its own, so the first question may
-      // overtake some. The second one is behind them all.
+      // overtake some of them. The second question comes after them all.
       await ask(waiting)
       await ask(waiting)
       for (const done of waiting) done()
@@ -63,7 +64,7 @@ export function createConfirmations(socket: SocketKinds['sub'], closed: AbortSig
   return {
     confirm: (signal) =>
       new Promise((resolve) => {
-        const waiting = next
+        const waiting = waitingForNext
         let forget = (): void => {}
         const done = (): void => {
           waiting.delete(done)
@@ -76,8 +77,8 @@ export function createConfirmations(socket: SocketKinds['sub'], closed: AbortSig
         isAsking = true
         queueMicrotask(askForAll)
       }),
-    hear(topic) {
-      if (topic === open?.topic) open.answered()
+    onPublication(topic) {
+      if (topic === openQuestion?.topic) openQuestion.answered()
     },
   }
 }

@@ -1,29 +1,28 @@
 /**
- * Subscriptions with `from`: every message after a position, in order, once, without gaps.
+ * Implements subscriptions with the option `from`, which deliver every message after a position once, in order, and
+ * without gaps. The messages are read from the service `history`, one page at a time, at the reader's pace. All servers
+ * store the same sequence of messages, or a prefix of it, so each page continues exactly where the last one ended,
+ * whichever server answers. If the next messages have expired, the subscription ends with that error.
  *
- * The messages come from `history`, page by page. All servers have the same public files, or shorter prefixes of them. So
- * each page continues exactly where the last one ended, whichever server answers, even if the answer is `stale`. If
- * messages after it have expired, the server refuses, and the subscription ends with that error.
- *
- * Live publications only signal that there is something to read. A read that follows a publication contains it, because the
- * request carries the clock that the client took from the publication. If publications are lost, because a proxy is down
- * or drops them for a slow reader, regular polls find the new messages.
- *
- * The next page is requested only when the last one has been read, so at most one page is in memory.
+ * Live publications, which come through a proxy, only signal that there is something to read. The next read is sure to
+ * contain such a message, because the request carries the Lamport clock of its publication. If publications are lost,
+ * regular polls find the new messages.
  */
 import { createBell, pause } from '../../platform/base/waiting.ts'
 import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { CallError } from '../error.ts'
 import type { OfUser, Subscription } from '../types.ts'
-import { type Item, type Page, question, readPage, toPublished, topicOf } from './pages.ts'
+import { historyRequest, type Item, type Page, readPage, toPublished, topicOf } from './pages.ts'
 
 export type OrderedContext = {
   /** Calls `history` once. */
   ask(data: Data, signal: AbortSignal): Promise<Data>
-  /** Calls `heard` for each publication on a topic until the signal is aborted, and once when the subscription is active. */
-  listen(topic: string, signal: AbortSignal, heard: () => void): void
-  /** Whether no publication will be heard, so that polls must stay frequent. */
+  /**
+   * Calls `onMessage` for each publication on a topic until the signal is aborted, and once when listening has begun.
+   */
+  listen(topic: string, signal: AbortSignal, onMessage: () => void): void
+  /** Whether no live publications will arrive, so that polls must stay frequent. */
   hasNoProxy?(): boolean
   warn: ThrottledWarn
 }
@@ -32,11 +31,14 @@ type Reading = Pick<OrderedContext, 'ask' | 'warn'>
 
 /** The deadline for a page. It is longer than for other calls, because a failed page would only be requested again. */
 export const HISTORY_DEADLINE_MS = 30_000
-/** The shortest time between two reads at the end of the history, so that a read of a busy channel returns many messages. */
-const GATHER_MS = 20
-/** The interval of polls. It doubles after each poll that finds nothing. */
-const SOONEST_POLL_MS = 250
-const LATEST_POLL_MS = 4000
+/**
+ * The least time between two reads at the end of the history, so that each read of a busy channel returns many
+ * messages.
+ */
+const MIN_READ_INTERVAL_MS = 20
+/** The range of the interval between polls. The interval doubles after each poll that finds nothing. */
+const MIN_POLL_MS = 250
+const MAX_POLL_MS = 4000
 /** The pause after a read that failed. */
 const RETRY_MS = 1000
 
@@ -46,22 +48,23 @@ const RETRY_MS = 1000
  */
 export function subscribeOrdered(
   context: OrderedContext,
-  of: string | OfUser,
+  source: string | OfUser,
   from: number | 'last',
   ended: AbortController,
 ): Subscription<Item> {
   const close = (): void => ended.abort()
-  const first = from === 'last' ? readNewest(context, of, ended.signal) : read(context, of, from, ended.signal)
-  // Ends the subscription at once if the first read fails. The reader gets the error with its next read.
-  first.catch(close)
-  const ready = first.then(
+  const firstPage =
+    from === 'last' ? readNewest(context, source, ended.signal) : read(context, source, from, ended.signal)
+  // The subscription ends at once if the first read fails. The program gets the error from `ready` and from its loop.
+  firstPage.catch(close)
+  const ready = firstPage.then(
     () => {},
     (error) => {
       if (error !== ended.signal.reason) throw error
     },
   )
   ready.catch(() => {})
-  const items = follow(context, of, first, ended)
+  const items = follow(context, source, firstPage, ended)
   return {
     ready,
     missed: 0,
@@ -79,34 +82,34 @@ export function subscribeOrdered(
 /** Yields all items from the first page on. Ends when `ended` is aborted, and aborts it when it ends. */
 async function* follow(
   context: OrderedContext,
-  of: string | OfUser,
-  first: Promise<Page>,
+  source: string | OfUser,
+  firstPage: Promise<Page>,
   ended: AbortController,
 ): AsyncGenerator<Item, void, void> {
   const { signal } = ended
   const bell = createBell(signal)
-  context.listen(topicOf(of), signal, bell.ring)
-  let pollMs = SOONEST_POLL_MS
+  context.listen(topicOf(source), signal, bell.ring)
+  let pollMs = MIN_POLL_MS
   let polled = false
   let readAt = performance.now()
   try {
-    let page = await first
+    let page = await firstPage
     for (;;) {
       for (const item of page.items) {
-        const published = toPublished(of, item)
+        const published = toPublished(source, item)
         if (published !== null) yield published
         signal.throwIfAborted()
       }
       if (!page.more) {
         // If a poll found messages, their publications were lost. A proxy may be down, so the next poll comes soon.
-        if (page.stale || context.hasNoProxy?.() || (polled && page.items.length > 0)) pollMs = SOONEST_POLL_MS
-        else if (polled) pollMs = Math.min(2 * pollMs, LATEST_POLL_MS)
+        if (page.stale || context.hasNoProxy?.() || (polled && page.items.length > 0)) pollMs = MIN_POLL_MS
+        else if (polled) pollMs = Math.min(2 * pollMs, MAX_POLL_MS)
         polled = !(await bell.wait(pollMs * (0.75 + Math.random() / 2)))
-        await pause(Math.max(0, readAt + GATHER_MS - performance.now()), signal)
+        await pause(Math.max(0, readAt + MIN_READ_INTERVAL_MS - performance.now()), signal)
       }
       bell.hush()
       readAt = performance.now()
-      page = await read(context, of, page.upTo, signal)
+      page = await read(context, source, page.upTo, signal)
     }
   } catch (error) {
     if (error !== signal.reason) throw error
@@ -115,17 +118,20 @@ async function* follow(
   }
 }
 
-/** Reads the page after a position, and retries until that succeeds. @throws {CallError} if the request is refused for good */
+/**
+ * Reads the page after a position, and retries until that succeeds.
+ * @throws {CallError} if the request is refused for good
+ */
 export async function read(
   context: Reading,
-  of: string | OfUser,
+  source: string | OfUser,
   after: number | null,
   signal: AbortSignal,
 ): Promise<Page> {
   for (;;) {
     signal.throwIfAborted()
     try {
-      return readPage(await context.ask(question(of, after), signal), after)
+      return readPage(await context.ask(historyRequest(source, after), signal), after)
     } catch (error) {
       if (!(error instanceof CallError && error.retriable)) throw error
       context.warn('no answer to a request for the history, trying again', {
@@ -137,11 +143,14 @@ export async function read(
   }
 }
 
-/** Returns an empty page that ends at the newest position. A `stale` answer may not know that position, so it is not used. */
-export async function readNewest(context: Reading, of: string | OfUser, signal: AbortSignal): Promise<Page> {
+/**
+ * Returns an empty page that ends at the newest position. It asks again after a `stale` answer, whose server may not
+ * know that position.
+ */
+export async function readNewest(context: Reading, source: string | OfUser, signal: AbortSignal): Promise<Page> {
   for (;;) {
-    const page = await read(context, of, null, signal)
+    const page = await read(context, source, null, signal)
     if (!page.stale) return { ...page, items: [] }
-    await pause(SOONEST_POLL_MS, signal)
+    await pause(MIN_POLL_MS, signal)
   }
 }

@@ -1,38 +1,46 @@
-/** Subscriptions with a limited key. The proxy refuses such a key, so they poll the history, which checks its rights. */
+/**
+ * Keeps subscriptions working with a *limited* access key, which has only some rights. Live publications come through a
+ * proxy, which cannot check rights and so refuses such a key. `watchProxyRefusal` asks the servers whether that is the
+ * reason for a refusal. If it is, `withFallback` switches each live subscription to polling the stored history, where
+ * the servers do check rights.
+ */
 import { onAbort } from '../../platform/base/waiting.ts'
 import type { Requests } from '../calls/requests.ts'
 import { askRights } from '../rights.ts'
 import type { Subscription } from '../types.ts'
 
 export type ProxyRefusal = {
-  /** Aborted when the key is known to be limited. The client then stays with the history, whatever rights it gets. */
+  /** Aborted when the key is known to be limited. The client then keeps polling, even if the key gets more rights. */
   readonly limited: AbortSignal
-  /** Call this when a proxy has refused the key. The refusal does not say why, so this asks the servers. */
-  isForLimits(): Promise<boolean>
+  /**
+   * Call this when a proxy has refused the key, which it does without a reason.
+   * @returns whether the key is limited
+   */
+  isKeyLimited(): Promise<boolean>
 }
 
-const ASK_MS = 5000
+const DEADLINE_MS = 5000
 
 export function watchProxyRefusal(call: Requests['call'], ending: AbortSignal): ProxyRefusal {
-  const known = new AbortController()
+  const limitedKey = new AbortController()
   let asking: Promise<void> | null = null
   const ask = async (): Promise<void> => {
-    const rights = await askRights(call, { deadlineMs: ASK_MS, signal: ending }).catch(() => null)
-    if (rights !== null) known.abort()
+    const rights = await askRights(call, { deadlineMs: DEADLINE_MS, signal: ending }).catch(() => null)
+    if (rights !== null) limitedKey.abort()
     asking = null
   }
   return {
-    limited: known.signal,
-    async isForLimits() {
-      if (!known.signal.aborted) asking ??= ask()
+    limited: limitedKey.signal,
+    async isKeyLimited() {
+      if (!limitedKey.signal.aborted) asking ??= ask()
       await asking
-      return known.signal.aborted
+      return limitedKey.signal.aborted
     },
   }
 }
 
 /**
- * A live subscription that goes on with the history when the key turns out to be limited.
+ * Wraps a live subscription, and continues with `fromHistory` when the key turns out to be limited.
  * @param ended ends both subscriptions
  */
 export function withFallback(
@@ -57,10 +65,10 @@ export function withFallback(
     },
     close,
     [Symbol.asyncIterator]() {
-      const heard = live[Symbol.asyncIterator]()
+      const liveItems = live[Symbol.asyncIterator]()
       return {
         async next() {
-          const next = await heard.next()
+          const next = await liveItems.next()
           return next.done === true && polled !== null ? polled[Symbol.asyncIterator]().next() : next
         },
         async return() {

@@ -1,4 +1,7 @@
-/** Remembers recent ids with bounded memory, in two generations. When the newer one is full, the older one is discarded. */
+/**
+ * Remembers recent ids with bounded memory, so that a subscription can drop a publication that arrives twice. The ids
+ * are kept in two generations. When the newer one has `capacity` ids, the older one is discarded, and a new one begins.
+ */
 export function createRecent(capacity: number): { seen(id: string): boolean } {
   let older = new Set<string>()
   let newer = new Set<string>()

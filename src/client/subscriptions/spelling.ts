@@ -1,4 +1,8 @@
-/** Finds out how a name is stored. The servers accept other spellings of it, but ZeroMQ compares topics byte by byte. */
+/**
+ * Finds the spelling under which a user or channel is stored. The servers tolerate variants of a name, such as another
+ * Unicode form or stray spaces, but publish under the stored spelling, and ZeroMQ compares topics byte by byte. So a
+ * live subscription to a variant would never receive anything, unless it also subscribes to the stored spelling.
+ */
 import { CallError } from '../error.ts'
 import type { CallOptions, Client } from '../types.ts'
 
@@ -8,7 +12,7 @@ type Caller = Pick<Client, 'call'>
 /** A subscription can do without the answer, so it does not wait long for it. */
 const LOOK_UP_MS = 5000
 
-/** Whether a user or channel exists with this very spelling. Listing the names after one that does not exist is an error. */
+/** Whether a user or channel exists with exactly this spelling. Listing the names after an unknown one is an error. */
 export async function exists(client: Caller, kind: NameKind, name: string, options?: CallOptions): Promise<boolean> {
   try {
     await client.call(kind, { after: name, limit: 1 }, options)
@@ -24,8 +28,9 @@ export async function exists(client: Caller, kind: NameKind, name: string, optio
 }
 
 /**
- * The usual spelling of a name that has separate accents, stray spaces or invisible characters, if only that one exists.
- * @returns null at once if the name has its usual spelling. The promise never rejects.
+ * Normalises a name that has combining accents, stray spaces or invisible characters, and checks which form exists.
+ * @returns null at once if the name is normal already. Otherwise it returns a promise, which never rejects: for the
+ *   normal form if only that exists, and else for null.
  */
 export function findUsual(
   client: Caller,
@@ -33,15 +38,17 @@ export function findUsual(
   name: string,
   signal: AbortSignal,
 ): Promise<string | null> | null {
-  const usual = name
+  const normalised = name
     .replace(/[\xad\u200b\u2060\ufeff]/g, '')
     .replace(/\s+/g, ' ')
     .trim()
     .normalize()
-  if (usual === name) return null
-  const lookUps = [name, usual].map((one) => exists(client, kind, one, { signal, deadlineMs: LOOK_UP_MS }))
+  if (normalised === name) return null
+  const lookUps = [name, normalised].map((spelling) =>
+    exists(client, kind, spelling, { signal, deadlineMs: LOOK_UP_MS }),
+  )
   return Promise.all(lookUps).then(
-    ([hasName, hasUsual]) => (!hasName && hasUsual ? usual : null),
+    ([hasName, hasNormalised]) => (!hasName && hasNormalised ? normalised : null),
     () => null,
   )
 }

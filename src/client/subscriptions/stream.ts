@@ -1,14 +1,19 @@
-/** A queue that is read with `for await`. Its length is limited, in items and in bytes. */
+/**
+ * The buffer between a live subscription and the program that reads it with `for await`. Publications are pushed as
+ * they arrive, whether or not the program keeps up. So the buffer is limited in items and in bytes, and drops its older
+ * half when it is full. An item may be completed only when it is read, which is how large payloads are fetched.
+ */
 
 type Load<T> = (item: T) => Promise<T | null>
 
 export type Stream<T> = {
   /**
    * @param bytes the approximate size of the item
-   * @param load makes the item when it is read, while later ones wait; null leaves it out. It must not fail.
-   * @returns how many items were dropped: 0, or the oldest half if the queue was full
+   * @param load completes the item when it is read, while later ones wait. With null, it is skipped. It must not fail.
+   * @returns how many items were dropped: 0, or the older half if the buffer was full
    */
   push(item: T, bytes: number, load?: Load<T>): number
+  /** Accepts no more items. The reader still gets the buffered ones. */
   end(): void
   /** @param onReturn called when the reader leaves its loop */
   iterate(onReturn: () => void): AsyncIterator<T>
@@ -20,60 +25,61 @@ const MAX_BYTES = 32 << 20
 
 export function createStream<T>(): Stream<T> {
   let items: { item: T; bytes: number; load: Load<T> | undefined }[] = []
+  /** The index of the first unread item. */
   let head = 0
-  let held = 0
+  let bufferedBytes = 0
   let ended = false
   let isLoading = false
-  const waiting: ((result: IteratorResult<T>) => void)[] = []
+  const pendingReads: ((result: IteratorResult<T>) => void)[] = []
 
   const take = (): T => {
     const { item, bytes } = items[head++]!
-    held -= bytes
+    bufferedBytes -= bytes
     if (head === items.length) {
       items = []
       head = 0
     }
     return item
   }
-  const serve = (): void => {
-    while (!isLoading && waiting.length > 0 && head < items.length) {
+  const serveReaders = (): void => {
+    while (!isLoading && pendingReads.length > 0 && head < items.length) {
       const { load } = items[head]!
       isLoading = load !== undefined
-      if (load === undefined) waiting.shift()!({ done: false, value: take() })
+      if (load === undefined) pendingReads.shift()!({ done: false, value: take() })
       else void load(take()).then(onLoaded)
     }
-    if (ended && !isLoading) for (const reader of waiting.splice(0)) reader({ done: true, value: undefined })
+    if (ended && !isLoading) for (const reader of pendingReads.splice(0)) reader({ done: true, value: undefined })
   }
   const onLoaded = (value: T | null): void => {
     isLoading = false
-    if (value !== null) waiting.shift()!({ done: false, value })
-    serve()
+    if (value !== null) pendingReads.shift()!({ done: false, value })
+    serveReaders()
   }
   return {
     push(item, bytes, load) {
       if (ended) return 0
       items.push({ item, bytes, load })
-      held += bytes
-      serve()
-      const waits = items.length - head
-      if (waits < MAX_ITEMS && held < MAX_BYTES) return 0
-      const dropped = Math.ceil(waits / 2)
+      bufferedBytes += bytes
+      serveReaders()
+      const unread = items.length - head
+      if (unread < MAX_ITEMS && bufferedBytes < MAX_BYTES) return 0
+      const dropped = Math.ceil(unread / 2)
       items = items.slice(head + dropped)
       head = 0
-      held = items.reduce((sum, one) => sum + one.bytes, 0)
+      bufferedBytes = items.reduce((sum, entry) => sum + entry.bytes, 0)
       return dropped
     },
     end() {
       ended = true
-      serve()
+      serveReaders()
     },
     iterate: (onReturn) => ({
       next() {
         if (!isLoading && head < items.length && items[head]!.load === undefined)
           return Promise.resolve({ done: false, value: take() })
         return new Promise((resolve) => {
-          waiting.push(resolve)
-          serve()
+          pendingReads.push(resolve)
+          serveReaders()
         })
       },
       return() {

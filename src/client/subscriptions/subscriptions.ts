@@ -1,6 +1,8 @@
 /**
- * Live subscriptions through the proxies. ZeroMQ matches topics by prefix, so complete topics are compared here. With several
- * proxies, or after a retry, a publication may arrive twice, so repeated ids are dropped.
+ * Implements live subscriptions, which get each new publication at once, but may miss some. One ZeroMQ SUB socket
+ * connects to all *proxies*, which pass publications on from the servers. Each message has a topic (the name of a
+ * channel or user) and one or more publications. ZeroMQ matches topics by prefix, so complete topics are compared here.
+ * With several proxies, or after a retry, a publication may arrive twice, so repeated ids are dropped.
  */
 
 import { onAbort } from '../../platform/base/waiting.ts'
@@ -31,7 +33,7 @@ import { createRecent } from './recent.ts'
 import { createStream } from './stream.ts'
 
 /** Receives the publications of a topic. @param bytes the approximate size */
-type Reader = (map: Data, bytes: number) => void
+type Reader = (publication: Data, bytes: number) => void
 type Topic = { readers: Set<Reader>; recent: ReturnType<typeof createRecent> }
 
 /** The number of ids remembered per topic, to drop repeated publications. */
@@ -44,16 +46,16 @@ export type Subscriptions = {
    * Subscribes to the publications on a topic from now on.
    * @param ended aborting it ends the subscription; it is also aborted when the reader leaves its loop
    * @param wanted selects publications; default: all
-   * @param respelt gives the topic under which the servers publish for this name, if that is another one
+   * @param storedSpelling gives the topic under which the servers publish for this name, if that is spelt differently
    */
   subscribe(
     topic: string,
     ended: AbortController,
-    wanted?: (map: Data) => boolean,
-    respelt?: Promise<string | null> | null,
+    wanted?: (publication: Data) => boolean,
+    storedSpelling?: Promise<string | null> | null,
   ): Subscription
-  /** Calls `heard` for each publication until the signal is aborted, and once when the subscription is active. */
-  listen(topic: string, signal: AbortSignal, heard: () => void): void
+  /** Calls `onMessage` for each publication until the signal is aborted, and once when the subscription is active. */
+  listen(topic: string, signal: AbortSignal, onMessage: () => void): void
   close(): void
 }
 
@@ -69,16 +71,16 @@ export function createSubscriptions(
   const socket = createSocket('sub', { receiveHighWaterMark: READ_AHEAD })
   const confirmations = createConfirmations(socket, closed.signal)
   const onRefused = async (proxy: string): Promise<void> => {
-    if (credentials === undefined || (await refusal.isForLimits()) || closed.signal.aborted) return
+    if (credentials === undefined || (await refusal.isKeyLimited()) || closed.signal.aborted) return
     warn('a proxy refused the key', { proxy })
   }
-  // The cluster's own processes and commands may have a stranger in their list.
-  const isChecked = hasOwnCluster() && urls.length > 1
-  // `keepConnected` needs a monitor, which takes two more of the library's sockets.
-  if (credentials === undefined && !urls.some(hasName) && !isChecked) connectSocket(socket, urls, undefined)
+  // The cluster's own processes and commands check that each of several proxies belongs to their cluster.
+  const checksProxies = hasOwnCluster() && urls.length > 1
+  // `keepConnected` is avoided if possible, because its monitor takes two more ZeroMQ sockets.
+  if (credentials === undefined && !urls.some(hasName) && !checksProxies) connectSocket(socket, urls, undefined)
   else {
     const use = keepConnected(socket, credentials, onRefused, undefined, false)
-    if (isChecked) followOwnProxies(urls, { credentials, signal: closed.signal, onRefused }, use)
+    if (checksProxies) followOwnProxies(urls, { credentials, signal: closed.signal, onRefused }, use)
     else use(urls)
     onAbort(refusal.limited, () => use([]))
   }
@@ -87,9 +89,9 @@ export function createSubscriptions(
   function receive(frames: Buffer[]): void {
     const name = frames[0]!.toString()
     const topic = topics.get(name)
-    if (frames.length === 2) hear(name, frames[1]!)
+    if (frames.length === 2) noteReceived(name, frames[1]!)
     if (topic === undefined) {
-      confirmations.hear(name)
+      confirmations.onPublication(name)
       return
     }
     if (frames.length !== 2) return
@@ -104,27 +106,38 @@ export function createSubscriptions(
     }
     const bytes = frames[1]!.length
     if (!Array.isArray(body)) deliver(topic, body, bytes)
-    else for (const map of body) deliver(topic, map, bytes / body.length)
+    else for (const publication of body) deliver(topic, publication, bytes / body.length)
   }
-  /** Merges the clock of the message itself; the maps in it carry the clocks of their events. Repeated messages count too. */
-  function hear(name: string, body: Buffer): void {
+  /** Advances the Lamport clock by the clock at which a message was sent, and logs the message. Repeats count too. */
+  function noteReceived(name: string, body: Buffer): void {
     const sent = lastClock(body, 'sent')
     const carried = sent ?? firstClock(body)
     clock.merge(carried)
     const isOurs = sent !== null || name.startsWith(WELCOME_TOPIC)
     messages?.received(isOurs ? 'proxy>client' : 'publisher>client', body, carried, clock.now)
   }
-  function deliver(topic: Topic, map: unknown, bytes: number): void {
-    if (!isMap(map)) return
-    if (typeof map.id === 'string' && topic.recent.seen(scopedId(map.id_scope as string | undefined, map.id))) return
-    clock.merge(map.clock)
-    // With PUBLICATION_SECONDS, the servers send `timestamp` in seconds.
-    if (typeof map.timestamp_ms === 'number' && map.timestamp === Math.floor(map.timestamp_ms / 1000))
-      map.timestamp = map.timestamp_ms
-    for (const reader of topic.readers) reader(map, bytes)
+  function deliver(topic: Topic, publication: unknown, bytes: number): void {
+    if (!isMap(publication)) return
+    if (
+      typeof publication.id === 'string' &&
+      topic.recent.seen(scopedId(publication.id_scope as string | undefined, publication.id))
+    )
+      return
+    clock.merge(publication.clock)
+    // With their setting PUBLICATION_SECONDS, the servers send `timestamp` in seconds. Programs always get
+    // milliseconds.
+    if (
+      typeof publication.timestamp_ms === 'number' &&
+      publication.timestamp === Math.floor(publication.timestamp_ms / 1000)
+    )
+      publication.timestamp = publication.timestamp_ms
+    for (const reader of topic.readers) reader(publication, bytes)
   }
 
-  /** Adds a reader to a topic until the signal is aborted. @returns resolves when the subscription is confirmed or has ended */
+  /**
+   * Adds a reader to a topic until the signal is aborted.
+   * @returns resolves when the subscription is confirmed or has ended
+   */
   function add(name: string, reader: Reader, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return Promise.resolve()
     const topic = topics.get(name) ?? { readers: new Set(), recent: createRecent(RECENT_IDS) }
@@ -143,31 +156,31 @@ export function createSubscriptions(
   }
 
   return {
-    subscribe(name, ended, wanted, respelt) {
-      const wrong = checkTopic(name)
-      if (wrong !== null) {
+    subscribe(name, ended, wanted, storedSpelling) {
+      const topicError = checkTopic(name)
+      if (topicError !== null) {
         ended.abort()
-        return refused(wrong)
+        return failedSubscription(topicError)
       }
       const stream = createStream<Data>()
       let missed = 0
       onAbort(ended.signal, stream.end)
-      const load = (map: Data): Promise<Data | null> =>
-        completePublication(fetchLarge, map, ended.signal).catch((error) => {
+      const load = (publication: Data): Promise<Data | null> =>
+        completePublication(fetchLarge, publication, ended.signal).catch((error) => {
           missed++
           if (!ended.signal.aborted) warn('a large publication could not be fetched', { error: String(error) })
           return null
         })
-      const read: Reader = (map, bytes) => {
-        if (wanted !== undefined && !wanted(map)) return
-        const dropped = stream.push(map, bytes, hasLarge(map) && !shared.keepsLarge ? load : undefined)
+      const read: Reader = (publication, bytes) => {
+        if (wanted !== undefined && !wanted(publication)) return
+        const dropped = stream.push(publication, bytes, hasLarge(publication) && !shared.keepsLarge ? load : undefined)
         missed += dropped
         if (dropped > 0) warn('a subscription is read too slowly, so its oldest publications are dropped', { dropped })
       }
       const close = (): void => ended.abort()
       const ready = add(name, read, ended.signal)
       return {
-        ready: respelt?.then((other) => (other === null ? ready : add(other, read, ended.signal))) ?? ready,
+        ready: storedSpelling?.then((other) => (other === null ? ready : add(other, read, ended.signal))) ?? ready,
         get missed() {
           return missed
         },
@@ -175,8 +188,8 @@ export function createSubscriptions(
         [Symbol.asyncIterator]: () => stream.iterate(close),
       }
     },
-    listen(name, signal, heard) {
-      if (checkTopic(name) === null) void add(name, heard, signal).then(heard)
+    listen(name, signal, onMessage) {
+      if (checkTopic(name) === null) void add(name, onMessage, signal).then(onMessage)
     },
     close() {
       closed.abort()
@@ -195,7 +208,7 @@ function checkTopic(name: string): CallError | null {
 }
 
 /** A subscription whose `ready` and whose loop both fail. */
-function refused(error: CallError): Subscription {
+function failedSubscription(error: CallError): Subscription {
   const ready = Promise.reject(error)
   ready.catch(() => {})
   return { ready, missed: 0, close() {}, [Symbol.asyncIterator]: () => ({ next: () => ready }) }

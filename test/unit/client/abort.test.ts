@@ -22,9 +22,9 @@ test(
     const reason = new Error('enough')
     const before = AbortSignal.abort(reason)
     await assert.rejects(client.call('double', { value: 1 }, { signal: before }), reason)
-    const mine = new AbortController()
-    const sameTurn = client.call('double', { value: 2 }, { signal: mine.signal })
-    mine.abort(reason)
+    const sameTurnAbort = new AbortController()
+    const sameTurn = client.call('double', { value: 2 }, { signal: sameTurnAbort.signal })
+    sameTurnAbort.abort(reason)
     await assert.rejects(sameTurn, reason)
     const later = new AbortController()
     const waiting = client.call('double', { value: 'never' }, { signal: later.signal, deadlineMs: Infinity })
@@ -45,21 +45,22 @@ test('close resolves as soon as the last call is aborted', WITHIN_GRACE, async (
   const broker = await fakeBroker(() => null)
   t.after(() => broker.close())
   const client = connect({ broker: broker.url })
-  const [most, last] = [new AbortController(), new AbortController()]
+  const earlierCalls = new AbortController()
+  const lastCall = new AbortController()
   // The calls have no deadline, so only an abort ends them.
   const call = (value: number, { signal }: AbortController): Promise<void> =>
     assert.rejects(client.call('double', { value }, { signal, deadlineMs: Infinity }), { name: 'AbortError' })
-  const waiting = Array.from({ length: 49 }, (_, value) => call(value, most))
-  const lastWaiting = call(49, last)
+  const waiting = Array.from({ length: 49 }, (_, value) => call(value, earlierCalls))
+  const lastWaiting = call(49, lastCall)
   let isClosed = false
   const closed = client.close(GRACE_MS).then(() => {
     isClosed = true
   })
-  most.abort()
+  earlierCalls.abort()
   await Promise.all(waiting)
   await waitFor(() => broker.bodies.length > 0, 'the last call to be sent')
   assert.equal(isClosed, false, 'one call still waits')
-  last.abort()
+  lastCall.abort()
   await Promise.all([lastWaiting, closed])
 })
 

@@ -38,7 +38,7 @@ const LAYERS: Record<string, (inner: Begin, wait: Begin) => Promise<unknown>> = 
   },
 }
 
-/** All sequences of so many layers, the outermost first. */
+/** All sequences of `depth` layers, with the outermost first. */
 const shapesOf = (depth: number): string[][] =>
   depth === 0 ? [[]] : shapesOf(depth - 1).flatMap((rest) => Object.keys(LAYERS).map((name) => [name, ...rest]))
 

@@ -5,7 +5,7 @@ import { connectToFake } from './fake-broker.ts'
 
 const addTwo = (queue: { add(payload: unknown): Promise<unknown> }) => Promise.allSettled([queue.add(1), queue.add(2)])
 
-test('no adds are gathered for a cluster whose rules do not have many jobs yet', async (t) => {
+test('adds are not batched for a cluster whose feature level allows only one job in a request', async (t) => {
   const { client, sent } = await connectToFake(t, ({ service }) =>
     service === 'queues' ? { stacks: false } : { n: 1 },
   )
@@ -13,7 +13,7 @@ test('no adds are gathered for a cluster whose rules do not have many jobs yet',
   assert.deepEqual([sent('enqueue').map(({ data }) => data.payload), sent('queues').length], [[1, 2, 1, 2, 1, 2], 1])
 })
 
-test('gathered adds that may have taken effect all fail, and none is sent again', async (t) => {
+test('batched adds that may have taken effect all fail, and none is sent again', async (t) => {
   const { client, sent } = await connectToFake(t, ({ service, data }) => {
     if (service === 'queues') return { stacks: true }
     return data.jobs ? { status: 'erro', code: 'internal', description: 'a bug', retriable: false } : { n: 1 }

@@ -8,7 +8,7 @@ import { start } from './calls-harness.ts'
 
 const OK = { status: 'OK', timestamp: 1_800_000_000_000, clock: 7 }
 const repliesWith = (data: readonly Data[]): Envelope[] =>
-  data.map((one, i) => ({ service: 'publish', id: `é${i}`.repeat(1 + (i % 20)), data: one }))
+  data.map((fields, i) => ({ service: 'publish', id: `é${i}`.repeat(1 + (i % 20)), data: fields }))
 
 test('equal replies are read as objects of their own, and the last one may differ', () => {
   const data = [...Array<Data>(30).fill(OK), { ...OK, clock: 2 ** 40 }]
@@ -17,7 +17,7 @@ test('equal replies are read as objects of their own, and the last one may diffe
   assert.equal(new Set(read).size, data.length)
 })
 
-test('replies that differ, hold lists, or have another form are left to the decoder', () => {
+test('replies that differ, contain lists, or have another form are left to the decoder', () => {
   const alike = Array<Data>(20).fill(OK)
   const body = encode(repliesWith(alike))
   for (const other of [

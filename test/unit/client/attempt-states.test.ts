@@ -3,15 +3,18 @@ import { test } from 'node:test'
 import { Attempt } from '../../../src/client/queues/job.ts'
 import { AttemptStates } from '../../../src/client/queues/lease/states.ts'
 
-const attempt = (n: number): Attempt => new Attempt({ n }, 9, {} as never)
+const LEASE = 9
+const attempt = (n: number): Attempt => new Attempt({ n }, LEASE, {} as never)
 
 test('the counts of a lease follow from the transitions of its attempts', () => {
   const job = attempt(1)
-  const states = new AttemptStates([job, attempt(2), attempt(3)], 2)
+  const slots = 2
+  const states = new AttemptStates([job, attempt(2), attempt(3)], slots)
   const counts = (['running', 'lost', 'ended', 'settled'] as const).map((state) => {
     states.move(job, state)
     return `${states.usedSlots} ${states.unfinished} ${states.unsettled}`
   })
+  // Each text has the used slots, the unfinished attempts and the unsettled attempts after one transition.
   assert.deepEqual(counts, ['2 3 3', '2 3 3', '1 2 3', '1 2 2'])
 })
 

@@ -7,6 +7,7 @@ import { createClock } from '../../../src/protocol/lamport.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 
 export type Sent = { broker: number; batch: number; envelopes: Envelope[]; array: boolean }
+/** `times` counts how often the call was settled. */
 export type Outcome = { data?: Data; error?: CallError; times: number }
 
 export function start(brokers = 1) {
@@ -37,14 +38,14 @@ export function start(brokers = 1) {
       if (reason instanceof CallError) outcome.error = reason
       outcome.times++
     }
-    const begun = { attempts: 0, batch: 0, settled: false, alone: false, hadNoRoom: false, error: null }
+    const begun = { attempts: 0, batch: 0, settled: false, alone: false, wasTooLargeInBatch: false, error: null }
     const call: Call = { envelope, deadline, ...begun, resolve, reject }
     table.add(call)
     return outcome
   }
-  const reply = (one: Sent, data: (envelope: Envelope) => Data, now: number): string | null => {
-    const replies = one.envelopes.map((envelope) => ({ service: envelope.service, data: data(envelope) }))
-    return table.receive(one.broker, one.batch, encode(one.array ? replies : replies[0]), now)
+  const reply = (message: Sent, data: (envelope: Envelope) => Data, now: number): string | null => {
+    const replies = message.envelopes.map((envelope) => ({ service: envelope.service, data: data(envelope) }))
+    return table.receive(message.broker, message.batch, encode(message.array ? replies : replies[0]), now)
   }
   return { table, sent, failovers, clock, add, reply }
 }

@@ -14,6 +14,7 @@ test('an unanswered call is resent with the same id after half a second, then wi
     table.sweep(now)
     if (sent.length > before) times.push(now)
   }
+  // The wait begins at 500 ms, and doubles up to 2 s.
   assert.deepEqual(times, [500, 1500, 3500, 5500, 7500])
   assert.deepEqual([...new Set(sent.map(({ envelopes }) => envelopes[0]!.id))], ['id-1'])
   const clocks = sent.map(({ envelopes }) => envelopes[0]!.data.clock as number)
@@ -57,7 +58,7 @@ test('a retriable refusal is retried until the deadline, and then becomes the er
   const outcome = add('publish', {}, 3000)
   table.flush(0)
   for (let now = 0; now <= 3000; now += 50) {
-    for (const one of sent.splice(0)) reply(one, unavailable, now)
+    for (const message of sent.splice(0)) reply(message, unavailable, now)
     table.sweep(now)
   }
   assert.equal(outcome.times, 1)
@@ -139,8 +140,8 @@ test('every call is settled exactly once, despite lost and repeated messages', (
             for (let i = 0; i <= repeats && !lost; i++)
               due.push({ at: now + delay * (i + 1), one: sent[handled]!, error })
           }
-          for (const { at, one, error } of due)
-            if (at <= now && at > now - 50) reply(one, error ? unavailable : ok, now)
+          for (const { at, one: message, error } of due)
+            if (at <= now && at > now - 50) reply(message, error ? unavailable : ok, now)
           table.sweep(now)
         }
         assert.equal(table.pending, 0)

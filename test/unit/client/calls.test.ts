@@ -56,19 +56,19 @@ test('calls are batched by service, and a batch holds a third of the calls in fl
 
 test('a call whose result did not fit a batch reply is resent alone, as are later calls of its service', () => {
   const { table, sent, add, reply } = start()
-  const shown = (from: number): string[] =>
+  const describeSent = (from: number): string[] =>
     sent.slice(from).map(({ array, envelopes }) => `${envelopes[0]!.service} ${envelopes.length} ${array}`)
   const tooLarge = { status: 'erro', code: 'too_large', description: 'the answer is too large', retriable: false }
   const pages = Array.from({ length: 3 }, () => add('plays', { user: 'ana' }))
   const refused = [add('publish'), add('publish')]
   table.flush(0)
-  assert.deepEqual(shown(0), ['plays 3 true', 'publish 2 true'])
+  assert.deepEqual(describeSent(0), ['plays 3 true', 'publish 2 true'])
   reply(sent[0]!, (envelope) => (envelope.id === 'id-1' ? ok(envelope) : tooLarge), 1)
   reply(sent[1]!, () => tooLarge, 1)
   table.flush(2)
-  assert.deepEqual(shown(2), ['plays 1 false', 'plays 1 false', 'publish 1 false', 'publish 1 false'])
-  for (const one of sent.slice(2, 4)) reply(one, ok, 3)
-  for (const one of sent.slice(4)) reply(one, () => tooLarge, 3)
+  assert.deepEqual(describeSent(2), ['plays 1 false', 'plays 1 false', 'publish 1 false', 'publish 1 false'])
+  for (const message of sent.slice(2, 4)) reply(message, ok, 3)
+  for (const message of sent.slice(4)) reply(message, () => tooLarge, 3)
   assert.deepEqual(
     pages.map(({ data }) => data?.id),
     ['id-1', 'id-2', 'id-3'],
@@ -76,13 +76,14 @@ test('a call whose result did not fit a batch reply is resent alone, as are late
   for (const { error, times } of refused) assert.deepEqual([error?.code, times], ['too_large', 1])
   for (const service of ['plays', 'plays', 'publish', 'publish']) add(service)
   table.flush(4)
-  assert.deepEqual(shown(6), ['plays 1 false', 'plays 1 false', 'publish 2 true'])
+  assert.deepEqual(describeSent(6), ['plays 1 false', 'plays 1 false', 'publish 2 true'])
 })
 
 test('a late reply to a batched attempt does not settle the unbatched retry, which can still time out', () => {
   const { table, sent, add, reply } = start()
   const tooLarge = () => ({ status: 'erro', code: 'too_large', description: 'no room', retriable: false })
-  const [first, second] = [add('plays'), add('plays')]
+  const first = add('plays')
+  const second = add('plays')
   table.flush(0)
   table.sweep(600)
   assert.deepEqual([sent.length, sent[1]!.envelopes.length], [2, 2], 'sent again')
@@ -124,6 +125,7 @@ test('long texts are divided into batches before they are encoded, so that each 
   }
   for (let i = 0; i < 100; i++) add('publish', { message: 'é'.repeat(16 * 1024), counted })
   table.flush(0)
+  // A batch ends at 256 Ki characters, which 16 of these messages have.
   assert.deepEqual(
     sent.map(({ envelopes }) => envelopes.length),
     [16, 16, 16, 16, 16, 16, 4],
@@ -169,7 +171,8 @@ test('the calls of a refused batch are resent one by one, and only the invalid o
       [false, 'id-4'],
     ],
   )
-  for (const one of sent.slice(1)) reply(one, ({ data }) => (data.wrong === true ? whole : { status: 'OK' }), 60)
+  for (const message of sent.slice(1))
+    reply(message, ({ data }) => (data.wrong === true ? whole : { status: 'OK' }), 60)
   assert.deepEqual(
     outcomes.map(({ data, error, times }) => [data?.status, error?.code, times]),
     [

@@ -11,14 +11,15 @@ import { createRouter } from '../../support/router.ts'
 export type Answer = (envelope: Envelope) => Data | null
 export type Fake = { url: string; bodies: Envelope[][]; close(): void }
 
-export const leaseOf = (n: number, more: Data = {}): Data => ({
+/** The reply to a take: lease `n`, with the single job `n`. */
+export const leaseOf = (n: number, otherFields: Data = {}): Data => ({
   status: 'OK',
   lease: n,
   lease_ms: 60_000,
   timestamp: 0,
   until: 60_000,
   jobs: [{ n, attempt: 1, payload: n }],
-  ...more,
+  ...otherFields,
 })
 
 export const refusal = (code: string, description: string): Data => ({ status: 'erro', code, description })
@@ -51,6 +52,6 @@ export async function connectToFake(t: TestContext, answer: Answer) {
     await client.close(0)
     fake.close()
   })
-  const sent = (service: string) => fake.bodies.flat().filter((one) => one.service === service)
+  const sent = (service: string) => fake.bodies.flat().filter((request) => request.service === service)
   return { client, sent, warnings, services: () => fake.bodies.flat().map(({ service }) => service) }
 }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { LEVELS } from '../../../src/protocol/levels.ts'
 import { waitFor } from '../../support/wait.ts'
 import { connectToFake, leaseOf, refusal } from './fake-broker.ts'
 
@@ -22,10 +23,10 @@ test("an older server's refusal of a new field names the level", async (t) => {
   }
 })
 
-test('a job whose name ends is gathered only from its level on, so that it holds up no others', async (t) => {
+test('a job with dedupeUntil is batched only from its feature level on, so that it delays no others', async (t) => {
   for (const [level, requests] of [
-    [15, 2],
-    [16, 1],
+    [LEVELS.fairJobs - 1, 2],
+    [LEVELS.fairJobs, 1],
   ]) {
     const { client, sent } = await connectToFake(t, () => ({ level, n: 1, ns: [1, 2], existed: [] }))
     const queue = client.queue('q')
@@ -33,6 +34,7 @@ test('a job whose name ends is gathered only from its level on, so that it holds
     await addTwo()
     await client.call('queues', {})
     await addTwo()
+    // The first two adds travel separately in any case, because the client does not know the level yet.
     assert.equal(sent('enqueue').length - 2, requests)
   }
 })
@@ -59,7 +61,9 @@ test('a worker without its queue names waitForQueue, and with that asks again un
 })
 
 test('isLast warns once if the cluster cannot say it, and onDone hears only of stored results', async (t) => {
-  const replies: Data[] = [{ level: 16 }, { level: 16, last: true }, { alone: true }, { level: 15 }, {}]
+  const canSay = { level: LEVELS.fairJobs }
+  const cannotSay = { level: LEVELS.fairJobs - 1 }
+  const replies: Data[] = [canSay, { ...canSay, last: true }, { alone: true }, cannotSay, {}]
   const takes = replies.map((more, index) => leaseOf(index + 1, more))
   const { client, warnings } = await connectToFake(t, ({ service, data }) => {
     if (service === 'queue.take') return takes.shift() ?? null

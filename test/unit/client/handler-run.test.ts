@@ -20,10 +20,12 @@ const SIGNALS = {
   'a derived signal': (signal: AbortSignal) => AbortSignal.any([signal, new AbortController().signal]),
 }
 
-for (const [what, derive] of Object.entries(SIGNALS))
+for (const [signalKind, derive] of Object.entries(SIGNALS))
   for (const [path, expected] of Object.entries({ finished: ['all', false], endless: ['aborted', true] }))
-    test(`an interruption of a handler whose fetch with ${what} is ${path}`, async (t) => {
-      const [url, run, controller] = [await serve(t), new HandlerRun(), new AbortController()]
+    test(`an interruption of a handler whose fetch with ${signalKind} is ${path}`, async (t) => {
+      const url = await serve(t)
+      const run = new HandlerRun()
+      const controller = new AbortController()
       const signal = derive(controller.signal)
       const response = await run.start(() => fetch(`${url}/${path}`, { signal, method: 'POST', body: 'order' }))
       await nextTurn()
@@ -35,7 +37,10 @@ for (const [what, derive] of Object.entries(SIGNALS))
     })
 
 test('a rejected wait cuts short the handlers that share it, and no others', async () => {
-  const [owner, early, late, other] = [new HandlerRun(), new HandlerRun(), new HandlerRun(), new HandlerRun()] as const
+  const owner = new HandlerRun()
+  const early = new HandlerRun()
+  const late = new HandlerRun()
+  const other = new HandlerRun()
   const runs = [owner, early, late, other]
   const wait = owner.start(() =>
     owner.wait(undefined, (signal) => aborted(signal!).then(() => signal!.throwIfAborted())),

@@ -3,16 +3,19 @@ import { test } from 'node:test'
 import { textOf } from '../../../src/client/error-text.ts'
 import { Attempt } from '../../../src/client/queues/job.ts'
 
+const LEASE = 2
+const createAttempt = (): Attempt => new Attempt({ n: 1 }, LEASE, { report() {} } as never)
+
 test('a follow-up whose time would be ignored is refused', () => {
   for (const options of [{ dueAt: new Date() }, new Date()]) {
-    const job = new Attempt({ n: 1 }, 2, { report() {} } as never)
+    const job = createAttempt()
     job.send('later', 1, options as object)
     assert.throws(() => job.done(1), { final: true, message: /delayMs, due or key/ })
   }
 })
 
 test('send ignores a priority or meta that a program has in its options for other reasons', () => {
-  const job = new Attempt({ n: 1 }, 2, { report() {} } as never)
+  const job = createAttempt()
   for (const options of [{ key: 'k', priority: 3 }, { priority: 'high', meta: 'text' }, job])
     job.send('next', 1, options as object)
   assert.doesNotMatch(JSON.stringify((job.done(1) as { send: unknown }).send), /priority|meta/)

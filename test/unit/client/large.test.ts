@@ -21,7 +21,8 @@ const itemOf = (n: number, pieces: number) => ({
 
 test('a value above the limit is refused without a request', async (t) => {
   const { client, services } = await connectToFake(t, () => ({}))
-  const [bytes, tooLarge] = [Buffer.alloc(LIMITS.large.bytes + 1), { code: 'too_large', message: /16 MiB/ }]
+  const bytes = Buffer.alloc(LIMITS.large.bytes + 1)
+  const tooLarge = { code: 'too_large', message: /16 MiB/ }
   await assert.rejects(client.call('publish', { channel: 'c', payload: bytes }), tooLarge)
   await assert.rejects(client.queue('q').add('é'.repeat(9 << 20)), tooLarge)
   await assert.rejects(client.queue('q').addMany([{ payload: 1 }, { payload: { bytes } }]), tooLarge)
@@ -51,7 +52,8 @@ test('a large follow-up reaches a server that does not know follow_up', async (t
 })
 
 test('a page of large values ends early, in both directions', async (t) => {
-  const page = { items: [itemOf(1, 1), { n: 2 }, itemOf(3, 64), { n: 4 }, itemOf(5, 1)], next: null }
+  const piecesAtLimit = 64
+  const page = { items: [itemOf(1, 1), { n: 2 }, itemOf(3, piecesAtLimit), { n: 4 }, itemOf(5, 1)], next: null }
   const { client } = await connectToFake(t, ({ service }) => (service === 'history' ? page : { data: PIECE }))
   const read = async (fields: Data) => {
     const { items, next } = await client.call('history', { channel: 'c', ...fields })
@@ -89,7 +91,8 @@ test('takes say large from a needs_large until a rollback', () => {
     queues.mark(request)
     return request
   }
-  const [first, needsLarge] = [take('a'), new CallError('unavailable', '', true, 'needs_large')]
+  const first = take('a')
+  const needsLarge = new CallError('unavailable', '', true, 'needs_large')
   assert.deepEqual([queues.adapt(first, needsLarge), queues.adapt(first, needsLarge)], ['now', 'later'])
   assert.deepEqual([take('a').data.large, take('b').data.large], [true, undefined])
   assert.equal(queues.adapt(first, new CallError('bad_request', 'data: unknown field "large"', false)), 'later')

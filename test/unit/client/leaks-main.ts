@@ -1,25 +1,29 @@
 /**
- * The process of leaks.test.ts: clients that nobody answers and one that a broker answers, used in every way and closed
- * at every moment, round after round. Prints what each round leaves, and does nothing to end: it must end by itself.
+ * The program that leaks.test.ts runs. In each round it uses clients in every way, with and without a broker that
+ * answers, and closes some of them midway. It prints the memory and the handles that each round leaves behind. It never
+ * calls `process.exit`, because it must end by itself.
  */
 import { CallError, type Client, connect } from '../../../src/client/client.ts'
 import { fakeBroker } from './fake-broker.ts'
 
-/** Nobody listens there, and nobody can without being root. */
+/** An endpoint at which no process listens. Only root could bind this port. */
 const NOBODY = 'tcp://127.0.0.1:9'
 const ROUNDS = 12
 const WARM_UP = 4
 const SETTLED_MS = 30_000
 
-/** As long as the program: nothing may stay on it. */
+/** Its signal lives as long as the program, so a listener that stayed on it would be a leak. */
 const program = new AbortController()
 const ignore = (): void => {}
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** Everything that can be begun with a client; some of it is ended, the rest is what `close` ends. */
+/**
+ * Begins many subscriptions and calls, and ends some of them.
+ * @param closes whether the caller will close the client
+ */
 async function use(client: Client, round: number, closes: boolean): Promise<void> {
   const signal = AbortSignal.timeout(20)
-  const mine = new AbortController()
+  const roundAbort = new AbortController()
   for (let i = 0; i < 100; i++) {
     const channel = `channel-${round}-${i}`
     const live = client.subscribe(channel, { signal: program.signal })
@@ -29,22 +33,24 @@ async function use(client: Client, round: number, closes: boolean): Promise<void
     })()
     const ordered = client.subscribe(channel, {
       from: i % 3 === 0 ? 'last' : i,
-      signal: i % 5 === 0 ? signal : mine.signal,
+      signal: i % 5 === 0 ? signal : roundAbort.signal,
     })
-    // Neither who reads nor who does not look at anything hears of a rejection that nobody handles.
+    // No rejection may go unhandled, whether or not the subscription is read.
     if (i % 2 === 0)
       void (async () => {
         for await (const _ of ordered) break
       })().catch(ignore)
     if (i % 4 === 0) ordered.close()
     if (i % 25 === 0) await turn()
-    client.call('double', { value: 'x'.repeat(1000) }, { signal: i % 2 === 0 ? signal : mine.signal }).catch(ignore)
+    client
+      .call('double', { value: 'x'.repeat(1000) }, { signal: i % 2 === 0 ? signal : roundAbort.signal })
+      .catch(ignore)
     client.call('double', { value: i }, { deadlineMs: i, signal: program.signal }).catch(expected)
-    // Until its deadline, unless the client is closed before.
+    // This call waits until its deadline, unless the client is closed first.
     if (closes) client.call('double', { value: i }).catch(expected)
   }
   await turn()
-  mine.abort()
+  roundAbort.abort()
   await turn()
 }
 
@@ -53,18 +59,18 @@ function expected(error: unknown): void {
 }
 
 const resources = (): string[] => process.getActiveResourcesInfo().filter((name) => !/Pipe|TTY|FSReq/.test(name))
-/** The connection of the client that lasts and has a broker. */
-const LASTING = 1
+/** The number of handles that may stay open: the connection of the long-lived client that has a broker. */
+const EXPECTED_HANDLES = 1
 
 /**
- * What is left once the round is over. Its deadlines and signals run out a little later, and the timers that serve them end
- * then; the client that nobody answers may just be trying to connect.
+ * Returns the handles that stay open after a round. It waits for that, because the round's timers end a little later,
+ * and the client without a broker may just be trying to connect.
  */
 async function leftOver(): Promise<string[]> {
   const limit = performance.now() + SETTLED_MS
   for (;;) {
     const left = resources()
-    if (left.length <= LASTING || performance.now() > limit) return left
+    if (left.length <= EXPECTED_HANDLES || performance.now() > limit) return left
     await new Promise((resolve) => setTimeout(resolve, 10))
   }
 }

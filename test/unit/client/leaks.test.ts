@@ -1,4 +1,6 @@
-/** A process that uses clients in every way leaves nothing: no memory, no handle, no rejection, and it ends by itself. */
+/**
+ * A process that uses clients in every way leaks no memory or handle, has no unhandled rejection, and ends by itself.
+ */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -6,7 +8,7 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 
 const LIMIT_MS = 120_000
-/** A round has 800 subscriptions and 1,000 calls: to keep a hundred bytes of each would be more. */
+/** A round has 800 subscriptions and 1,000 calls, so a leak of 100 bytes for each would exceed this over the rounds. */
 const GROWTH_BYTES = 512 << 10
 
 test('a process that uses clients leaks nothing and exits by itself', async (t) => {
@@ -15,7 +17,8 @@ test('a process that uses clients leaks nothing and exits by itself', async (t) 
     stdio: ['ignore', 'pipe', 'pipe'],
     timeout: LIMIT_MS,
   })
-  let [output, errors] = ['', '']
+  let output = ''
+  let errors = ''
   child.stdout.on('data', (text) => {
     output += text
   })
@@ -29,7 +32,7 @@ test('a process that uses clients leaks nothing and exits by itself', async (t) 
   const sizes = rounds.map(({ bytes }) => bytes)
   t.diagnostic(`KiB after each round: ${sizes.map((bytes) => Math.round(bytes / 1024))}`)
   t.diagnostic(`resources: ${rounds.at(-1)!.resources}`)
-  // The least of the last rounds against the first: what is only late to be collected is no leak.
+  // The smallest of the last rounds is compared with the first, because garbage that is collected late is no leak.
   assert.ok(Math.min(...sizes.slice(-4)) < sizes[0]! + GROWTH_BYTES, `bytes after each round: ${sizes}`)
   for (const { resources } of rounds) assert.deepEqual(resources, ['TCPSocketWrap'])
 })

@@ -6,13 +6,13 @@ import { freePorts } from '../../e2e/processes/broker-harness.ts'
 import { createRouter } from '../../support/router.ts'
 import { waitFor } from '../../support/wait.ts'
 
-/** Where nobody listens: a ZeroMQ socket that was just closed may take a last message. */
+/** A port that was never bound. A ZeroMQ socket that has just been closed might still accept a last message. */
 async function emptyEndpoint(): Promise<string> {
   const [port] = await freePorts(1)
   return `tcp://127.0.0.1:${port}`
 }
 
-/** A socket that echoes every batch, and what it got. */
+/** A socket that echoes every batch, and records the beginning of each in `got`. */
 async function echo(url: string) {
   const socket = createRouter()
   const writer = new SocketWriter(socket)
@@ -35,7 +35,7 @@ test('queued messages are sent when a broker connects, unless their calls have e
   })
   t.after(() => link.close())
   const LAST = 2000
-  // Each is given up when the next but one comes.
+  // Each batch becomes unwanted when the next but one is sent.
   for (let batch = 1; batch <= LAST; batch++) {
     link.send(batch, Buffer.from(String(batch).padEnd(100)))
     unwanted.add(batch - 2)
@@ -53,8 +53,8 @@ test('the queue for an absent broker is limited in bytes', async (t) => {
   const replies: number[] = []
   const link = connectBroker(endpoint, { isWanted: () => true, onReply: (batch) => replies.push(batch) })
   t.after(() => link.close())
-  const MIB = 1_000_000
-  for (let batch = 1; batch <= 200; batch++) link.send(batch, Buffer.alloc(MIB))
+  const BATCH_BYTES = 1_000_000
+  for (let batch = 1; batch <= 200; batch++) link.send(batch, Buffer.alloc(BATCH_BYTES))
   const broker = await echo(endpoint)
   t.after(() => broker.close())
   await waitFor(() => {
@@ -62,5 +62,5 @@ test('the queue for an absent broker is limited in bytes', async (t) => {
     return replies.includes(1000)
   }, 'an answer')
   const large = broker.got.filter((text) => text !== 'the end').length
-  assert.ok(large * MIB > 60 << 20 && large * MIB < 70 << 20, `${large} were kept`)
+  assert.ok(large * BATCH_BYTES > 60 << 20 && large * BATCH_BYTES < 70 << 20, `${large} were kept`)
 })

@@ -9,12 +9,17 @@ import { type Item, readPage, watchFloor } from '../../../src/client/subscriptio
 import { endedBy } from '../../../src/platform/base/waiting.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 
-/** How one answer comes out: how much of the order that server knows, how large its page is, or no answer. */
-type Fate = { behind: number; size: number; silent: boolean; ringBefore: boolean }
-const GOOD: Fate = { behind: 0, size: 1000, silent: false, ringBefore: false }
+/**
+ * How one request is answered: how many events the server is `behind`, its page's `size`, and whether it stays
+ * `silent`.
+ */
+type Behaviour = { behind: number; size: number; silent: boolean; ringBefore: boolean }
+const GOOD: Behaviour = { behind: 0, size: 1000, silent: false, ringBefore: false }
 
-/** A history of events of which `isOurs` are in the channel, at positions 1, 2, 3 …, and what was asked of it. */
-function fakeHistory(isOurs: (n: number) => boolean, fates: readonly Fate[] = [GOOD]) {
+/**
+ * A history of events at the positions 1, 2, 3 …. `isOurs` selects those in the channel, and `asked` has the requests.
+ */
+function fakeHistory(isOurs: (n: number) => boolean, behaviours: readonly Behaviour[] = [GOOD]) {
   const asked: Data[] = []
   const bells = new Map<AbortSignal, () => void>()
   let newest = 0
@@ -23,12 +28,12 @@ function fakeHistory(isOurs: (n: number) => boolean, fates: readonly Fate[] = [G
   }
   const context: OrderedContext = {
     async ask(data, signal) {
-      const fate = fates[asked.push(data) % fates.length]!
+      const behaviour = behaviours[asked.push(data) % behaviours.length]!
       await new Promise((resolve) => setImmediate(resolve))
-      if (fate.ringBefore) ring()
+      if (behaviour.ringBefore) ring()
       signal.throwIfAborted()
-      if (fate.silent) throw new CallError('timeout', 'no reply', true)
-      return page(data, Math.max(0, newest - fate.behind), fate.size, fate.behind > 0)
+      if (behaviour.silent) throw new CallError('timeout', 'no reply', true)
+      return page(data, Math.max(0, newest - behaviour.behind), behaviour.size, behaviour.behind > 0)
     },
     listen(_, signal, heard) {
       bells.set(signal, heard)
@@ -79,7 +84,7 @@ function fastTime(t: TestContext) {
 
 test('every item arrives once and in order, even if servers are behind, stale or silent', async (t) => {
   const pass = fastTime(t)
-  const fate = fc.record({
+  const behaviour = fc.record({
     behind: fc.nat(12),
     size: fc.integer({ min: 1, max: 5 }),
     silent: fc.boolean(),
@@ -87,13 +92,13 @@ test('every item arrives once and in order, even if servers are behind, stale or
   })
   await fc.assert(
     fc.asyncProperty(
-      fc.array(fate, { maxLength: 12 }),
+      fc.array(behaviour, { maxLength: 12 }),
       fc.array(fc.nat(9), { minLength: 1, maxLength: 12 }),
       fc.nat(30),
       fc.integer({ min: 1, max: 4 }),
-      async (fates, bursts, from, share) => {
-        // Some answer is good, or there would be no end.
-        const history = fakeHistory((n) => n % share === 0, [...fates, GOOD])
+      async (behaviours, bursts, from, share) => {
+        // At least one answer must be good, or the test would not end.
+        const history = fakeHistory((n) => n % share === 0, [...behaviours, GOOD])
         const ended = endedBy()
         const items: Item[] = []
         let over = false
@@ -225,14 +230,14 @@ test('an abort at any time ends the subscription quietly and leaves no listener 
     for (let turns = 0; turns < 8; turns++) {
       const history = fakeHistory(() => true)
       history.publish(publishes)
-      const mine = new AbortController()
-      const subscription = subscribeOrdered(history.context, 'samba', 0, endedBy(mine.signal))
+      const caller = new AbortController()
+      const subscription = subscribeOrdered(history.context, 'samba', 0, endedBy(caller.signal))
       const items: Item[] = []
       const reading = (async () => {
         for await (const item of subscription) items.push(item)
       })()
       for (let turn = 0; turn < turns; turn++) await new Promise((resolve) => setImmediate(resolve))
-      mine.abort(new Error('enough'))
+      caller.abort(new Error('enough'))
       await Promise.all([reading, subscription.ready])
       assert.deepEqual(positions(items), range(1, publishes).slice(0, items.length))
       assert.equal(history.bells.size, 0)
@@ -242,21 +247,21 @@ test('an abort at any time ends the subscription quietly and leaves no listener 
       assert.equal(history.asked.length, asked)
     }
   }
-  const mine = new AbortController()
+  const caller = new AbortController()
   for (let i = 0; i < 50; i++) {
-    const subscription = subscribeOrdered(fakeHistory(() => true).context, 'samba', 0, endedBy(mine.signal))
+    const subscription = subscribeOrdered(fakeHistory(() => true).context, 'samba', 0, endedBy(caller.signal))
     await subscription.ready
     subscription.close()
   }
-  assert.equal(getEventListeners(mine.signal, 'abort').length, 0)
+  assert.equal(getEventListeners(caller.signal, 'abort').length, 0)
 })
 
 test('a reader of all channels is told once of each low-water mark above its position', () => {
-  const told: number[][] = []
-  const check = watchFloor((after, floor) => told.push([after, floor]))
+  const reported: number[][] = []
+  const check = watchFloor((after, floor) => reported.push([after, floor]))
   for (const [after, floor] of [[1], [2, 2], [3, 9], [5, 9], [7, 12], [20, 15]] as [number, number?][])
     check(readPage({ items: [], next: null, floor }, after), after)
-  assert.deepEqual(told, [
+  assert.deepEqual(reported, [
     [3, 9],
     [7, 12],
   ])

@@ -6,14 +6,14 @@ import { fakeBroker } from './fake-broker.ts'
 
 /** Gives one call to a worker that has the default options. */
 async function serveOnce(t: TestContext, handler: ServeHandler, request: Data = {}) {
-  const said: string[] = []
-  t.mock.method(console, 'error', (_: string, line: string) => said.push(line))
+  const warnings: string[] = []
+  t.mock.method(console, 'error', (_: string, line: string) => warnings.push(line))
   const broker = await fakeBroker(() => (broker.bodies.length === 1 ? { call: 'c', request } : null))
   const client = connect({ broker: broker.url })
   t.after(() => client.close(0).finally(broker.close))
   client.serve('price', {}, handler)
   const { reply, error } = await waitFor(() => broker.bodies[1]?.[0]?.data, 'the outcome')
-  return { reply, description: (error as Data | undefined)?.description, said, broker }
+  return { reply, description: (error as Data | undefined)?.description, said: warnings, broker }
 }
 
 test('a reply is what its value means when the handler returns', async (t) => {
@@ -26,19 +26,23 @@ test('a reply is what its value means when the handler returns', async (t) => {
 })
 
 test('a reply that cannot arrive unchanged is an error for the caller, and a warning', async (t) => {
-  const { description, said } = await serveOnce(t, async () => ({ tags: new Set(['a']) }))
+  const { description, said: warnings } = await serveOnce(t, async () => ({ tags: new Set(['a']) }))
   assert.match(String(description), /reply\.tags .* a Set/)
-  assert.match(said.join(), /reply\.tags .* a Set/)
+  assert.match(warnings.join(), /reply\.tags .* a Set/)
 })
 
 test('a worker says why its handler has failed, and that it has no broker', async (t) => {
-  const { description, said, broker } = await serveOnce(t, () => {
+  const {
+    description,
+    said: warnings,
+    broker,
+  } = await serveOnce(t, () => {
     throw new TypeError('fetch failed', { cause: new Error('no route') })
   })
   assert.equal(description, 'TypeError: fetch failed; caused by no route')
-  assert.ok(said.includes(`compasso: the handler of price has failed: ${description}`), said.join())
+  assert.ok(warnings.includes(`compasso: the handler of price has failed: ${description}`), warnings.join())
   broker.close()
-  await waitFor(() => said.at(-1)!.includes('has no connection'), 'the warning')
+  await waitFor(() => warnings.at(-1)!.includes('has no connection'), 'the warning')
 })
 
 test('a handler gets all digits of an integer, and can reply with it', async (t) => {

@@ -5,12 +5,13 @@ import { Attempt, JobError } from '../../../src/client/queues/job.ts'
 import { createFinish } from '../../../src/client/queues/stacks.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { STACK_MARK, splitError } from '../../../src/protocol/job-error.ts'
+import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 
 const sentFor = (thrown: unknown): string =>
   (new Attempt({ n: 1 }, 2, { report() {} } as never).failed(thrown) as { error: string }).error
 
-test('a stack takes only the room that the message leaves, in whole frames', () => {
+test('a stack gets only the space that the message leaves, in whole frames', () => {
   const frames = Array.from({ length: 100 }, (_, line) => `at send (mail.js:${line}:1)`)
   for (const length of [1, 900, 1000, LIMITS.errorLength]) {
     const message = 'x'.repeat(length)
@@ -46,14 +47,15 @@ test('once the cluster has answered, a failure is sent in the same turn, before 
     const finish = createFinish(async () => ({ stacks, number: ++requests }))
     await finish({ failed })
     void finish({ failed })
+    // One request asks for the feature level, and two are finishes.
     assert.equal(requests, 3)
   }
 })
 
 test('a cluster that would show a stack as part of the error gets none, and is asked once', async () => {
   const error = sentFor(new Error('no'))
-  const withStacks: Data[] = [{ level: 9 }, { level: 13 }, { stacks: true }]
-  for (const reply of [...withStacks, { level: 8 }, { stacks: false }, {}]) {
+  const withStacks: Data[] = [{ level: LEVELS.fullJobs }, { level: LEVELS.fewerCommits }, { stacks: true }]
+  for (const reply of [...withStacks, { level: LEVELS.fullJobs - 1 }, { stacks: false }, {}]) {
     const stacks = withStacks.includes(reply)
     const requests: unknown[] = []
     const finish = createFinish(async (service, { failed }) => {

@@ -6,6 +6,7 @@ import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-ho
 import { BasicTracerProvider, type ReadableSpan, type SpanProcessor } from '@opentelemetry/sdk-trace-base'
 import type { WorkflowHandler } from '../../../src/client/client.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { waitFor } from '../../support/wait.ts'
 import { type Answer, connectToFake, leaseOf, refusal } from './fake-broker.ts'
@@ -48,19 +49,21 @@ test('without a provider, a job gets no meta', async (t) => {
   assert.equal('meta' in sent('enqueue')[0]!.data, false)
 })
 
-test("adds carry their span, unless the sender's meta has a trace or no room", async (t) => {
+test("adds carry their span, unless the sender's meta has a trace or is full", async (t) => {
   const { client, sent } = await connectToFake(t, () => ADDED)
-  const [spans, queue] = [startSdk(t), client.queue('q')]
+  const spans = startSdk(t)
+  const queue = client.queue('q')
   const full = { a: 'x'.repeat(LIMITS.meta.bytes - 20) }
   await inSpan('request', () => queue.add(1))
   await queue.addMany([Object.freeze({ a: 1 }), REMOTE, full].map((meta) => ({ payload: 1, meta })))
-  const [[one, request, many], [first, second]] = [spans, sent('enqueue')]
+  const [addSpan, request, addManySpan] = spans
+  const [first, second] = sent('enqueue')
   assert.deepEqual(
-    [one!.name, one!.kind, one!.parentSpanContext],
+    [addSpan!.name, addSpan!.kind, addSpan!.parentSpanContext],
     ['send q', SpanKind.PRODUCER, request!.spanContext()],
   )
-  assert.deepEqual(first!.data.meta, { traceparent: headerOf(one!) })
-  assert.deepEqual(metasOf(second!.data.jobs), [{ a: 1, traceparent: headerOf(many!) }, REMOTE, full])
+  assert.deepEqual(first!.data.meta, { traceparent: headerOf(addSpan!) })
+  assert.deepEqual(metasOf(second!.data.jobs), [{ a: 1, traceparent: headerOf(addManySpan!) }, REMOTE, full])
 })
 
 test('a cluster that has no meta yet gets the add again, with the same id and without the trace', async (t) => {
@@ -75,7 +78,7 @@ test('a cluster that has no meta yet gets the add again, with the same id and wi
 
 test("a handler continues its job's trace, and passes it to steps and follow-ups", async (t) => {
   const spans = startSdk(t)
-  const sent = await runJob(t, { meta: REMOTE, level: 16 }, async (job) => {
+  const sent = await runJob(t, { meta: REMOTE, level: LEVELS.fairJobs }, async (job) => {
     await inSpan('own', () => void job.step('s', { name: 'other' } as never, 1))
     job.send('next', 1)
   })
@@ -116,7 +119,7 @@ test('follow-ups go without the trace if the cluster may be too old, or if they 
   const handler: WorkflowHandler = (job) => job.send('next', 1)
   const old = await runJob(t, {}, handler)
   assert.deepEqual(metasOf(old('queue.finish')[0]!.data.send), [undefined])
-  const sent = await runJob(t, { level: 16 }, handler, ({ data }) =>
+  const sent = await runJob(t, { level: LEVELS.fairJobs }, handler, ({ data }) =>
     metasOf(data.send ?? [])[0] ? refusal('too_large', 'too long') : {},
   )
   const first = sent('queue.finish')[0]!
@@ -136,7 +139,10 @@ test('an attempt links to its sender, names the type of its error, and has none 
   const spans = startSdk(t)
   const handlers: WorkflowHandler[] = [() => JSON.parse('{'), (job) => job.postpone(1), (job) => job.waitFor('go')]
   for (const handler of handlers)
-    await runJob(t, { meta: REMOTE, level: 17 }, handler, () => ({ waits: [{ state: 'open', end: 0 }], ends: 0 }))
+    await runJob(t, { meta: REMOTE, level: LEVELS.waits }, handler, () => ({
+      waits: [{ state: 'open', end: 0 }],
+      ends: 0,
+    }))
   assert.deepEqual(
     spans.map(({ status, attributes }) => [status.code, attributes['error.type'] ?? attributes['compasso.outcome']]),
     [

@@ -1,4 +1,7 @@
-/** The compiler, run on calls as users write them: right ones compile, and each wrong one is refused in its own line. */
+/**
+ * Runs the compiler on calls as users write them. Correct ones must compile, and each wrong one must fail on its own
+ * line.
+ */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -18,7 +21,7 @@ const RIGHT = [
   "const { next } = await client.call('users', { limit: 10, after: 'ana' }); if (next !== null) takesText(next)",
   "const { items, next } = await client.call('history', { channel: 'samba', after: 0 }); takesNumber(items[0]!.n); void next",
   "takesNumber((await client.call('history', { user: 'ana', with: 'rui', limit: 10 })).items[0]!.timestamp)",
-  // One that is not known here is somebody's own.
+  // An unknown name stands for a user's own service, which takes and returns any map.
   "const { result } = await client.call('double', { value: 7 }); void result",
   "const anything: Record<string, unknown> = await client.call('us' + 'ers', { any: 'map' }); void anything",
   "for await (const { n, user, message } of client.subscribe('samba', { from: 'last' })) takesNumber(n), takesText(user + message)",

@@ -1,4 +1,4 @@
-/** Calls that wait in the broker, in the table of calls. */
+/** How the table of calls treats long polls, which are calls that wait in the broker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CallTable } from '../../../src/client/calls/calls.ts'
@@ -31,7 +31,7 @@ function start(brokers = 2) {
       batch: 0,
       settled: false,
       alone: true,
-      hadNoRoom: false,
+      wasTooLargeInBatch: false,
       error: null,
       resolve: () => events.push(`${id} answered`),
       reject: () => events.push(`${id} failed`),
@@ -40,7 +40,10 @@ function start(brokers = 2) {
     table.flush(now)
     return call
   }
-  /** @returns what has happened since the last look */
+  /**
+   * Sweeps every 50 ms from `from` to `to`.
+   * @returns the events since the previous sweep
+   */
   const sweep = (from: number, to = from): string[] => {
     for (let now = from; now <= to; now += 50) table.sweep(now)
     return events.splice(0)
@@ -62,7 +65,7 @@ test('a call that waits is not repeated before its wait is over, even if later c
   assert.deepEqual(sweep(30_500), ['withdraw 1', 'take as 3 to 1, wait 0'])
 })
 
-test('a long wait does not make the client more patient with other calls', () => {
+test('a long wait does not delay the retries of other calls', () => {
   const { add, sweep, reply } = start()
   add('take', 0, 30_000)
   reply(1, 29_000)
@@ -107,7 +110,8 @@ test('a call does not wait for a broker that was never there', () => {
 
 test('a withdrawn call still gets its answer, but waits only briefly for it', () => {
   const { table, connected, add, sweep, reply } = start()
-  const [answered, lost] = [add('a', 0, 30_000), add('b', 0, 30_000)]
+  const answered = add('a', 0, 30_000)
+  const lost = add('b', 0, 30_000)
   sweep(0)
   for (const call of [answered, lost]) table.withdraw(call, 100)
   reply(1, 101)

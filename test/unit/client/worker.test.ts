@@ -1,4 +1,4 @@
-/** When a worker makes its requests. The test plays the cluster, so it can hold an answer back. */
+/** When a worker makes its requests. The test plays the cluster, so it can delay an answer. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { waitFor } from '../../support/wait.ts'
@@ -41,6 +41,8 @@ test('after a lease that was full, a worker has four small takes under way', asy
   await waitFor(() => takes >= 5, 'the takes')
   assert.deepEqual(
     sent('queue.take').map(({ data }) => data.max),
+    // The first take asks for half of the concurrency. After a full reply with one job, each asks for twice that
+    // number.
     [500, 2, 2, 2, 2],
   )
 })

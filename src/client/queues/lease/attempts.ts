@@ -11,7 +11,7 @@ import type { ParkingHost } from '../steps/parking.ts'
 import { Steps } from '../steps/steps.ts'
 import type { Obstacle } from '../steps/watching.ts'
 import type { OnGone } from './checker.ts'
-import type { Holder, Taken } from './types.ts'
+import type { LeaseOwner, TakeReply } from './types.ts'
 
 /** How long a job is postponed if the cluster has no capacity to store its wait. */
 const NO_CAPACITY_DELAY_MS = 30_000
@@ -33,8 +33,8 @@ export type AttemptsHost = Pick<AttemptHost, 'report'> &
   }
 
 export function createAttempts(
-  reply: Taken,
-  worker: Holder,
+  reply: TakeReply,
+  worker: LeaseOwner,
   { report, onWaiting, onGone, suspend }: AttemptsHost,
 ): Attempt[] {
   const { lease, level = 0, alone: isSuspect = false } = reply
@@ -60,7 +60,7 @@ export function createAttempts(
       warnOfKeptSlot(job, obstacle)
     },
     onPark: (after) => suspend(job.parked(after)),
-    onNoRoom({ message }) {
+    onNoCapacity({ message }) {
       warn('a job is postponed, because the cluster has no room to park it', { queue, n: job.n, why: message })
       suspend(job.postponed(NO_CAPACITY_DELAY_MS))
     },
@@ -90,7 +90,7 @@ export function createAttempts(
  * Whether the leased jobs are in their last attempt, or undefined if the cluster is too old to say so. A job in its
  * last attempt always has a lease to itself, and only such a job is marked `alone`.
  */
-function isLastAttempt({ last, alone, jobs, level = 0 }: Taken): boolean | undefined {
+function isLastAttempt({ last, alone, jobs, level = 0 }: TakeReply): boolean | undefined {
   if (last || alone) return true
   const isKnown = jobs.length > 1 || supports(level, 'fairJobs')
   return isKnown ? false : undefined

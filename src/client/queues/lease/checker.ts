@@ -6,7 +6,7 @@
 import type { Data } from '../../../protocol/envelope.ts'
 import { CallError } from '../../error.ts'
 import type { Attempt } from '../job.ts'
-import { handlers } from '../yielding.ts'
+import { processState } from '../yielding.ts'
 
 /**
  * The seconds between two checks of one lease. With many leases, they grow so that the process keeps to the rate below.
@@ -41,7 +41,10 @@ export class Checker {
     if (this.#ask === null || ++this.#secondsUnchecked !== CHECK_SECONDS) return
     void this.check().finally(() => {
       // A negative count delays the next check.
-      this.#secondsUnchecked = Math.min(0, CHECK_SECONDS - Math.ceil(handlers.openLeases.size / MAX_CHECKS_PER_SECOND))
+      this.#secondsUnchecked = Math.min(
+        0,
+        CHECK_SECONDS - Math.ceil(processState.openLeases.size / MAX_CHECKS_PER_SECOND),
+      )
     })
   }
 

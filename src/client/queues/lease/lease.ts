@@ -10,7 +10,7 @@
 import { CallError } from '../../error.ts'
 import { supports } from '../../features.ts'
 import type { Attempt, Outcome } from '../job.ts'
-import { handlers } from '../yielding.ts'
+import { processState } from '../yielding.ts'
 import { createAttempts } from './attempts.ts'
 import { Checker, type OnGone } from './checker.ts'
 import { Extender } from './extender.ts'
@@ -20,7 +20,7 @@ import { Progress } from './progress.ts'
 import { Runner } from './runner.ts'
 import { AttemptStates } from './states.ts'
 import { startTimeLimit } from './time-limit.ts'
-import type { Holder, Taken } from './types.ts'
+import type { LeaseOwner, TakeReply } from './types.ts'
 
 const PARKED = new CallError('timeout', 'the job waits without a worker, and will be replayed', true)
 
@@ -29,7 +29,7 @@ export class Lease {
   hasWaited = false
   /** Whether a release of prefetched jobs is unanswered. A take that overtook it would get newer jobs before those. */
   isReturningPrefetched = false
-  readonly #worker: Holder
+  readonly #worker: LeaseOwner
   /** How many jobs the take has asked for. Any further ones are prefetched. */
   readonly #requestedJobs: number
   readonly #states: AttemptStates
@@ -41,15 +41,22 @@ export class Lease {
   readonly #cancelTimeLimit: (() => void) | null = null
   #progress: Progress | null = null
 
-  constructor(taken: Taken, worker: Holder, requestedJobs: number) {
-    const { lease, until, timestamp, level = 0, serial: isSerial = false, deadline = Number.POSITIVE_INFINITY } = taken
+  constructor(takeReply: TakeReply, worker: LeaseOwner, requestedJobs: number) {
+    const {
+      lease,
+      until,
+      timestamp,
+      level = 0,
+      serial: isSerial = false,
+      deadline = Number.POSITIVE_INFINITY,
+    } = takeReply
     this.#worker = worker
     this.#requestedJobs = requestedJobs
     const report = (n: number, value: unknown): void => {
       this.#progress ??= new Progress((progress) => worker.ask('queue.extend', { lease, progress }, worker.givenUp))
       this.#progress.report(n, value)
     }
-    const attempts = createAttempts(taken, worker, {
+    const attempts = createAttempts(takeReply, worker, {
       report,
       onGone: this.#onJobsGone,
       onWaiting: () => {
@@ -64,7 +71,7 @@ export class Lease {
       },
     })
     this.#states = new AttemptStates(attempts, requestedJobs)
-    if (taken.jobs.length > requestedJobs)
+    if (takeReply.jobs.length > requestedJobs)
       this.#buffer = new PrefetchBuffer(this.#states, (job) => this.#returnPrefetched(job))
     this.#runner = new Runner(this.#states, worker, {
       isSerial,
@@ -86,7 +93,7 @@ export class Lease {
     })
     const check = (fields = {}) => worker.ask('queue.extend', { lease, check: true, ...fields }, worker.givenUp)
     this.#checker = new Checker(supports(level, 'linkedSteps') ? check : null, this.#onJobsGone)
-    this.#extender = new Extender(taken.lease_ms, until - timestamp, {
+    this.#extender = new Extender(takeReply.lease_ms, until - timestamp, {
       extend: (signal) =>
         worker.ask('queue.extend', { lease }, signal).then((reply) => {
           if ((reply.until as number) >= deadline) this.#extender.stop()
@@ -98,7 +105,7 @@ export class Lease {
     })
     if (until >= deadline) this.#extender.stop()
     if (Number.isFinite(deadline)) this.#cancelTimeLimit = startTimeLimit(deadline - timestamp, () => this.#timeOut())
-    handlers.openLeases.add(this)
+    processState.openLeases.add(this)
   }
 
   get isOverdue(): boolean {
@@ -295,6 +302,6 @@ export class Lease {
     if (this.unsettled > 0) return
     this.#extender.stop()
     this.#cancelTimeLimit?.()
-    handlers.openLeases.delete(this)
+    processState.openLeases.delete(this)
   }
 }

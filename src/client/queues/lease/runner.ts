@@ -7,10 +7,10 @@
 import { pause } from '../../../platform/base/waiting.ts'
 import { type Attempt, GIVE_BACK, JobError, type Outcome } from '../job.ts'
 import type { Failure } from '../steps/steps.ts'
-import { betweenHandlers, handlers, watchPromises } from '../yielding.ts'
+import { betweenHandlers, processState, watchPromises } from '../yielding.ts'
 import { fetchPayload } from './fetching.ts'
 import type { AttemptStates } from './states.ts'
-import type { Holder } from './types.ts'
+import type { LeaseOwner } from './types.ts'
 
 /**
  * How long a job that needs a newer cluster keeps its slot before it is released. Otherwise it would return at once.
@@ -31,7 +31,7 @@ export type RunnerHost = {
 
 export class Runner {
   readonly #states: AttemptStates
-  readonly #worker: Holder
+  readonly #worker: LeaseOwner
   readonly #host: RunnerHost
   /**
    * When `run` was first called, how many jobs have begun since, and the highest number of slots in use at one time.
@@ -40,7 +40,7 @@ export class Runner {
   #fetch: AbortController | null = null
   #isChecking = false
 
-  constructor(states: AttemptStates, worker: Holder, host: RunnerHost) {
+  constructor(states: AttemptStates, worker: LeaseOwner, host: RunnerHost) {
     this.#states = states
     this.#worker = worker
     this.#host = host
@@ -64,7 +64,7 @@ export class Runner {
     this.#pace.slots = Math.max(this.#pace.slots, this.#states.usedSlots)
     const first = this.#states.first('pending')
     if (first?.unfetched !== undefined) return void this.#fetchAndRun(first)
-    const hasOtherJobs = this.#states.unsettled > 1 || handlers.openLeases.size > 1
+    const hasOtherJobs = this.#states.unsettled > 1 || processState.openLeases.size > 1
     if (hasOtherJobs) watchPromises()
     const callbacks = this.#host.isSerial ? 1 : this.#states.count('pending')
     for (let i = 1; i < callbacks; i++) setImmediate(this.#startNext)

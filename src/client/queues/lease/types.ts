@@ -12,7 +12,7 @@ import type { Watching } from '../steps/watching.ts'
 import type { WorkflowHandler } from '../types.ts'
 
 /** Its times are in milliseconds since 1970, by the servers' clock. Older servers omit some of the optional fields. */
-export type Taken = {
+export type TakeReply = {
   /** The number of the lease. */
   lease: number
   lease_ms: number
@@ -36,7 +36,7 @@ export type Taken = {
 }
 
 /** What a lease needs of its worker. */
-export type Holder = Pick<StepsHost, 'call' | 'warn' | 'strictSteps'> & {
+export type LeaseOwner = Pick<StepsHost, 'call' | 'warn' | 'strictSteps'> & {
   queue: string
   handler: WorkflowHandler
   /** Whether a job that awaits a slow step (another job) is parked, which returns it to the cluster meanwhile. */

@@ -1,63 +1,75 @@
 /**
- * Finds out whether a handler does work of its own. A job that was parked meanwhile would never finish that work.
+ * Tells whether a workflow's handler only waits for its steps (other jobs), sleeps and signals, or also awaits work of
+ * its own, such as an HTTP request. A job that only waits may be *parked*: its handler is abandoned, and runs again
+ * from the start later. Parking it during its own work would leave that work unfinished.
  *
- * It notes what each promise of the handler *needs*: an async function needs what it awaits, a combinator its members,
- * and the result of `then` its source. The handler only waits if every path from its promise ends at a step or wait.
- * Any other pending promise is work, so in doubt the job keeps its slot, and its waits end there.
+ * The class receives V8's promise hooks for one handler, and builds a graph of what each promise *needs*: an async
+ * function needs what it awaits, a combinator such as `Promise.all` needs its members, and the result of `then` needs
+ * its source. The handler only waits if every path from its own promise ends at a step, sleep or signal. Any other
+ * pending promise counts as work, so in doubt the job is not parked.
  */
 import type { HandlerRun } from '../../closing/run.ts'
 import type { Maker, Origin, Wrapper } from './origin.ts'
 import { type RunWatcher, watchRun } from './promise-hooks.ts'
 
-class Traced {
-  needs: Traced[] = []
+/** One promise of the handler, as a node of the graph. */
+class PromiseNode {
+  needs: PromiseNode[] = []
+  /** Whether it is the promise of a step, a sleep or a wait for a signal. */
   isStep = false
   isResolved = false
   hasListener = false
   /** Whether the callback of its `then` or `await` has yet to run. */
   hasCallback = false
-  /** For the promise that V8 makes for an `await`: that of the async function. */
-  resumes: Traced | undefined
-  /** For the promise of an async function: which function that is. */
+  /** If V8 has created this promise for an `await`: the promise of the async function that it resumes. */
+  resumes: PromiseNode | undefined
+  /** If this is the promise of an async function: the place of that function in the source. */
   site: string | undefined
 }
 
-type Await = { made: Traced; parent: Traced; owner: Traced | undefined; site: string | undefined }
+/**
+ * An `await`: V8 has `made` a promise from the awaited `parent`. `owner` is the awaiting function's, if it is known.
+ */
+type Await = { made: PromiseNode; parent: PromiseNode; owner: PromiseNode | undefined; site: string | undefined }
 
-/** These promises, and all that they need. */
-function reachedFrom(starts: Traced[]): Set<Traced> {
+/** Returns these promises, and all that they need directly or indirectly. */
+function reachedFrom(starts: PromiseNode[]): Set<PromiseNode> {
   const reached = new Set(starts)
-  for (const one of reached) for (const needed of one.needs) reached.add(needed)
+  for (const node of reached) for (const needed of node.needs) reached.add(needed)
   return reached
 }
 
 export class Activity implements RunWatcher {
-  /** Called when work that a question has found may have ended. */
+  /** Called when a promise settles after a getter has found work, because that work may then have ended. */
   onWorked = (): void => {}
   readonly #unwatch: () => void
-  readonly #mayGoOn: () => boolean
-  readonly #traced = new WeakMap<object, Traced>()
-  /** The pending promises that need something, and to which nothing listens. */
-  readonly #loose = new Set<Traced>()
-  /** The async functions and the combinators that may be on the stack, the innermost last. */
-  #functions: Traced[] = []
-  #combinators: Traced[] = []
+  readonly #mayContinue: () => boolean
+  readonly #nodes = new WeakMap<object, PromiseNode>()
+  /** The pending promises that need something, but that nothing awaits. They are work that runs in the background. */
+  readonly #unawaited = new Set<PromiseNode>()
+  /** The async functions and the combinators that may be on the call stack, with the innermost last. */
+  #functions: PromiseNode[] = []
+  #combinators: PromiseNode[] = []
   /**
-   * The newest `await`, which is linked at the next event. If its operand is no plain promise, V8 makes a wrapper,
-   * whose parent is the promise of the async function, and then awaits that wrapper.
+   * The newest `await`. It enters the graph only at the next hook, because it may be incomplete: if its operand is no
+   * plain promise, V8 first creates a wrapper promise, whose parent is that of the async function, and then awaits it.
    */
-  #await: Await | null = null
-  /** The promise that was resolved with a thenable, while V8 calls the `then` of that. */
-  #adopting: Traced | null = null
-  /** The pending waits that were begun within a wrapper. */
-  readonly #wrapped = new Map<Traced, Wrapper>()
-  #root = new Traced()
+  #newestAwait: Await | null = null
+  /** The promise that was resolved with a thenable, while V8 calls that thenable's `then`. */
+  #adopting: PromiseNode | null = null
+  /** The pending waits that were begun inside a `Wrapper`, such as a `new Promise`. */
+  readonly #wrapped = new Map<PromiseNode, Wrapper>()
+  /** The promise that the handler has returned. */
+  #root = new PromiseNode()
   #hasFoundWork = false
   #isStopped = false
 
-  /** Make it before the handler starts. @param mayGoOn is asked at each promise */
-  constructor(run: HandlerRun, mayGoOn: () => boolean) {
-    this.#mayGoOn = mayGoOn
+  /**
+   * Create this before the handler starts.
+   * @param mayContinue called for each new promise; if it returns false, the watching stops
+   */
+  constructor(run: HandlerRun, mayContinue: () => boolean) {
+    this.#mayContinue = mayContinue
     this.#unwatch = watchRun(run, this)
   }
 
@@ -71,20 +83,21 @@ export class Activity implements RunWatcher {
     return this.#leadsToWork([this.#root])
   }
 
-  /** Whether it has begun work that it does not await, or not yet. */
+  /** Whether the handler has begun work that it does not await, or not yet. */
   get hasLooseWork(): boolean {
     this.#linkAwait()
-    return this.#leadsToWork(this.#loose)
+    return this.#leadsToWork(this.#unawaited)
   }
 
   /**
-   * What hides a wait that the handler awaits, if that is known. Such a wait is begun within a wrapper, and only a
-   * `then` whose result nobody uses leads to it. A wait that the handler merely awaits later differs in both.
+   * The wrapper that hides from the graph that the handler awaits a wait, or null if none is known. Such a wait was
+   * begun inside the wrapper, and only a `then` whose result nobody uses leads to it. Neither is true of a wait that
+   * the handler merely awaits later.
    */
   get hidingWrapper(): Wrapper | null {
     if (this.#wrapped.size === 0 || !this.isWorking) return null
     const seen = reachedFrom([this.#root])
-    const bridged = reachedFrom([...this.#loose].filter(({ hasCallback }) => hasCallback))
+    const bridged = reachedFrom([...this.#unawaited].filter(({ hasCallback }) => hasCallback))
     for (const [wait, wrapper] of this.#wrapped) if (bridged.has(wait) && !seen.has(wait)) return wrapper
     return null
   }
@@ -92,47 +105,47 @@ export class Activity implements RunWatcher {
   stop(): void {
     this.#isStopped = true
     this.#unwatch()
-    this.#loose.clear()
+    this.#unawaited.clear()
     this.#wrapped.clear()
   }
 
   noteReturned(result: unknown): void {
-    this.#root = this.#traced.get(result as object) ?? this.#root
+    this.#root = this.#nodes.get(result as object) ?? this.#root
   }
 
   noteStep(promise: object): void {
-    this.#trace(promise).isStep = true
+    this.#nodeOf(promise).isStep = true
   }
 
   noteWrapped(wait: object, wrapper: Wrapper): void {
-    this.#wrapped.set(this.#trace(wait), wrapper)
+    this.#wrapped.set(this.#nodeOf(wait), wrapper)
   }
 
   onMade(promise: object, parent: object | undefined, { origin, site }: Maker): void {
-    if (!this.#mayGoOn()) return this.stop()
-    const awaitsWrapper = parent !== undefined && this.#await?.made === this.#trace(parent)
-    const owner = awaitsWrapper ? this.#await!.parent : undefined
-    if (awaitsWrapper) this.#await = null
+    if (!this.#mayContinue()) return this.stop()
+    const awaitsWrapper = parent !== undefined && this.#newestAwait?.made === this.#nodeOf(parent)
+    const owner = awaitsWrapper ? this.#newestAwait!.parent : undefined
+    if (awaitsWrapper) this.#newestAwait = null
     this.#linkAwait()
-    const made = this.#trace(promise)
+    const made = this.#nodeOf(promise)
     if (parent === undefined) {
       made.site = site
       if (origin === 'function') this.#functions.push(made)
       if (origin === 'combinator') this.#combinators.push(made)
-    } else if (origin === 'function') this.#await = { made, parent: this.#trace(parent), owner, site }
-    else this.#linkThen(made, this.#trace(parent), origin)
+    } else if (origin === 'function') this.#newestAwait = { made, parent: this.#nodeOf(parent), owner, site }
+    else this.#linkThen(made, this.#nodeOf(parent), origin)
   }
 
   onResumed(promise: object): void {
     this.onPaused()
-    const one = this.#trace(promise)
-    if (one.resumes !== undefined) this.#functions.push(one.resumes)
-    if (!one.hasCallback) {
-      this.#adopting = one
-      one.needs = []
+    const node = this.#nodeOf(promise)
+    if (node.resumes !== undefined) this.#functions.push(node.resumes)
+    if (!node.hasCallback) {
+      this.#adopting = node
+      node.needs = []
     }
-    one.hasCallback = false
-    one.isResolved = false
+    node.hasCallback = false
+    node.isResolved = false
   }
 
   onPaused(): void {
@@ -143,30 +156,30 @@ export class Activity implements RunWatcher {
   }
 
   onResolved(promise: object): void {
-    const one = this.#trace(promise)
-    const isWrapper = this.#await?.made === one
+    const node = this.#nodeOf(promise)
+    const isWrapper = this.#newestAwait?.made === node
     if (!isWrapper) this.#linkAwait()
-    one.isResolved = true
-    one.needs = []
-    this.#loose.delete(one)
-    this.#wrapped.delete(one)
+    node.isResolved = true
+    node.needs = []
+    this.#unawaited.delete(node)
+    this.#wrapped.delete(node)
     if (!this.#hasFoundWork) return
     this.#hasFoundWork = false
     this.onWorked()
   }
 
-  #linkThen(made: Traced, parent: Traced, origin: Origin): void {
+  #linkThen(made: PromiseNode, parent: PromiseNode, origin: Origin): void {
     this.#link(made, parent)
     made.hasCallback = true
     const owner = origin === 'member' ? this.#innermost(this.#combinators) : this.#adopting
     if (owner != null) this.#link(owner, made)
-    else if (origin === 'node') this.#loose.delete(made)
+    else if (origin === 'node') this.#unawaited.delete(made)
   }
 
   #linkAwait(): void {
-    if (this.#await === null) return
-    const { made, parent, owner, site } = this.#await
-    this.#await = null
+    if (this.#newestAwait === null) return
+    const { made, parent, owner, site } = this.#newestAwait
+    this.#newestAwait = null
     this.#link(made, parent)
     made.hasCallback = true
     made.resumes = owner ?? this.#awaitingFunction(site)
@@ -176,37 +189,44 @@ export class Activity implements RunWatcher {
     this.#link(made.resumes, made)
   }
 
-  /** No hook reports that an async function has returned a promise, so only its site tells it from its caller. */
-  #awaitingFunction(site: string | undefined): Traced | undefined {
+  /**
+   * Finds the async function that awaits. No hook reports that such a function has returned its promise, so only the
+   * place in the source distinguishes it from its caller.
+   */
+  #awaitingFunction(site: string | undefined): PromiseNode | undefined {
     const innermost = this.#innermost(this.#functions)
     if (site === undefined) return innermost
-    const mayAwait = (call: Traced): boolean =>
+    const mayAwait = (call: PromiseNode): boolean =>
       (call.site ?? site) === site && !this.#hasReturned(call, this.#functions)
     return this.#functions.findLast(mayAwait) ?? innermost
   }
 
-  #innermost(calls: Traced[]): Traced | undefined {
+  #innermost(calls: PromiseNode[]): PromiseNode | undefined {
     while (calls.length > 0 && this.#hasReturned(calls.at(-1)!, calls)) calls.pop()
     return calls.at(-1)
   }
 
-  /** A promise gets a listener only when its call has returned. But a function that has awaited may be resumed. */
-  #hasReturned(call: Traced, calls: Traced[]): boolean {
+  /**
+   * Whether a call has left the stack. A promise gets a listener only after its call has returned. But an async
+   * function that has awaited something may have been resumed since, and then is on the stack again.
+   */
+  #hasReturned(call: PromiseNode, calls: PromiseNode[]): boolean {
     return call.isResolved || (call.hasListener && (calls === this.#combinators || call.needs.length === 0))
   }
 
-  #link(one: Traced, needed: Traced): void {
-    one.needs.push(needed)
+  #link(node: PromiseNode, needed: PromiseNode): void {
+    node.needs.push(needed)
     needed.hasListener = true
-    this.#loose.delete(needed)
-    if (!one.hasListener) this.#loose.add(one)
+    this.#unawaited.delete(needed)
+    if (!node.hasListener) this.#unawaited.add(node)
   }
 
-  #leadsToWork(starts: Iterable<Traced>): boolean {
+  /** Whether any path from these promises ends at a pending promise that is no step or wait. */
+  #leadsToWork(starts: Iterable<PromiseNode>): boolean {
     const reached = new Set(starts)
-    for (const one of reached) {
-      if (one.isStep) continue
-      const pending = one.needs.filter(({ isResolved }) => !isResolved)
+    for (const node of reached) {
+      if (node.isStep) continue
+      const pending = node.needs.filter(({ isResolved }) => !isResolved)
       if (pending.length === 0) {
         this.#hasFoundWork = true
         return true
@@ -216,8 +236,8 @@ export class Activity implements RunWatcher {
     return false
   }
 
-  #trace(promise: object): Traced {
-    if (!this.#traced.has(promise)) this.#traced.set(promise, new Traced())
-    return this.#traced.get(promise)!
+  #nodeOf(promise: object): PromiseNode {
+    if (!this.#nodes.has(promise)) this.#nodes.set(promise, new PromiseNode())
+    return this.#nodes.get(promise)!
   }
 }

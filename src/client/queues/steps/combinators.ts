@@ -1,18 +1,22 @@
 /**
- * `Promise.all`, `race` and `any` listen to all their promises, but pass on only some errors. The handler has not
- * received the others, so their dead steps must stay (Q78).
+ * Finds out which errors `Promise.all`, `race` and `any` (the *combinators*) pass on. A workflow's handler awaits other
+ * jobs, its *steps*, and a step that has failed for good rejects its promise. When the workflow is done, the cluster
+ * drops the failed steps whose errors the handler has received, and keeps the others for an operator (Q78). A
+ * combinator listens to all its promises but passes on only some errors, so its listening alone does not count as
+ * receiving.
  */
 import { createHook } from '../../closing/create-hook.ts'
 
 /**
- * Gives an error to a combinator, and reports each error that the combinator passes on as a result. The combinator
- * reacts in one microtask, so a hook around it sees its promise settle. Without hooks, nothing is reported.
+ * Rejects one of a combinator's promises, and reports the errors that the combinator passes on as a result. The
+ * combinator reacts in the next microtask, so a V8 promise hook that is installed just around that microtask sees the
+ * combinator's own promise settle. In a runtime without such hooks, nothing is reported.
  */
 export function rejectMember(reject: () => void, onPassed: (error: unknown) => void): void {
   const settled: Promise<unknown>[] = []
   let unhook: () => void
   const report = (error: unknown): void => {
-    for (const one of error instanceof AggregateError ? error.errors : [error]) onPassed(one)
+    for (const passed of error instanceof AggregateError ? error.errors : [error]) onPassed(passed)
   }
   queueMicrotask(() => {
     unhook = createHook({ settled: (promise) => void settled.push(promise) })

@@ -1,36 +1,42 @@
 /**
- * Delivers the ends of an attempt's steps and waits in the order that the cluster has stored, so that a race has the
- * same winner in every replay. Each gets a callback of its own, so the handler has acted on one before the next.
+ * Settles the promises of a workflow's steps (other jobs), sleeps and signals in a fixed order. A workflow's handler
+ * may run several times, and a `Promise.race` must have the same winner each time. The cluster therefore numbers the
+ * endings of a job's steps and waits 1, 2, 3 …, and this class delivers them in that order. Each gets an event-loop
+ * callback of its own, so the handler has reacted to one before it gets the next.
  *
- * An end waits until the handler listens to it: among promises that are settled already, a race takes the first of its
- * list. After a *gap*, an earlier end that has not arrived, it also waits while the handler may still get that one.
+ * An ending is delivered only once the handler listens to its promise, because among promises that are already settled,
+ * a race simply takes the first in its list. After a *gap* (a lower number that has not arrived), an ending is also
+ * delayed while the handler may still get the missing one.
  */
 import { firstWhere } from '../../../protocol/search.ts'
 import { outsideRuns } from '../../closing/run.ts'
 import type { Awaitable } from './step.ts'
 
-/** A gap may stay for good, as after the retry of a step. So the handler's own work holds an end back only so long. */
-const GAP_MS = 10_000
+/**
+ * A gap may never close, as after the retry of a step. So the handler's own work delays an ending at most this long.
+ */
+const MAX_GAP_WAIT_MS = 10_000
 
 export type OrderHost = {
-  /** Whether no step or wait that the handler has begun can still turn out to have ended before this end. */
-  isKnownBefore(end: number): boolean
+  /** Whether it is certain that no step or wait that the handler has begun will still arrive with a lower number. */
+  isKnownBefore(endNumber: number): boolean
   /** Whether the handler does work of its own, after which it may begin further steps. */
   isWorking(): boolean
-  deliver(one: Awaitable): void
+  /** Settles the promise. */
+  deliver(awaitable: Awaitable): void
 }
 
-const endOf = (one: Awaitable): number => one.ending!.end
+const endNumberOf = (awaitable: Awaitable): number => awaitable.ending!.end
 
 export class EndOrder {
   readonly #host: OrderHost
-  /** What has ended and has a listener, by its end. */
-  readonly #due: Awaitable[] = []
-  /** No gap up to this end matters any more. */
-  #whole = 0
-  /** The ends beyond `#whole` that have arrived. */
-  readonly #beyond = new Set<number>()
-  #callbacks = 0
+  /** The steps and waits that have ended and have a listener, sorted by the numbers of their endings. */
+  readonly #deliverable: Awaitable[] = []
+  /** Every ending up to this number has arrived, or is no longer waited for. */
+  #completeUpTo = 0
+  /** The numbers above `#completeUpTo` that have arrived. */
+  readonly #arrivedAfterGap = new Set<number>()
+  #scheduledCallbacks = 0
   #gapTimer: NodeJS.Timeout | undefined
 
   constructor(host: OrderHost) {
@@ -38,60 +44,63 @@ export class EndOrder {
   }
 
   get isIdle(): boolean {
-    return this.#due.length === 0
+    return this.#deliverable.length === 0
   }
 
-  /** Call this when it has ended, and again if it gets its first listener after that. */
-  add(one: Awaitable): void {
-    const end = endOf(one)
-    if (end > this.#whole) this.#beyond.add(end)
+  /** Call this when a step or wait has ended, and again if it gets its first listener after that. */
+  add(awaitable: Awaitable): void {
+    const endNumber = endNumberOf(awaitable)
+    if (endNumber > this.#completeUpTo) this.#arrivedAfterGap.add(endNumber)
     this.#closeGapsUpTo(0)
-    if (one.hasListener) this.#due.splice(this.#countUpTo(end), 0, one)
-    this.goOn()
+    if (awaitable.hasListener) this.#deliverable.splice(this.#countUpTo(endNumber), 0, awaitable)
+    this.scheduleDeliveries()
   }
 
-  /** Call this when an answer of the host may have changed. */
-  goOn(): void {
-    const wanted = this.isIdle ? 0 : Math.max(1, this.#countUpTo(this.#whole))
-    for (; this.#callbacks < wanted; this.#callbacks++)
+  /**
+   * Schedules a callback for each ending that may be deliverable. Call this when the host's answers may have changed.
+   */
+  scheduleDeliveries(): void {
+    const wanted = this.isIdle ? 0 : Math.max(1, this.#countUpTo(this.#completeUpTo))
+    for (; this.#scheduledCallbacks < wanted; this.#scheduledCallbacks++)
       outsideRuns(() =>
         setImmediate(() => {
-          this.#callbacks--
+          this.#scheduledCallbacks--
           this.#deliverNext(true)
         }),
       )
   }
 
   stop(): void {
-    this.#due.length = 0
-    this.#endGapTimer()
+    this.#deliverable.length = 0
+    this.#clearGapTimer()
   }
 
+  /** @param waitsForWork false once the handler's own work has delayed the next ending for `MAX_GAP_WAIT_MS` */
   #deliverNext(waitsForWork: boolean): void {
     if (this.isIdle) return
-    const end = endOf(this.#due[0]!)
-    const followsGap = end > this.#whole
-    if (followsGap && !this.#host.isKnownBefore(end)) return this.#endGapTimer()
+    const endNumber = endNumberOf(this.#deliverable[0]!)
+    const followsGap = endNumber > this.#completeUpTo
+    if (followsGap && !this.#host.isKnownBefore(endNumber)) return this.#clearGapTimer()
     if (followsGap && waitsForWork && this.#host.isWorking()) {
-      this.#gapTimer ??= setTimeout(() => this.#deliverNext(false), GAP_MS)
+      this.#gapTimer ??= setTimeout(() => this.#deliverNext(false), MAX_GAP_WAIT_MS)
       return
     }
-    this.#endGapTimer()
-    this.#closeGapsUpTo(end)
-    this.#host.deliver(this.#due.shift()!)
-    this.goOn()
+    this.#clearGapTimer()
+    this.#closeGapsUpTo(endNumber)
+    this.#host.deliver(this.#deliverable.shift()!)
+    this.scheduleDeliveries()
   }
 
-  #closeGapsUpTo(end: number): void {
-    this.#whole = Math.max(this.#whole, end)
-    while (this.#beyond.delete(this.#whole + 1)) this.#whole++
+  #closeGapsUpTo(endNumber: number): void {
+    this.#completeUpTo = Math.max(this.#completeUpTo, endNumber)
+    while (this.#arrivedAfterGap.delete(this.#completeUpTo + 1)) this.#completeUpTo++
   }
 
-  #countUpTo(end: number): number {
-    return firstWhere(this.#due.length, (index) => endOf(this.#due[index]!) > end)
+  #countUpTo(endNumber: number): number {
+    return firstWhere(this.#deliverable.length, (index) => endNumberOf(this.#deliverable[index]!) > endNumber)
   }
 
-  #endGapTimer(): void {
+  #clearGapTimer(): void {
     clearTimeout(this.#gapTimer)
     this.#gapTimer = undefined
   }

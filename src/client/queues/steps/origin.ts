@@ -1,5 +1,11 @@
-/** Finds out what has made a promise or begun a wait. V8 shows that only in the stack. */
+/**
+ * Inspects the call stack to find out what kind of code has created a promise, or has begun a sleep or a wait for a
+ * signal. V8's promise hooks report each new promise, but not whether it comes from an async function, from `then`, or
+ * from a *combinator* such as `Promise.all`. The worker needs that distinction to see what a workflow's handler is
+ * waiting for. The frames are read as V8's `CallSite` objects, in which a built-in function has no line number.
+ */
 
+/** What has created a promise. */
 export type Origin =
   /** A call of an async function or of native code, or an `await`. */
   | 'function'
@@ -11,10 +17,13 @@ export type Origin =
   | 'node'
   | 'other'
 
-/** `site` identifies the function that has begun or that awaits, if the stack shows it. */
+/** `site` is the place in the source of the function that has begun or that awaits, if the stack shows it. */
 export type Maker = { origin: Origin; site?: string }
 
-/** What may hide a wait from the worker: an async function that is compiled to a generator, or a `new Promise`. */
+/**
+ * A construct that can hide from the worker that a handler awaits a wait: an async function that a `compiler` has
+ * turned into a generator, or the `executor` function of a `new Promise`.
+ */
 export type Wrapper = 'compiler' | 'executor'
 
 const COMBINATORS: readonly unknown[] = ['all', 'race', 'any', 'allSettled']
@@ -22,17 +31,21 @@ const GENERATOR_METHODS: readonly unknown[] = ['next', 'return', 'throw']
 /** Node adds a frame of its own while the process has several hooks. */
 const HOOKS_FILE = 'node:internal/promise_hooks'
 const MAKER_FRAMES = 3
-/** Enough for this library, some helpers of the handler, and the wrapper. */
+/** Enough frames to pass this library and some helpers of the handler, and to reach the wrapper. */
 const WRAPPER_FRAMES = 30
 /** The helpers of tsc and Babel that run an async function where the target has no generators either. */
 const COMPILER_HELPERS: readonly unknown[] = ['__awaiter', 'fulfilled', 'asyncGeneratorStep']
 
 type Hook = (...args: never[]) => void
 
+/** The name of the frame's function if that is built into V8, and otherwise null. */
 const builtinOf = (frame: NodeJS.CallSite | undefined): string | null =>
   frame?.getLineNumber() === null ? frame.getFunctionName() : null
 
-/** @param hook the running hook, which V8 has called for the promise */
+/**
+ * Call this inside the hook for a new promise.
+ * @param hook the running hook function; only frames below it count
+ */
 export function makerOf(hook: Hook): Maker {
   const [maker, caller] = framesBelow(hook, MAKER_FRAMES).filter((frame) => frame.getFileName() !== HOOKS_FILE)
   if (maker === undefined) return { origin: 'other' }
@@ -51,7 +64,7 @@ function originOf(builtin: string, caller: NodeJS.CallSite | undefined): Origin 
   return caller?.getFileName()?.startsWith('node:') ? 'node' : 'other'
 }
 
-/** Whether `Promise.all`, `race` or `any` is what reads this running getter, perhaps through `Promise.resolve`. */
+/** Whether `Promise.all`, `race` or `any` has invoked this running getter, directly or through `Promise.resolve`. */
 export function isReadByCombinator(getter: Hook): boolean {
   const reader = framesBelow(getter, 2)
     .map(builtinOf)
@@ -68,20 +81,23 @@ export function currentWrapper(): Wrapper | null {
   return frames.some((frame) => builtinOf(frame) === 'Promise') ? 'executor' : null
 }
 
-/** V8 appends frames for the functions and combinators that await the running one. */
+/** V8 appends async frames for the functions and combinators that await the running one. They are not on the stack. */
 const isRunning = (frame: NodeJS.CallSite): boolean => !frame.isAsync()
 
 const keepFrames = (_: Error, frames: NodeJS.CallSite[]): NodeJS.CallSite[] => frames
 
-/** It gives none if `Error` is frozen. A hook that throws would end the process. */
+/**
+ * Returns up to `count` frames of the callers of `hook`, or none if `Error` is frozen. It never throws, because an
+ * error in a promise hook would end the process.
+ */
 function framesBelow(hook: Hook, count: number): NodeJS.CallSite[] {
   const { prepareStackTrace, stackTraceLimit } = Error
-  const holder: { stack?: unknown } = {}
+  const stackHolder: { stack?: unknown } = {}
   Reflect.set(Error, 'prepareStackTrace', keepFrames)
   Reflect.set(Error, 'stackTraceLimit', count)
   try {
-    Error.captureStackTrace(holder, hook)
-    return Array.isArray(holder.stack) ? holder.stack.filter(isRunning) : []
+    Error.captureStackTrace(stackHolder, hook)
+    return Array.isArray(stackHolder.stack) ? stackHolder.stack.filter(isRunning) : []
   } catch {
     return []
   } finally {

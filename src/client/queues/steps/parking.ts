@@ -1,4 +1,10 @@
-/** Decides when an attempt only waits, and so is parked, or at least stops running alone. */
+/**
+ * Decides when to *park* a job of a workflow: the worker abandons the handler and frees its slot, and the cluster has
+ * the handler run again from the start (a *replay*) when there is a reason to. A job is parked when its handler only
+ * awaits *waits* (sleeps and signals), or with the worker's option `park` also *steps* (other jobs). It keeps its slot
+ * while the handler does work of its own, which `Activity` detects, or if an *obstacle* prevents that detection. One
+ * `Parking` serves one attempt, and `#decide` has the conditions.
+ */
 import { type HandlerRun, outsideRuns } from '../../closing/run.ts'
 import type { Activity } from './activity.ts'
 import type { Linger } from './linger.ts'
@@ -9,41 +15,51 @@ import type { Awaitable } from './step.ts'
 import { Wait } from './wait.ts'
 import type { Obstacle, Watching } from './watching.ts'
 
-/** Work that the handler does not await may be an endless loop, so it keeps a job in its slot only so long. */
-const LOOSE_WORK_MS = 30_000
+/** Work that the handler does not await may be an endless loop, so it delays parking at most this long. */
+const MAX_UNAWAITED_WORK_MS = 30_000
 
-const KEPT_SLOT_MS = 60_000
+/** After this time, the worker warns that a waiting job still occupies its slot. */
+const WARN_AFTER_MS = 60_000
 
-/** What a worker adds to the steps of an attempt. `compasso step` has no worker. */
+/** What parking needs from the worker. The command `compasso step` runs steps without a worker, and so has none. */
 export type ParkingHost = {
   run: HandlerRun
-  /** Whether the cluster knows waits. */
+  /** Whether the cluster supports waits. */
   hasWaits: boolean
   /** Whether an awaited step parks the job too. */
   parksForSteps: boolean
+  /** Whether the job runs alone in its worker, because it may have crashed its previous worker. */
   isSuspect: boolean
   linger: Linger
   watching: Watching
   activity: Activity | null
-  /** Gives the job back, so that its replay is watched from the start. */
+  /**
+   * Called if the handler's promises were not watched. It returns the job to its queue, so that the replay is watched.
+   */
   onUnwatched(): void
-  /** @param after the newest end that the attempt has seen */
+  /** @param after how many of the job's steps and waits the attempt knows to have ended */
   onPark(after: number): void
-  /** Called when the cluster has no room for a wait or a link. It must end the attempt. */
-  onNoRoom(refusal: Error): void
-  /** Called when it could have been parked for a minute, but for its own work. */
+  /**
+   * Called when the cluster has no capacity to store a wait, or a step's link to its parent. It must end the attempt.
+   */
+  onNoCapacity(refusal: Error): void
+  /** Called when the job has waited in its slot for a minute. The cause is the obstacle, or with null its own work. */
   onKeptSlot(obstacle: Obstacle | null): void
   /** Called as soon as an obstacle is known, and perhaps again later. */
   onObstacle(obstacle: Obstacle): void
-  /** Called when the job waits for open steps in its slot. */
+  /** Called when the job waits, but keeps its slot. */
   onWaiting(): void
 }
 
-/** An attempt is *at rest* if it waits, all that it has begun is answered, and all ends so far are delivered. */
+/**
+ * An attempt is *at rest* if its handler awaits steps or waits, the cluster has answered the requests for all of them,
+ * and all their outcomes so far are delivered.
+ */
 export type Rest = {
   awaited: readonly Awaitable[]
-  /** False if a step has no link or waits for room: the cluster would not wake the job for that. */
+  /** False if a step is not stored yet, or not linked to this job. The cluster would not wake the job when it ends. */
   canBeWoken: boolean
+  /** How many steps the attempt has begun. */
   steps: number
 }
 
@@ -58,12 +74,12 @@ export type Parkable = {
 export class Parking {
   readonly #host: ParkingHost
   readonly #attempt: Parkable
-  /** Whether the job has begun something for which it may be parked. */
+  /** Whether the job has begun a wait, or its worker parks for steps. */
   #isEnabled = false
   /** In a runtime without promise hooks, this is the only sign that the handler waits. */
   #hasAwaitedSinceDelivery = false
-  #looseWorkUntil: number | null = null
-  #isPlanned = false
+  #unawaitedWorkUntil: number | null = null
+  #isDecisionPlanned = false
   #timer: NodeJS.Timeout | undefined
 
   constructor(host: ParkingHost, attempt: Parkable) {
@@ -72,7 +88,7 @@ export class Parking {
     if (host.parksForSteps) this.enable()
   }
 
-  /** Whether anything depends on the attempt's coming to rest. */
+  /** Whether it matters when the attempt comes to rest: the job may be parked, or may stop running alone. */
   get isWatching(): boolean {
     return this.#isEnabled || this.#host.isSuspect
   }
@@ -82,7 +98,7 @@ export class Parking {
     return this.#isEnabled && (this.#activity?.isWorking ?? !this.#hasAwaitedSinceDelivery)
   }
 
-  /** Null unless it has seen all of the attempt. */
+  /** Null unless the handler's promises have been watched since its start. */
   get #activity(): Activity | null {
     const { activity } = this.#host
     return activity?.isStopped ? null : activity
@@ -94,7 +110,7 @@ export class Parking {
     if (this.#activity !== null) this.#activity.onWorked = this.#attempt.onWorked
   }
 
-  /** Call this while the handler begins the wait. */
+  /** Call this synchronously while the handler begins the wait, because it inspects the call stack. */
   noteWait(wait: Wait): void {
     const wrapper = this.#activity && currentWrapper()
     if (wrapper !== null) this.#activity?.noteWrapped(wait.promise, wrapper)
@@ -106,7 +122,7 @@ export class Parking {
 
   noteDelivery(): void {
     this.#hasAwaitedSinceDelivery = false
-    this.#looseWorkUntil = null
+    this.#unawaitedWorkUntil = null
   }
 
   stop(): void {
@@ -114,13 +130,16 @@ export class Parking {
     this.#activity?.stop()
   }
 
-  /** Call this after each change. It decides after the promises of this tick, when the handler has acted on it. */
+  /**
+   * Call this after each change. The decision comes at the end of this turn of the event loop, after the handler has
+   * reacted.
+   */
   reconsider(): void {
-    if (this.#isPlanned || !this.isWatching) return
-    this.#isPlanned = true
+    if (this.#isDecisionPlanned || !this.isWatching) return
+    this.#isDecisionPlanned = true
     outsideRuns(() =>
       setImmediate(() => {
-        this.#isPlanned = false
+        this.#isDecisionPlanned = false
         this.#decide(false)
       }),
     )
@@ -128,44 +147,45 @@ export class Parking {
 
   #decide(hasLingered: boolean): void {
     clearTimeout(this.#timer)
-    // An attempt does not come to rest if its wrapper passes only one callback to `then`.
+    // This is checked first, because an attempt never comes to rest if a wrapper passes only one callback to `then`.
     const wrapper = this.#activity?.hidingWrapper ?? null
     if (wrapper !== null) this.#host.onObstacle(wrapper)
     const rest = this.#attempt.rest()
     if (rest === null) return
     const { parksForSteps, isSuspect, linger, onWaiting } = this.#host
-    const waits = rest.awaited.filter((one) => one instanceof Wait).length
-    const mayPark = rest.canBeWoken && (waits > 0 || parksForSteps)
+    const waitCount = rest.awaited.filter((awaitable) => awaitable instanceof Wait).length
+    const mayPark = rest.canBeWoken && (waitCount > 0 || parksForSteps)
     if (!mayPark) return onWaiting()
     if (this.#activity === null && canWatchPromises()) return this.#host.onUnwatched()
     const obstacle = wrapper ?? this.#obstacleOfRuntime()
     if (obstacle !== null) this.#host.onObstacle(obstacle)
     if (obstacle !== null || this.isWorking) {
-      this.#timer = setTimeout(() => this.#host.onKeptSlot(obstacle), KEPT_SLOT_MS)
+      this.#timer = setTimeout(() => this.#host.onKeptSlot(obstacle), WARN_AFTER_MS)
       return onWaiting()
     }
-    const looseMs = this.#msForLooseWork()
-    if (looseMs > 0) {
-      this.#timer = setTimeout(() => this.#decide(false), looseMs)
+    const unawaitedWorkMs = this.#msForUnawaitedWork()
+    if (unawaitedWorkMs > 0) {
+      this.#timer = setTimeout(() => this.#decide(false), unawaitedWorkMs)
       return onWaiting()
     }
-    // While a suspect lingers, its worker would run nothing else.
-    const lingers = waits < rest.awaited.length && !hasLingered && !isSuspect
+    // A job that awaits a step first lingers, in case the step ends soon. A suspect does not, since it blocks its whole
+    // worker.
+    const lingers = waitCount < rest.awaited.length && !hasLingered && !isSuspect
     if (hasLingered) linger.noteParked()
     if (lingers) this.#timer = setTimeout(() => this.#decide(true), linger.msFor(rest.steps))
     else this.#attempt.park()
   }
 
   #obstacleOfRuntime(): Obstacle | null {
-    // Without hooks, only the worker's option says that no work of the handler's own runs beside a wait.
+    // Without hooks, only the user's option `park` promises that the handler does no work of its own beside a wait.
     if (!canWatchPromises()) return this.#host.parksForSteps ? null : 'no hooks'
     const isReadable = probed.seesWork && (probed.seesWaits || !this.isWorking)
     return isReadable ? null : 'unknown runtime'
   }
 
-  #msForLooseWork(): number {
+  #msForUnawaitedWork(): number {
     if (!this.#activity?.hasLooseWork) return 0
-    this.#looseWorkUntil ??= performance.now() + LOOSE_WORK_MS
-    return Math.ceil(this.#looseWorkUntil - performance.now())
+    this.#unawaitedWorkUntil ??= performance.now() + MAX_UNAWAITED_WORK_MS
+    return Math.ceil(this.#unawaitedWorkUntil - performance.now())
   }
 }

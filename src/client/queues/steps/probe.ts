@@ -1,6 +1,8 @@
 /**
- * Checks that `Activity` reads this runtime's promise hooks and stacks correctly, by watching handlers whose state is
- * known. No runtime documents those details, and a wrong reading could park a job during its own work.
+ * A self-test of `Activity`, which uses V8's promise hooks and stack traces to tell whether a workflow's handler only
+ * waits for the cluster, or does work of its own. No runtime documents those details, and a wrong answer could make the
+ * worker abandon (*park*) a handler in the middle of its work. So once per process, this file runs sample handlers
+ * whose state is known, and records in `probed` whether `Activity` has judged them correctly.
  */
 import { HandlerRun, outsideRuns } from '../../closing/run.ts'
 import { Activity } from './activity.ts'
@@ -10,16 +12,18 @@ import { Wait } from './wait.ts'
 type Begin = () => Promise<unknown>
 type Handler = (wait: Begin) => Promise<unknown>
 
-/** No handler below needs more rounds of microtasks to come to a halt. */
-const ROUNDS = 20
+/** Each sample handler comes to a halt within this many rounds of microtasks. */
+const MICROTASK_ROUNDS = 20
 
 const work: Begin = () => new Promise(() => {})
 const awaiting = async (begin: Begin): Promise<unknown> => await begin()
 const returning = async (begin: Begin): Promise<unknown> => begin()
 
-const WAITING: Handler = (wait) => awaiting(() => awaiting(wait))
+/** A handler that only waits. */
+const WAITING_HANDLER: Handler = (wait) => awaiting(() => awaiting(wait))
 
-const WORKING: readonly Handler[] = [
+/** Handlers that wait, and also have work that never ends. */
+const WORKING_HANDLERS: readonly Handler[] = [
   (wait) => Promise.all([wait(), work()]),
   (wait) => Promise.race([awaiting(work), awaiting(wait)]),
   (wait) => Promise.allSettled([returning(wait), Promise.resolve().then(work)]),
@@ -35,7 +39,10 @@ const WORKING: readonly Handler[] = [
   },
 ]
 
-/** Both are false until the probe has ended. It takes only microtasks, so it ends before a server answers a wait. */
+/**
+ * Whether work and mere waiting are recognised. Both are false until the probe has ended. It takes only microtasks, so
+ * it ends before a server can answer a wait.
+ */
 export const probed = { seesWork: false, seesWaits: false }
 let hasStarted = false
 
@@ -44,10 +51,10 @@ export function startProbe(): void {
   hasStarted = true
   outsideRuns(async () => {
     try {
-      probed.seesWaits = !(await seemsToWork(WAITING))
-      probed.seesWork = !(await Promise.all(WORKING.map(seemsToWork))).includes(false)
+      probed.seesWaits = !(await seemsToWork(WAITING_HANDLER))
+      probed.seesWork = !(await Promise.all(WORKING_HANDLERS.map(seemsToWork))).includes(false)
     } catch {
-      // The runtime counts as unknown.
+      // The results stay false, so the runtime counts as unknown.
     }
   })
 }
@@ -62,7 +69,7 @@ async function seemsToWork(handler: Handler): Promise<boolean> {
   }
   try {
     activity.noteReturned(run.start(() => handler(wait)))
-    for (let round = 0; round < ROUNDS; round++) await null
+    for (let round = 0; round < MICROTASK_ROUNDS; round++) await null
     return activity.isWorking || activity.hasLooseWork
   } finally {
     activity.stop()

@@ -1,4 +1,12 @@
-/** Waits for the ends of one parent's stored steps and waits, with a bounded number of requests. */
+/**
+ * Learns from the cluster when the *steps* (other jobs) and *waits* (sleeps and signals) of one workflow job have
+ * ended. The cluster numbers these endings 1, 2, 3 … for each such *parent* job. One long poll, `step:wait`, reads the
+ * endings after a cursor, however many steps there are. It also reports deadlocks, in which a step waits for something
+ * that its parent occupies.
+ *
+ * That poll covers only steps that the cluster has *linked* to their parent. An old or overloaded cluster makes no
+ * links, and such steps are awaited like ordinary jobs.
+ */
 import { endedBy, pause } from '../../../platform/base/waiting.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -9,28 +17,34 @@ import { isEarly, pauseAfter } from '../polling.ts'
 import { type Ask, type Awaitable, type Ending, FinalStepError, type Parent, type Step } from './step.ts'
 import { keyOf, type Wait, WaitTimeout } from './wait.ts'
 
-/** After `after` has gone back, an answer may begin with steps that are not wanted. */
-const LEAST_ASKED = 16
-/** The ends of waits are kept for later calls, so a replay reads many at a time. */
-const WAITS_ASKED = 100
-/** Most jobs are parked within this time after they have stored a wait, and so need no poll. */
+/**
+ * A poll asks for at least this many endings, because after the cursor has gone back, the first may be known already.
+ */
+const MIN_ENDINGS_PER_POLL = 16
+/**
+ * A poll only for waits asks for this many. Their endings are kept for later calls, which saves a replay many requests.
+ */
+const WAIT_ENDINGS_PER_POLL = 100
+/**
+ * The delay before a poll that has nothing to catch up. Most jobs give up their slot within it, and so need no poll.
+ */
 const POLL_DELAY_MS = 20
-/** A deadlock counts when so many answers in a row have reported it, over at least so long. */
+/** A deadlock fails the attempt when this many consecutive answers have reported it, over at least this time. */
 const DEADLOCK = { answers: 5, ms: 5000 }
-/** On an older server, each step without a link needs a poll of its own. */
-const MOST_POLLS = 100
+/** The limit for the polls for unlinked steps. On an older server, each of those needs a poll of its own. */
+const MAX_UNLINKED_POLLS = 100
 
 export type ResultsHost = {
   parent: Parent
   ask: Ask
   signal: AbortSignal
-  /** Whether the handler awaits any step. */
+  /** Whether the handler awaits any step or wait. */
   isWaiting(): boolean
-  /** Whether the cluster knows waits, and numbers the ends. */
+  /** Whether the cluster supports waits, and so numbers the endings. */
   hasWaits: boolean
-  /** Whether `isCaughtUp` is worth a request that does not wait. */
+  /** Whether the attempt must soon know if it is caught up. A poll then returns at once, until `isCaughtUp` is true. */
   mustCatchUp(): boolean
-  onEnd(one: Awaitable, ending: Ending): void
+  onEnd(item: Awaitable, ending: Ending): void
   /** Called when the cursor has moved, or has caught up. */
   onProgress(): void
   /** Called when the attempt cannot go on. */
@@ -39,11 +53,12 @@ export type ResultsHost = {
 
 export class StepResults {
   readonly #host: ResultsHost
+  /** The open linked steps, by their job numbers. */
   readonly #linked = new Map<number, Step>()
   readonly #waits = new Map<string, Wait>()
-  /** The ends of waits that the handler has not asked for yet. */
+  /** The endings of waits that have been read before the handler has begun those waits in this attempt. */
   readonly #unclaimed = new Map<string, EndedWait>()
-  /** Nothing in `#linked` or `#waits` has an end up to this cursor. */
+  /** The cursor. No step or wait that is still awaited here has an ending with a number up to this one. */
   #after = 0
   #isCaughtUp = false
   #openUnlinked = 0
@@ -53,31 +68,35 @@ export class StepResults {
 
   constructor(host: ResultsHost) {
     this.#host = host
-    this.#unlinked = new AwaitedJobs(host.ask, MOST_POLLS)
+    this.#unlinked = new AwaitedJobs(host.ask, MAX_UNLINKED_POLLS)
   }
 
   get after(): number {
     return this.#after
   }
 
-  /** Whether all that it waits for was still open at the last answer. */
+  /** Whether all awaited steps and waits were still open at the last answer. */
   get isCaughtUp(): boolean {
-    return this.#isCaughtUp || this.#open === 0
+    return this.#isCaughtUp || this.#openCount === 0
   }
 
   get hasUnlinked(): boolean {
     return this.#openUnlinked > 0
   }
 
-  get #open(): number {
+  get #openCount(): number {
     return this.#linked.size + this.#waits.size
   }
 
+  /** Whether no awaited step or wait can still be reported with an ending before this number. */
   hasReportedBefore(end: number): boolean {
-    return this.#after >= end - 1 || this.#open === 0
+    return this.#after >= end - 1 || this.#openCount === 0
   }
 
-  /** Ends a wait whose end has been read already. @returns false if it has not */
+  /**
+   * Ends a wait if its ending has been read already.
+   * @returns whether it has
+   */
   claim(wait: Wait): boolean {
     const key = keyOf(wait)
     const ended = this.#unclaimed.get(key)
@@ -91,14 +110,21 @@ export class StepResults {
     return true
   }
 
-  /** @param after a cursor before the ends of these waits  @param ends the job's newest end */
+  /**
+   * Begins to await stored waits.
+   * @param after a cursor before their endings
+   * @param ends the number of the job's newest ending
+   */
   addWaits(waits: readonly Wait[], after: number, ends: number): void {
     const open = waits.filter((wait) => wait.ending === null && !this.claim(wait))
     for (const wait of open) this.#waits.set(keyOf(wait), wait)
     if (open.length > 0) this.#readFrom(after, ends)
   }
 
-  /** @param after as `step:add` has returned it, or null for steps without links */
+  /**
+   * Begins to await stored steps.
+   * @param after a cursor before their endings, or null if they are not linked
+   */
   add(steps: readonly Step[], after: number | null): void {
     if (after === null) {
       for (const step of steps) this.#awaitUnlinked(step)
@@ -108,6 +134,7 @@ export class StepResults {
     this.#readFrom(after)
   }
 
+  /** Makes sure that a poll reads all endings after this cursor. A poll that is further ahead is restarted. */
   #readFrom(after: number, ends = Number.POSITIVE_INFINITY): void {
     const isCovered = this.#poll !== null && after >= this.#after
     if (!isCovered) this.#after = after
@@ -125,46 +152,52 @@ export class StepResults {
     const { queue, n, lease } = parent
     if (this.#isCaughtUp) await pause(POLL_DELAY_MS, signal)
     signal.throwIfAborted()
-    for (let early = 0; this.#open > 0; ) {
+    for (let earlyAnswers = 0; this.#openCount > 0; ) {
       const sentAt = performance.now()
       const after = this.#after
-      const max = Math.min(Math.max(this.#open, this.#linked.size > 0 ? LEAST_ASKED : WAITS_ASKED), LIMITS.leaseJobs)
+      const max = Math.min(
+        Math.max(this.#openCount, this.#linked.size > 0 ? MIN_ENDINGS_PER_POLL : WAIT_ENDINGS_PER_POLL),
+        LIMITS.leaseJobs,
+      )
       const waitMs = this.#isCaughtUp || !this.#host.mustCatchUp() ? LIMITS.waitMs : undefined
       const fields = { queue, n, lease, after, max, wait_ms: waitMs, ...(hasWaits && { waits: true }) }
       const reply = await ask('step:wait', fields, signal)
       signal.throwIfAborted()
       const { deadlock } = reply as EndedSteps
-      // An old state may show a step as dead that has been retried since.
+      // A `stale` answer may report a step as dead although it has been retried since.
       const isUsable = reply.stale !== true
-      if (isUsable) this.#hear(reply as EndedSteps)
-      this.#watch(deadlock && isUsable && this.#host.isWaiting() ? deadlock : undefined)
-      early = this.#after === after && isEarly(sentAt) ? early + 1 : 0
-      if (pauseAfter(early) > 0) await pause(pauseAfter(early), signal)
+      if (isUsable) this.#handleReply(reply as EndedSteps)
+      this.#trackDeadlock(deadlock && isUsable && this.#host.isWaiting() ? deadlock : undefined)
+      earlyAnswers = this.#after === after && isEarly(sentAt) ? earlyAnswers + 1 : 0
+      if (pauseAfter(earlyAnswers) > 0) await pause(pauseAfter(earlyAnswers), signal)
       signal.throwIfAborted()
     }
     this.#poll!.abort()
     this.#poll = null
   }
 
-  #hear({ ended, waits = [], after, ends }: EndedSteps): void {
+  #handleReply({ ended, waits = [], after, ends }: EndedSteps): void {
     const hasMoved = after !== this.#after
     const wasCaughtUp = this.#isCaughtUp
     this.#after = after
     this.#isCaughtUp = ends === undefined ? !hasMoved : after >= ends
-    for (const one of ended) {
-      const step = this.#linked.get(one.n)
-      if (this.#linked.delete(one.n)) this.#end(step!, one)
+    for (const item of ended) {
+      const step = this.#linked.get(item.n)
+      if (this.#linked.delete(item.n)) this.#endStep(step!, item)
     }
-    for (const one of waits) {
-      this.#unclaimed.set(keyOf(one), one)
-      const wait = this.#waits.get(keyOf(one))
+    for (const item of waits) {
+      this.#unclaimed.set(keyOf(item), item)
+      const wait = this.#waits.get(keyOf(item))
       if (wait !== undefined) this.claim(wait)
     }
     if (hasMoved || !wasCaughtUp) this.#host.onProgress()
   }
 
-  /** @throws {CallError} if the deadlock has lasted */
-  #watch(found: Deadlock | undefined): void {
+  /**
+   * Counts the consecutive reports of one deadlock.
+   * @throws {CallError} if it has lasted long enough
+   */
+  #trackDeadlock(found: Deadlock | undefined): void {
     const now = performance.now()
     if (found?.lease !== this.#deadlock?.lease)
       this.#deadlock = found === undefined ? null : { lease: found.lease, since: now, answers: 0 }
@@ -180,7 +213,7 @@ export class StepResults {
       .endOf(step.queue, step.n, signal)
       .finally(() => this.#openUnlinked--)
       .then(
-        (ended) => this.#end(step, ended),
+        (ended) => this.#endStep(step, ended),
         (refusal) => {
           if (signal.aborted) return
           onEnd(step, { end: 0, error: refusal.code === 'expired' ? step.errorOf({ state: 'erased' }) : refusal })
@@ -188,22 +221,25 @@ export class StepResults {
       )
   }
 
-  #end(step: Step, ended: EndedStep): void {
+  #endStep(step: Step, ended: EndedStep): void {
     const { end = 0, state, result } = ended
     this.#host.onEnd(step, state === 'done' ? { end, result } : { end, error: step.errorOf(ended) })
   }
 }
 
-const NEEDS: Readonly<Record<Deadlock['needs'], string>> = {
+const DEADLOCK_ADVICE: Readonly<Record<Deadlock['needs'], string>> = {
   place:
     'for a place, and jobs that wait have all places of that queue; raise its concurrency or perKey, or use another queue',
   key: 'behind it with the same key; give the step another key',
   order: 'behind it in a serial queue; use another queue',
 }
 
-/** A parent that fails gives up its slot, but keeps its key and its position in a serial queue. */
+/**
+ * A failed attempt frees the parent's slot, so a deadlock over a slot (`place`) allows a retry. The parent keeps its
+ * key and its position in a serial queue, so the other deadlocks are final.
+ */
 function errorOfDeadlock({ queue, n }: Parent, { step, needs, queues }: Deadlock): CallError {
   const path = [...queues, queue].map(quote).join(' → ')
-  const description = `job ${n} waits for job ${step} through the queues ${path}, but that waits ${NEEDS[needs]}`
+  const description = `job ${n} waits for job ${step} through the queues ${path}, but that waits ${DEADLOCK_ADVICE[needs]}`
   return needs === 'place' ? new CallError('deadlock', description, false) : new FinalStepError('deadlock', description)
 }

@@ -1,19 +1,25 @@
 /**
- * Adds one parent's steps to one queue, in their order, with one request at a time. A request is all or nothing, so a
- * refused one is halved until the step at fault stands alone. If the queue is full, that step waits.
+ * Stores the *steps* of a workflow: the jobs that a handler of a *parent* job adds and awaits. One sender serves one
+ * attempt and one target queue, and sends the steps in their order, with one request at a time. The servers accept or
+ * refuse a request as a whole, so a refused one is halved until the step at fault is alone. If the target queue is
+ * full, that step waits and is tried again.
+ *
+ * Steps are normally added with `step:add`, which *links* them to their parent. If the cluster is too old or has no
+ * capacity for links, they are added as ordinary jobs.
  */
 import { type Bell, createBell, pause } from '../../../platform/base/waiting.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { CallError } from '../../error.ts'
 import type { Warn } from '../../warnings.ts'
 import { partsOf } from '../parts.ts'
-import { BUSY_MS } from '../polling.ts'
-import { isVague, numberOfChanged, readStored } from './changed.ts'
+import { RETRY_PAUSE_MS } from '../polling.ts'
+import { changedStepNumber, isVague, readStored } from './changed.ts'
 import type { Ask, Parent, Step } from './step.ts'
 
+/** These refusals may be caused by only some steps of a request. */
 const PER_JOB_CODES: readonly string[] = ['bad_request', 'too_large', 'full', 'already_exists']
-/** Each refusal is a line in the servers' files, so the pause between two tries grows up to this. */
-const LONGEST_PAUSE_MS = 4000
+/** The servers store each refusal, so the pause between two tries on a full queue doubles, up to this. */
+const MAX_PAUSE_MS = 4000
 
 export type SenderHost = {
   parent: Parent
@@ -23,32 +29,33 @@ export type SenderHost = {
   strictSteps: boolean
   /** Aborted when the attempt has ended. */
   signal: AbortSignal
-  /** @param after the cursor for `step:wait`, or null if the steps have no links */
+  /** @param after the cursor from which `step:wait` reports their endings, or null if the steps are not linked */
   onStored(steps: readonly Step[], after: number | null): void
   onRefused(step: Step, error: unknown): void
   onFull(): void
-  /** Called when the cluster has no room for links. Unless it ends the attempt, further steps do without. */
+  /** Called when the cluster has no capacity for links. Unless it ends the attempt, further steps are sent unlinked. */
   onNoLinks(refusal: Error): void
 }
 
 export class StepSender {
-  /** Whether the next step waits for room in its queue. */
+  /** Whether the next step waits because its queue is full. */
   isFull = false
-  /** Ring it when a step of the queue has ended. */
-  readonly room: Bell
+  /** Ring this when a step in the queue has ended, so that a waiting step is tried again at once. */
+  readonly capacityFreed: Bell
   readonly #host: SenderHost
   readonly #queue: string
   readonly #unsent: Step[] = []
   #isSending = false
   #isLinked: boolean
-  #most: number = LIMITS.leaseJobs
-  #pauseMs = BUSY_MS
+  /** The most steps in the next request. It is halved after a refusal, and doubled after a success. */
+  #batchSize: number = LIMITS.leaseJobs
+  #pauseMs = RETRY_PAUSE_MS
 
   constructor(queue: string, host: SenderHost) {
     this.#queue = queue
     this.#host = host
     this.#isLinked = host.parent.inherit !== null
-    this.room = createBell(host.signal)
+    this.capacityFreed = createBell(host.signal)
   }
 
   get isIdle(): boolean {
@@ -64,8 +71,8 @@ export class StepSender {
 
   async #sendAll(): Promise<void> {
     while (!this.isIdle && !this.#host.signal.aborted) {
-      const part = partsOf(this.#unsent.slice(0, this.#most))[0]!
-      this.room.hush()
+      const part = partsOf(this.#unsent.slice(0, this.#batchSize))[0]!
+      this.capacityFreed.hush()
       try {
         await this.#send(part)
       } catch (error) {
@@ -84,34 +91,35 @@ export class StepSender {
       ? ask('step:add', { queue, n, lease, inherit, to, jobs })
       : ask('enqueue', { channel: to, jobs }))
     for (const [index, number] of (reply.ns as number[]).entries()) part[index]!.n = number
+    // The number 0 means that the servers have not stored that step, and want it again.
     const stored = part.filter((step) => step.n > 0)
-    const again = part.filter((step) => step.n === 0)
+    const toResend = part.filter((step) => step.n === 0)
     for (const step of stored) step.fields = {}
-    this.#unsent.splice(0, part.length, ...again)
-    this.#most = Math.min(2 * this.#most, LIMITS.leaseJobs)
-    this.#pauseMs = BUSY_MS
+    this.#unsent.splice(0, part.length, ...toResend)
+    this.#batchSize = Math.min(2 * this.#batchSize, LIMITS.leaseJobs)
+    this.#pauseMs = RETRY_PAUSE_MS
     this.isFull = false
     if (stored.length > 0) this.#host.onStored(stored, this.#isLinked ? (reply.after as number) : null)
-    else await pause(BUSY_MS, signal)
+    else await pause(RETRY_PAUSE_MS, signal)
   }
 
   async #handleRefusal(part: readonly Step[], error: unknown): Promise<void> {
     const { code = '', reason, description: why } = error instanceof CallError ? error : ({} as Partial<CallError>)
     const { parent, warn } = this.#host
-    const about = { queue: parent.queue, n: parent.n, why }
+    const logFields = { queue: parent.queue, n: parent.n, why }
     if (reason === 'too_many_steps') {
       this.#host.onNoLinks(error as Error)
       if (this.#host.signal.aborted) return
-      warn('the further steps of a job get no link to it', about)
+      warn('the further steps of a job get no link to it', logFields)
       this.#isLinked = false
-    } else if (part.length > 1 && PER_JOB_CODES.includes(code)) this.#most = part.length >> 1
+    } else if (part.length > 1 && PER_JOB_CODES.includes(code)) this.#batchSize = part.length >> 1
     else if (code === 'full') {
-      this.#most = 1
+      this.#batchSize = 1
       this.isFull = true
       this.#host.onFull()
-      if ((await this.room.wait(this.#pauseMs)) || this.#pauseMs === LONGEST_PAUSE_MS) return
-      this.#pauseMs = Math.min(2 * this.#pauseMs, LONGEST_PAUSE_MS)
-      if (this.#pauseMs === LONGEST_PAUSE_MS) warn('a job waits, because the queue of its step is full', about)
+      if ((await this.capacityFreed.wait(this.#pauseMs)) || this.#pauseMs === MAX_PAUSE_MS) return
+      this.#pauseMs = Math.min(2 * this.#pauseMs, MAX_PAUSE_MS)
+      if (this.#pauseMs === MAX_PAUSE_MS) warn('a job waits, because the queue of its step is full', logFields)
     } else {
       this.isFull = false
       if (code === 'already_exists' && !this.#host.strictSteps && (await this.#useStored(part[0]!, why!))) return
@@ -120,24 +128,25 @@ export class StepSender {
   }
 
   /**
-   * Lets a step with a changed payload stand for the stored one. It is sent again with the stored payload, because only
-   * the reply to that has its cursor. Failing that, its result is sought among all results of the parent.
-   * @returns false if the refusal stands
+   * Handles a step whose payload differs from the one that an earlier attempt has stored, by using the stored step. The
+   * step is sent again with the stored payload, because only that reply has its cursor. If that payload cannot be read,
+   * the result is searched among all endings of the parent's steps.
+   * @returns false if the step remains refused
    */
   async #useStored(step: Step, refusal: string): Promise<boolean> {
     const { ask, parent, signal, warn } = this.#host
-    if (isVague(refusal)) return pause(BUSY_MS, signal).then(() => true)
-    const n = numberOfChanged(refusal)
+    if (isVague(refusal)) return pause(RETRY_PAUSE_MS, signal).then(() => true)
+    const n = changedStepNumber(refusal)
     if (n === 0) return false
     const stored = step.hasChanged ? null : await readStored(ask, step, n)
     if (signal.aborted) return true
-    // This is no replay: a script has used one name twice, which its separate commands cannot know.
+    // This same attempt has stored the step. So a script has used one name twice, in separate `compasso step` commands.
     if (stored?.lease === parent.lease) return false
-    const about = { queue: parent.queue, n: parent.n, step: step.name, field: stored?.field ?? 'payload' }
+    const logFields = { queue: parent.queue, n: parent.n, step: step.name, field: stored?.field ?? 'payload' }
     if (!step.hasChanged)
-      warn('a replay has changed the payload of a step, and gets the result of the stored one', about)
+      warn('a replay has changed the payload of a step, and gets the result of the stored one', logFields)
     step.hasChanged = true
-    this.#most = 1
+    this.#batchSize = 1
     if (stored !== null) step.fields = { ...step.fields, payload: stored.payload }
     else {
       Object.assign(step, { n, fields: {} })

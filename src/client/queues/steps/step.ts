@@ -1,4 +1,9 @@
-/** One call of `job.step`, from its start until its promise is settled, and what it has in common with a wait. */
+/**
+ * The objects behind `job.step`. A *step* is a job that the handler of a *parent* job adds to another queue and awaits.
+ * `Awaitable` is what a step has in common with a *wait* (a sleep, or a wait for a signal): a name, an outcome and a
+ * promise. That promise is a `StepPromise`, which records whether the handler awaits it and catches its error. The
+ * worker needs this to know when a job only waits, and which failed steps the handler has dealt with.
+ */
 
 import type { Data } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
@@ -10,7 +15,10 @@ import { rejectMember } from './combinators.ts'
 import { isReadByCombinator } from './origin.ts'
 import { noteDerived } from './promise-hooks.ts'
 
-/** A running job, as its steps name it. `inherit` is null if the cluster knows steps only by their `dedupe`. */
+/**
+ * The running job that adds steps. `inherit` has the fields that they get from it. It is null if the cluster is too old
+ * to link steps to parents, and so recognises them only by their `dedupe` names.
+ */
 export type Parent = {
   queue: string
   channel: string
@@ -36,7 +44,7 @@ export const isFinalStepError = (thrown: unknown): boolean =>
   thrown instanceof FinalStepError ||
   (thrown instanceof AggregateError && thrown.errors.length > 0 && thrown.errors.every(isFinalStepError))
 
-/** The steps whose errors a combinator has got, and may pass on. */
+/** For each error that a combinator such as `Promise.all` has got and may pass on, the step that it comes from. */
 const stepsByError = new WeakMap<object, Awaitable>()
 
 function notePassed(error: unknown): void {
@@ -44,11 +52,13 @@ function notePassed(error: unknown): void {
   if (step !== undefined) step.isCaught = true
 }
 
-/** Tells its step how the handler uses it, and so do the promises that are derived from it. */
+/** A promise that records in its `Awaitable` how the handler uses it. Promises that are derived from it do the same. */
 export class StepPromise<Value> extends Promise<Value> {
   #step: Awaitable | undefined
 
-  // A combinator calls `then` in a later microtask, as `await` does. Only its reading of `then` tells them apart.
+  // A combinator such as `Promise.all` counts as catching a step's error only if it passes that error on. It calls
+  // `then` in a later microtask, just as `await` does, and only the call stack at the reading of `then` distinguishes
+  // the two. So `then` is a getter, which gives a combinator a special version.
   static {
     const { then } = StepPromise.prototype
     function thenOfMember(this: StepPromise<unknown>, onValue: () => void, onError: (error: unknown) => void): unknown {
@@ -94,7 +104,10 @@ export class StepPromise<Value> extends Promise<Value> {
     return derived
   }
 
-  /** It calls `then` with both functions, but its callback does not get the error. */
+  /**
+   * `finally` calls `then` with both functions, but its callback does not get the error, so it does not count as
+   * catching.
+   */
   override finally(onEnd?: (() => void) | null): Promise<Value> {
     const wasCaught = this.#step?.isCaught === true
     const derived = super.finally(onEnd)
@@ -103,7 +116,7 @@ export class StepPromise<Value> extends Promise<Value> {
   }
 }
 
-/** `end` is its position in the order of the job's ends, or 0 if it has none. */
+/** The outcome of a step or wait. `end` is its number in the order of the parent's endings, or 0 if it has none. */
 export type Ending = { end: number } & ({ result: unknown } | { error: unknown })
 
 /** A step or a wait. */
@@ -111,16 +124,20 @@ export class Awaitable {
   readonly name: string
   /** Set when its outcome is known. Its promise may be settled later. */
   ending: Ending | null = null
-  /** Called at each `then`, until it is settled. */
-  onListener: ((one: Awaitable, awaits: boolean) => void) | null = null
-  /** Whether the handler would see its error, and whether the handler waits for it. */
+  /**
+   * Called at each `then`, until the promise is settled. `awaits` says whether that is an `await` or its equivalent.
+   */
+  onListener: ((awaitable: Awaitable, awaits: boolean) => void) | null = null
+  /** Whether anything listens for its error, even a `finally` or a combinator. */
   isHandled = false
+  /** Whether anything listens for both its result and its error, as `await` does. */
   isAwaited = false
   /** Whether its error would reach an `await` or a `catch` of the handler. */
   isCaught = false
   resolve!: (result: unknown) => void
   reject!: (reason: unknown) => void
   readonly promise: Promise<unknown>
+  /** The promises that `then` has derived from `promise`, directly or indirectly. */
   readonly derived: Promise<unknown>[] = []
 
   constructor(name: string) {
@@ -133,7 +150,8 @@ export class Awaitable {
   }
 
   /**
-   * For the end of an attempt. That is no error of the step, so a `then` without a `catch` must not end the process.
+   * Rejects the promise because the attempt has ended. That is no error of the step, so it must not cause an unhandled
+   * rejection in a `then` without a `catch`.
    */
   interrupt(reason: unknown): void {
     for (const promise of this.derived.splice(0)) promise.catch(() => {})
@@ -145,7 +163,7 @@ export class Step extends Awaitable implements Packed {
   readonly queue: string
   fields: Data = {}
   bytes = 0
-  /** 0 until it is stored. */
+  /** Its job number, or 0 until it is stored. */
   n = 0
   /** Whether an earlier attempt is known to have stored it with another payload. */
   hasChanged = false
@@ -155,6 +173,7 @@ export class Step extends Awaitable implements Packed {
     this.queue = queue
   }
 
+  /** The error with which `job.step` rejects if the step has ended without a result. */
   errorOf({ state, error }: Omit<EndedStep, 'n'>): CallError {
     const job = `step ${quote(this.name)}: job ${this.n} of queue ${quote(this.queue)}`
     if (state === 'dead') return new FinalStepError('job_dead', `${job} is dead: ${error ?? 'its last lease ran out'}`)

@@ -1,10 +1,13 @@
 /**
- * The steps and waits of one attempt. Senders store them, results.ts reads their ends, and order.ts delivers those.
+ * Coordinates the *steps* (other jobs that a handler adds and awaits) and the *waits* (sleeps, and waits for signals)
+ * of one attempt at a workflow job. `StepSender` and `WaitSender` store them in the cluster, `StepResults` learns when
+ * they end, and `EndOrder` settles their promises in a fixed order. `Parking` decides when a job that only waits is
+ * *parked*: it gives up its slot, and its handler later runs again from the start.
  *
- * - A job is done only if each step that it has begun is stored, or its handler has been told why that is not.
- * - An attempt whose steps were interrupted has failed, even if its handler catches that.
- * - A stop is no failure of a step. So the promises of a job that is given back stay pending, and no `catch` runs.
- *   The same holds for a job that is parked.
+ * - A job is done only if each step that it has begun is stored, or the handler has received that step's refusal.
+ * - An attempt whose pending steps were aborted has failed, even if its handler catches that error.
+ * - Neither a worker's stop nor parking is a failure of a step. So the promises then stay pending for ever, and no
+ *   `catch` of the handler runs.
  */
 import { createHash } from 'node:crypto'
 import { quote } from '../../../protocol/errors.ts'
@@ -31,8 +34,8 @@ import { WaitSender } from './wait-sender.ts'
 
 const STEP_OPTIONS = JOB_OPTIONS.filter((option) => !option.startsWith('dedupe'))
 /** How long a stopping worker tries to store the steps of a handler that has ended. */
-const STORING_MS = 15_000
-/** For so long after an attempt was aborted, its error may still come out of the handler's `finally` blocks. */
+const MAX_STORING_MS = 15_000
+/** For this long after an attempt was aborted, its error may still emerge from the handler's `finally` blocks. */
 const UNWINDING_MS = 60_000
 
 export type StepsHost = {
@@ -46,10 +49,10 @@ export type StepsHost = {
 
 export type Failure = { error: unknown }
 
-/** Libraries of all releases find a step by this name, so they can take turns on one parent. */
+/** The `dedupe` name by which a later attempt finds the same step. It must be equal in all libraries and releases. */
 function dedupeOf({ n, queue }: Parent, name: string): string {
-  const whole = stepPrefix(n, queue) + name
-  return whole.length <= LIMITS.keyLength ? whole : `${n}#${createHash('sha256').update(whole).digest('hex')}`
+  const fullName = stepPrefix(n, queue) + name
+  return fullName.length <= LIMITS.keyLength ? fullName : `${n}#${createHash('sha256').update(fullName).digest('hex')}`
 }
 
 export class Steps {
@@ -63,26 +66,27 @@ export class Steps {
   readonly #results: StepResults
   readonly #order: EndOrder
   readonly #parking: Parking | undefined
-  /** Those whose promises are not settled. */
+  /** The steps and waits whose promises are not settled. */
   readonly #pending = new Set<Awaitable>()
-  /** Those that were never stored, each with the reason. */
+  /** The steps and waits that could not be stored, each with its error. */
   readonly #refused = new Map<Awaitable, unknown>()
-  /** The steps whose promises are rejected because they are dead. */
+  /** The steps whose promises were rejected because they are dead, which means that they have failed for good. */
   readonly #dead: Step[] = []
   readonly #ended = new AbortController()
   #failure: Failure | null = null
   #isSuspended = false
   #isParked = false
+  /** Set when the cluster has refused to link further steps to this job, for lack of capacity. */
   #linkRefusal: Error | null = null
   #isWithholding = false
-  /** When the handler has ended. Its promises are no longer settled one by one then. */
+  /** When the handler ended, or null while it runs. From then on, endings no longer settle its promises. */
   #closedAt: number | null = null
   #resumeStored = (): void => {}
 
   constructor(parent: Parent, host: StepsHost) {
     const { signal } = this.#ended
-    const ask: Ask = (service, fields, own = signal) =>
-      callUntilAnswered(host.call, service, fields, { signal: own, isCopy: true, keepsLarge: false })
+    const ask: Ask = (service, fields, requestSignal = signal) =>
+      callUntilAnswered(host.call, service, fields, { signal: requestSignal, isCopy: true, keepsLarge: false })
     this.#results = new StepResults({
       parent,
       ask,
@@ -90,7 +94,7 @@ export class Steps {
       isWaiting: () => this.isWaiting,
       hasWaits: host.parking?.hasWaits === true,
       mustCatchUp: () => this.#parking?.isWatching === true,
-      onEnd: (one, ending) => this.#noteEnd(one, ending),
+      onEnd: (awaitable, ending) => this.#noteEnd(awaitable, ending),
       onProgress: () => this.#onChange(),
       onFailure: (error) => this.#fail(error),
     })
@@ -126,27 +130,33 @@ export class Steps {
     this.#order = new EndOrder({
       isKnownBefore: (end) => this.#isAnswered && this.#results.hasReportedBefore(end),
       isWorking: () => this.#parking?.isWorking === true,
-      deliver: (one) => this.#deliver(one),
+      deliver: (awaitable) => this.#deliver(awaitable),
     })
     const parkable = { rest: () => this.#rest(), park: () => this.#park(), onWorked: () => this.#onChange() }
     this.#parking = host.parking && new Parking(host.parking, parkable)
   }
 
-  /** Whether the job awaits steps or waits, or waits for room in the queues of its steps. */
+  /**
+   * Whether the handler awaits a step or wait. After the handler has ended: whether storing its steps is blocked by a
+   * full queue, or has taken too long.
+   */
   get isWaiting(): boolean {
     if (this.#closedAt !== null)
-      return performance.now() - this.#closedAt > STORING_MS || [...this.#senders.values()].some(({ isFull }) => isFull)
-    // A step that is withheld never ends, so any `then` counts as a wait for it.
+      return (
+        performance.now() - this.#closedAt > MAX_STORING_MS || [...this.#senders.values()].some(({ isFull }) => isFull)
+      )
+    // After `withhold`, new steps never end, so any `then` counts as waiting.
     for (const { isAwaited, hasListener } of this.#pending)
       if (isAwaited || (this.#isWithholding && hasListener)) return true
     return false
   }
 
-  /** The numbers of the dead steps whose errors the handler has received. */
+  /** The job numbers of the dead steps whose errors the handler has received. */
   get received(): number[] {
     return this.#dead.filter(({ isCaught }) => isCaught).map(({ n }) => n)
   }
 
+  /** Implements `job.step`. */
   begin(
     name: string,
     queue: string,
@@ -162,44 +172,48 @@ export class Steps {
     })
   }
 
-  /** @param time the milliseconds of a sleep, or the options of a wait for a signal */
+  /**
+   * Implements `job.sleep` and `job.waitFor`.
+   * @param time the milliseconds of a sleep, or the options of `waitFor`
+   */
   beginWait(kind: Wait['kind'], name: string, time: unknown): Promise<unknown> {
     const wait = new Wait(kind, name)
     return this.#begin(wait, () => {
       wait.ms = checkWait(kind, name, time)
-      const first = keyOf(wait)
-      wait.index = this.#waitCounts.get(first) ?? 0
-      this.#waitCounts.set(first, wait.index + 1)
+      const countKey = keyOf(wait)
+      wait.index = this.#waitCounts.get(countKey) ?? 0
+      this.#waitCounts.set(countKey, wait.index + 1)
       this.#parking!.enable()
       this.#parking!.noteWait(wait)
       if (!this.#results.claim(wait)) this.#waitSender.add(wait)
     })
   }
 
-  #begin(one: Awaitable, send: () => void): Promise<unknown> {
+  #begin(awaitable: Awaitable, send: () => void): Promise<unknown> {
     const { signal } = this.#ended
-    if (this.#isParked) this.#warnOfWorkBeside()
-    if (this.#isSuspended) return one.promise
-    this.#pending.add(one)
-    this.#host.parking?.activity?.noteStep(one.promise)
-    one.onListener = this.#onListener
+    if (this.#isParked) this.#warnOfWorkAfterParking()
+    if (this.#isSuspended) return awaitable.promise
+    this.#pending.add(awaitable)
+    this.#host.parking?.activity?.noteStep(awaitable.promise)
+    awaitable.onListener = this.#onListener
     if (signal.aborted) this.abort(signal.reason)
     else if (!this.#isWithholding)
       try {
         // The library's own promises must not count as the handler's work.
         outsideRuns(send)
       } catch (error) {
-        this.#refuse(one, error)
+        this.#refuse(awaitable, error)
       }
-    return one.promise
+    return awaitable.promise
   }
 
   /**
-   * Resolves when no step is left to store, or the attempt has ended. It has one caller at a time.
-   * @returns whether all were stored
+   * Resolves when no step is left to store, or the attempt has ended. It supports only one caller at a time.
+   * @param waitsForCapacity whether to wait also for steps whose queue is full
+   * @returns whether all steps were stored
    */
-  async stored(waitsForRoom = true): Promise<boolean> {
-    const isBusy = ({ isIdle, isFull }: StepSender): boolean => !isIdle && (waitsForRoom || !isFull)
+  async stored(waitsForCapacity = true): Promise<boolean> {
+    const isBusy = ({ isIdle, isFull }: StepSender): boolean => !isIdle && (waitsForCapacity || !isFull)
     while (!this.#ended.signal.aborted && [...this.#senders.values()].some(isBusy))
       await new Promise<void>((resolve) => {
         this.#resumeStored = resolve
@@ -208,30 +222,32 @@ export class Steps {
   }
 
   /**
-   * Call this when the handler has ended.
-   * @param thrown null if it has returned
+   * Call this when the handler has ended. It waits until the steps are stored, and ends all requests.
+   * @param thrown the handler's error, or null if it has returned
    * @returns why the attempt has failed, or null
    */
   async close(thrown: Failure | null): Promise<Failure | null> {
     const { queue, n } = this.#senderHost.parent
-    const skipped = thrown ? undefined : [...this.#pending].find((one) => one instanceof Wait && !one.hasListener)
+    const skipped = thrown
+      ? undefined
+      : [...this.#pending].find((awaitable) => awaitable instanceof Wait && !awaitable.hasListener)
     if (skipped !== undefined)
       this.#host.warn('a handler has returned without awaiting a sleep or signal', { queue, n, name: skipped.name })
-    this.#deliverUnheard()
+    this.#deliverUnawaited()
     this.#closedAt = performance.now()
-    if (this.#isParked && thrown === null) this.#warnOfWorkBeside()
+    if (this.#isParked && thrown === null) this.#warnOfWorkAfterParking()
     for (const step of this.#refused.keys()) if (step.isHandled) this.#refused.delete(step)
     await this.stored(thrown === null)
-    const [unseen] = this.#refused.values()
-    const failure = this.#failure ?? thrown ?? (unseen === undefined ? null : { error: unseen })
-    const awaited = [...this.#pending].find((one) => one.isAwaited && one instanceof Step)
+    const [unhandledRefusal] = this.#refused.values()
+    const failure = this.#failure ?? thrown ?? (unhandledRefusal === undefined ? null : { error: unhandledRefusal })
+    const awaited = [...this.#pending].find((awaitable) => awaitable.isAwaited && awaitable instanceof Step)
     if (failure === null && !this.#isWithholding && awaited !== undefined)
       this.#host.warn('a handler has ended before a step; the step runs, but not the code that awaits it', {
         queue,
         n,
         step: awaited.name,
       })
-    // After a return, nobody would catch a rejection in a callback of `forEach`, and the process would end.
+    // After a return, the promises stay pending. A rejection, as in a callback of `forEach`, would end the process.
     if (thrown === null) this.suspend()
     else this.abort(new CallError('timeout', `the attempt at job ${n} has ended`, false))
     return failure
@@ -242,7 +258,7 @@ export class Steps {
     this.#ended.abort(reason)
     this.#order.stop()
     this.#parking?.stop()
-    this.#deliverUnheard()
+    this.#deliverUnawaited()
     if (this.#pending.size > 0) {
       this.#failure ??= { error: reason }
       if (this.#host.parking) ignoreRejections(this.#host.parking.run, UNWINDING_MS)
@@ -252,12 +268,12 @@ export class Steps {
     this.#onChange()
   }
 
-  /** For a job that will be given back: its further steps are not stored, and stay pending. */
+  /** For a job that will return to its queue: steps that it begins from now on are not stored, and stay pending. */
   withhold(): void {
     this.#isWithholding = true
   }
 
-  /** Ends all requests, and leaves those steps pending for ever. */
+  /** Ends all requests, and leaves all unsettled and later steps pending for ever. */
   suspend(): void {
     this.#isSuspended = true
     this.#pending.clear()
@@ -272,7 +288,7 @@ export class Steps {
     if (this.#names.has(name))
       throw new TypeError(`job ${parent.n} has two steps ${quote(name)}; each needs its own name`)
     this.#names.add(name)
-    if ([parent.queue, parent.channel].some((own) => own.normalize() === queue.normalize()))
+    if ([parent.queue, parent.channel].some((requestSignal) => requestSignal.normalize() === queue.normalize()))
       throw new TypeError(
         `step ${quote(name)} needs another queue: parents that wait could take all places of their own`,
       )
@@ -282,51 +298,55 @@ export class Steps {
     } catch (error) {
       throw asRefusal(error)
     }
-    // Without the field, a step inherits its parent's priority.
+    // Priority 0 is normally omitted. But without the field, a step would inherit its parent's priority.
     if (options.priority === 0 && this.#host.parking?.hasWaits) step.fields.priority = 0
   }
 
   #onChange(): void {
     this.#resumeStored()
     if (this.#ended.signal.aborted) return
-    this.#order.goOn()
+    this.#order.scheduleDeliveries()
     this.#parking?.reconsider()
   }
 
-  readonly #onListener = (one: Awaitable, awaits: boolean): void => {
+  readonly #onListener = (awaitable: Awaitable, awaits: boolean): void => {
     if (this.#ended.signal.aborted) return
     if (awaits) this.#parking?.noteAwaited()
-    const isFirst = one.derived.length === 1
-    if (isFirst && one.ending?.end) this.#order.add(one)
+    const isFirst = awaitable.derived.length === 1
+    if (isFirst && awaitable.ending?.end) this.#order.add(awaitable)
     this.#onChange()
   }
 
-  #noteEnd(one: Awaitable, ending: Ending): void {
-    if (one instanceof Step) this.#senders.get(one.queue)?.room.ring()
-    one.ending = ending
-    if (ending.end > 0) this.#order.add(one)
-    else this.#deliver(one)
+  /** Records an outcome. One with a number waits for its turn, and any other is delivered at once. */
+  #noteEnd(awaitable: Awaitable, ending: Ending): void {
+    if (awaitable instanceof Step) this.#senders.get(awaitable.queue)?.capacityFreed.ring()
+    awaitable.ending = ending
+    if (ending.end > 0) this.#order.add(awaitable)
+    else this.#deliver(awaitable)
   }
 
-  #deliver(one: Awaitable): void {
+  #deliver(awaitable: Awaitable): void {
     this.#onChange()
-    if (this.#closedAt !== null || !this.#pending.delete(one)) return
-    const ending = one.ending!
-    one.onListener = null
-    if (one.hasListener) this.#parking?.noteDelivery()
-    if ('result' in ending) return one.resolve(ending.result)
-    // A step that was never stored must not fail unseen.
-    if (this.#host.parking && !this.#refused.has(one)) ignoreRejections(this.#host.parking.run, 0)
-    if (one instanceof Step && (ending.error as CallError).code === 'job_dead') this.#dead.push(one)
-    one.reject(ending.error)
+    if (this.#closedAt !== null || !this.#pending.delete(awaitable)) return
+    const ending = awaitable.ending!
+    awaitable.onListener = null
+    if (awaitable.hasListener) this.#parking?.noteDelivery()
+    if ('result' in ending) return awaitable.resolve(ending.result)
+    // The rejection of a step that was never stored stays unhandled, so that such a mistake cannot go unnoticed.
+    if (this.#host.parking && !this.#refused.has(awaitable)) ignoreRejections(this.#host.parking.run, 0)
+    if (awaitable instanceof Step && (ending.error as CallError).code === 'job_dead') this.#dead.push(awaitable)
+    awaitable.reject(ending.error)
   }
 
-  /** For the end of the attempt, which does not interrupt what has ended and only lacks a listener. */
-  #deliverUnheard(): void {
-    for (const one of this.#pending) if (one.ending !== null && !one.hasListener) this.#deliver(one)
+  /** Delivers the outcomes that only lack a listener, so that the end of the attempt does not abort them. */
+  #deliverUnawaited(): void {
+    for (const awaitable of this.#pending)
+      if (awaitable.ending !== null && !awaitable.hasListener) this.#deliver(awaitable)
   }
 
-  /** Whether all that the handler has begun is stored, is refused, or waits for room. */
+  /**
+   * Whether each step and wait that the handler has begun is stored, is refused, or waits because its queue is full.
+   */
   get #isAnswered(): boolean {
     return this.#waitSender.isIdle && [...this.#senders.values()].every(({ isIdle, isFull }) => isIdle || isFull)
   }
@@ -347,14 +367,17 @@ export class Steps {
     this.#isParked = true
   }
 
-  /** Only a link keeps a step from running again in a replay that comes days later. The next replay asks for it anew. */
+  /**
+   * Postpones a job that may be parked if its steps cannot be linked. Only a link keeps a step from running again when
+   * the handler is replayed days later. The next attempt asks for the link again.
+   */
   #postponeIfUnlinked(): void {
     const { parking } = this.#host
     const mayBeParked = this.#closedAt === null && (parking?.parksForSteps || this.#waitCounts.size > 0)
-    if (this.#linkRefusal !== null && mayBeParked) parking!.onNoRoom(this.#linkRefusal)
+    if (this.#linkRefusal !== null && mayBeParked) parking!.onNoCapacity(this.#linkRefusal)
   }
 
-  #warnOfWorkBeside(): void {
+  #warnOfWorkAfterParking(): void {
     const { queue, n } = this.#senderHost.parent
     this.#host.warn('a handler has gone on after its job was parked; await that work before the wait', { queue, n })
   }
@@ -363,22 +386,22 @@ export class Steps {
     // Nothing depends on the waits of a handler that has ended.
     if (this.#closedAt !== null || wait.ending !== null) return this.#onChange()
     const { code, reason, description } = refusal as CallError
-    if (code === 'full') this.#host.parking!.onNoRoom(refusal as CallError)
+    if (code === 'full') this.#host.parking!.onNoCapacity(refusal as CallError)
     else if (reason === 'too_many_waits') this.#fail(new FinalStepError(code, description))
     else this.#refuse(wait, refusal)
   }
 
-  #refuse(one: Awaitable, refusal: unknown): void {
+  #refuse(awaitable: Awaitable, refusal: unknown): void {
     let error = refusal
     if (refusal instanceof CallError) {
       const { code, description, reason } = refusal
       if (code === 'lease_lost') return this.#fail(refusal)
       if (code === 'already_exists') return this.#fail(new FinalStepError('step_changed', description))
-      const what = `${one instanceof Wait ? one.kind : 'step'} ${quote(one.name)}`
-      error = new CallError(code, `${what}: ${description.replace(/^jobs\.0\./, '')}`, false, reason)
+      const label = `${awaitable instanceof Wait ? awaitable.kind : 'step'} ${quote(awaitable.name)}`
+      error = new CallError(code, `${label}: ${description.replace(/^jobs\.0\./, '')}`, false, reason)
     }
-    this.#refused.set(one, error)
-    this.#noteEnd(one, { end: 0, error })
+    this.#refused.set(awaitable, error)
+    this.#noteEnd(awaitable, { end: 0, error })
   }
 
   #fail(error: unknown): void {

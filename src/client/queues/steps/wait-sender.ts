@@ -1,10 +1,14 @@
-/** Stores the waits of one attempt, with one request at a time. */
+/**
+ * Stores the *waits* of one attempt at a workflow job in the cluster: its sleeps, and its waits for signals. They are
+ * sent in batches with `wait:add`, one request at a time. Sending a wait again changes nothing but may end it, so a
+ * wait that has a time limit is sent again when that time is over.
+ */
 import { pause } from '../../../platform/base/waiting.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { AddedWaits } from '../../../protocol/steps.ts'
 import { LONGEST_TIMER_MS } from '../../calls/waits.ts'
 import { CallError } from '../../error.ts'
-import { BUSY_MS } from '../polling.ts'
+import { RETRY_PAUSE_MS } from '../polling.ts'
 import type { Ask, Parent } from './step.ts'
 import type { Wait } from './wait.ts'
 
@@ -13,7 +17,10 @@ export type WaitSenderHost = {
   ask: Ask
   /** Aborted when the attempt has ended. */
   signal: AbortSignal
-  /** @param after a cursor before the ends of these waits  @param ends the job's newest end */
+  /**
+   * @param after a cursor before the endings of these waits, which the cluster numbers 1, 2, 3 … for each job
+   * @param ends the number of the job's newest ending
+   */
   onStored(waits: readonly Wait[], after: number, ends: number): void
   onRefused(wait: Wait, error: unknown): void
 }
@@ -50,17 +57,19 @@ export class WaitSender {
     }
   }
 
-  #noteStored(part: readonly Wait[], { waits, ends }: AddedWaits, now: number): void {
+  #noteStored(part: readonly Wait[], { waits, ends }: AddedWaits, serverNow: number): void {
     if (waits.length === 0) throw new CallError('lease_lost', `job ${this.#host.parent.n} is closed`, false)
     for (const [index, { state, until }] of waits.entries())
-      if (state === 'open' && until != null) void this.#sendAgain(part[index]!, until - now)
+      if (state === 'open' && until != null) void this.#sendAgain(part[index]!, until - serverNow)
     this.#host.onStored(part, Math.min(...waits.map(({ end }) => (end > 0 ? end - 1 : ends))), ends)
   }
 
-  /** Time ends a wait only in an event. A job that is not parked by then must cause that event itself. */
+  /**
+   * The servers end an expired wait only while they process a request. For a job that still runs, this is that request.
+   */
   async #sendAgain(wait: Wait, ms: number): Promise<void> {
     const { signal } = this.#host
-    await pause(Math.min(Math.max(ms, BUSY_MS), LONGEST_TIMER_MS), signal)
+    await pause(Math.min(Math.max(ms, RETRY_PAUSE_MS), LONGEST_TIMER_MS), signal)
     if (!signal.aborted && wait.ending === null) this.add(wait)
   }
 }

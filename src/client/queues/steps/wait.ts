@@ -1,4 +1,8 @@
-/** One call of `job.sleep` or `job.waitFor`, and the checks of their arguments. */
+/**
+ * The object behind `job.sleep` and `job.waitFor`, which are both called *waits*, and the check of their arguments. The
+ * cluster stores each wait, so a later attempt of the job finds it again by its kind, name and index. `WaitTimeout` is
+ * the error of a `waitFor` whose signal has not come in time.
+ */
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { WaitKind } from '../../../protocol/steps.ts'
@@ -9,15 +13,15 @@ import { Awaitable, FinalStepError } from './step.ts'
 /** `index` counts the earlier calls of the attempt with the same kind and name. */
 export type WaitId = { kind: WaitKind; name: string; index: number }
 
-/** A chain of causes may be a cycle. */
-const MOST_CAUSES = 8
+/** The depth to which the causes of an error are followed, because they may form a cycle. */
+const MAX_CAUSE_DEPTH = 8
 
 export const keyOf = ({ kind, index, name }: WaitId): string => `${kind} ${index} ${name}`
 
 export class Wait extends Awaitable implements WaitId {
   readonly kind: WaitKind
   index = 0
-  /** Undefined for a signal without a time-out. */
+  /** The duration of a sleep, or the time-out of a wait for a signal. Undefined if there is no time-out. */
   ms: number | undefined
 
   constructor(kind: WaitKind, name: string) {
@@ -26,13 +30,18 @@ export class Wait extends Awaitable implements WaitId {
   }
 }
 
-/** @param time the second argument of the call  @returns the wait's `ms`  @throws {TypeError} */
+/**
+ * Checks the arguments of `job.sleep` or `job.waitFor`.
+ * @param time the second argument of the call
+ * @returns the wait's `ms`
+ * @throws {TypeError}
+ */
 export function checkWait(kind: WaitKind, name: unknown, time: unknown): number | undefined {
-  const most = LIMITS.waits.nameLength
-  const isName = typeof name === 'string' && name !== '' && [...name].length <= most && name.isWellFormed()
+  const maxLength = LIMITS.waits.nameLength
+  const isName = typeof name === 'string' && name !== '' && [...name].length <= maxLength && name.isWellFormed()
   const example = kind === 'sleep' ? "job.sleep('pause', 1000)" : "job.waitFor('approval')"
   if (!isName)
-    throw new TypeError(`a wait needs a name of 1 to ${most} characters, as in ${example}, got ${quote(name)}`)
+    throw new TypeError(`a wait needs a name of 1 to ${maxLength} characters, as in ${example}, got ${quote(name)}`)
   if (kind === 'sleep') return wholeMs(time, `the time of the sleep ${quote(name)}`)
   checkOptions(time, ['timeoutMs'])
   const { timeoutMs } = time as WaitForOptions
@@ -40,7 +49,7 @@ export function checkWait(kind: WaitKind, name: unknown, time: unknown): number 
 }
 
 export class WaitTimeout extends FinalStepError {
-  /** The wait's position in the order of its job's ends. */
+  /** The number that the cluster has given this time-out, among the endings of the job's steps and waits. */
   readonly end: number
 
   constructor(name: string, end: number) {
@@ -49,9 +58,12 @@ export class WaitTimeout extends FinalStepError {
   }
 }
 
-/** The `end` of the time-out that has caused this error, if one has. A retry of the dead job begins that wait anew. */
+/**
+ * Searches an error and its causes for a `WaitTimeout`, and returns the lowest `end`. The worker reports that with the
+ * failure, so that a retry of the dead job begins this wait anew.
+ */
 export function timeoutBehind(thrown: unknown, depth = 0): number | undefined {
-  if (depth === MOST_CAUSES || thrown == null) return undefined
+  if (depth === MAX_CAUSE_DEPTH || thrown == null) return undefined
   try {
     if (thrown instanceof WaitTimeout) return thrown.end
     const causes: unknown[] = thrown instanceof AggregateError ? thrown.errors : [(thrown as Error).cause]
