@@ -1,6 +1,6 @@
 /** What a simulated server does for queues beside its core, as server/queues/replies.ts and completion.ts do. */
 
-import { floorIn } from '../../src/compaction/manifest.ts'
+import { lowWaterMarkIn } from '../../src/compaction/manifest.ts'
 import type { ClientRequest, Outcome } from '../../src/core/types.ts'
 import { followUpPrefix } from '../../src/core/writes/chains.ts'
 import { previousOf } from '../../src/core/writes/requests.ts'
@@ -159,7 +159,7 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
         if (line.queue === queue.name && names(line, n)) addToHistory(jobHistory, line)
       const exists = completeHistory(jobHistory, !isClosed) && n <= position
       if (exists) return reply({ data: jobHistory, stale }, park)
-      const hasExpired = n <= floorIn(server.scheduler?.base?.manifest ?? null, QUEUES_LOG, queue.channel.name)
+      const hasExpired = n <= lowWaterMarkIn(server.scheduler?.base?.manifest ?? null, QUEUES_LOG, queue.channel.name)
       reply({ refusal: refuse(stale ? 'unavailable' : hasExpired ? 'expired' : 'not_found', `there is no job ${n}`) })
     })
   }

@@ -110,7 +110,7 @@ export function* linesIn(catalog: LogCatalog, file: string, blob: Buffer): Gener
 }
 
 /** The checksums of a file's first bytes. */
-export function statedUpTo(access: FileAccess, path: string, whole: Checksummed, bytes: number): Checksummed {
+export function checksumsUpTo(access: FileAccess, path: string, whole: Checksummed, bytes: number): Checksummed {
   const blocks = Math.floor(bytes / BLOCK_BYTES)
   const sums = Buffer.from(whole.sums, 'base64').toString('base64', 0, 4 * blocks)
   const first = BlockSums.from({ bytes: blocks * BLOCK_BYTES, sums })

@@ -136,7 +136,7 @@ export const archivedOf = (manifest: Manifest | null, log: string): ArchivedLog 
   manifest !== null && Object.hasOwn(manifest.files, log) ? manifest.files[log]! : emptyArchived()
 
 /** The position up to which a channel's lines in a log have expired; 0 if none has. */
-export const floorIn = (manifest: Manifest | null, log: string, channel: string): number =>
+export const lowWaterMarkIn = (manifest: Manifest | null, log: string, channel: string): number =>
   archivedOf(manifest, log).floors.find(([name]) => name === channel)?.[1] ?? 0
 
 export const manifestName = (compaction: number): string => `manifest-${compaction}.json`

@@ -5,7 +5,7 @@
 
 import { NEWLINE } from '../core/records/lines.ts'
 import { BlockSums } from '../core/records/sums.ts'
-import { asBuffer, BORROWED, CHUNK_BYTES, type FileAccess, type Line, linesIn, statedUpTo } from './file-access.ts'
+import { asBuffer, BORROWED, CHUNK_BYTES, checksumsUpTo, type FileAccess, type Line, linesIn } from './file-access.ts'
 import type { FilteredLog, FilteredPart, LineFilter } from './filter.ts'
 import {
   type ArchivedLog,
@@ -133,7 +133,7 @@ function shareBeginning(
   const dead = part.dead - rest.dead
   const beginning: LogPart = {
     ...part,
-    ...statedUpTo(access, path, part, bytes),
+    ...checksumsUpTo(access, path, part, bytes),
     last: last!.n,
     owners: part.owners.map(less).filter((owner) => owner.bytes > 0),
     dead,

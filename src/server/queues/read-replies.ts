@@ -1,5 +1,5 @@
 /** Completes the answers to the reads of queues and jobs. */
-import { floorIn } from '../../compaction/manifest.ts'
+import { lowWaterMarkIn } from '../../compaction/manifest.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { Park } from '../../protocol/park.ts'
@@ -67,7 +67,7 @@ export function createReadReplies(
     const floor = floorOf(files, name)
     if (n <= floor) return refuse('expired', `${missing} any more: its channel has expired up to position ${floor}`)
     // A job's lines may expire before its message, which stays while another queue has not loaded it (K6).
-    if (n <= floorIn(files.manifest(), QUEUES_LOG, name))
+    if (n <= lowWaterMarkIn(files.manifest(), QUEUES_LOG, name))
       return refuse('expired', `${missing} any more: the queue's own lines of that time have expired`)
     return refuse('not_found', hasErased(state.storage) ? `${missing}, or its lines were erased` : missing)
   }

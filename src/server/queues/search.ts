@@ -5,7 +5,7 @@
  *   that is erased or has expired. The cursor is a position, so any server can go on, also after a compaction.
  * - A page reads a bounded number of bytes and jobs, and lets the server work after each chunk.
  */
-import { floorIn } from '../../compaction/manifest.ts'
+import { lowWaterMarkIn } from '../../compaction/manifest.ts'
 import { NEWLINE, positionAt } from '../../core/records/lines.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { splitError } from '../../protocol/job-error.ts'
@@ -120,7 +120,8 @@ function sourcesOf(searched: Searched, folded: string, after: number): Source[] 
 function isKept({ files, queue }: Searched, { at, n }: Match): boolean {
   const { name } = queue.channel
   return (
-    queue.jobs.has(n) || (n > floorOf(files, name) && (at === n || at > floorIn(files.manifest(), QUEUES_LOG, name)))
+    queue.jobs.has(n) ||
+    (n > floorOf(files, name) && (at === n || at > lowWaterMarkIn(files.manifest(), QUEUES_LOG, name)))
   )
 }
 

@@ -212,7 +212,7 @@ export function guardFiles(
     const hasGrown = seen !== null && seen.end !== end
     if (seen?.end !== end) watch.growth = [...watch.growth, watch.seen].slice(-MAX_OBSERVATIONS)
     const isTouched = seen !== null && seen.changedAt !== openStats.ctimeNs
-    // Our own appends change a file's time too. So a large file is suspect only if its time changes without growth.
+    // Appends change a file's time too. So a large file is suspect only if its time changes without growth.
     const mayBeChanged = end <= SMALL_BYTES ? seen === null || hasGrown || isTouched : isTouched && !hasGrown
     if (mayBeChanged) file.isSuspect = true
     if (file.isSuspect && performance.now() >= watch.restsUntil) {

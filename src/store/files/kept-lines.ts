@@ -8,9 +8,9 @@
 import { lastPosition, positionAt, SKIPPED, spans, textBeforePayload, textOf } from '../../core/records/lines.ts'
 import { PIECES_LOG } from '../../protocol/large.ts'
 import { channelIn } from '../../protocol/logs.ts'
-import { floorsOf, NO_LOW_WATER_MARKS } from './floors.ts'
 import { readItem } from './item.ts'
 import { chunkAfter, offsetAfter } from './lines.ts'
+import { lowWaterMarksOf, NO_LOW_WATER_MARKS } from './low-water-marks.ts'
 import type { WholeLog } from './whole.ts'
 
 const CHUNK_BYTES = 256 * 1024
@@ -55,7 +55,7 @@ function withoutPieceContents(log: string, chunk: Buffer): Buffer {
 }
 
 function withoutRemoved({ declared, archived, isErased }: WholeLog, chunk: Buffer): Buffer {
-  const lowWaterMarks = floorsOf(archived)
+  const lowWaterMarks = lowWaterMarksOf(archived)
   if (lowWaterMarks === NO_LOW_WATER_MARKS && isErased === undefined) return chunk
   const kept: Buffer[] = []
   for (const [start, end] of spans(chunk)) {

@@ -11,7 +11,6 @@ import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { channelIn, jobsIn, type LogDeclaration } from '../../protocol/logs.ts'
 import type { JobQuery, Query } from '../../protocol/service.ts'
-import { floorsOf, NO_LOW_WATER_MARKS } from './floors.ts'
 import { createJobMatcher } from './index/keys.ts'
 import { readItem, weightOf } from './item.ts'
 import {
@@ -23,6 +22,7 @@ import {
   type Range,
   type Readable,
 } from './lines.ts'
+import { lowWaterMarksOf, NO_LOW_WATER_MARKS } from './low-water-marks.ts'
 import type { WholeLog } from './whole.ts'
 
 /**
@@ -59,7 +59,7 @@ export async function queryLines(log: WholeLog | null, query: FileQuery, upTo: n
   const file = ('job' in query && cachedTailOf(log, query.after)) || log
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
   // The lines of an open job are kept even below a low-water mark, so a query for a job ignores the marks.
-  const lowWaterMarks = 'job' in query ? NO_LOW_WATER_MARKS : floorsOf(file.archived)
+  const lowWaterMarks = 'job' in query ? NO_LOW_WATER_MARKS : lowWaterMarksOf(file.archived)
   const { lowest, highest } = lowWaterMarks.forChannels(query.anyOf.map((fields) => channelIn(file.declared, fields)))
   const after = Math.max(query.after ?? 0, lowest)
   const range = await ('job' in query ? rangeAround : rangeBetween)(file, after, last)

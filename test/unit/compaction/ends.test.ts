@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { endingToReport } from '../../../src/compaction/channels.ts'
-import { floorIn } from '../../../src/compaction/manifest.ts'
+import { lowWaterMarkIn } from '../../../src/compaction/manifest.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { channelFactsOf } from '../../../src/services/ends.ts'
@@ -71,7 +71,7 @@ test('the marks of an ended channel stay until its lines have left the files', (
   const history = new Queues(LEVELS.ageing, 9000).withOldQueue()
   history.pass('passing')
   history.age(DAY, ROUTINE)
-  assert.ok(floorIn(history.age(HOUR, ROUTINE), 'publications', 'passing') > 0)
+  assert.ok(lowWaterMarkIn(history.age(HOUR, ROUTINE), 'publications', 'passing') > 0)
   assert.ok(!history.state.channels.has('passing'))
   history.age(DAY, ROUTINE)
   assert.deepEqual(history.traces('passing'), [])

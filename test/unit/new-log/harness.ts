@@ -34,7 +34,7 @@ export function unpack(name: string): { dataDir: string; known: Known; path(file
  * A cluster with a compacted snapshot. Its third server has none, and only a publication at this position, which the
  * others lack.
  */
-export function unpackWithoutBase(n = 2): ReturnType<typeof unpack> {
+export function unpackWithoutSnapshot(n = 2): ReturnType<typeof unpack> {
   const data = unpack('base-1-etcd')
   const path = (file: string): string => data.path(`server-3/${file}`)
   const { cluster } = readSaved(readFileSync(path('private/log.json'), 'utf8')).checkpoint

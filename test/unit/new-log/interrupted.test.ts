@@ -13,7 +13,7 @@ import { planPath } from '../../../src/store/directory/format.ts'
 import { contentsIn, publicFilesIn } from '../../support/files.ts'
 import { Disk } from '../store/interrupt.ts'
 import { copyOf, keepInMemory, removeDirectories } from '../store/store-harness.ts'
-import { decide, move, unpack, unpackWithoutBase } from './harness.ts'
+import { decide, move, unpack, unpackWithoutSnapshot } from './harness.ts'
 
 keepInMemory()
 after(removeDirectories)
@@ -64,7 +64,7 @@ for (const [name, isOldLogLost, lostServers] of [
   })
 
 test('a directory with an older snapshot gets the newest, also after a kill or a power cut (M7)', async () => {
-  const { dataDir: withPlan, path } = unpackWithoutBase()
+  const { dataDir: withPlan, path } = unpackWithoutSnapshot()
   rmSync(path('server-2'), { recursive: true })
   await savePlan(withPlan, await decide(withPlan, OLD_LOG_IS_LOST))
   const expected = await contentsAfterMove(copyOf(withPlan))
@@ -89,7 +89,7 @@ test('a directory with an older snapshot gets the newest, also after a kill or a
 })
 
 test('a directory with an older snapshot and later lines than all others is refused (M7)', async () => {
-  const { dataDir } = unpackWithoutBase(POSITION_AFTER_ALL_OTHERS)
+  const { dataDir } = unpackWithoutSnapshot(POSITION_AFTER_ALL_OTHERS)
   await assert.rejects(decide(dataDir, OLD_LOG_IS_LOST), /server-3 has later lines .* has not applied cut/)
 })
 
@@ -116,7 +116,7 @@ test('a file that was changed after an interruption is noticed, and the plan sta
 })
 
 test('every format of the plan has a fixture that is carried out, and a newer or damaged plan is refused', async () => {
-  const sources = [() => unpack('format-4-killed'), unpackWithoutBase]
+  const sources = [() => unpack('format-4-killed'), unpackWithoutSnapshot]
   for (let format = 1; format <= PLAN_FORMAT; format++) {
     const expected = await contentsAfterMove(sources[format - 1]!().dataDir, format === 2)
     const { dataDir } = sources[format - 1]!()

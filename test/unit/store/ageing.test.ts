@@ -24,7 +24,7 @@ import { Scrub } from '../../../src/store/directory/scrub.ts'
 import type { PublicFiles } from '../../../src/store/files/files.ts'
 import { inMemory } from '../../../src/store/files/lines.ts'
 import { waitFor } from '../../support/cluster/cluster.ts'
-import { begin, call, cut, namesIn, publish, sourceOf, storageOf } from './archive-harness.ts'
+import { call, createChannels, cut, namesIn, publish, sourceOf, storageOf } from './archive-harness.ts'
 import { counting } from './index-harness.ts'
 import { logger, newDirectory, open, removeDirectories, type ServerOptions, start } from './store-harness.ts'
 
@@ -53,7 +53,7 @@ function edit(path: string): void {
 async function listed(): Promise<{ directory: string; live: string; segment: string }> {
   const directory = newDirectory()
   const server = await start(directory, GUARDED)
-  await begin(server)
+  await createChannels(server)
   await publish(server, 'kept', 60)
   const { name } = (await cut(server)).manifest.files.publications!.pieces[0]!
   await publish(server, 'kept', 110, 'x'.repeat(30_000))
@@ -114,15 +114,16 @@ test('the stored format of the list is read', () => {
   assert.ok(new CheckedFiles({ directory }).has('publications', { ino: 7, size: 1e8, mtimeMs: 1.5 } as Stats))
 })
 
-test('the scrub begins after an hour, and reads each byte once, a MiB in each turn', async () => {
+test('the scrub begins after an hour, and reads each byte once, a MiB in each second', async () => {
   const scrub = new Scrub()
   const file = counting(inMemory('', Buffer.alloc(2_500_000)))
   scrub.add(() => file, file.length)
   scrub.add(() => null, 1e9)
-  for (let turn = 1; turn < 3610; turn++) {
+  const secondsPerHour = 3600
+  for (let second = 1; second < secondsPerHour + 10; second++) {
     scrub.tick()
     await scrub.ended()
-    assert.ok(file.bytes <= Math.max(0, turn - 3600) << 20)
+    assert.ok(file.bytes <= Math.max(0, second - secondsPerHour) << 20)
   }
   assert.deepEqual([file.reads, file.bytes], [3, file.length])
 })
@@ -131,7 +132,7 @@ test('each segment has an index, which goes with it; a limit by size counts only
   const directory = newDirectory()
   const server = await start(directory)
   t.after(() => server.close())
-  await begin(server)
+  await createChannels(server)
   await publish(server, 'kept', 100)
   const { pieces } = (await cut(server)).manifest.files.publications!
   await server.store.files.indexed()

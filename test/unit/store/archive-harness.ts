@@ -30,7 +30,7 @@ export async function publish(server: Server, channel: string, count: number, te
 }
 
 /** Makes the channels `kept` and `short`. The first keeps 1 GB, and the second 30 KB. */
-export async function begin(server: Server): Promise<void> {
+export async function createChannels(server: Server): Promise<void> {
   await call(server, 'login', { user: 'ana' })
   for (const channel of ['kept', 'short']) await call(server, 'channel', { channel })
   await call(server, '(keep)', { channel: 'kept', bytes: 1e9 })
@@ -40,7 +40,7 @@ export async function begin(server: Server): Promise<void> {
 export type Built = SnapshotId & { manifest: Manifest }
 
 /** Builds the compaction after the server's snapshot, which may be agreed already. */
-export async function buildCut(server: Server, cut: number, position: number): Promise<Built> {
+export async function buildCompaction(server: Server, cut: number, position: number): Promise<Built> {
   const { app } = server.replica
   const plan = await server.store.snapshots.planBuild(cut)
   const options = {
@@ -56,13 +56,13 @@ export async function buildCut(server: Server, cut: number, position: number): P
 }
 
 /** Proposes a compaction, builds it, and agrees on it. */
-export async function agree(server: Server, terms: Data = {}): Promise<Built> {
+export async function agreeOnCompaction(server: Server, terms: Data = {}): Promise<Built> {
   const { cuts, bases } = storageOf(server)
   const cut = cuts + 1
   const now = 1_700_000_000_000
   const usual = { now, ranks: [1], known: server.replica.position, room: 1 << 30, piece: 40_000, eager: true }
   await call(server, '(cut)', { op: 'cut', cut, after: bases.at(-1)?.cut ?? 0, ...usual, ...terms })
-  const built = await buildCut(server, cut, server.replica.position)
+  const built = await buildCompaction(server, cut, server.replica.position)
   const { isErased, erasures } = built.manifest
   await call(server, '(cut)', { op: 'built', cut, now, sha256: built.sha256, ...(isErased && { erasures }) })
   return built
@@ -76,7 +76,7 @@ export async function switchTo(server: Server, built: Built): Promise<void> {
 }
 
 export async function cut(server: Server, terms: Data = {}): Promise<Built> {
-  const built = await agree(server, terms)
+  const built = await agreeOnCompaction(server, terms)
   await switchTo(server, built)
   return built
 }
@@ -105,7 +105,7 @@ export const othersOf = (giver: Server): RepairPeers => ({
 })
 
 /** What a kill leaves. Links stay links. */
-export function frozen(directory: string): string {
+export function copyAsAfterKill(directory: string): string {
   const copy = newDirectory()
   execFileSync('cp', ['-a', `${directory}/.`, copy])
   return copy
@@ -122,7 +122,7 @@ export function publicFiles(directory: string): Record<string, string> {
 }
 
 /** The paths of the files that hold a text. */
-export const tracesOf = (directory: string, text: string): string[] =>
+export const filesContaining = (directory: string, text: string): string[] =>
   readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter((path) => {
     const whole = join(directory, path)
     return statSync(whole).isFile() && readFileSync(whole).includes(text)
@@ -142,7 +142,7 @@ export function assertTidy(directory: string, { store }: Server): void {
 }
 
 /** State, id window, digest and position, in a form that can be compared. */
-export function essenceOf({ replica: { app, state, window, digest, position } }: Server): unknown {
+export function comparableStateOf({ replica: { app, state, window, digest, position } }: Server): unknown {
   const capture = app.stateCodec.capture(state)
   const captured = sha256Of(Buffer.concat([...capture.pieces]))
   capture.release()

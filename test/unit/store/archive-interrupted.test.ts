@@ -7,15 +7,15 @@ import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import {
-  agree,
+  agreeOnCompaction,
   assertTidy,
   type Built,
-  begin,
-  buildCut,
+  buildCompaction,
   call,
+  comparableStateOf,
+  copyAsAfterKill,
+  createChannels,
   cut,
-  essenceOf,
-  frozen,
   publicFiles,
   publish,
   sourceOf,
@@ -42,7 +42,7 @@ async function outcomeOf(directory: string): Promise<Outcome & { cut: number }> 
     return {
       cut: archive.snapshotId?.cut ?? 0,
       files: publicFiles(directory),
-      essence: essenceOf(server),
+      essence: comparableStateOf(server),
       isUnclean,
       known,
     }
@@ -67,7 +67,7 @@ async function interrupt(
 ): Promise<{ before: Outcome; done: Outcome }> {
   const shapes = new Set<string>()
   const attempt = async (step: number): Promise<{ wasHit: boolean; left: string[] }> => {
-    const directory = frozen(template)
+    const directory = copyAsAfterKill(template)
     let fail = (_: Error): void => {}
     const failed = new Promise<void>((_, reject) => {
       fail = reject
@@ -80,7 +80,7 @@ async function interrupt(
     const left: string[] = []
     for (const isLost of [false, true]) {
       if (isLost) disk.cutPower(() => true)
-      if (!shapes.has(shapeOf(directory))) left.push(frozen(directory))
+      if (!shapes.has(shapeOf(directory))) left.push(copyAsAfterKill(directory))
       shapes.add(shapeOf(directory))
     }
     await server.close().catch(() => {})
@@ -111,7 +111,7 @@ async function interrupt(
  */
 async function history(directory: string, midway?: (server: Server) => Promise<void>): Promise<[Server, Built]> {
   const server = await start(directory, QUIET)
-  await begin(server)
+  await createChannels(server)
   await publish(server, 'short', 50)
   await publish(server, 'kept', 20)
   const message = server.replica.position
@@ -119,7 +119,7 @@ async function history(directory: string, midway?: (server: Server) => Promise<v
   await cut(server)
   await publish(server, 'kept', 50)
   await call(server, '(erase)', { kind: 'message', message })
-  const built = await agree(server)
+  const built = await agreeOnCompaction(server)
   await publish(server, 'kept', 5)
   return [server, built]
 }
@@ -132,11 +132,11 @@ test('an interrupted switch leaves the old snapshot or the new one', async () =>
   await server.close()
   const { before, done } = await interrupt(
     template,
-    (one) => buildCut(one, built.cut, built.manifest.position),
+    (one) => buildCompaction(one, built.cut, built.manifest.position),
     (one) => switchTo(one, built),
   )
   assert.deepEqual(done.essence, before.essence)
-  assert.deepEqual(done.essence, essenceOf(server))
+  assert.deepEqual(done.essence, comparableStateOf(server))
   assert.deepEqual([before.isUnclean, done.isUnclean], [false, true])
 })
 

@@ -23,14 +23,15 @@ import { type Guard, guardFiles } from '../../../src/store/directory/guard.ts'
 import { MovedError } from '../../../src/store/files/moved.ts'
 import { waitFor } from '../../support/cluster/cluster.ts'
 import {
-  agree,
+  agreeOnCompaction,
   assertTidy,
-  begin,
-  buildCut,
+  buildCompaction,
   call,
+  comparableStateOf,
+  copyAsAfterKill,
+  createChannels,
   cut,
-  essenceOf,
-  frozen,
+  filesContaining,
   namesIn,
   othersOf,
   publicFiles,
@@ -38,7 +39,6 @@ import {
   sourceOf,
   storageOf,
   switchTo,
-  tracesOf,
 } from './archive-harness.ts'
 import {
   keepInMemory,
@@ -59,7 +59,7 @@ after(removeDirectories)
 async function filled(options: ServerOptions = {}): Promise<[string, Server]> {
   const directory = newDirectory()
   const server = await start(directory, options)
-  await begin(server)
+  await createChannels(server)
   await publish(server, 'kept', 60)
   await publish(server, 'short', 100)
   return [directory, server]
@@ -102,18 +102,18 @@ function replace<Name extends 'linkSync' | 'writeSync'>(t: TestContext, name: Na
 
 test('a directory gets format 5 and an archive only with a snapshot, and a start loads its state file', async () => {
   const [directory, server] = await filled()
-  const built = await agree(server)
+  const built = await agreeOnCompaction(server)
   assert.equal(formatOf(directory), 4)
   assert.ok(!existsSync(join(directory, 'archive')))
   await switchTo(server, built)
   assert.equal(formatOf(directory), 5)
   assertTidy(directory, server)
   await publish(server, 'short', 30)
-  const killed = await open(frozen(directory))
+  const killed = await open(copyAsAfterKill(directory))
   await server.stop()
   const stopped = await open(directory)
   for (const again of [killed, stopped]) {
-    assert.deepEqual(essenceOf(again), essenceOf(server))
+    assert.deepEqual(comparableStateOf(again), comparableStateOf(server))
     await again.close()
   }
   assert.equal(formatOf(directory), 5)
@@ -121,7 +121,7 @@ test('a directory gets format 5 and an archive only with a snapshot, and a start
 
 test('lines that are written while a switch is prepared are in the new live file, once', async () => {
   const [directory, server] = await filled({ checkpointBytes: 1 << 30 })
-  const built = await agree(server)
+  const built = await agreeOnCompaction(server)
   const first = server.replica.position + 1
   await publish(server, 'kept', 1500)
   await Promise.all([
@@ -142,17 +142,17 @@ test('a live file without lines to remove becomes a segment by a link, or by a c
   for (const hasLinks of [true, false]) {
     const directory = newDirectory()
     const server = await start(directory)
-    await begin(server)
+    await createChannels(server)
     await publish(server, 'kept', 50)
     const { ino } = statSync(join(directory, 'publications.jsonl'))
     const restore = hasLinks ? null : replace(t, 'linkSync', 'EPERM')
-    const built = await agree(server).finally(() => restore?.())
+    const built = await agreeOnCompaction(server).finally(() => restore?.())
     await publish(server, 'kept', 5)
-    const all = positionsIn(directory, ['publications.jsonl'])
+    const allPositions = positionsIn(directory, ['publications.jsonl'])
     await switchTo(server, built)
     assertTidy(directory, server)
     assert.equal(statSync(join(directory, piecesIn(directory)[0]!)).ino === ino, hasLinks)
-    assert.deepEqual(positionsIn(directory, [...piecesIn(directory), 'publications.jsonl']), all)
+    assert.deepEqual(positionsIn(directory, [...piecesIn(directory), 'publications.jsonl']), allPositions)
     await server.close()
   }
 })
@@ -187,12 +187,12 @@ test('a read that a switch overtakes is refused, and no deleted file stays open'
 
 test('a build leaves nothing on a full disk, and refuses damaged lines', async (t) => {
   const [directory, server] = await filled()
-  const { cut: number, manifest } = await agree(server)
+  const { cut: number, manifest } = await agreeOnCompaction(server)
   const restore = replace(t, 'writeSync', 'ENOSPC')
-  await assert.rejects(buildCut(server, number, manifest.position).finally(restore), /ENOSPC/)
+  await assert.rejects(buildCompaction(server, number, manifest.position).finally(restore), /ENOSPC/)
   assertTidy(directory, server)
   flip(directory, 'publications.jsonl')
-  await assert.rejects(buildCut(server, number, manifest.position), DamagedFile)
+  await assert.rejects(buildCompaction(server, number, manifest.position), DamagedFile)
   assertTidy(directory, server)
   await server.close()
 })
@@ -220,10 +220,10 @@ test('a new server fetches a snapshot, also in several attempts, and copies on f
   await server.copyFrom(giver)
   assertTidy(own, server)
   assert.deepEqual(publicFiles(own), publicFiles(directory))
-  assert.deepEqual(essenceOf(server), essenceOf(giver))
+  assert.deepEqual(comparableStateOf(server), comparableStateOf(giver))
   await server.close()
   const again = await open(own)
-  assert.deepEqual(essenceOf(again), essenceOf(giver))
+  assert.deepEqual(comparableStateOf(again), comparableStateOf(giver))
   await Promise.all([again.close(), giver.close()])
 })
 
@@ -231,9 +231,9 @@ test('a server that catches up between a fetch and the switch has each line once
   const [directory, giver] = await filled()
   const own = newDirectory()
   const server = await open(own)
-  const built = await agree(giver)
+  const built = await agreeOnCompaction(giver)
   await publish(giver, 'kept', 5)
-  const slow = await open(frozen(directory))
+  const slow = await open(copyAsAfterKill(directory))
   await switchTo(giver, built)
   assert.ok(await server.store.snapshots.fetch(built, { source: sourceOf(() => giver) }))
   await server.store.snapshots.prepare(built)
@@ -253,23 +253,23 @@ test('after a purge no file has an erased text', async () => {
   for (const path of ['damaged-1/logins.jsonl.damaged', 'logins.mended', '../.opening/link'])
     writeFileSync(join(directory, 'private', path), 'secret')
   await call(server, '(erase)', { kind: 'user', user: 'secret-user' })
-  const built = await agree(server)
+  const built = await agreeOnCompaction(server)
   assert.equal(storageOf(server).lingering.length, 1)
   await switchTo(server, built)
   assert.ok(server.store.snapshots.schedulerInputs.isUnclean)
-  assert.ok(tracesOf(directory, 'secret').some((path) => path.includes('journal')))
+  assert.ok(filesContaining(directory, 'secret').some((path) => path.includes('journal')))
   await server.feed({ type: 'purge' })
   assert.ok(!server.store.snapshots.schedulerInputs.isUnclean && !existsSync(join(directory, 'private/unclean')))
   await publish(server, 'kept', 30)
   await server.close()
-  assert.deepEqual(tracesOf(directory, 'secret'), [])
+  assert.deepEqual(filesContaining(directory, 'secret'), [])
   await (await open(directory)).close()
 })
 
 test('no private snapshot is written while erased lines linger', async () => {
   const [directory, server] = await filled({ cacheAfterBytes: 1, checkpointBytes: 1 << 30 })
   await call(server, '(erase)', { kind: 'message', message: server.replica.position })
-  await agree(server)
+  await agreeOnCompaction(server)
   await server.stop()
   assert.ok(!existsSync(join(directory, 'private/snapshot')))
   const again = await open(directory)
@@ -296,7 +296,7 @@ test('the guard leaves a switch alone, and repairs the new live file afterwards'
   await publish(server, 'kept', 1500)
   await options.look()
   logged.length = 0
-  const built = await agree(server)
+  const built = await agreeOnCompaction(server)
   await publish(server, 'kept', 1500)
   let isDone = false
   const switching = switchTo(server, built).finally(() => {
@@ -310,7 +310,7 @@ test('the guard leaves a switch alone, and repairs the new live file afterwards'
     [],
   )
   const files = publicFiles(directory)
-  giver = await open(frozen(directory))
+  giver = await open(copyAsAfterKill(directory))
   flip(directory, 'publications.jsonl')
   await waitFor(
     () => options.look().then(() => publicFiles(directory)['publications.jsonl'] === files['publications.jsonl']),
@@ -323,7 +323,7 @@ test('damaged files of the archive are refused to readers, and repaired while th
   const [directory, giver] = await filled()
   await publish(giver, 'kept', 100)
   await cut(giver)
-  const own = frozen(directory)
+  const own = copyAsAfterKill(directory)
   const [changed, deleted, short, long] = piecesIn(own) as [string, string, string, string]
   flip(own, changed)
   const changedBytes = readFileSync(join(own, changed))
@@ -350,9 +350,9 @@ test('a running server whose damaged bytes nobody has any more takes the next co
   const [directory, giver] = await filled()
   await cut(giver)
   await publish(giver, 'short', 100)
-  const built = await agree(giver)
+  const built = await agreeOnCompaction(giver)
   await publish(giver, 'kept', 2)
-  const own = frozen(directory)
+  const own = copyAsAfterKill(directory)
   await switchTo(giver, built)
   const options = guarded(() => giver)
   const server = await open(own, options)
@@ -361,7 +361,7 @@ test('a running server whose damaged bytes nobody has any more takes the next co
     () => options.look().then(() => existsSync(join(own, 'private/publications.mended'))),
     'the repair to begin',
   )
-  await assert.rejects(buildCut(server, built.cut, built.manifest.position), DamagedFile)
+  await assert.rejects(buildCompaction(server, built.cut, built.manifest.position), DamagedFile)
   assert.ok(await server.store.snapshots.fetch(built, { source: sourceOf(() => giver) }))
   await switchTo(server, built)
   await waitFor(
@@ -376,7 +376,7 @@ test('a start fetches a damaged manifest or snapshot, and without other servers 
   const [directory, giver] = await filled()
   await cut(giver)
   for (const names of [['manifest-1.json'], ['snapshot-1'], ['manifest-1.json', 'snapshot-1']]) {
-    const own = frozen(directory)
+    const own = copyAsAfterKill(directory)
     for (const name of names) flip(own, `archive/${name}`)
     const damaged = publicFiles(own)
     await assert.rejects(
@@ -388,7 +388,7 @@ test('a start fetches a damaged manifest or snapshot, and without other servers 
     const server = await open(own, { others: othersOf(giver), changes })
     assert.equal(changes.list()[0]?.log, `archive/${names[0]}`)
     assert.deepEqual(publicFiles(own), publicFiles(directory))
-    assert.deepEqual(essenceOf(server), essenceOf(giver))
+    assert.deepEqual(comparableStateOf(server), comparableStateOf(giver))
     await server.close()
   }
   await giver.close()
@@ -401,7 +401,7 @@ test('a start sets everything aside if the others have removed the damaged bytes
   // Only lines before a checkpoint need a repair.
   await giver.feed({ type: 'purge' })
   const copies = ['archive/snapshot-1', 'publications.jsonl'].map((path) => {
-    const own = frozen(directory)
+    const own = copyAsAfterKill(directory)
     flip(own, path)
     return own
   })

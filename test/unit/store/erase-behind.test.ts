@@ -7,7 +7,7 @@ import { Refused } from '../../../src/server/own-request.ts'
 import { answerErase } from '../../../src/server/storage/erase.ts'
 import type { StorageHost } from '../../../src/server/storage/host.ts'
 import { waitFor } from '../../support/wait.ts'
-import { begin, publish } from './archive-harness.ts'
+import { createChannels, publish } from './archive-harness.ts'
 import { newDirectory, removeDirectories, type Server, start, textOf } from './store-harness.ts'
 
 after(removeDirectories)
@@ -26,11 +26,11 @@ async function tryErasing({ replica: { state, window }, store: { snapshots } }: 
   return error.refusal.code
 }
 
-test('a message whose line waits for room on the disk is not called missing', async (t) => {
+test('a message whose line waits for disk space is not called missing', async (t) => {
   const directory = newDirectory()
   const server = await start(directory, { onFull() {} })
   t.after(() => server.close())
-  await begin(server)
+  await createChannels(server)
   await publish(server, 'kept', 1, 'written')
   const written = server.replica.position
   const { writeSync } = fs

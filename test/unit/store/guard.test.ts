@@ -109,21 +109,22 @@ const CHANGES: [what: string, needsOther: boolean, change: (path: string) => voi
 for (const size of [40_000, 3 * SMALL_BYTES])
   for (const [what, needsOther, change] of CHANGES)
     test(`a file of ${size} bytes that ${what} is repaired${needsOther ? '' : ' alone'}`, async (t) => {
-      const one = await guarded(t, size, (good) => (needsOther ? good : null))
+      const guardedFile = await guarded(t, size, (good) => (needsOther ? good : null))
       for (const round of [1, 2]) {
-        await one.guard.look(LONG_MS)
-        one.write()
-        change(one.path)
-        const changed = fs.existsSync(one.path) ? fs.readFileSync(one.path) : null
+        await guardedFile.guard.look(LONG_MS)
+        guardedFile.write()
+        change(guardedFile.path)
+        const changed = fs.existsSync(guardedFile.path) ? fs.readFileSync(guardedFile.path) : null
         await waitFor(async () => {
-          one.write()
-          await one.guard.look(LONG_MS)
+          guardedFile.write()
+          await guardedFile.guard.look(LONG_MS)
           return said().length === 2 * round
         }, 'two more lines in the log')
-        await one.isRepaired()
+        await guardedFile.isRepaired()
         assert.match(said().at(-2)!, /^publications\.jsonl.*\. Repairing it$/)
         assert.match(said().at(-1)!, /^publications\.jsonl was repaired with bytes from /)
-        if (changed !== null) assert.ok(one.asides().some((kept) => kept.subarray(0, changed.length).equals(changed)))
+        if (changed !== null)
+          assert.ok(guardedFile.asides().some((kept) => kept.subarray(0, changed.length).equals(changed)))
       }
     })
 
@@ -188,15 +189,15 @@ for (const [what, putBack] of [
   ['mv', fs.renameSync],
 ] as const)
   test(`a server without a good copy reports it once, and continues after ${what} of a backup`, async (t) => {
-    const one = await guarded(t, 40_000, (good) => Buffer.alloc(good.length, 'x'))
-    fs.copyFileSync(one.path, `${one.path}.bak`)
-    fs.truncateSync(one.path, 150)
-    await waitFor(() => one.states()[0] === 'lost', 'the file to count as lost')
-    await assert.rejects(one.files.find('publications')!.read(0, 10))
-    one.write(500)
-    await one.guard.look(1200)
-    putBack(`${one.path}.bak`, one.path)
-    await one.isRepaired()
+    const guardedFile = await guarded(t, 40_000, (good) => Buffer.alloc(good.length, 'x'))
+    fs.copyFileSync(guardedFile.path, `${guardedFile.path}.bak`)
+    fs.truncateSync(guardedFile.path, 150)
+    await waitFor(() => guardedFile.states()[0] === 'lost', 'the file to count as lost')
+    await assert.rejects(guardedFile.files.find('publications')!.read(0, 10))
+    guardedFile.write(500)
+    await guardedFile.guard.look(1200)
+    putBack(`${guardedFile.path}.bak`, guardedFile.path)
+    await guardedFile.isRepaired()
     assert.equal(said().length, 3)
     assert.match(
       said()[1]!,

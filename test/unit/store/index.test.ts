@@ -45,19 +45,19 @@ function bodyOf(log: string, random: Random): Data {
 }
 
 function queryOf(log: string, last: number, random: Random): Query | JobQuery {
-  const one = nameOf(random)
-  const other = nameOf(random)
+  const firstName = nameOf(random)
+  const secondName = nameOf(random)
   const field = { publications: 'channel', messages: 'src', plays: 'user', queues: 'queue' }[log]!
   const anyOf = random.pick<Data[]>([
-    [{ [field]: one }],
-    [{ [field]: one }],
-    [{ [field]: one }, { dst: one }],
+    [{ [field]: firstName }],
+    [{ [field]: firstName }],
+    [{ [field]: firstName }, { dst: firstName }],
     [
-      { [field]: one, dst: other },
-      { [field]: other, dst: one },
+      { [field]: firstName, dst: secondName },
+      { [field]: secondName, dst: firstName },
     ],
-    [{ user: other, [field]: one }],
-    [{ [field]: one }, { user: other }],
+    [{ user: secondName, [field]: firstName }],
+    [{ [field]: firstName }, { user: secondName }],
     [{}],
   ])
   const bound = (): number | null => (random.chance(0.5) ? null : random.between(0, last + 2))

@@ -18,13 +18,18 @@ function writerTo(path: string) {
   return { seen, put, close: () => closeSync(descriptor) }
 }
 
-for (const bytes of [100, 100_000]) {
+/** A small group is fsynced in the event loop, and a large one in a thread. */
+const SMALL_GROUP_BYTES = 100
+const LARGE_GROUP_BYTES = 100_000
+const RETRY_MS = 1000
+
+for (const bytes of [SMALL_GROUP_BYTES, LARGE_GROUP_BYTES]) {
   test(`a write of ${bytes} bytes to a full disk is retried and never reported as durable`, { skip }, (t) => {
     // The writer never gives up. A real timer would outlive the test, and write to the next file with this descriptor.
     t.mock.timers.enable({ apis: ['setTimeout'] })
     const { seen, put, close } = writerTo('/dev/full')
     assert.equal(put(bytes), false)
-    t.mock.timers.tick(1000)
+    t.mock.timers.tick(RETRY_MS)
     close()
     assert.deepEqual([seen.done, seen.full, seen.failures], [0, 2, []])
   })

@@ -106,12 +106,12 @@ async function interruptEverywhere(original: string, file: CheckpointFile): Prom
       isReached = await disk.run(() => move(directory, file), step, KILLED)
       disk.cutPower(isLost)
       const now = contentsIn(directory)
-      const what = `${how} at step ${step}`
+      const label = `${how} at step ${step}`
       // An older version finds either its whole directory, or the marker, which it refuses.
-      if (now[file] !== before[file]) assert.equal(now[file], expected[file], what)
-      else for (const name of Object.keys(before)) if (!name.startsWith('private/')) assert.ok(name in now, what)
+      if (now[file] !== before[file]) assert.equal(now[file], expected[file], label)
+      else for (const name of Object.keys(before)) if (!name.startsWith('private/')) assert.ok(name in now, label)
       if (isReached) await move(directory, file)
-      assert.deepEqual(outcomeOf(directory), expected, what)
+      assert.deepEqual(outcomeOf(directory), expected, label)
       rmSync(directory, { recursive: true })
     }
     assert.ok(step > 10, `${step} steps`)

@@ -10,7 +10,7 @@ import { newDirectory, open, removeDirectories, start } from './store-harness.ts
 
 after(removeDirectories)
 
-test('a pledge outlives a restart, and one of an unknown level keeps the server from starting', async () => {
+test('a required level outlives a restart, and an unknown one keeps the server from starting', async () => {
   const directory = newDirectory()
   const server = await start(directory)
   assert.equal(requiredLevelOf(directory), LEVELS.first)

@@ -14,7 +14,7 @@ import type { Server } from './store-harness.ts'
 process.constrainedMemory = () => 128 << 20
 const { createLineReader } = await import('../../../src/server/queues/lines.ts')
 const { readAgainIfMoved } = await import('../../../src/store/files/moved.ts')
-const { begin, call, cut, namesIn, publish } = await import('./archive-harness.ts')
+const { createChannels: begin, call, cut, namesIn, publish } = await import('./archive-harness.ts')
 const { keepInMemory, newDirectory, removeDirectories, start } = await import('./store-harness.ts')
 
 keepInMemory()
@@ -107,11 +107,11 @@ class Run {
     for (const n of this.#kept) assert.ok(this.#lines.has(n), `line ${n} is lost`)
     for (const n of this.#erased) assert.ok(!this.#lines.has(n), `line ${n} is not erased`)
     if (random.chance(0.7)) await files.indexed()
-    const all = this.#positions()
-    const jobs = all.filter((n) => this.#kept.has(n) || this.#erased.has(n)).slice(-40)
+    const positions = this.#positions()
+    const jobs = positions.filter((n) => this.#kept.has(n) || this.#erased.has(n)).slice(-40)
     this.#compare(jobs, await this.#read(jobs, 0))
     for (const n of jobs.slice(0, 8)) this.#compare([n], await this.#read([n], 0))
-    const takes = [0.003, 0.01, 0.03, 0.3].map((share) => all.filter(() => random.chance(share)))
+    const takes = [0.003, 0.01, 0.03, 0.3].map((share) => positions.filter(() => random.chance(share)))
     const found = await Promise.all(takes.map((some) => this.#read(some, files.archive.manifest?.position ?? 0)))
     for (const [index, some] of takes.entries()) this.#compare(some, found[index]!)
     this.#checkEnds()
@@ -119,12 +119,12 @@ class Run {
 
   /** If the ring claims to have all lines after a position, they are those of the files. */
   #checkEnds(): void {
-    const all = this.#positions()
+    const positions = this.#positions()
     this.seen.fromRing += this.#inRing().length
-    for (const n of all.slice(-200).filter(() => this.#random.chance(0.03))) {
+    for (const n of positions.slice(-200).filter(() => this.#random.chance(0.03))) {
       const end = this.server.store.files.whole(LOG)!.lastLines!.after(n, Number.POSITIVE_INFINITY)
       if (end === null) continue
-      const later = all.slice(n).map((one) => this.#lines.get(one) ?? '')
+      const later = positions.slice(n).map((one) => this.#lines.get(one) ?? '')
       assert.ok(end.toString('latin1') === later.join(''), `the lines after ${n} differ`)
       this.seen.wholeEnds++
     }
@@ -135,9 +135,9 @@ class Run {
   }
 
   #inRing(): number[] {
-    const all = this.#positions()
-    const lent = this.server.store.files.whole(LOG)?.lastLines?.lend(all)
-    return all.filter((_, index) => lent?.[index])
+    const positions = this.#positions()
+    const lent = this.server.store.files.whole(LOG)?.lastLines?.lend(positions)
+    return positions.filter((_, index) => lent?.[index])
   }
 
   #read(positions: number[], removedUpTo: number): Promise<(Buffer | null)[]> {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Storage } from '../../../src/protocol/storage.ts'
 import { roomForSwitch } from '../../../src/server/disk/needs.ts'
-import { begin, publish } from './archive-harness.ts'
+import { createChannels, publish } from './archive-harness.ts'
 import { newDirectory, removeDirectories, start, textOf } from './store-harness.ts'
 
 after(removeDirectories)
@@ -12,7 +12,7 @@ test('twice the lines after the first compaction that a server lacks are reserve
   const directory = newDirectory()
   const server = await start(directory)
   t.after(() => server.close())
-  await begin(server)
+  await createChannels(server)
   const marks: { n: number; bytes: number }[] = []
   for (const count of [300, 20, 5]) {
     await publish(server, 'kept', count, 'x'.repeat(500))

@@ -106,7 +106,7 @@ async function each(path: string, places: Iterable<number>, check: (one: Case) =
   return cases
 }
 
-const all = (length: number): number[] => Array.from({ length }, (_, at) => at)
+const offsetsBelow = (length: number): number[] => Array.from({ length }, (_, at) => at)
 
 /** Everything that a restart begins with, as text. */
 async function load(of: string): Promise<{ loaded: Loaded; text: string }> {
@@ -156,8 +156,8 @@ test('a change to any byte of the journal is reported or harmless', async (t) =>
     // Of the idle group that follows the last one, and of the filling behind it, every 13th will do.
     const idle = bytes.indexOf('{"idle":')
     const groups = idle === -1 ? end : idle + 100
-    const behind = all(bytes.length).filter((at) => at >= groups && at % 13 === 0)
-    cases += await each(path, [...all(groups), ...behind], async ({ what, at }) => {
+    const behind = offsetsBelow(bytes.length).filter((at) => at >= groups && at % 13 === 0)
+    cases += await each(path, [...offsetsBelow(groups), ...behind], async ({ what, at }) => {
       const found = await readJournal(directory, journal)
       if (found.damage === null) {
         assert.equal(textOfRecords(found), expected, `${path}: ${what}`)
@@ -191,7 +191,7 @@ test('a change to any byte of a public file is reported or harmless', async (t) 
   for (const log of filesOf(directory).logs) {
     const path = join(directory, `${log}.jsonl`)
     const checked = files[log]?.bytes ?? 0
-    cases += await each(path, all(readFileSync(path).length), async ({ what, at }) => {
+    cases += await each(path, offsetsBelow(readFileSync(path).length), async ({ what, at }) => {
       const now = await load(directory)
       if (at < checked) {
         assert.deepEqual(
@@ -221,7 +221,7 @@ function assertPrefix(now: Loaded, before: Loaded): void {
 
 test('a change to any byte of server.json is reported or harmless', async () => {
   const path = join(directory, 'private/server.json')
-  await each(path, all(readFileSync(path).length), async ({ what }) => {
+  await each(path, offsetsBelow(readFileSync(path).length), async ({ what }) => {
     const { loaded } = await load(directory)
     assert.equal(loaded.damages[0]?.of, 'all', what)
     assert.match(loaded.damages[0]!.text, /^private\/server\.json is damaged: /)
@@ -238,7 +238,7 @@ test('after a kill, a torn last write is cut to a whole group, and any other cha
   const line = bytes.indexOf(`{"commit":${commits - 1},`)
   const last = bytes.indexOf('\n', line) + 1
   let torn = 0
-  await each(path, all(end), async ({ what, at }) => {
+  await each(path, offsetsBelow(end), async ({ what, at }) => {
     const { damage, records } = await readJournal(killed, journal)
     if (at < last || what.startsWith('cut')) return assert.match(damage ?? 'nothing', /byte \d+/, what)
     assert.equal(damage, null, what)

@@ -227,15 +227,15 @@ for (const distance of [64 << 10, 1 << 20])
 
 test('two public files are repaired from two servers if neither has both', async () => {
   const directory = await makeDirectory()
-  const one = copyOf(directory)
-  const two = copyOf(directory)
+  const firstCopy = copyOf(directory)
+  const secondCopy = copyOf(directory)
   const texts = publicNames(directory).map((name) => textOf(directory, name))
-  flip(one, 'logins.jsonl', 5)
-  flip(two, 'publications.jsonl', 5)
+  flip(firstCopy, 'logins.jsonl', 5)
+  flip(secondCopy, 'publications.jsonl', 5)
   flip(directory, 'logins.jsonl', 9)
   flip(directory, 'publications.jsonl', 9)
   logged.length = 0
-  const server = await open(directory, { others: othersWith(one, two) })
+  const server = await open(directory, { others: othersWith(firstCopy, secondCopy) })
   assert.deepEqual(
     publicNames(directory).map((name) => textOf(directory, name)),
     texts,

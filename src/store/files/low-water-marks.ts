@@ -19,7 +19,7 @@ export const NO_LOW_WATER_MARKS: LowWaterMarks = { of: () => 0, forChannels: () 
 
 const marksByLog = new WeakMap<ArchivedLog, LowWaterMarks>()
 
-export function floorsOf(archived: ArchivedLog | undefined): LowWaterMarks {
+export function lowWaterMarksOf(archived: ArchivedLog | undefined): LowWaterMarks {
   if (archived === undefined || archived.floors.length === 0) return NO_LOW_WATER_MARKS
   if (!marksByLog.has(archived)) marksByLog.set(archived, createLowWaterMarks(archived.floors))
   return marksByLog.get(archived)!
