@@ -4,7 +4,7 @@
  * the stamp, so they can neither forge it nor leave it out.
  */
 import { encode, tryDecode } from './msgpack/codec.ts'
-import { type Caller, KEY_LIMITS, NO_RIGHTS, OUTSIDER, type Rights, readRights } from './rights.ts'
+import { ANONYMOUS_CALLER, type Caller, KEY_LIMITS, NO_RIGHTS, type Rights, readRights } from './rights.ts'
 
 /**
  * The ZMTP identity with which a server tells a broker that it enforces rights and accepts weak tokens. It is part of
@@ -35,7 +35,7 @@ function readCaller(frame: Buffer, ofOutsiders: Rights): Caller {
   const value = tryDecode(frame)
   if (!Array.isArray(value) || typeof value[0] !== 'string') return UNREADABLE
   const [key, rights, publicKey] = value
-  if (key === OUTSIDER.key && publicKey === undefined) return { key, rights: ofOutsiders }
+  if (key === ANONYMOUS_CALLER.key && publicKey === undefined) return { key, rights: ofOutsiders }
   return {
     key,
     rights: rights === null ? null : (readRights(rights) ?? NO_RIGHTS),

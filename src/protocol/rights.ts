@@ -14,7 +14,7 @@ export type Right = (typeof RIGHTS)[number]
 export type Rights = Readonly<Record<Right, readonly string[]>>
 
 /** `except` says to which names no pattern applies. */
-export type OutsiderRights = Rights & { except(name: string): boolean }
+export type AnonymousRights = Rights & { except(name: string): boolean }
 
 /** What a request needs: for each right, the names of channels, queues or services. `{}` lets every key pass. */
 export type Needs = { readonly [One in Right]?: readonly string[] }
@@ -34,13 +34,13 @@ export const NO_RIGHTS: Rights = { send: [], work: [], read: [], manage: [] }
  * With ACCESS=passwords, a client from beyond loopback without a login. No key can have this name. The servers give it
  * its rights (services/outsiders.ts), so one that does not know it refuses it.
  */
-export const OUTSIDER: Caller = { key: '(no login)', rights: NO_RIGHTS }
+export const ANONYMOUS_CALLER: Caller = { key: '(no login)', rights: NO_RIGHTS }
 
-export const isOutsider = (rights: Rights | null | undefined): rights is OutsiderRights =>
+export const isAnonymous = (rights: Rights | null | undefined): rights is AnonymousRights =>
   rights != null && 'except' in rights
 
 export function allows(rights: Rights, right: Right, name: string): boolean {
-  if (isOutsider(rights) && rights.except(name)) return false
+  if (isAnonymous(rights) && rights.except(name)) return false
   const usual = name.normalize()
   return rights[right].some((one) => (one.endsWith('*') ? usual.startsWith(one.slice(0, -1)) : usual === one))
 }

@@ -5,7 +5,10 @@
 /** The maximum length of a topic, bytes. Names have 64 characters, so at most 192 bytes. */
 export const TOPIC_BYTES = 256
 
-/** A server adds this frame to a publication that outsiders must not get. A proxy that cannot tell them drops it. */
+/**
+ * A server adds this frame to a publication that anonymous clients must not get. A proxy that cannot tell them drops
+ * it.
+ */
 export const ONLY_LOCAL = Buffer.from('local')
 
 export const REPLICA_PREFIX = 'replica'

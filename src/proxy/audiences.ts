@@ -1,7 +1,7 @@
 /**
  * The port for subscribers under ACCESS=passwords (A13 of server/accounts). ZeroMQ's library cannot tell whose
- * subscription it has. So there is one socket for loopback and one for outsiders, and the port relays each connection
- * to the right one.
+ * subscription it has. So there is one socket for loopback and one for anonymous clients, and the port relays each
+ * connection to the right one.
  */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
@@ -9,7 +9,7 @@ import { pipeline } from 'node:stream'
 import type { Logger } from '../platform/logger/logger.ts'
 import { isLoopback } from '../platform/process/open-ports.ts'
 
-export type Audience = 'local' | 'outsiders'
+export type Audience = 'local' | 'anonymous'
 
 const INNER_HOST = '127.0.0.1'
 /** Where the sockets behind the port are bound. */
@@ -27,7 +27,7 @@ export async function relayToAudiences(
 ): Promise<{ endpoint: string; close(): void }> {
   const open = new Set<Socket>()
   const server = createServer(TCP, (outer) => {
-    const endpoint = endpoints[isLoopback(outer.remoteAddress ?? '') ? 'local' : 'outsiders']
+    const endpoint = endpoints[isLoopback(outer.remoteAddress ?? '') ? 'local' : 'anonymous']
     const inner = connect({ ...TCP, host: INNER_HOST, port: Number(new URL(endpoint).port) })
     open.add(outer)
     const end = (): void => {
@@ -51,13 +51,13 @@ export async function relayToAudiences(
 
 /** Passes on only the first subscription to a topic and the end of the last, as a single socket does. */
 export function mergeSubscriptions(pass: (frames: Buffer[]) => void): (frames: Buffer[], of: Audience) => void {
-  const topics = { local: new Set<string>(), outsiders: new Set<string>() }
+  const topics = { local: new Set<string>(), anonymous: new Set<string>() }
   return (frames, of) => {
     const kind = frames.length === 1 ? frames[0]![0] : undefined
     if (kind !== 0 && kind !== 1) return pass(frames)
     const topic = frames[0]!.toString('latin1', 1)
     if (kind === 1) topics[of].add(topic)
     else topics[of].delete(topic)
-    if (!topics[of === 'local' ? 'outsiders' : 'local'].has(topic)) pass(frames)
+    if (!topics[of === 'local' ? 'anonymous' : 'local'].has(topic)) pass(frames)
   }
 }

@@ -35,30 +35,31 @@ export async function bindSubscribers(
 ): Promise<Subscribers> {
   const { access, bindHost, proxyOutPort } = context.config
   if (access !== 'passwords') return bindOne(context, keys, `tcp://${bindHost}:${proxyOutPort}`, onPeers)
-  const peers = { local: 0, outsiders: 0 }
+  const peers = { local: 0, anonymous: 0 }
   const bind = (audience: keyof typeof peers): Promise<Subscribers> =>
     bindOne(context, keys, INNER_URL, (count) => {
       peers[audience] = count
-      onPeers(peers.local + peers.outsiders)
+      onPeers(peers.local + peers.anonymous)
     })
-  const [local, outsiders] = [await bind('local'), await bind('outsiders')]
-  const endpoints = { local: local.endpoint, outsiders: outsiders.endpoint }
+  const local = await bind('local')
+  const anonymous = await bind('anonymous')
+  const endpoints = { local: local.endpoint, anonymous: anonymous.endpoint }
   const relay = await relayToAudiences(bindHost, proxyOutPort, endpoints, context.logger)
   return {
     endpoint: relay.endpoint,
     send(frames) {
       local.send(frames)
-      outsiders.send(frames)
+      anonymous.send(frames)
     },
     sendLocally: local.send,
-    drained: () => local.drained() ?? outsiders.drained(),
+    drained: () => local.drained() ?? anonymous.drained(),
     read(onSubscription) {
       const take = mergeSubscriptions(onSubscription)
       local.read((frames) => take(frames, 'local'))
-      outsiders.read((frames) => take(frames, 'outsiders'))
+      anonymous.read((frames) => take(frames, 'anonymous'))
     },
     close() {
-      for (const one of [relay, local, outsiders]) one.close()
+      for (const one of [relay, local, anonymous]) one.close()
     },
   }
 }

@@ -8,7 +8,7 @@ import { refuse } from '../protocol/errors.ts'
 import { scopeOfId, sentId } from '../protocol/id-scope.ts'
 import { MESSAGES_LOG } from '../protocol/names.ts'
 import type { Origin } from '../protocol/replica.ts'
-import { isOutsider, type Rights } from '../protocol/rights.ts'
+import { isAnonymous, type Rights } from '../protocol/rights.ts'
 import type { Query } from '../protocol/service.ts'
 import { findOnline, isOnlineQuery } from '../services/accounts/online.ts'
 import type { AccountState } from '../services/accounts/state.ts'
@@ -101,7 +101,7 @@ export function createOutcomes(
   const lookAs = async (rights: Question['rights'], query: Query, upTo: number): ReturnType<VisibleFiles['query']> => {
     const erasedAt = kept.erasedAt?.()
     const page = await kept.query(query, upTo)
-    if (isOutsider(rights)) {
+    if (isAnonymous(rights)) {
       // An erased channel is no longer declared, but its lines may have been read before.
       if (kept.erasedAt?.() !== erasedAt) throw new Refused(OVERTAKEN)
       page.items = page.items.filter((item) => isLineShown(rights, query.log, item))

@@ -66,7 +66,7 @@ export function forgetDeclared({ storage: { policies } }: StorageState, channel:
  * Whether an anonymous client's event names something that became declared after its request was checked. Such an event
  * must have no effect (A12).
  */
-export const isTooLate = ({ outsider, queue, channel, dead_to }: Data, state: QueueState): boolean =>
+export const namesNewlyDeclared = ({ outsider, queue, channel, dead_to }: Data, state: QueueState): boolean =>
   outsider === true &&
   state.level >= LEVELS.declaredChannels &&
   [queue, channel, dead_to].some((name) => typeof name === 'string' && isDeclared(state, name))

@@ -3,7 +3,7 @@
  * has null unless that key is limited. That includes an anonymous client under ACCESS=passwords, which has no key.
  */
 import { z } from 'zod'
-import { isOutsider, KEY_RIGHTS } from '../protocol/rights.ts'
+import { isAnonymous, KEY_RIGHTS } from '../protocol/rights.ts'
 import { NOTHING, readService } from './define.ts'
 
 /**
@@ -16,6 +16,6 @@ export const keyRights = readService({
   schema: z.object({}),
   needs: NOTHING,
   read: (_request, _state: unknown, _now, rights) => ({
-    data: { rights: isOutsider(rights) ? null : (rights ?? null) },
+    data: { rights: isAnonymous(rights) ? null : (rights ?? null) },
   }),
 })

@@ -9,7 +9,7 @@ import type { Refusal } from '../protocol/errors.ts'
 import { PIECES_LOG } from '../protocol/large.ts'
 import { LEVELS } from '../protocol/levels.ts'
 import { isOfPlugin } from '../protocol/plugin.ts'
-import { allows, isOutsider, noRight, type OutsiderRights, RIGHTS, type Rights } from '../protocol/rights.ts'
+import { type AnonymousRights, allows, isAnonymous, noRight, RIGHTS, type Rights } from '../protocol/rights.ts'
 import type { Occasion, Prepared, Service } from '../protocol/service.ts'
 import { CUTS_LOG } from '../protocol/storage.ts'
 import { isDeclared } from './declared.ts'
@@ -57,21 +57,21 @@ const RECHECKED_OPERATIONS: readonly unknown[] = [
 export const isHidden = (state: QueueState | null, name: string): boolean =>
   state === null || state.level < LEVELS.declaredChannels || isDeclared(state, name)
 
-export function outsiderRights(currentState: () => QueueState | null): OutsiderRights {
+export function outsiderRights(currentState: () => QueueState | null): AnonymousRights {
   return { send: ['*'], work: ['*'], read: ['*'], manage: ['*'], except: (name) => isHidden(currentState(), name) }
 }
 
 /**
  * A plug-in's services are open, because they see only their own state, and their pages are filtered by `isLineShown`.
  */
-export const isOpenToOutsiders = <State>(service: Service<State>): boolean =>
+export const isOpenToAnonymous = <State>(service: Service<State>): boolean =>
   isOfPlugin(service) || OPEN_SERVICES.has(service.name)
 
 /**
  * Returns the refusal of an anonymous client's request to a service with `needs`, or null.
  * @param request as its schema has read it
  */
-export function checkOutsider<State>(
+export function checkAnonymous<State>(
   service: Service<State>,
   request: Data,
   state: State,
@@ -94,7 +94,7 @@ export function checkOutsider<State>(
 export function checkingOutsiders<State>(service: Service<State>): Service<State> {
   if (service.needs === undefined || service.ack === 'stateless') return service
   const check = (request: Data, state: State, rights?: Rights | null): Refusal | null =>
-    isOutsider(rights) ? checkOutsider(service, request, state, rights) : null
+    isAnonymous(rights) ? checkAnonymous(service, request, state, rights) : null
   if (service.ack === 'read')
     return {
       ...service,
@@ -108,7 +108,7 @@ export function checkingOutsiders<State>(service: Service<State>): Service<State
     const refusal = check(request, state, rights)
     if (refusal !== null) return { refusal }
     const prepared = service.prepare(request, state, occasion)
-    if (isOutsider(rights) && 'body' in prepared && RECHECKED_OPERATIONS.includes(prepared.body.op))
+    if (isAnonymous(rights) && 'body' in prepared && RECHECKED_OPERATIONS.includes(prepared.body.op))
       prepared.body.outsider = true
     return prepared
   }

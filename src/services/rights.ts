@@ -9,12 +9,20 @@ import type { Data } from '../protocol/envelope.ts'
 import { type Refusal, refuse } from '../protocol/errors.ts'
 import { LEVELS } from '../protocol/levels.ts'
 import { isOfPlugin } from '../protocol/plugin.ts'
-import { type Caller, isOutsider, type Needs, noRight, RIGHTS, type Rights, refuseLacking } from '../protocol/rights.ts'
+import {
+  type Caller,
+  isAnonymous,
+  type Needs,
+  noRight,
+  RIGHTS,
+  type Rights,
+  refuseLacking,
+} from '../protocol/rights.ts'
 import { type Application, checkRequest, firstLine } from '../protocol/service.ts'
 import type { State } from './index.ts'
 import { untilLevel } from './levels.ts'
 import { isPlain, spellingOf } from './look-alikes.ts'
-import { checkOutsider, isOpenToOutsiders, NEEDS_LOGIN } from './outsiders.ts'
+import { checkAnonymous, isOpenToAnonymous, NEEDS_LOGIN } from './outsiders.ts'
 import { findServed } from './served/state.ts'
 
 /** A request as it was sent (`data`), and as its schema has read it (`checked`). */
@@ -30,7 +38,7 @@ export type Asked = { service: string; data: Data; checked?: Data | undefined }
 export function checkRights(app: Application, caller: Caller, asked: Asked, state: State): Refusal | null {
   const { service: name, data } = asked
   if (caller.rights === null) return null
-  if (isOutsider(caller.rights)) return checkWithoutLogin(app, caller.rights, asked, state)
+  if (isAnonymous(caller.rights)) return checkWithoutLogin(app, caller.rights, asked, state)
   const service = app.services.get(name)
   // The name may be that of a worker's RPC service, for which a broker checks the same right. Any other name is refused
   // later, as unknown.
@@ -57,12 +65,12 @@ function checkWithoutLogin(app: Application, rights: Rights, asked: Asked, state
   const tooEarly = untilLevel(state, LEVELS.declaredChannels, 'a request without a login under ACCESS=passwords')
   if (tooEarly !== null) return tooEarly.refusal
   const service = app.services.get(asked.service)
-  if (service === undefined || isOpenToOutsiders(service)) return null
+  if (service === undefined || isOpenToAnonymous(service)) return null
   if (service.needs === undefined) return NEEDS_LOGIN
   const checked = checkRequest(service.schema, asked.data)
   if ('refusal' in checked) return checked.refusal
   asked.checked = checked.request
-  return checkOutsider(service, checked.request, state, rights)
+  return checkAnonymous(service, checked.request, state, rights)
 }
 
 /**

@@ -17,7 +17,7 @@ import { readQueues, showQueueParts } from './queues/snapshot.ts'
 import type { Queues, RouteState, Term } from './queues/types.ts'
 import type { ServedState } from './served/state.ts'
 import { type Codec, encoded, list, map, names, small, speltNames } from './snapshot-codecs.ts'
-import { readStorage, showStorage } from './storage/snapshot.ts'
+import { encodeStorage, readStorage } from './storage/snapshot.ts'
 
 /**
  * The format follows the cluster's feature level and not the release, so that all servers make the same bytes (U4).
@@ -55,7 +55,7 @@ const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   checksPlaylists: small(),
   queues: encoded(showQueueParts, readQueues),
   served: list(),
-  storage: encoded(showStorage, (pieces) => readStorage(Buffer.concat(pieces))),
+  storage: encoded(encodeStorage, (pieces) => readStorage(Buffer.concat(pieces))),
   level: small(),
   barrier: small(),
   claims: map(),

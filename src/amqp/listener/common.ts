@@ -31,7 +31,7 @@ export type TermOptions = {
   /** The version of RabbitMQ that the definitions have chosen. */
   version?: string | undefined
   /** Whether ACCESS is `passwords`. */
-  hasOutsiders?: boolean
+  hasAnonymousClients?: boolean
   /** The default time limit for acks; 0 is none. */
   consumerTimeoutMs?: number
 }
@@ -64,7 +64,7 @@ export class Common {
     this.rules = modeOfVersion(options.version)
     this.bodies = new LargeBodies(term, this.memory, this.buffers)
     this.saved = new SavedRoutes(term)
-    this.replicated = new ReplicatedQueues(term, this.saved, options.warn, options.hasOutsiders)
+    this.replicated = new ReplicatedQueues(term, this.saved, options.warn, options.hasAnonymousClients)
   }
 
   /** Whether the clients of the previous term may still be connecting again. */

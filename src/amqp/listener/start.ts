@@ -102,7 +102,7 @@ export async function startListener(context: RoleContext, onBound?: (url: string
     secret,
     defined,
     version,
-    hasOutsiders: config.access === 'passwords',
+    hasAnonymousClients: config.access === 'passwords',
     consumerTimeoutMs: config.consumerTimeoutMs,
     open,
     admit,

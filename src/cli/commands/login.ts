@@ -99,7 +99,7 @@ async function setPassword(
   else print(`${escapeControls(user)} has ${remove ? 'no' : 'a new'} password`)
 }
 
-/** A14 of server/accounts: whoever can read the cluster's key is no outsider. */
+/** A14 of server/accounts: whoever can read the cluster's key is no anonymous client. */
 async function admit(user: string, password: string): Promise<void> {
   try {
     const token = createTokens(await findClusterKey(loadConfig())).make(user, OPERATOR, Date.now() + OPERATOR_TOKEN_MS)

@@ -11,9 +11,9 @@ import { findSurroundings, type LabContext } from './surroundings.ts'
 
 const BODY_BYTES = 4096
 const DAY_MS = 86_400_000
-const AMOUNTS_MS: Partial<Record<FaultKind, { least: number; usual: number; most: number }>> = {
-  delay: { least: 1, usual: 200, most: 2000 },
-  clock: { least: -DAY_MS, usual: 5000, most: DAY_MS },
+const AMOUNTS_MS: Partial<Record<FaultKind, { min: number; usual: number; max: number }>> = {
+  delay: { min: 1, usual: 200, max: 2000 },
+  clock: { min: -DAY_MS, usual: 5000, max: DAY_MS },
 }
 /** With fewer servers, none may fail. */
 const LEAST_SERVERS = 3
@@ -117,9 +117,8 @@ const faultSchema = (servers: number) =>
 
 /** Checks `ms`, whose limits depend on the kind of fault. */
 function amountOf(kind: FaultKind, ms: number | undefined): number {
-  const { least, usual, most } = AMOUNTS_MS[kind] ?? { least: 0, usual: 0, most: 0 }
+  const { min, usual, max } = AMOUNTS_MS[kind] ?? { min: 0, usual: 0, max: 0 }
   if (ms === undefined) return usual
-  if (ms < least || ms > most)
-    throw new HttpError(400, `ms: ${kind} takes ${most === 0 ? 'none' : `${least} to ${most}`}`)
+  if (ms < min || ms > max) throw new HttpError(400, `ms: ${kind} takes ${max === 0 ? 'none' : `${min} to ${max}`}`)
   return ms
 }

@@ -48,7 +48,7 @@ export function createUserCalls(
     return access !== undefined && !namesMore && may(access, name)
   }
 
-  /** Merges the user's AMQP queues into the page that an outsider gets. */
+  /** Merges the user's AMQP queues into the page that an anonymous client gets. */
   const listQueues = async (data: Data, options?: CallOptions): Promise<QueuePage> => {
     const read = async (client: Client, fields: Data): Promise<QueuePage> =>
       (await client.call<string>('queues', fields, options)) as QueuePage

@@ -1,8 +1,8 @@
 /**
  * Decides who may use the gateway. With ACCESS=keys the gateway holds a key on behalf of its callers. So it serves only
  * users with a password, and lets nobody set a first password: that takes a key. A key's own token has the
- * rights of that key (key-tokens.ts). With ACCESS=passwords it also serves outsiders, who like defined users have only
- * some routes (visitor.ts). Under every ACCESS, a request from a management port has the rights of its pass.
+ * rights of that key (key-tokens.ts). With ACCESS=passwords it also serves anonymous clients, who like defined users
+ * have only some routes (visitor.ts). Under every ACCESS, a request from a management port has the rights of its pass.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CallError, type Client, type Data } from '../../client/client.ts'
@@ -34,7 +34,7 @@ const NO_LOGIN =
   'this cluster has ACCESS=passwords: send a token from POST /session, or for monitoring that of compasso monitoring-token, as "Authorization: Bearer"'
 const RATE_LIMITED = new CallError('unavailable', TOO_FAST, true, 'rate_limited')
 
-/** Each is undefined unless the cluster has such callers. `outsider` makes the calls of outsiders. */
+/** Each is undefined unless the cluster has such callers. `outsider` makes the calls of anonymous clients. */
 type Callers = { keyTokens: KeyTokens | undefined; outsider: Client | undefined; users: DefinedUsers | undefined }
 
 export type Access = {
@@ -84,7 +84,7 @@ export function createAccess(
     visitors.set(request, { ...user, subscriber: outsider })
   }
 
-  const admitOutsider = (request: FastifyRequest, route: string): void => {
+  const admitAnonymous = (request: FastifyRequest, route: string): void => {
     const visitor = outsider && { client: outsider, subscriber: outsider, isAdministrator: false }
     if (visitor !== undefined && mayVisit(visitor, route, false)) return void visitors.set(request, visitor)
     if (tokenOf(request) !== undefined) audit('token_refused', 'refused a token over HTTP', { address: request.ip })
@@ -117,7 +117,7 @@ export function createAccess(
     const isUser = (await identify(token)) !== null
     if (keyToken !== undefined) keyClients.set(request, await keyTokens!.admit(keyToken, request, response))
     else if (defined !== undefined) await admitDefined(request, route, defined)
-    else if (!isUser) admitOutsider(request, route)
+    else if (!isUser) admitAnonymous(request, route)
     requireOpen(request)
     if (!isUser) return
     // A stream ends with its token. Other responses do not: the call may itself have changed the password.
@@ -136,7 +136,7 @@ export function createAccess(
       const isLogin = isPasswordLogin(service, data)
       if (!options?.isPart && !throttle.take(request, isLogin ? 'logins' : 'calls')) return Promise.reject(RATE_LIMITED)
       if (keyClients.has(request)) return keyClients.get(request)!.call(service, data, options)
-      // The servers mark an account that an outsider makes. One that this client made would have all rights.
+      // The servers mark an account that an anonymous client makes. One that this client made would have all rights.
       if (isLogin && caller === client && isRequired(request))
         return client.call(service, { ...data, claim: false }, options)
       // Other services may be answered by foreign workers, which must not get the token.

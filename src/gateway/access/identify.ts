@@ -11,8 +11,8 @@ const MAX_REMEMBERED = 10_000
 /** @returns null unless the token is valid @throws {HttpError} if no server can tell */
 export type Identify = (token: string | undefined) => Promise<string | null>
 
-/** @param admitsOutsiders whether the accounts that outsiders have made count */
-export function createIdentify(client: Client, admitsOutsiders: boolean): Identify {
+/** @param admitsAnonymousAccounts whether the accounts that anonymous clients have made count */
+export function createIdentify(client: Client, admitsAnonymousAccounts: boolean): Identify {
   const checkedAt = new Map<string, number>()
   return async (token = '') => {
     const claims = readToken(token)
@@ -22,7 +22,7 @@ export function createIdentify(client: Client, admitsOutsiders: boolean): Identi
     const { user } = claims
     if (performance.now() - (checkedAt.get(token) ?? -RECHECK_MS) < RECHECK_MS) return user
     const isValid = await client.call('account', { user, token }, { deadlineMs: DEADLINE_MS }).then(
-      (reply) => reply.protected && (admitsOutsiders || reply.outsider !== true),
+      (reply) => reply.protected && (admitsAnonymousAccounts || reply.outsider !== true),
       (error) => {
         if (!(error instanceof CallError && error.retriable)) return false
         // Those who are logged in need the console most while the servers are in trouble.

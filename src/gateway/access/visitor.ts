@@ -1,4 +1,7 @@
-/** A *visitor* is a caller whose rights the routes must mind: an outsider, or a defined user who lacks some rights. */
+/**
+ * A *visitor* is a caller whose rights the routes must mind: an anonymous client, or a defined user who lacks some
+ * rights.
+ */
 import type { FastifyRequest } from 'fastify'
 import type { Client } from '../../client/client.ts'
 

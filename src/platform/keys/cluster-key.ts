@@ -39,7 +39,9 @@ export class ClusterKey {
     return { ...makePair(this.secretFor('curve client')), serverKey: this.credentials.serverKey }
   }
 
-  /** With ACCESS=passwords, the gateway makes the calls of outsiders with this, so that they count as theirs. */
+  /**
+   * With ACCESS=passwords, the gateway makes the calls of anonymous clients with this, so that they count as theirs.
+   */
   get outsiderCredentials(): Credentials {
     return { ...makePair(this.secretFor('curve outsider')), serverKey: this.credentials.serverKey }
   }

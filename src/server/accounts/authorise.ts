@@ -7,7 +7,7 @@ import { type Data, isAboutPassword } from '../../protocol/envelope.ts'
 import { noWorkerFor, type Refusal, refuse } from '../../protocol/errors.ts'
 import { isInternal } from '../../protocol/names.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'
-import { isOutsider } from '../../protocol/rights.ts'
+import { isAnonymous } from '../../protocol/rights.ts'
 import { type Application, unknownService } from '../../protocol/service.ts'
 import type { State } from '../../services/index.ts'
 import { type Asked, checkRights } from '../../services/rights.ts'
@@ -137,7 +137,7 @@ export function createAuthoriser(
   const onRaw = (request: RawRequest): void => {
     const { name, service, heads } = request.raw
     const state = engine.isCurrent() ? engine.state() : null
-    const isFromOutside = isOutsider((request.replyTo as ReplyTo).batch.caller?.rights)
+    const isFromOutside = isAnonymous((request.replyTo as ReplyTo).batch.caller?.rights)
     const isAllowed = (head: Data): boolean => {
       // A12: bytes are not checked again, and a channel that is missing now may be a declared one by then.
       if (isFromOutside && !state?.channels.has(String(head.channel))) return false

@@ -10,9 +10,9 @@ import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { STORE_HASH } from '../../protocol/names.ts'
-import { isOutsider } from '../../protocol/rights.ts'
+import { isAnonymous } from '../../protocol/rights.ts'
 import { checkRequest } from '../../protocol/service.ts'
-import { BY_OUTSIDER, markOfAccount } from '../../services/accounts/account.ts'
+import { ANONYMOUS_HASH_PREFIX, markOfAccount } from '../../services/accounts/account.ts'
 import { login } from '../../services/accounts/login.ts'
 import type { State } from '../../services/index.ts'
 import { ACTORS } from '../../services/index.ts'
@@ -72,22 +72,24 @@ export function createLogin(
     const matches = async (hash: string | null, password: string | null): Promise<boolean> =>
       hash === null || password === null
         ? hash === password
-        : hashing.matches(hash.replace(BY_OUTSIDER, ''), password, isOperator)
+        : hashing.matches(hash.replace(ANONYMOUS_HASH_PREFIX, ''), password, isOperator)
 
     let hash = currentHash()
     if (hash === null && claim === false) throw wrong
     // A14: only the operator takes the mark away.
-    const wasMarked = hash?.startsWith(BY_OUTSIDER) === true
+    const wasMarked = hash?.startsWith(ANONYMOUS_HASH_PREFIX) === true
     // An open broker does not say where a request comes from.
-    const mayBeOutsider = isOutsider(request.rights) || (isLeftOpen() && state().level >= LEVELS.declaredChannels)
-    const isMarked = !isOperator && (hash === null ? mayBeOutsider : wasMarked)
+    const mayBeAnonymous = isAnonymous(request.rights) || (isLeftOpen() && state().level >= LEVELS.declaredChannels)
+    const isMarked = !isOperator && (hash === null ? mayBeAnonymous : wasMarked)
     // The current password comes first, so that the owner's change does not count as a wrong guess.
     const isOwnersChange = wanted !== password && hash !== null && (await matches(hash, password))
     // This is true for an ordinary login, and for the retry of a change.
     const isSet = !isOwnersChange && !(isOperator && wasMarked) && (await matches(hash, wanted))
     if (!(isOwnersChange || isSet || hash === null || isOperator)) throw wrong
     const made =
-      isSet || wanted === null ? null : (isMarked ? BY_OUTSIDER : '') + (await hashing.hash(wanted, isOperator))
+      isSet || wanted === null
+        ? null
+        : (isMarked ? ANONYMOUS_HASH_PREFIX : '') + (await hashing.hash(wanted, isOperator))
     await ask(engine, request, login.name, { user, claim: hash === null && made !== null }, request.id)
     if (!isSet) {
       await ask(engine, request, STORE_HASH, { user, hash: made, replaces: hash }, changeId(request, user))
@@ -113,7 +115,7 @@ export function createLogin(
     if ('refusal' in checked) throw new Refused(checked.refusal)
     const fields = checked.request as Fields
     const isOperator = tokens.isValid(request.data.token, fields.user, OPERATOR)
-    const key = JSON.stringify([request.id, fields, isOperator, isOutsider(request.rights)])
+    const key = JSON.stringify([request.id, fields, isOperator, isAnonymous(request.rights)])
     const reply = running.get(key) ?? logIn(request, fields, isOperator).finally(() => running.delete(key))
     running.set(key, reply)
     return reply

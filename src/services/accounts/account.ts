@@ -20,11 +20,11 @@ import type { AccountState } from './state.ts'
  * a login, which the stored and public names call an outsider. Unless ACCESS is `open`, such an account opens neither
  * the console nor the AMQP listener (A14 of server/accounts).
  */
-export const BY_OUTSIDER = 'outsider:'
+export const ANONYMOUS_HASH_PREFIX = 'outsider:'
 
 /** Returns the field by which a reply says that an anonymous client has made the account. */
 export const markOfAccount = (hash: string | null | undefined): { outsider?: true } =>
-  hash?.startsWith(BY_OUTSIDER) ? { outsider: true } : {}
+  hash?.startsWith(ANONYMOUS_HASH_PREFIX) ? { outsider: true } : {}
 
 const user = name('user', "the user's name")
 

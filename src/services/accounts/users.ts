@@ -5,10 +5,10 @@
  */
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
-import { isOutsider } from '../../protocol/rights.ts'
+import { isAnonymous } from '../../protocol/rights.ts'
 import { readService } from '../define.ts'
 import { pageOfNames, readNames } from '../name-pages.ts'
-import { BY_OUTSIDER } from './account.ts'
+import { ANONYMOUS_HASH_PREFIX } from './account.ts'
 import type { AccountState } from './state.ts'
 
 /**
@@ -25,12 +25,13 @@ export const users = readService({
   summary: 'The names of all users that ever logged in.',
   schema: z.object({ ...pageOfNames, accounts: z.boolean().nullish().describe('whether the reply has `accounts`') }),
   read(request, state: AccountState, _now, rights) {
-    const listsAccounts = request.accounts === true && !isOutsider(rights)
+    const listsAccounts = request.accounts === true && !isAnonymous(rights)
     // With `accounts`, a name may stand in the reply twice. Passing a filter bypasses the cache of first pages, whose
     // pages are sized for one list.
     const page = listsAccounts ? readNames(state.users, request, 2, () => true) : readNames(state.users, request)
     if (page === null) return { refusal: refuse('unknown_user', `after: there is no user ${quote(request.after)}`) }
-    const hasFullAccount = (user: string): boolean => state.passwords.get(user)?.startsWith(BY_OUTSIDER) === false
+    const hasFullAccount = (user: string): boolean =>
+      state.passwords.get(user)?.startsWith(ANONYMOUS_HASH_PREFIX) === false
     return {
       data: {
         users: page.names,

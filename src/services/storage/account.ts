@@ -11,7 +11,7 @@ import { type ClaimState, CUTS_LOG, type StorageState } from '../../protocol/sto
 import { ownLinesOf } from '../claims.ts'
 import { orderedService } from '../define.ts'
 import { name } from '../schema.ts'
-import { describeErase, eraseEvent, hasRoomFor } from './erase.ts'
+import { canOpenErasure, describeErase, eraseEvent } from './erase.ts'
 
 /** Unlike other errors, this one never quotes the value, which is a secret. */
 const token = z.string('must be text').nullish().describe("the user's token, from `login`")
@@ -51,7 +51,7 @@ export const eraseAccount = orderedService({
     if (token == null || !state.passwords.has(user))
       return { refusal: refuse('unauthorised', describe('unauthorised', { user }), 'operator_only') }
     const erasesOnlyOwnLines = state.level >= LEVELS.safeDeletion
-    if (!hasRoomFor(state.storage, erasesOnlyOwnLines)) return { refusal: TOO_MANY_ERASURES }
+    if (!canOpenErasure(state.storage, erasesOnlyOwnLines)) return { refusal: TOO_MANY_ERASURES }
     return {
       body: eraseEvent({ kind: 'user', user, ...(erasesOnlyOwnLines && { own: ownLinesOf(state, user) }) }, now),
     }

@@ -13,7 +13,7 @@ import { orderedService } from '../define.ts'
 import type { ErasableState } from '../forget.ts'
 import { name } from '../schema.ts'
 import { termField, withTerm } from '../terms.ts'
-import { describeErase, eraseEvent, hasRoomFor, whyNotDeletable } from './erase.ts'
+import { canOpenErasure, describeErase, eraseEvent, whyNotDeletable } from './erase.ts'
 
 function describe(code: ErrorCode, { channel }: { channel: string }): string {
   const named = `channel ${quote(channel)}`
@@ -58,7 +58,7 @@ export const deleteChannel = withTerm(
         const why = `channel ${quote(channel)} was made by the AMQP listener, so it needs compasso erase`
         return { refusal: refuse('unauthorised', why, 'operator_only') }
       }
-      if (!hasRoomFor(state.storage, true)) return { refusal: refuse('unavailable', describeErase('full')) }
+      if (!canOpenErasure(state.storage, true)) return { refusal: refuse('unavailable', describeErase('full')) }
       return { body: { ...eraseEvent({ kind: 'channel', channel }, now), asked: true } }
     },
     reasons: { unauthorised: 'operator_only' },

@@ -11,7 +11,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { isOutsider, noRight } from '../../protocol/rights.ts'
+import { isAnonymous, noRight } from '../../protocol/rights.ts'
 import type { Refused } from '../../protocol/service.ts'
 import {
   CUTS_LOG,
@@ -57,7 +57,7 @@ const subjectOfEvent = z.discriminatedUnion('kind', [
  * Whether another erasure may be opened. Users and operators each have their own limit, so that users cannot delay an
  * operator's erasure (K13).
  */
-export const hasRoomFor = ({ open }: Storage, isByUser: boolean): boolean =>
+export const canOpenErasure = ({ open }: Storage, isByUser: boolean): boolean =>
   open.filter(({ byUser = false }) => byUser === isByUser).length < FROZEN.storage.openErasures
 
 export const describeErase = (code: ErrorCode): string =>
@@ -109,7 +109,7 @@ export function applyErase(n: number, now: number, body: Data, state: ErasableSt
   // The account may have been erased, or made again, between the check of the token and this event.
   if (isSelfErasure && !(state.passwords.has(data.user) && ownLinesOf(state, data.user).from === data.own!.from))
     return 'unauthorised'
-  if (!hasRoomFor(state.storage, byUser)) return 'full'
+  if (!canOpenErasure(state.storage, byUser)) return 'full'
   state.storage.open.push({ n, time: now, kind: data.kind, subject: data, upTo: 0, ...(byUser && { byUser }) })
   forget(state, data, now)
   forgetUploads(state.queues.uploads, data, byUser)
@@ -174,7 +174,7 @@ export const erasure = readService({
   needs: NOTHING,
   read({ erasure: n }, { storage }: StorageState, _now, rights) {
     const data = statusOfErasure(storage, n)
-    const hasLimitedKey = rights !== undefined && !isOutsider(rights)
+    const hasLimitedKey = rights !== undefined && !isAnonymous(rights)
     if (hasLimitedKey && data !== null && (data.kind !== 'channel' || rights.manage.length === 0))
       return { refusal: noRight('a limited key may read only the receipts of channels, and needs --manage for that') }
     const why = `there is no erasure ${n}; the last ${FROZEN.storage.receipts} receipts are kept`

@@ -7,7 +7,7 @@
 import { createStorage, type Storage } from '../../protocol/storage.ts'
 
 /** Returns no bytes for a cluster that has never had a policy, an erasure or the mark of a backup. */
-export function showStorage({ policies, lingering: _, backups, ...rest }: Storage): Uint8Array[] {
+export function encodeStorage({ policies, lingering: _, backups, ...rest }: Storage): Uint8Array[] {
   const { fallback } = policies
   const declared = policies.declared && [...policies.declared].sort()
   const ofOutsiders = policies.ofOutsiders && [...policies.ofOutsiders].sort()

@@ -154,7 +154,7 @@ export async function checkProxy(port: number, { queues, publish }: Target): Pro
   socket.close()
 }
 
-/** The status of each route for an outsider. */
+/** The status of each route for an anonymous client. */
 const CONSOLE: Readonly<Record<number, string>> = {
   200: '/ /healthz /openrpc.json /session /rpc /queues /queues/of /metrics /summary /audit /live',
   401: '/events /line /logs /amqp /amqp/close /past /storage',
@@ -244,7 +244,7 @@ const PORTS: Readonly<Record<number, (port: number, target: Target) => Promise<v
 
 export async function checkEveryPort(target: Target): Promise<void> {
   const sockets = ['tcp', 'tcp6'].map((name) => readFileSync(`/proc/net/${name}`, 'utf8')).join()
-  // No outsider reaches the two sockets behind the proxy's port, which are on 127.0.0.1.
+  // No anonymous client reaches the two sockets behind the proxy's port, which are on 127.0.0.1.
   const listening = [...sockets.matchAll(/(?<! 0100007F):(\w{4}) 0+:0000 0A /g)].map(([, port]) =>
     Number.parseInt(port!, 16),
   )

@@ -32,7 +32,10 @@ async function subscribe(host: string, topic: string): Promise<Subscriber> {
   return socket
 }
 
-/** A queue from loopback becomes the AMQP queue. Its worker and subscriber go on, and the outsiders' streams end. */
+/**
+ * A queue from loopback becomes the AMQP queue. Its worker and subscriber go on, and the anonymous clients' streams
+ * end.
+ */
 export async function checkSharing(send: (queue: string) => Promise<void>): Promise<void> {
   const queue = 'shared'
   const local = connect({ broker: 'tcp://127.0.0.1:5555' })
@@ -89,7 +92,7 @@ export async function checkIdentities(): Promise<void> {
   }
 }
 
-/** Whoever comes first, the outsider gets no AMQP message, and changes no AMQP queue. */
+/** Whoever comes first, the anonymous client gets no AMQP message, and changes no AMQP queue. */
 export async function checkRaces(port: number, channel: ConfirmChannel): Promise<void> {
   const [local, far] = [connect({ broker: `tcp://127.0.0.1:${port}` }), connect({ broker: `tcp://${FAR}:${port}` })]
   const tryFar = (service: string, data: Data): Promise<void> =>

@@ -9,7 +9,7 @@ import { openBackup } from '../../../src/backup/format.ts'
 import { withLaterChanges } from '../../../src/backup/keys.ts'
 import { showEntry } from '../../../src/platform/keys/exchange.ts'
 import { NO_RIGHTS } from '../../../src/protocol/rights.ts'
-import { readStorage, showStorage } from '../../../src/services/storage/snapshot.ts'
+import { encodeStorage, readStorage } from '../../../src/services/storage/snapshot.ts'
 import { unpackBackup } from '../../support/backup.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { createBench } from '../queues/harness.ts'
@@ -19,7 +19,7 @@ test('a folder has one mark, the marks are bounded, and they are stored as in th
   call('(backup)', { digest: 'monthly', now: 0 })
   for (let now = 1; now <= 200; now++) call('(backup)', { digest: `${now}`, replaces: `${now - 1}`, now })
   const stored = readFileSync(join(import.meta.dirname, '../../../../test/vectors/marks-level-17.bin'))
-  assert.deepEqual(showStorage(state.storage), [stored])
+  assert.deepEqual(encodeStorage(state.storage), [stored])
   assert.deepEqual(readStorage(stored), state.storage)
   for (let now = 1; now <= 200; now++) call('(backup)', { digest: `${now}`, now })
   assert.equal(state.storage.backups!.length, 100)

@@ -8,7 +8,7 @@ import { lowWaterMarkIn } from '../../../src/compaction/manifest.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { channelFactsOf } from '../../../src/services/ends.ts'
-import { readStorage, showStorage } from '../../../src/services/storage/snapshot.ts'
+import { encodeStorage, readStorage } from '../../../src/services/storage/snapshot.ts'
 import { ROOT } from '../../runner/files.ts'
 import { createBench } from '../queues/harness.ts'
 import { History, HOUR } from './history.ts'
@@ -258,7 +258,7 @@ test('a stored state keeps its fallback, its ended channels and their uses', () 
     history.publish('chat', 1)
     const stored = readFileSync(join(ROOT, 'test/vectors/ends-level-17.bin'))
     assert.deepEqual(readStorage(stored), history.state.storage)
-    assert.deepEqual(showStorage(history.state.storage), [stored])
+    assert.deepEqual(encodeStorage(history.state.storage), [stored])
   })
 })
 

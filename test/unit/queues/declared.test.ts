@@ -5,14 +5,14 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
-import { OUTSIDER } from '../../../src/protocol/rights.ts'
+import { ANONYMOUS_CALLER } from '../../../src/protocol/rights.ts'
 import { checkRequest, type ReadService, type WriteService } from '../../../src/protocol/service.ts'
 import { LISTENER_POLICY } from '../../../src/protocol/storage.ts'
 import { isKeptFromOutsiders } from '../../../src/server/accounts/privacy.ts'
 import { isDeclared } from '../../../src/services/declared.ts'
 import { outsiderRights } from '../../../src/services/outsiders.ts'
 import { checkRights } from '../../../src/services/rights.ts'
-import { readStorage, showStorage } from '../../../src/services/storage/snapshot.ts'
+import { encodeStorage, readStorage } from '../../../src/services/storage/snapshot.ts'
 import { ROOT } from '../../runner/files.ts'
 import { History, HOUR } from '../compaction/history.ts'
 import { app, createBench, START } from './harness.ts'
@@ -22,12 +22,12 @@ const queue = 'bills'
 function setUp(level?: number) {
   const bench = createBench({}, level)
   const { term } = bench.call('listener.hold', { name: 'listener' })
-  const caller = { ...OUTSIDER, rights: outsiderRights(() => bench.state) }
+  const caller = { ...ANONYMOUS_CALLER, rights: outsiderRights(() => bench.state) }
   const declare = (): unknown => bench.call('queue.set', { queue, term, ...LISTENER_POLICY })
   return { ...bench, term, caller, declare }
 }
 
-test("an outsider's request or event has no effect on a queue that is declared while it is on its way", () => {
+test("an anonymous client's request or event has no effect on a queue that is declared while it is on its way", () => {
   const late = { 'queue.set': { paused: true }, 'queue.take': { max: 1 }, 'queue.purge': {}, 'queue.delete': {} }
   for (const [name, fields] of Object.entries(late)) {
     const { state, call, apply, caller, declare } = setUp()
@@ -57,7 +57,7 @@ const SET_UPS: [service: string, request: Data][] = [
   ['schedule.set', { schedule: 's', channel: queue, payload: 1, every_ms: HOUR }],
 ]
 
-test("of an outsider's set-up and the listener's adoption of a native queue, only the first takes effect", () => {
+test("of an anonymous client's set-up and the listener's adoption of a native queue, only the first takes effect", () => {
   for (const [name, request] of SET_UPS)
     for (const isAdoptedFirst of [true, false]) {
       const { state, call, apply, caller, term } = setUp()
@@ -76,11 +76,11 @@ test("of an outsider's set-up and the listener's adoption of a native queue, onl
     }
 })
 
-test("the mark of an outsider's channel is stored, and ends with the channel", () => {
+test("the mark of an anonymous client's channel is stored, and ends with the channel", () => {
   const { state, call, caller } = setUp()
   call('queue.set', { queue }, caller)
   const fixture = readFileSync(join(ROOT, 'test/vectors/outsiders-level-17.bin'))
-  for (const stored of [fixture, Buffer.concat(showStorage(state.storage))])
+  for (const stored of [fixture, Buffer.concat(encodeStorage(state.storage))])
     assert.deepEqual(readStorage(stored).policies.ofOutsiders, new Set([queue]))
   call('(erase)', { kind: 'channel', channel: queue })
   assert.equal(state.storage.policies.ofOutsiders, undefined)
@@ -100,7 +100,7 @@ test("a channel stays declared under an operator's policy and without its queue,
   call('queue.delete', { queue })
   const stored = readFileSync(join(ROOT, 'test/vectors/declared-level-17.bin'))
   assert.deepEqual(readStorage(stored).policies, state.storage.policies)
-  assert.deepEqual(readStorage(Buffer.concat(showStorage(state.storage))).policies, state.storage.policies)
+  assert.deepEqual(readStorage(Buffer.concat(encodeStorage(state.storage))).policies, state.storage.policies)
   assert.ok(isDeclared(state, queue))
   call('(erase)', { kind: 'channel', channel: queue })
   assert.ok(!isDeclared(state, queue))
@@ -119,7 +119,7 @@ test('the mark of a channel ends with its lines', () => {
   assert.equal(history.state.storage.policies.declared, undefined)
 })
 
-test('outsiders wait for the level, whose rise marks the native queues that AMQP shares', () => {
+test('anonymous clients wait for the level, whose rise marks the native queues that AMQP shares', () => {
   const { state, call, term, caller } = setUp(LEVELS.declaredChannels - 1)
   call('queue.set', { queue })
   call('routes.set', { term, channel: queue, routes: [{ name: 'route', value: 1 }] })
@@ -129,7 +129,7 @@ test('outsiders wait for the level, whose rise marks the native queues that AMQP
   assert.equal(ask(), 'unauthorised')
 })
 
-test("an outsider's schedule depends on no key", () => {
+test("an anonymous client's schedule depends on no key", () => {
   const { state, call, caller } = setUp()
   call('queue.set', { queue }, caller)
   call('schedule.set', { schedule: 's', channel: queue, payload: 1, every_ms: HOUR }, caller)

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
-import { readStorage, showStorage } from '../../../src/services/storage/snapshot.ts'
+import { encodeStorage, readStorage } from '../../../src/services/storage/snapshot.ts'
 import { createBench } from './harness.ts'
 import { createReceivedBench } from './received-state.ts'
 import { createRevivalBench, deathOf, type Running } from './revival-state.ts'
@@ -195,7 +195,7 @@ test('the stored lines of level 18 give the stored state, which still knows its 
   const files = {
     'received-level-18.jsonl': Buffer.from(lines.join('')),
     'received-level-18.bin': Buffer.concat(showQueues(state.queues)),
-    'policies-level-18.bin': Buffer.concat(showStorage(state.storage)),
+    'policies-level-18.bin': Buffer.concat(encodeStorage(state.storage)),
   }
   if (process.env.UPDATE) for (const [name, bytes] of Object.entries(files)) writeFileSync(fixture(name), bytes)
   const replay = createBench({}, LEVELS.receivedErrors)
@@ -207,7 +207,7 @@ test('the stored lines of level 18 give the stored state, which still knows its 
   const storage = readFileSync(fixture('policies-level-18.bin'))
   Object.assign(state, { queues: readQueues([queues]), storage: readStorage(storage) })
   for (const one of [state, replay.state])
-    assert.deepEqual([Buffer.concat(showQueues(one.queues)), ...showStorage(one.storage)], [queues, storage])
+    assert.deepEqual([Buffer.concat(showQueues(one.queues)), ...encodeStorage(one.storage)], [queues, storage])
   const { lease } = state.queues.byName.get('top')!.jobs.get(top.n)!
   call('queue.retry', { queue: 'top', jobs: [top.n] })
   assert.equal(state.queues.byName.get('leaves')!.dead, 1)

@@ -106,7 +106,7 @@ function withoutClaims(client: Client): Client {
 
 function createPasswordCheck(
   client: Client,
-  admitsOutsiders: boolean,
+  admitsAnonymousAccounts: boolean,
 ): (user: string, password: string) => Promise<boolean> {
   const secret = randomBytes(32)
   const checks = new Map<string, { until: number; isRight: Promise<boolean> }>()
@@ -117,7 +117,7 @@ function createPasswordCheck(
       const { outsider } = isGuest(user, password)
         ? await client.call('account', { user }, options)
         : await client.call('login', { user, password, claim: false }, options)
-      return admitsOutsiders || outsider !== true
+      return admitsAnonymousAccounts || outsider !== true
     } catch (error) {
       if (!(error instanceof CallError)) throw error
       return error.retriable && refuse('CONNECTION_FORCED', `the password cannot be checked now: ${error.description}`)

@@ -63,9 +63,9 @@ export async function openNative(
   term: Term,
   name: string,
   warn: ThrottledWarn,
-  hasOutsiders: boolean,
+  hasAnonymousClients: boolean,
 ): Promise<Opened> {
-  const own = keepsName(name) ? await (hasOutsiders ? tryFreeName : tryName)(term, name, warn) : null
+  const own = keepsName(name) ? await (hasAnonymousClients ? tryFreeName : tryName)(term, name, warn) : null
   if (own !== null) return own
   const queue = hashed(name)
   const existing = await findNative(term, queue)

@@ -46,15 +46,15 @@ export class ReplicatedQueues {
   readonly #term: Term
   readonly #saved: SavedRoutes
   readonly #warn: ThrottledWarn
-  readonly #hasOutsiders: boolean
+  readonly #hasAnonymousClients: boolean
   /** These three have full names as keys. */
   readonly #changes = new Map<string, Promise<unknown>>()
   readonly #deleted = new Map<string, Deleted>()
   readonly #routes = new Map<string, Route>()
   #sweepNow = (): void => {}
 
-  constructor(term: Term, saved: SavedRoutes, warn: ThrottledWarn, hasOutsiders = false) {
-    this.#hasOutsiders = hasOutsiders
+  constructor(term: Term, saved: SavedRoutes, warn: ThrottledWarn, hasAnonymousClients = false) {
+    this.#hasAnonymousClients = hasAnonymousClients
     this.#term = term
     this.#saved = saved
     this.#warn = warn
@@ -80,7 +80,7 @@ export class ReplicatedQueues {
   create(named: Named, settings: QueueSettings, owned: Owned): Promise<Loaded> {
     const name = fullName(named)
     return this.#inTurn(name, async () => {
-      const { view, isNew } = await openNative(this.#term, name, this.#warn, this.#hasOutsiders)
+      const { view, isNew } = await openNative(this.#term, name, this.#warn, this.#hasAnonymousClients)
       const { queue, channel } = view
       const isOwn =
         isNew &&

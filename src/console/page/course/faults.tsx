@@ -46,7 +46,7 @@ export const faultTexts = (): Record<FaultKind, FaultText> => ({
   disk: {
     action: t('Full disk', 'Disco cheio'),
     state: t('full disk', 'disco cheio'),
-    effect: t('It finds no room, and turns writers away.', 'Ele fica sem espaço e recusa escritas.'),
+    effect: t('It finds no free space, and turns writers away.', 'Ele fica sem espaço e recusa escritas.'),
     sign: 'M4 6c0-4 16-4 16 0s-16 4-16 0v12c0 4 16 4 16 0V6M4 12c0 4 16 4 16 0',
   },
   links: {

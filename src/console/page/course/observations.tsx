@@ -41,7 +41,7 @@ export function Observed({ what }: { what: Observation }) {
       return (
         <p class="event">
           {t(
-            `Messages that server ${what.server} holds, but cannot put into its file alone`,
+            `Messages that server ${what.server} has received, but cannot put into its file alone`,
             `Mensagens que o servidor ${what.server} tem, mas não pode pôr no arquivo sozinho`,
           )}
           : <b>{number(what.events)}</b>

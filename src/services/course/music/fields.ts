@@ -24,7 +24,7 @@ export const track = checked((value) => {
 export const note = optionalText(LIMITS.noteLength, 'any text to keep with it, which reads return')
 
 /** The field `note` of an event or a reply, which is left out if there is no note. */
-export const noted = (note: unknown): { note?: string } => (typeof note === 'string' ? { note } : {})
+export const noteField = (note: unknown): { note?: string } => (typeof note === 'string' ? { note } : {})
 
 export const ofUser = z.object({ user })
 export const ofPlaylist = z.object({ user, name: playlistName })

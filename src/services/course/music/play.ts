@@ -5,7 +5,7 @@
  */
 import { z } from 'zod'
 import { writeService } from '../../define.ts'
-import { note, noted, track, user } from './fields.ts'
+import { note, noteField, track, user } from './fields.ts'
 import { type MusicState, noteWriter } from './state.ts'
 import { EXTERNAL } from './tracks.ts'
 
@@ -20,7 +20,7 @@ export const play = writeService({
   actor: ['user'],
   ack: 'durable',
   log: 'plays',
-  prepare: ({ user, track, note }, _: MusicState) => ({ body: { user, track, ...noted(note) } }),
+  prepare: ({ user, track, note }, _: MusicState) => ({ body: { user, track, ...noteField(note) } }),
   apply({ body: { user, track } }, state) {
     const { plays } = state
     if (typeof track !== 'string') return 'bad_request'

@@ -5,7 +5,7 @@
  */
 import { refuse } from '../../../protocol/errors.ts'
 import { readService } from '../../define.ts'
-import { noted, ofPlaylist } from './fields.ts'
+import { noteField, ofPlaylist } from './fields.ts'
 import { describePlaylist, findPlaylist } from './playlists.ts'
 import { findOwner, type OwnedMusic } from './state.ts'
 import { describeTrack } from './tracks.ts'
@@ -20,7 +20,7 @@ export const getPlaylist = readService({
     const playlist = state.playlists.get(user)?.get(name)
     if (playlist === undefined)
       return { refusal: refuse('not_found', describePlaylist('not_found', { operation: 'delete', user, name })) }
-    const tracks = [...playlist.tracks].map(([id, note]) => ({ ...describeTrack(id), ...noted(note) }))
-    return { data: { user, name, created: playlist.created, tracks, ...noted(playlist.note) } }
+    const tracks = [...playlist.tracks].map(([id, note]) => ({ ...describeTrack(id), ...noteField(note) }))
+    return { data: { user, name, created: playlist.created, tracks, ...noteField(playlist.note) } }
   },
 })

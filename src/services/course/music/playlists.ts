@@ -11,7 +11,7 @@ import type { AppliedEvent, OutputOf, Refused } from '../../../protocol/service.
 import { noteChange } from '../../claims.ts'
 import { type RequestSchema, writeService } from '../../define.ts'
 import { findAmong, hasTwinAmong, markOf, orTwin } from '../../look-alikes.ts'
-import { inPlaylist, note, noted, ofPlaylist } from './fields.ts'
+import { inPlaylist, note, noteField, ofPlaylist } from './fields.ts'
 import { type MusicState, noteWriter, type Playlist } from './state.ts'
 import { EXTERNAL } from './tracks.ts'
 
@@ -47,7 +47,7 @@ export const createPlaylist = playlistService({
   name: 'playlist.create',
   summary: 'Creates an empty playlist for a user.',
   schema: ofPlaylist.extend({ note }),
-  bodyOf: ({ user, name, note }) => ({ operation: 'create', user, name, ...noted(note) }),
+  bodyOf: ({ user, name, note }) => ({ operation: 'create', user, name, ...noteField(note) }),
 })
 
 export const deletePlaylist = playlistService({
@@ -61,7 +61,7 @@ export const addToPlaylist = playlistService({
   name: 'playlist.add',
   summary: 'Adds a track to the end of a playlist that does not contain it yet.',
   schema: inPlaylist.extend({ note }),
-  bodyOf: ({ user, name, track, note }) => ({ operation: 'add', user, name, track, ...noted(note) }),
+  bodyOf: ({ user, name, track, note }) => ({ operation: 'add', user, name, track, ...noteField(note) }),
 })
 
 export const removeFromPlaylist = playlistService({
@@ -130,9 +130,9 @@ function applyPlaylist({ body, time }: AppliedEvent<PlaylistBody>, state: MusicS
   if (body.operation === 'create') {
     const number = (state.playlistsCreated.get(user) ?? 0) + 1
     state.playlistsCreated.set(user, number)
-    lists.set(body.name, { number, created: time, tracks: new Map(), ...noted(body.note) })
+    lists.set(body.name, { number, created: time, tracks: new Map(), ...noteField(body.note) })
   } else if (body.operation === 'delete') lists.delete(body.name)
-  else if (body.operation === 'add') tracks?.set(body.track, noted(body.note).note ?? null)
+  else if (body.operation === 'add') tracks?.set(body.track, noteField(body.note).note ?? null)
   else tracks?.delete(body.track)
   if (lists.size > 0) state.playlists.set(body.user, lists)
   else state.playlists.delete(body.user)

@@ -4,7 +4,7 @@
  */
 import { z } from 'zod'
 import { LEVELS } from '../../../protocol/levels.ts'
-import { allows, type Caller, isOutsider } from '../../../protocol/rights.ts'
+import { allows, type Caller, isAnonymous } from '../../../protocol/rights.ts'
 import type { QueueState } from '../types.ts'
 import type { Owner, Schedule, Schedules, Standing } from './state.ts'
 
@@ -33,7 +33,7 @@ export function authorOf(state: QueueState, caller: Caller | undefined, channel:
   const isHeir = standing === 'retired' && caller?.key === old!.owner!.name
   return {
     by:
-      caller === undefined || isOutsider(caller.rights)
+      caller === undefined || isAnonymous(caller.rights)
         ? null
         : { name: caller.key, ...(caller.publicKey && { key: caller.publicKey }) },
     ...(caller?.rights != null && !allows(caller.rights, 'manage', channel) && { sender: true }),

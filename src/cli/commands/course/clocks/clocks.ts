@@ -57,7 +57,7 @@ async function watchClocks(config: Config, seconds: number, json: boolean): Prom
     first: await read(),
     read,
     lines: describeClocks,
-    picture: (clocks, room) => drawClocks(clocks, [...courses.values()], room, isColorSupported),
+    picture: (clocks, space) => drawClocks(clocks, [...courses.values()], space, isColorSupported),
     json: (seen) => asJson(config, seen),
   })
 }

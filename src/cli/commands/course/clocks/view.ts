@@ -68,19 +68,19 @@ export function follow(courses: Map<string, Course>, { processes }: Clocks, seco
 const MAX_HEIGHT = 14
 const LEAST_HEIGHT = 5
 const MAX_WIDTH = 100
-/** The room that a plot needs around its curves: rows for title, axes and legend, columns for the numbers at the left. */
+/** The space that a plot needs around its curves: rows for title, axes and legend, columns for the numbers at the left. */
 const FRAME = { rows: 6, columns: 14 }
 
-/** The table, and the largest plot that fits below it. If there is little room, the table has only the servers. */
-export function drawClocks(clocks: Clocks, courses: readonly Course[], room: Room, colours: boolean): string[] {
+/** The table, and the largest plot that fits below it. If there is little space, the table has only the servers. */
+export function drawClocks(clocks: Clocks, courses: readonly Course[], space: Room, colours: boolean): string[] {
   const servers = { ...clocks, processes: clocks.processes.filter(({ role }) => role === 'server') }
-  const width = Math.min(MAX_WIDTH, room.columns - FRAME.columns)
+  const width = Math.min(MAX_WIDTH, space.columns - FRAME.columns)
   for (const shown of [clocks, servers]) {
-    const lines = describeClocks(shown, room.columns)
-    const height = Math.min(MAX_HEIGHT, room.rows - lines.length - FRAME.rows)
+    const lines = describeClocks(shown, space.columns)
+    const height = Math.min(MAX_HEIGHT, space.rows - lines.length - FRAME.rows)
     if (height >= LEAST_HEIGHT) return [...lines, '', ...plotCourses(courses, { width, height, colours })]
   }
-  return ['the plot needs a taller window', ...describeClocks(clocks, room.columns)]
+  return ['the plot needs a taller window', ...describeClocks(clocks, space.columns)]
 }
 
 /** Ticks on the time axis; by default, the library draws one for every point. */
