@@ -74,7 +74,7 @@ export function createTimeCheck(world: World, fail: (what: string) => void): Tim
     const { clock, corrected, rounds } = keeper
     if (rounds === null || rounds.concluded === 0 || corrected.round !== rounds.round || rounds.running) return
     const key = `${corrected.term}/${corrected.round}`
-    const { base, origin, goal } = clock
+    const { rawAtOrigin: base, origin, goal } = clock
     const { rate } = clock
     if (!agreed.has(key)) agreed.set(key, (now) => base + (now * machine.rate - origin) * rate + goal)
     const off = agreed.get(key)!(schedule.now) - (EPOCH_MS + schedule.now)

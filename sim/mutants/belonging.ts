@@ -11,7 +11,7 @@ const CHANGES: readonly [name: string, find: string, replace: string, file?: str
   ['half of a list is no copy', '2 * shared <=', '2 * shared <'],
   ['two copies dial the original', 'shared === 0', 'false'],
   ['a longer list is a copy', 'Math.min(', 'Math.max('],
-  ['the first follower wins an empty ref', '!isChoiceClear(state, known)', 'false', 'core/ref/followers'],
+  ['the first follower wins an empty ref', '!isChoiceClear(state, reportedCluster)', 'false', 'core/ref/followers'],
   ['a follower of another log is counted', 'log !== state.log', 'false', 'core/ref/followers'],
   ['a server follows any log', 'log !== answer.log', 'false', TRUST],
   ['a lone ref stops a follower', 'majorityIn(answer) > 0', 'true', TRUST],

@@ -13,8 +13,8 @@ export const CAPTURE_MUTANTS: readonly Mutant[] = [
   {
     name: "K16: the live state has the server's clock",
     file: 'core/writes/ordering.js',
-    find: 'captureAtCompaction(r, event.clock)',
-    replace: 'captureAtCompaction(r, r.clock)',
+    find: 'captureAtCompaction(replica, event.clock)',
+    replace: 'captureAtCompaction(replica, replica.clock)',
     profile: 'calm, cuts',
     seeds: 10,
   },

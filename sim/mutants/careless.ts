@@ -41,7 +41,7 @@ export const CARELESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'J2: a stranger waits for ever',
     file: 'core/ref/trust.js',
-    find: 'trust.outnumberedMs > ALONE_MS + 5 * own.slackMs',
+    find: 'trust.outnumberedMs > ALONE_MS + SLACK_FACTOR * own.slackMs',
     replace: 'false',
   },
   {
@@ -71,7 +71,7 @@ export const CARELESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'J3: an empty disk helps a stranger to win a ref without a state',
     file: 'core/ref/ranks.js',
-    find: 'holders.length >= ',
+    find: 'exact.length >= ',
     replace: 'fitting.length >= ',
   },
   {
@@ -95,13 +95,13 @@ export const CARELESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'J5: two processes keep one rank',
     file: 'core/ref/trust.js',
-    find: 'trust.rivalledMs > RIVAL_MS + 5 * own.slackMs',
+    find: 'trust.rivalledMs > RIVAL_MS + SLACK_FACTOR * own.slackMs',
     replace: 'false',
   },
   {
     name: 'J5: empty servers oust members that have not reported yet',
     file: 'core/ref/next-view.js',
-    find: ' && !mayOustLiving(state, asked, now)',
+    find: ' && !mayOustLiving(state, joiners, now)',
     replace: '',
   },
   {

@@ -5,7 +5,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'restart: a write before the recovered events are ordered',
     file: 'core/views/view-change.js',
-    find: 'r.resumesAt = r.clock;',
+    find: 'replica.resumesAt = replica.clock;',
     replace: '',
     profile: 'all down, cuts',
     seeds: 100,
@@ -13,7 +13,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'restart: a checkpoint while a view is being recorded',
     file: 'core/writes/checkpoint.js',
-    find: " && r.change?.phase !== 'record'",
+    find: " && replica.change?.phase !== 'record'",
     replace: '',
     profile: 'calm, cuts, mixed',
     seeds: 100,
@@ -37,9 +37,9 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'K9: rebase that drops the journal',
     file: 'core/restart/switch.js',
-    find: 'const events = r.origins.get(origin);',
+    find: 'const events = replica.origins.get(origin);',
     replace:
-      'const events = r.origins.get(origin); if (events) events.receivedSeq = Math.min(events.receivedSeq, events.orderedSeq);',
+      'const events = replica.origins.get(origin); if (events) events.receivedSeq = Math.min(events.receivedSeq, events.orderedSeq);',
     profile: 'all down, cuts',
     seeds: 100,
   },

@@ -45,7 +45,7 @@ export const DISK_MUTANTS: readonly Mutant[] = [
   {
     name: 'public lines believed without the journal',
     file: 'core/restart/tails.js',
-    find: ' && Buffer.compare(one.bytes, bytes) === 0',
+    find: ' && Buffer.compare(candidate.bytes, bytes) === 0',
     replace: '',
     profile: 'damaged disks',
     seeds: 300,
@@ -61,8 +61,8 @@ export const DISK_MUTANTS: readonly Mutant[] = [
   {
     name: 'lines cut after a kill between two files',
     file: 'core/restart/recovery.js',
-    find: 'findLine(r.tails, n, origin, ordered) !== undefined',
-    replace: 'n === r.position + 1 && findLine(r.tails, n, origin, ordered) !== undefined',
+    find: 'findLine(replay.tails, n, origin, ordered) !== undefined',
+    replace: 'n === replay.position + 1 && findLine(replay.tails, n, origin, ordered) !== undefined',
     profile: 'crash points',
     seeds: 100,
   },

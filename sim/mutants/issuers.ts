@@ -13,7 +13,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
   {
     name: 'an empty server does not get the rank of the lost one with its name',
     file: 'core/ref/ranks.js',
-    find: 'rank === lost ||',
+    find: 'rank === lostRank ||',
     replace: '',
     profile: 'restores',
     seeds: 40,
@@ -37,8 +37,8 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
   {
     name: 'V1: a second view with the same number is taken',
     file: 'core/views/view-change.js',
-    find: 'view.number <= r.known.number',
-    replace: '(view.number < r.known.number || view.nonce === r.known.nonce)',
+    find: 'view.number <= replica.known.number',
+    replace: '(view.number < replica.known.number || view.nonce === replica.known.nonce)',
     profile: 'many issuers',
     seeds: 40,
   },
@@ -69,7 +69,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
   {
     name: 'V4: a fresh member does not install last',
     file: 'core/views/view-change.js',
-    find: ' && mayInstall(r)',
+    find: ' && mayInstall(replica)',
     replace: '',
     profile: 'lost disks',
     seeds: 40,
@@ -77,7 +77,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
   {
     name: 'V4: a fresh member acknowledges events before it has installed',
     file: 'core/acks.js',
-    find: 'isFreshJoiner(r)\n        ? []\n        : ',
+    find: 'isFreshJoiner(replica) ? [] : ',
     replace: '',
     profile: 'lost disks',
     seeds: 40,

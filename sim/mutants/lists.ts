@@ -21,7 +21,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'lists: subscribers hear of a follow-up without effect',
     file: 'core/writes/answers.js',
-    find: 'findId(r.window, event.id) === SUCCESS',
+    find: 'findId(replica.window, event.id) === SUCCESS',
     replace: 'true',
     profile: 'pauses, queues, priorities',
     seeds: 40,

@@ -7,7 +7,7 @@ export const RAW_MUTANTS: readonly Mutant[] = [
   {
     name: 'raw batch: made although a refusal is held',
     file: 'core/raw/take.js',
-    find: ' || recordedRefusal(r, id) !== null',
+    find: ' || recordedRefusal(replica, id) !== null',
     replace: '',
     profile: 'late copies, moody, batches',
     seeds: 40,
@@ -29,15 +29,15 @@ export const RAW_MUTANTS: readonly Mutant[] = [
   {
     name: 'raw batch: answered when its first event is durable',
     file: 'core/writes/answers.js',
-    find: 'if (waiter.seq > stable)',
-    replace: "if (('keys' in waiter ? waiter.notice.seq : waiter.seq) > stable)",
+    find: 'if (waiter.seq > durableSeq)',
+    replace: "if (('keys' in waiter ? waiter.notice.seq : waiter.seq) > durableSeq)",
     profile: 'calm, batches',
     seeds: 20,
   },
   {
     name: 'raw batch: a further copy is answered at once',
     file: 'core/writes/requests.js',
-    find: 'if (raw.seq <= r.own.durableSeq)',
+    find: 'if (raw.seq <= replica.own.durableSeq)',
     replace: 'if (true)',
     profile: 'blackouts, moody, batches',
     seeds: 20,
@@ -45,7 +45,7 @@ export const RAW_MUTANTS: readonly Mutant[] = [
   {
     name: 'raw batch: its waiter is never forgotten',
     file: 'core/writes/answers.js',
-    find: 'forgetOrdered(r);',
+    find: 'forgetOrdered(replica);',
     replace: '',
     ...COPIES,
   },
@@ -59,7 +59,7 @@ export const RAW_MUTANTS: readonly Mutant[] = [
   {
     name: 'raw batch: not answered when its server is left out',
     file: 'core/writes/answers.js',
-    find: ', ...r.requests.raws]',
+    find: ', ...replica.requests.raws]',
     replace: ']',
     profile: 'pauses, batches',
     seeds: 20,

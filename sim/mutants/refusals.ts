@@ -14,15 +14,15 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
   {
     name: 'R10: told before every member holds it',
     file: 'core/writes/refusals.js',
-    find: 'if (waiter.seq > held)',
+    find: 'if (waiter.seq > receivedByAllSeq)',
     replace: 'if (false)',
     ...LATE,
   },
   {
     name: 'R10: told before what was made meanwhile is ordered',
     file: 'core/writes/refusals.js',
-    find: 'waitForState(r, { refused: waiter })',
-    replace: 'answerRefused(r, waiter)',
+    find: 'waitForState(replica, { refused: waiter })',
+    replace: 'answerRefused(replica, waiter)',
     profile: 'late copies, moody',
     seeds: 20,
   },
@@ -36,7 +36,7 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
   {
     name: 'R10: made all the same where it is held',
     file: 'core/writes/refusals.js',
-    find: 'if (seq !== undefined && seq > held.orderedSeq)',
+    find: 'if (seq !== undefined && seq > origin.orderedSeq)',
     replace: 'if (false)',
     ...LATE,
     seeds: 300,
@@ -44,15 +44,15 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
   {
     name: 'R10: made all the same where it is ordered',
     file: 'core/writes/requests.js',
-    find: 'codeOf(known) ?? ',
+    find: 'codeOf(knownOutcome) ?? ',
     replace: '',
     ...LATE,
   },
   {
     name: 'R10: an event behind it has no effect',
     file: 'core/writes/ordering.js',
-    find: 'known === NO_OUTCOME || (isRecorded(known) && event.log !== REFUSALS)',
-    replace: 'known === NO_OUTCOME',
+    find: 'knownOutcome === NO_OUTCOME || (isRecorded(knownOutcome) && event.log !== REFUSALS)',
+    replace: 'knownOutcome === NO_OUTCOME',
     ...LATE,
   },
   {

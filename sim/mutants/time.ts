@@ -28,7 +28,7 @@ export const TIME_MUTANTS: readonly Mutant[] = [
   {
     name: 'time: the clock steps',
     file: 'core/time/physical.js',
-    find: 'Math.abs(pending) <= most ? clock.goal',
+    find: 'Math.abs(pending) <= maxChangeMs ? clock.goal',
     replace: 'true ? clock.goal',
     ...clocks,
   },
@@ -56,14 +56,14 @@ export const TIME_MUTANTS: readonly Mutant[] = [
   {
     name: 'time: measurements outlive a jump of the own clock',
     file: 'core/time/rounds.js',
-    find: 'if (clock.epoch !== r.epoch) {',
+    find: 'if (clock.epoch !== rounds.epoch) {',
     replace: 'if (false) {',
     ...clocks,
   },
   {
     name: 'time: a coordinator stays it in the next view',
     file: 'core/time/timekeeper.js',
-    find: 'k.rounds = null;',
+    find: 'timekeeper.rounds = null;',
     replace: '',
     ...clocks,
   },

@@ -1,6 +1,11 @@
 /**
- * Acknowledgements: with an ack, a server says what it has on disk, promises that its future events will have larger
- * clocks, and shows that it is alive.
+ * Sends and handles *acks*, the status messages that the servers of a cluster broadcast to each other.
+ *
+ * Each server numbers its writes (*events*) 1, 2, 3 … under a name of its own, its *origin*. An ack says up to which of
+ * these numbers the sender has each origin's events on disk, so that the receiver can tell what a quorum has. It also
+ * carries a *promise*: all future events of the sender will have a larger Lamport clock than this ack. A server may
+ * give an event its position in the common order once all others have promised its clock. Finally, an ack shows that
+ * its sender is alive. Promises and disks count only within a *view*, one numbered list of the cluster's members.
  */
 
 import { KEEP_IT } from '../protocol/advice.ts'
@@ -29,123 +34,147 @@ function idleAckAt({ acks: { sentAt }, options }: Replica): number {
   return Math.max(sentAt + BUSY_MS, sentAt + IDLE_MS - ((sentAt + options.phaseMs) % IDLE_MS))
 }
 
-/** Sends an ack if one is due. `made`, `clock` and `have` are read at the same instant. */
-export function sendAck(r: Replica): void {
-  if (r.origin === null) return
-  const silent = r.now - r.acks.sentAt
-  if (!r.acks.due && (silent < BUSY_MS || (r.now < idleAckAt(r) && (silent < BUSY_MS + r.slackMs || !isBusy(r)))))
-    return
-  const isNews = r.acks.due && !r.acks.asks
-  r.acks.due = false
-  r.acks.sentAt = r.now
+/**
+ * Broadcasts an ack if something has asked for one, or if it is time for a periodic one. Its promise is true only
+ * because the number of own events and the clock are read at the same instant.
+ */
+export function sendAck(replica: Replica): void {
+  if (replica.origin === null) return
+  const sinceAckMs = replica.now - replica.acks.sentAt
+  const isTooEarly =
+    sinceAckMs < BUSY_MS ||
+    (replica.now < idleAckAt(replica) && (sinceAckMs < BUSY_MS + replica.slackMs || !isBusy(replica)))
+  if (!replica.acks.due && isTooEarly) return
+  const isPrompted = replica.acks.due && !replica.acks.asks
+  replica.acks.due = false
+  replica.acks.sentAt = replica.now
   const have: Seqs = {}
-  const held: Seqs = {}
-  for (const { origin, committedSeq: committed, receivedSeq: all, refusals } of isFreshJoiner(r)
-    ? []
-    : r.origins.values()) {
-    have[origin] = committed
-    if (refusals.size > 0 && all > committed) held[origin] = all
+  const receivedSeqs: Seqs = {}
+  // A member with a new disk claims no events until it has installed the view (V4).
+  const claimed = isFreshJoiner(replica) ? [] : replica.origins.values()
+  for (const { origin, committedSeq, receivedSeq, refusals } of claimed) {
+    have[origin] = committedSeq
+    // The maker of a refusal only needs to know that it has arrived here, even if it is not on disk yet (R10).
+    if (refusals.size > 0 && receivedSeq > committedSeq) receivedSeqs[origin] = receivedSeq
   }
-  const view = promisingView(r)
-  const { origin, position: ordered } = r
-  const made = r.own?.receivedSeq ?? 0
-  const ask = r.acks.asks ? r.acks.asked : null
-  const digest = showDigest(r.digest)
-  const ack = stamp(r, { type: 'ack', origin, view, made, have, held, ordered, digest, ask }) as AckMessage
-  if (view === null) ack.known = { number: r.known!.number, nonce: r.known!.nonce }
-  const ahead = view === null ? undefined : promiseAhead(r)
+  const view = promisingView(replica)
+  const { origin, position: ordered } = replica
+  const made = replica.own?.receivedSeq ?? 0
+  const ask = replica.acks.asks ? replica.acks.asked : null
+  const digest = showDigest(replica.digest)
+  const ack = stamp(replica, {
+    type: 'ack',
+    origin,
+    view,
+    made,
+    have,
+    held: receivedSeqs,
+    ordered,
+    digest,
+    ask,
+  }) as AckMessage
+  if (view === null) ack.known = { number: replica.known!.number, nonce: replica.known!.nonce }
+  const ahead = view === null ? undefined : promiseAhead(replica)
   if (ahead !== undefined) ack.ahead = ahead
-  r.effects.push({ type: 'broadcast', message: ack, soon: urgentReceiversOfAck(r, have, isNews) })
-  r.acks.asks = false
-  r.acks.promised = r.clock
+  replica.effects.push({ type: 'broadcast', message: ack, soon: urgentReceiversOfAck(replica, have, isPrompted) })
+  replica.acks.asks = false
+  replica.acks.promised = replica.clock
 }
 
 /** Whether something here waits for the acks of other members. */
-export const isBusy = (r: Replica): boolean => r.requests.reads.length > 0 || nextOrigin(r) !== null
+export const isBusy = (replica: Replica): boolean => replica.requests.reads.length > 0 || nextOrigin(replica) !== null
 
-/** How long until the next tick, ms. If nothing is waiting, only an ack can be due. */
-export function pauseOf(r: Replica): number {
-  const isCalm = r.active && r.flush === null && r.requests.writes.size === 0 && !isBusy(r) && !lacksEvents(r)
-  return isCalm ? idleAckAt(r) + 1 - r.now : shortPauseOf(r)
+/** How long until the next tick, ms. If nothing is waiting, the server may sleep until its next periodic ack. */
+export function pauseOf(replica: Replica): number {
+  const isCalm =
+    replica.active &&
+    replica.flush === null &&
+    replica.requests.writes.size === 0 &&
+    !isBusy(replica) &&
+    !lacksEvents(replica)
+  return isCalm ? idleAckAt(replica) + 1 - replica.now : shortPauseOf(replica)
 }
 
-/** The same while something may be due. */
-export const shortPauseOf = (r: Replica): number => Math.min(TICK_MS + r.slackMs / 2, IDLE_MS / 2)
+/** How long until the next tick while something is waiting, ms. `slackMs` is above 0 if the CPU is overloaded. */
+export const shortPauseOf = (replica: Replica): number => Math.min(TICK_MS + replica.slackMs / 2, IDLE_MS / 2)
 
-/** Takes another member's ack. */
-export function handleAck(r: Replica, ack: AckMessage): void {
-  if (ack.view !== null) hearOfView(r, ack.view.number, ack.instance)
-  const peer = r.peers.get(ack.rank)
+/** Notes what another member has on disk and what it promises, and answers its request for a promise, if any. */
+export function handleAck(replica: Replica, ack: AckMessage): void {
+  if (ack.view !== null) hearOfView(replica, ack.view.number, ack.instance)
+  const peer = replica.peers.get(ack.rank)
   if (peer === undefined || peer.member.origin !== ack.origin || peer.member.instance !== ack.instance) return
-  if (isOfOurView(r, ack)) noteAckedSeqs(r, peer, ack)
+  if (isOfOurView(replica, ack)) noteAckedSeqs(replica, peer, ack)
   if (ack.ordered >= peer.ordered) Object.assign(peer, { ordered: ack.ordered, digest: ack.digest })
   // If the newest view is not installed here yet, the promise counts as soon as it is.
-  if (sameView(ack.view, r.known)) {
+  if (sameView(ack.view, replica.known)) {
     peer.ackedView = true
     peer.pending = { clock: ack.clock, made: ack.made, ahead: ack.ahead ?? 0 }
-    confirmPromise(r, peer)
+    confirmPromise(replica, peer)
   }
-  noteGaps(r, peer, ack)
-  if (ack.ask !== null && r.active) {
-    r.clock = merge(r.clock, ack.ask)
-    markUrgent(r, ack.rank)
+  noteGaps(replica, peer, ack)
+  if (ack.ask !== null && replica.active) {
+    replica.clock = merge(replica.clock, ack.ask)
+    markUrgent(replica, ack.rank)
     // If this was promised already, our ack is on its way or lost, so it is repeated only after a while. Otherwise two
     // servers that ask each other would cause a storm of acks.
-    if (r.acks.promised < ack.ask || r.now - r.acks.sentAt >= PROMISE_AGAIN_MS + r.slackMs) r.acks.due = true
+    if (replica.acks.promised < ack.ask || replica.now - replica.acks.sentAt >= PROMISE_AGAIN_MS + replica.slackMs)
+      replica.acks.due = true
   }
-  if (ack.ordered === r.position && ack.view !== null && r.active) compareDigest(r, ack)
+  if (ack.ordered === replica.position && ack.view !== null && replica.active) compareDigest(replica, ack)
 }
 
 /**
- * R8: whether the sender's newest view is this server's known or installed one. In any other view, the sender may have
- * fetched events of an origin that is closed there. A later view can still seal those away, so they prove nothing.
+ * Whether the sender's newest view is the newest or the installed view of this server. Only then does its disk count
+ * towards a quorum (R8): in another view it may have fetched events of a departed server, which a later view can still
+ * discard.
  */
-function isOfOurView(r: Replica, ack: AckMessage): boolean {
+function isOfOurView(replica: Replica, ack: AckMessage): boolean {
   const theirs = ack.view ?? ack.known
-  return theirs === undefined || sameView(theirs, r.known) || sameView(theirs, r.installed?.view ?? null)
+  return theirs === undefined || sameView(theirs, replica.known) || sameView(theirs, replica.installed?.view ?? null)
 }
 
-/** Notes which events the sender of an ack holds. */
-function noteAckedSeqs(r: Replica, peer: OtherMember, ack: AckMessage): void {
+/** Notes how far the sender of an ack has each origin's events, and recomputes which events are durable. */
+function noteAckedSeqs(replica: Replica, peer: OtherMember, ack: AckMessage): void {
   for (const key in ack.have) {
     const origin = key as Origin
     const seq = ack.have[origin]!
     if (seq <= (peer.have.get(origin) ?? 0)) continue
     peer.have.set(origin, seq)
-    const events = r.origins.get(origin)
-    if (events !== undefined) updateDurableSeq(r, events)
+    const events = replica.origins.get(origin)
+    if (events !== undefined) updateDurableSeq(replica, events)
   }
-  if (r.own !== null) peer.receivedOfOurs = Math.max(peer.receivedOfOurs, ack.held[r.own.origin] ?? 0)
+  if (replica.own !== null) peer.receivedOfOurs = Math.max(peer.receivedOfOurs, ack.held[replica.own.origin] ?? 0)
 }
 
-/** A promise counts once this server holds all events that its sender had made by then. */
-export function confirmPromise(r: Replica, peer: OtherMember): void {
+/** Lets a member's pending promise count, once all events that it had made by then have arrived here. */
+export function confirmPromise(replica: Replica, peer: OtherMember): void {
   if (peer.pending === null) return
-  const events = r.origins.get(peer.member.origin)
+  const events = replica.origins.get(peer.member.origin)
   if ((events?.receivedSeq ?? 0) < peer.pending.made) return
   if (peer.pending.clock > peer.promise) {
     peer.promise = peer.pending.clock
-    peer.promisedAt = r.now
+    peer.promisedAt = replica.now
   }
   peer.ahead = Math.max(peer.ahead, peer.pending.ahead)
   peer.pending = null
 }
 
 /**
- * Servers at the same position must have the same digest. If not, something else has changed the files or the state. A
- * server that differs from a majority stops: it must not answer clients, and no server may copy from it.
+ * The digest is a running hash of the order, so servers at the same position must have the same one. If not, something
+ * else has changed the files or the state. A server that differs from a majority stops: it must not answer clients, and
+ * no server may copy from it.
  */
-function compareDigest(r: Replica, { rank, ordered: position, digest }: AckMessage): void {
-  const own = showDigest(r.digest)
-  if (digest === own) return
-  const others = [...r.peers.values()].filter((peer) => peer.ordered === position && peer.digest === digest)
-  if (others.length >= r.installed!.view.quorum) {
+function compareDigest(replica: Replica, { rank, ordered: position, digest }: AckMessage): void {
+  const ownDigest = showDigest(replica.digest)
+  if (digest === ownDigest) return
+  const others = [...replica.peers.values()].filter((peer) => peer.ordered === position && peer.digest === digest)
+  if (others.length >= replica.installed!.view.quorum) {
     const why = `this server has ordered different events than a majority of the servers up to position ${position}`
     const help = `move its data directory away and start it again; it will copy everything from the others. ${KEEP_IT}`
-    r.effects.push({ type: 'stop', why: `${why} (digest ${own}, theirs is ${digest}); ${help}` })
+    replica.effects.push({ type: 'stop', why: `${why} (digest ${ownDigest}, theirs is ${digest}); ${help}` })
   }
-  if (r.acks.hasLoggedDivergence) return
-  r.acks.hasLoggedDivergence = true
+  if (replica.acks.hasLoggedDivergence) return
+  replica.acks.hasLoggedDivergence = true
   const text = 'DIVERGED: another server has ordered different events up to the same position'
-  logText(r, 'error', text, { rank, position, digest: own, theirs: digest })
+  logText(replica, 'error', text, { rank, position, digest: ownDigest, theirs: digest })
 }

@@ -1,6 +1,9 @@
 /**
- * What a follower appends: a probe until it has read the whole log, then a join, then one batch after the other. It
- * repeats each record until that comes back. Events that are made in the meantime form the next batch.
+ * Decides what a *follower* appends to the external log (etcd or RabbitMQ) that orders all servers' writes. A follower
+ * is a server that applies that log. It appends *probes*, records without effect, until one comes back and so shows
+ * that it has read the whole log. Then it appends a *join*, which makes it a member, and then one *batch* of events
+ * (writes) after the other. An append may be lost, so each record is repeated until it is read back. Events that are
+ * made in the meantime form the next batch.
  */
 
 import { tick } from '../../protocol/lamport.ts'
@@ -14,58 +17,71 @@ import { neededFor, writesOf } from './levels.ts'
 import { type Content, makeRecord } from './record.ts'
 import { type Follower, LONG_AGO } from './state.ts'
 
+/** A record that has not come back is appended again after this time. */
 const AGAIN_MS = 1000
-/** An idle member appends an empty batch this often, to notice that it is cut off and to report its checkpoint, ms. */
+/** An idle member appends an empty batch this often, to notice a partition and to report its checkpoint, ms. */
 const IDLE_MS = 5000
 /**
- * A server with other write services joins only after this many of its probes have come back on one connection, without
- * a batch of a member in between (L7). That takes longer than a member needs to reconnect.
+ * A server with other write services joins, and so displaces the members, only after this many of its probes have come
+ * back on one connection. A member's batch in between would stop it. That takes longer than a member needs to
+ * reconnect.
  */
 const ABANDONED_PROBES = 20
-/** A batch ends with the event or chain that makes it this large. etcd accepts 1.5 MiB. */
+/**
+ * A batch ends with the event that makes it this large, or with the last event of that request. etcd accepts 1.5 MiB.
+ */
 const BATCH_BYTES = 256 * 1024
 
-export function appendIfDue(f: Follower): void {
-  if (f.origin !== null && f.batch === null) {
-    const isWanted = f.queue.length > 0 || f.deferred.length > 0 || f.connection === null
-    if (isWanted || f.now - f.appendedAt >= IDLE_MS) makeBatch(f)
+export function appendIfDue(follower: Follower): void {
+  if (follower.origin !== null && follower.batch === null) {
+    const isWanted = follower.queue.length > 0 || follower.deferred.length > 0 || follower.connection === null
+    if (isWanted || follower.now - follower.appendedAt >= IDLE_MS) makeBatch(follower)
   }
-  if (f.connection === null || f.now - f.appendedAt < AGAIN_MS) return
-  if (!f.connection.isChecked || !mayJoin(f)) append(f, { type: 'probe' })
-  else if (f.origin === null) append(f, { type: 'join', after: f.ledger.joins, writes: writesOf(f) })
-  else if (f.batch !== null) {
+  if (follower.connection === null || follower.now - follower.appendedAt < AGAIN_MS) return
+  if (!follower.connection.isChecked || !mayJoin(follower)) append(follower, { type: 'probe' })
+  else if (follower.origin === null)
+    append(follower, { type: 'join', after: follower.ledger.joins, writes: writesOf(follower) })
+  else if (follower.batch !== null) {
     const logs: Runs = []
-    for (const { log } of f.batch.events) addRun(logs, log)
-    const needs = neededFor(f, f.batch.events)
-    const made = f.batch.events[0]?.position
-    const content = { type: 'batch', number: f.batches, logs, made, ...(needs > LEVELS.first && { needs }) } as const
-    append(f, content, f.batch.events.map(({ line }) => line).join(''))
+    for (const { log } of follower.batch.events) addRun(logs, log)
+    const needs = neededFor(follower, follower.batch.events)
+    const made = follower.batch.events[0]?.position
+    const content = {
+      type: 'batch',
+      number: follower.batches,
+      logs,
+      made,
+      ...(needs > LEVELS.first && { needs }),
+    } as const
+    append(follower, content, follower.batch.events.map(({ line }) => line).join(''))
   }
 }
 
-const mayJoin = (f: Follower): boolean =>
-  f.isCaughtUp && (f.ledger.joins === 0 || hasSameWrites(f) || f.connection!.returned >= ABANDONED_PROBES)
+const mayJoin = (follower: Follower): boolean =>
+  follower.isCaughtUp &&
+  (follower.ledger.joins === 0 || hasSameWrites(follower) || follower.connection!.returned >= ABANDONED_PROBES)
 
-function makeBatch(f: Follower): void {
+function makeBatch(follower: Follower): void {
   let count = 0
   let bytes = 0
-  while (count < f.queue.length && (bytes < BATCH_BYTES || isFollowUp(f.queue[count]!.id))) {
-    const event = f.queue[count++]!
+  while (count < follower.queue.length && (bytes < BATCH_BYTES || isFollowUp(follower.queue[count]!.id))) {
+    const event = follower.queue[count++]!
     bytes += event.bytes
-    // U6: the events behind this one were made before the rise, so they belong in a stale batch.
+    // This event gives client keys their own ids. The events behind it were made with shared ids, so they belong in a
+    // later batch, which will be dropped as stale (U6).
     if (event.id === SCOPES_BEGIN) break
   }
-  f.queuedBytes -= bytes
-  f.batch = { events: f.queue.splice(0, count), madeAt: f.now }
-  f.batches++
-  f.appendedAt = LONG_AGO
+  follower.queuedBytes -= bytes
+  follower.batch = { events: follower.queue.splice(0, count), madeAt: follower.now }
+  follower.batches++
+  follower.appendedAt = LONG_AGO
 }
 
-function append(f: Follower, content: Content, lines = ''): void {
-  f.clock = tick(f.clock)
-  f.appendedAt = f.now
-  const { cluster, rank, session, clock, saved } = f
-  const sender = { cluster, rank, session, attempt: ++f.attempts, clock, saved, rules: f.app.rules }
+function append(follower: Follower, content: Content, lines = ''): void {
+  follower.clock = tick(follower.clock)
+  follower.appendedAt = follower.now
+  const { cluster, rank, session, clock, saved } = follower
+  const sender = { cluster, rank, session, attempt: ++follower.attempts, clock, saved, rules: follower.app.rules }
   const record = makeRecord(sender, content, lines)
-  f.effects.push({ type: 'append', record, clock, hasEvents: lines !== '' })
+  follower.effects.push({ type: 'append', record, clock, hasEvents: lines !== '' })
 }

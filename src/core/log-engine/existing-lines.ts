@@ -1,7 +1,9 @@
 /**
- * L5 after a restart. The public files may have lines after the checkpoint. They stay, because somebody may have read
- * them, and because they may be the only copy of events that the log has forgotten. The fold makes these lines again,
- * and compares them instead of writing them.
+ * Makes sure that a restarted server loses no lines if the external log, which orders all writes, has forgotten events
+ * (L5). The server resumes reading that log at its last checkpoint, but its data files may already have later lines.
+ * These *existing lines* stay, because somebody may have read them, and because they may be the only copy. Applying the
+ * log makes the same lines again, and they are compared instead of written. If they differ, or never come, the server
+ * stops.
  */
 import { takeLines } from '../records/lines.ts'
 import { linesOf } from '../restart/tails.ts'
@@ -14,30 +16,31 @@ export function wholeLines(log: string, tail: Buffer): Buffer {
   return tail.subarray(0, length)
 }
 
-/** Writes the lines of one batch, or none of them if they contradict the held lines. */
-export function writeLines(f: Follower): void {
+/** Writes the lines of one batch, or none of them if they contradict the existing lines. */
+export function writeLines(follower: Follower): void {
   const writes: FollowerEffect[] = []
-  for (const [log, writer] of f.writers) {
+  for (const [log, writer] of follower.writers) {
     if (writer.used === 0) continue
     const { first, last } = writer
     const lines = takeLines(writer)
-    const tail = f.existingLines.get(log)
-    const held = Math.min(tail?.length ?? 0, lines.length)
+    const tail = follower.existingLines.get(log)
+    const existingBytes = Math.min(tail?.length ?? 0, lines.length)
     if (tail !== undefined) {
-      if (!tail.subarray(0, held).equals(lines.subarray(0, held))) return stopAt(f, log, tail)
-      if (held === tail.length) f.existingLines.delete(log)
-      else f.existingLines.set(log, tail.subarray(held))
+      if (!tail.subarray(0, existingBytes).equals(lines.subarray(0, existingBytes))) return stopAt(follower, log, tail)
+      if (existingBytes === tail.length) follower.existingLines.delete(log)
+      else follower.existingLines.set(log, tail.subarray(existingBytes))
     }
-    writes.push({ type: 'write', log, lines, first, last, existingBytes: held })
+    writes.push({ type: 'write', log, lines, first, last, existingBytes })
   }
-  for (const [log, tail] of f.existingLines) if (firstPosition(log, tail) <= f.position) return stopAt(f, log, tail)
-  f.effects.push(...writes)
+  for (const [log, tail] of follower.existingLines)
+    if (firstPosition(log, tail) <= follower.position) return stopAt(follower, log, tail)
+  follower.effects.push(...writes)
 }
 
-/** Call this at the end of the log. */
-export function requireAllLinesConfirmed(f: Follower): void {
-  const [first] = f.existingLines
-  if (first !== undefined) stopAt(f, ...first)
+/** Stops the server if it has reached the end of the log, and some existing lines have not come. */
+export function requireAllLinesConfirmed(follower: Follower): void {
+  const [first] = follower.existingLines
+  if (first !== undefined) stopAt(follower, ...first)
 }
 
 function firstPosition(log: string, tail: Buffer): number {
@@ -45,5 +48,5 @@ function firstPosition(log: string, tail: Buffer): number {
   return first!.line.n
 }
 
-const stopAt = (f: Follower, log: string, tail: Buffer): void =>
-  stopForgotten(f, `it lacks lines that ${log}.jsonl has from position ${firstPosition(log, tail)} on`)
+const stopAt = (follower: Follower, log: string, tail: Buffer): void =>
+  stopForgotten(follower, `it lacks lines that ${log}.jsonl has from position ${firstPosition(log, tail)} on`)

@@ -1,4 +1,13 @@
-/** The fold: what a record of this cluster does to ledger, state, id window and public files (L1, L2, L3). */
+/**
+ * Applies (*folds*) one record of the external log that orders all servers' writes. Every server, a *follower* of that
+ * log, does this alike, so all get the same state and files. The *ledger* is what the records say about the log's
+ * members, each of which is one *session* (run) of a server with a *rank* (number).
+ *
+ * A `join` adds a member, if its sender had seen all earlier joins. A `batch` has events (writes), and counts only if
+ * it is the next one of a current member, so repeated and late records have no effect. Each event takes the next
+ * position, and is applied unless its request id was seen before. A server's own `probe` shows that it has read the
+ * whole log.
+ */
 import { isUtf8 } from 'node:buffer'
 import { mixDigest } from '../../protocol/hash.ts'
 import { merge } from '../../protocol/lamport.ts'
@@ -18,101 +27,109 @@ import { end, type Follower, LONG_AGO, type Member } from './state.ts'
 
 type Join = Extract<LogRecord, { type: 'join' }>
 type Batch = Extract<LogRecord, { type: 'batch' }>
-type Event = { held: BufferedEvent; seq: number }
+type Event = { buffered: BufferedEvent; seq: number }
 
-export const hasSameWrites = (f: Follower): boolean => areEqual(writesOf(f), f.ledger.writes)
+export const hasSameWrites = (follower: Follower): boolean => areEqual(writesOf(follower), follower.ledger.writes)
 
-const stopDifferent = (f: Follower, rank: number): void => end(f, 'stop', describeWrites(f.app, rank, f.ledger.writes))
+const stopDifferent = (follower: Follower, rank: number): void =>
+  end(follower, 'stop', describeWrites(follower.app, rank, follower.ledger.writes))
 
-export function foldRecord(f: Follower, record: LogRecord): void {
-  f.clock = merge(f.clock, record.clock)
-  if (f.isCaughtUp && record.session !== f.session)
-    f.effects.push({
+export function foldRecord(follower: Follower, record: LogRecord): void {
+  follower.clock = merge(follower.clock, record.clock)
+  if (follower.isCaughtUp && record.session !== follower.session)
+    follower.effects.push({
       type: 'received',
       session: record.session,
       carried: record.clock,
-      clock: f.clock,
+      clock: follower.clock,
       hasEvents: record.lines.length > 0,
     })
   switch (record.type) {
     case 'newer':
-      if (f.ledger.members[record.rank]?.session !== record.session) return
-      return end(f, 'stop', `server ${record.rank} has a newer version, whose records this one cannot read; upgrade it`)
+      if (follower.ledger.members[record.rank]?.session !== record.session) return
+      return end(
+        follower,
+        'stop',
+        `server ${record.rank} has a newer version, whose records this one cannot read; upgrade it`,
+      )
     case 'start':
       // A server whose checkpoint is at this entry does not fold it. Later copies of it have no effect.
-      if (f.ledger.last.offset === 0) end(f, 'behind', `the log begins after position ${record.position}`)
+      if (follower.ledger.last.offset === 0) end(follower, 'behind', `the log begins after position ${record.position}`)
       return
     case 'join':
-      return foldJoin(f, record)
+      return foldJoin(follower, record)
     case 'batch':
-      return foldBatch(f, record)
+      return foldBatch(follower, record)
     case 'probe':
-      if (record.session !== f.session || f.isCaughtUp) return
-      f.isCaughtUp = true
-      f.appendedAt = LONG_AGO
-      return requireAllLinesConfirmed(f)
+      if (record.session !== follower.session || follower.isCaughtUp) return
+      follower.isCaughtUp = true
+      follower.appendedAt = LONG_AGO
+      return requireAllLinesConfirmed(follower)
   }
 }
 
-function foldJoin(f: Follower, { rank, session, after, writes, saved, rules = FIRST_OFFER }: Join): void {
-  const { ledger } = f
+function foldJoin(follower: Follower, { rank, session, after, writes, saved, rules = FIRST_OFFER }: Join): void {
+  const { ledger } = follower
   if (after !== ledger.joins) return
-  f.offers.set(rank, rules)
+  follower.offers.set(rank, rules)
   if (!areEqual(writes, ledger.writes)) ledger.members = {}
   ledger.writes = writes
   const origin = makeOrigin(rank, ++ledger.joins)
   ledger.members[rank] = { session, origin, batches: 0, events: 0, saved, heard: ledger.last.offset + 1 }
-  if (!f.isCaughtUp) return
-  if (session === f.session) f.origin = origin
-  else if (!hasSameWrites(f)) stopDifferent(f, rank)
+  if (!follower.isCaughtUp) return
+  if (session === follower.session) follower.origin = origin
+  else if (!hasSameWrites(follower)) stopDifferent(follower, rank)
   // This server's own join has lost the race, so it makes another one.
-  else if (f.origin === null) f.appendedAt = LONG_AGO
-  else if (rank === f.rank)
-    end(f, 'stop', `another server has joined the log with rank ${rank}; all servers need the same REF_URL`)
+  else if (follower.origin === null) follower.appendedAt = LONG_AGO
+  else if (rank === follower.rank)
+    end(follower, 'stop', `another server has joined the log with rank ${rank}; all servers need the same REF_URL`)
 }
 
-function foldBatch(f: Follower, batch: Batch): void {
-  const member = f.ledger.members[batch.rank]
+function foldBatch(follower: Follower, batch: Batch): void {
+  const member = follower.ledger.members[batch.rank]
   if (member?.session !== batch.session || batch.number !== member.batches + 1) return
   const { needs = 0, rules = FIRST_OFFER } = batch
-  if (needs > f.app.rules.knows) return end(f, 'stop', describeUnknownLevel(needs, f.app.rules.knows))
-  f.offers.set(batch.rank, rules)
-  if (!hasSameWrites(f)) {
-    if (f.isCaughtUp) return stopDifferent(f, batch.rank)
+  if (needs > follower.app.rules.knows)
+    return end(follower, 'stop', describeUnknownLevel(needs, follower.app.rules.knows))
+  follower.offers.set(batch.rank, rules)
+  if (!hasSameWrites(follower)) {
+    if (follower.isCaughtUp) return stopDifferent(follower, batch.rank)
     if (batch.logs.length > 0)
-      return end(f, 'behind', 'the next events were made by another version or with other services')
+      return end(follower, 'behind', 'the next events were made by another version or with other services')
   }
-  const isOwn = batch.session === f.session
-  const isDropped = isStale(f, batch)
-  if (isDropped && isOwn) dropOwnEvents(f, member)
+  const isOwn = batch.session === follower.session
+  const isDropped = isStale(follower, batch)
+  if (isDropped && isOwn) dropOwnEvents(follower, member)
   const events = isDropped ? [] : readEvents(batch, member)
   if (events === null) {
-    if (isOwn) return end(f, 'stop', 'this server has made an event that no server can read; its batch has no effect')
-    return void f.effects.push({
+    if (isOwn)
+      return end(follower, 'stop', 'this server has made an event that no server can read; its batch has no effect')
+    return void follower.effects.push({
       type: 'warn',
       text: 'ignored an invalid batch in the log',
       fields: { from: batch.rank },
     })
   }
-  if (events.length > 0) f.unloggedCounts.set(member.origin, (f.unloggedCounts.get(member.origin) ?? 0) + events.length)
+  if (events.length > 0)
+    follower.unloggedCounts.set(member.origin, (follower.unloggedCounts.get(member.origin) ?? 0) + events.length)
   member.batches++
   member.events += events.length
   member.saved = batch.saved
-  member.heard = f.ledger.last.offset + 1
-  const level = levelOf(f.state)
+  member.heard = follower.ledger.last.offset + 1
+  const level = levelOf(follower.state)
   for (let index = 0; index < events.length; index++) {
-    const own = isOwn ? f.batch?.events[index] : undefined
-    const replyTo = own && f.waiters.get(own.id)?.replyTos[0]
-    const hasEffect = placeEvent(f, batch, events[index]!)
-    if (hasEffect && own?.service.publication !== undefined)
-      f.effects.push({ type: 'notify', event: own, origin: member.origin, replyTo, n: f.position })
+    const ownEvent = isOwn ? follower.batch?.events[index] : undefined
+    const replyTo = ownEvent && follower.waiters.get(ownEvent.id)?.replyTos[0]
+    const hasEffect = placeEvent(follower, batch, events[index]!)
+    if (hasEffect && ownEvent?.service.publication !== undefined)
+      follower.effects.push({ type: 'notify', event: ownEvent, origin: member.origin, replyTo, n: follower.position })
   }
-  if (levelOf(f.state) > level) foldRise(f)
-  writeLines(f)
+  if (levelOf(follower.state) > level) foldRise(follower)
+  writeLines(follower)
   if (!isOwn) return
-  f.currentAt = f.batch?.madeAt ?? f.currentAt
-  f.batch = null
-  resumeDeferred(f)
+  follower.currentAt = follower.batch?.madeAt ?? follower.currentAt
+  follower.batch = null
+  resumeDeferred(follower)
 }
 
 /** @returns null unless all lines are valid and are the member's next events */
@@ -124,27 +141,27 @@ function readEvents({ logs, lines }: Batch, member: Member): Event[] | null {
   for (const [log, count] of logs) {
     for (let left = count; left > 0; left--) {
       const seq = member.events + events.length + 1
-      const held = log === SKIPPED ? null : read(start, log, seq)
-      if (held === null) return null
-      events.push({ held, seq })
-      start = held.end
+      const buffered = log === SKIPPED ? null : read(start, log, seq)
+      if (buffered === null) return null
+      events.push({ buffered, seq })
+      start = buffered.end
     }
   }
   return start === lines.length ? events : null
 }
 
 /** Gives an event the next position. @returns whether it has an effect */
-function placeEvent(f: Follower, { rank }: Batch, { held: event, seq }: Event): boolean {
+function placeEvent(follower: Follower, { rank }: Batch, { buffered: event, seq }: Event): boolean {
   const { log } = event
   const id = idOf(event)
-  const known = findId(f.window, id)
-  const isFirst = known === NO_OUTCOME
-  const code = isFirst ? foldEvent(f, event, rank) : null
-  const outcome = isFirst ? outcomeOfFirst(log, code) : known
+  const knownOutcome = findId(follower.window, id)
+  const isFirst = knownOutcome === NO_OUTCOME
+  const code = isFirst ? foldEvent(follower, event, rank) : null
+  const outcome = isFirst ? outcomeOfFirst(log, code) : knownOutcome
   const reason = isFirst ? code : DUPLICATE
-  advance(f.window, ++f.position, isFirst ? outcome : NO_OUTCOME)
-  mixDigest(f.digest, f.window.scratch, event.clock, rank, seq, reason !== null)
-  addToFile(f.writers, f.position, event, reason)
-  settle(f, id, outcome)
+  advance(follower.window, ++follower.position, isFirst ? outcome : NO_OUTCOME)
+  mixDigest(follower.digest, follower.window.scratch, event.clock, rank, seq, reason !== null)
+  addToFile(follower.writers, follower.position, event, reason)
+  settle(follower, id, outcome)
   return reason === null
 }

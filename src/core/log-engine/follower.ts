@@ -1,4 +1,12 @@
-/** A follower: a server's core on a log that another cluster replicates. The README states the invariants L1 to L11. */
+/**
+ * The main loop of a *follower*: a server whose writes are ordered by an external log, on etcd or RabbitMQ. It appends
+ * its writes to that log, and applies all entries in order. This is a state machine without I/O: `stepFollower` takes
+ * what has happened and returns effects for the caller to carry out.
+ *
+ * Besides dispatching the inputs, this file decides when to make a *checkpoint*, which fsyncs the server's files
+ * together with its offset in the log, and when the log may be *trimmed*, because a quorum has checkpoints past its old
+ * entries. The *ledger* is what the log's entries say about its members and their checkpoints.
+ */
 
 import { readDigest, showDigest } from '../../protocol/hash.ts'
 import type { Cluster } from '../../protocol/replica.ts'
@@ -42,7 +50,7 @@ export type FollowerDisk = Pick<Follower, 'state' | 'window' | 'existingLines'> 
 
 export function createFollower(
   { app, rank, session, options, now }: Pick<Follower, 'app' | 'rank' | 'session' | 'options' | 'now'>,
-  { state, window, existingLines: held, checkpoint }: FollowerDisk,
+  { state, window, existingLines, checkpoint }: FollowerDisk,
 ): Follower {
   const { cluster, position, clock, ledger } = checkpoint
   return {
@@ -57,7 +65,7 @@ export function createFollower(
     ledger: structuredClone(ledger),
     position,
     writers: new Map(),
-    existingLines: held,
+    existingLines,
     connection: null,
     silences: 0,
     attempts: 0,
@@ -89,48 +97,53 @@ export function createFollower(
 }
 
 /** Takes what has happened, and returns what to do, in order. @param now monotonic, ms */
-export function stepFollower(f: Follower, now: number, inputs: readonly FollowerInput[]): FollowerEffect[] {
-  f.now = now
-  f.effects = []
-  for (const input of inputs) take(f, input)
-  expireRequests(f)
-  if (f.hasEnded) return f.effects
-  watchSilence(f)
-  appendIfDue(f)
-  checkpointIfDue(f)
-  trimIfSafe(f)
-  return f.effects
+export function stepFollower(follower: Follower, now: number, inputs: readonly FollowerInput[]): FollowerEffect[] {
+  follower.now = now
+  follower.effects = []
+  for (const input of inputs) handleInput(follower, input)
+  expireRequests(follower)
+  if (follower.hasEnded) return follower.effects
+  watchSilence(follower)
+  appendIfDue(follower)
+  checkpointIfDue(follower)
+  trimIfSafe(follower)
+  return follower.effects
 }
 
-function take(f: Follower, input: FollowerInput): void {
+function handleInput(follower: Follower, input: FollowerInput): void {
   switch (input.type) {
     case 'requests':
-      f.time = input.time
-      f.agreed = input.agreed ?? input.time
-      for (const request of input.requests) handleRequest(f, request)
+      follower.time = input.time
+      follower.agreed = input.agreed ?? input.time
+      for (const request of input.requests) handleRequest(follower, request)
       return
     case 'entry':
-      return handleEntry(f, input.entry)
+      return handleEntry(follower, input.entry)
     case 'connected':
-      f.connection = { isChecked: f.ledger.last.offset === 0, attempts: f.attempts, heardAt: f.now, returned: 0 }
-      f.appendedAt = LONG_AGO
+      follower.connection = {
+        isChecked: follower.ledger.last.offset === 0,
+        attempts: follower.attempts,
+        heardAt: follower.now,
+        returned: 0,
+      }
+      follower.appendedAt = LONG_AGO
       return
     case 'disconnected':
-      f.connection = null
+      follower.connection = null
       return
     case 'tick':
-      f.time = input.time
-      f.roster = input.roster
-      return raiseIfDue(f)
+      follower.time = input.time
+      follower.roster = input.roster
+      return raiseIfDue(follower)
     case 'checkpointed':
-      f.saved = input.offset
+      follower.saved = input.offset
       return
     case 'disk':
-      f.disk = input.state
+      follower.disk = input.state
       return
     case 'drain':
       // One more batch: when it is back, the files have everything that was acknowledged until now.
-      if (f.batch === null) f.appendedAt = LONG_AGO
+      if (follower.batch === null) follower.appendedAt = LONG_AGO
       return
   }
 }
@@ -139,28 +152,33 @@ export function checkpointOf({ cluster, position, digest, clock, ledger }: Follo
   return { cluster, position, digest: showDigest(digest), clock, ledger: structuredClone(ledger) }
 }
 
-function checkpointIfDue(f: Follower): void {
-  const { checkpoint: before, ledger, position } = f
-  if (f.saved < before.offset || ledger.last.offset === before.offset) return
-  const isOld = f.now - before.at >= (position > before.position ? CHECKPOINT_MS : IDLE_CHECKPOINT_MS)
-  if (!isOld && ledger.bytes - before.bytes < f.options.keptBytes / CHECKPOINTS_KEPT) return
-  f.checkpoint = { at: f.now, position, offset: ledger.last.offset, bytes: ledger.bytes }
-  f.effects.push({ type: 'checkpoint', checkpoint: checkpointOf(f) })
+function checkpointIfDue(follower: Follower): void {
+  const { checkpoint: before, ledger, position } = follower
+  if (follower.saved < before.offset || ledger.last.offset === before.offset) return
+  const isOld = follower.now - before.at >= (position > before.position ? CHECKPOINT_MS : IDLE_CHECKPOINT_MS)
+  if (!isOld && ledger.bytes - before.bytes < follower.options.keptBytes / CHECKPOINTS_KEPT) return
+  follower.checkpoint = { at: follower.now, position, offset: ledger.last.offset, bytes: ledger.bytes }
+  follower.effects.push({ type: 'checkpoint', checkpoint: checkpointOf(follower) })
 }
 
-/** L6. Every server asks for the same trims, so none of them has to be a leader. */
-function trimIfSafe(f: Follower): void {
-  const { milestones, erased } = f.ledger
+/** Trims old entries, and those with erased data. Every server asks for the same trims, so none has to be a leader. */
+function trimIfSafe(follower: Follower): void {
+  const { milestones, erased } = follower.ledger
   const [older, newer] = milestones
-  if (erased !== undefined) trimAt(f, erased, erased.offset)
-  if (older !== undefined && newer !== undefined) trimAt(f, older, newer.offset)
+  if (erased !== undefined) trimAt(follower, erased, erased.offset)
+  if (older !== undefined && newer !== undefined) trimAt(follower, older, newer.offset)
 }
 
-/** @param heardAt a member that has been silent since before this offset may have lost its disk */
-function trimAt(f: Follower, { offset, cursor }: LogLocation, heardAt: number): void {
-  if (offset <= f.trimmed || !f.connection?.isChecked) return
-  const holders = Object.values(f.ledger.members).filter(({ saved, heard }) => saved >= offset && heard >= heardAt)
-  if (holders.length < f.options.quorum) return
-  f.trimmed = offset
-  f.effects.push({ type: 'trim', cursor })
+/**
+ * Trims the log if a quorum has checkpoints at or past this place (L6).
+ * @param heardAt a member that has been silent since before this offset may have lost its disk
+ */
+function trimAt(follower: Follower, { offset, cursor }: LogLocation, heardAt: number): void {
+  if (offset <= follower.trimmed || !follower.connection?.isChecked) return
+  const savers = Object.values(follower.ledger.members).filter(
+    ({ saved, heard }) => saved >= offset && heard >= heardAt,
+  )
+  if (savers.length < follower.options.quorum) return
+  follower.trimmed = offset
+  follower.effects.push({ type: 'trim', cursor })
 }

@@ -1,6 +1,8 @@
 /**
- * How the level of rules rises on a log. Every record has its sender's offer. When all ranks agree, the lowest makes
- * the event. Its batch states the new level, so a server that lacks the level stops before it folds the event.
+ * Raises the *feature level*, the version of the behaviour on which all servers must agree, in a cluster whose writes
+ * are ordered by an external log. Every record in that log has its sender's *offer*: the levels that its software
+ * knows. When all servers offer a higher level, the one with the lowest *rank* (number) makes an event that raises it
+ * by one. Its batch states the new level, so a server that lacks the level stops before it applies the event.
  */
 import {
   commonLevel,
@@ -16,33 +18,45 @@ import { raiseOf } from '../writes/raise.ts'
 import { queueEvent } from './requests.ts'
 import type { Follower, OwnEvent } from './state.ts'
 
+/** This server's write services, with the level in force. All members must have the same list. */
 export const writesOf = ({ app, state }: Follower): readonly string[] => atLevel(app.writes, levelOf(state))
 
 /** The level that a server must know to fold these events. */
-export const neededFor = (f: Follower, events: readonly OwnEvent[]): number =>
-  Math.max(levelOf(f.state), Number(events.findLast(({ log }) => log === RULES_LOG)?.body.level ?? 0))
+export const neededFor = (follower: Follower, events: readonly OwnEvent[]): number =>
+  Math.max(levelOf(follower.state), Number(events.findLast(({ log }) => log === RULES_LOG)?.body.level ?? 0))
 
 function offersOf({ roster: { ranks, live }, offers }: Follower): Offers {
   const offerOf = (rank: number): Offer | null => (live.includes(rank) ? (offers.get(rank) ?? null) : null)
   return new Map([...ranks, ...live].map((rank) => [rank, offerOf(rank)]))
 }
 
-export function raiseIfDue(f: Follower): void {
-  const level = levelOf(f.state)
-  if (level >= f.app.rules.knows || f.origin === null || f.rank !== Math.min(...f.roster.ranks)) return
-  if (commonLevel(offersOf(f).values()) <= level || neededFor(f, [...(f.batch?.events ?? []), ...f.queue]) > level)
+export function raiseIfDue(follower: Follower): void {
+  const level = levelOf(follower.state)
+  if (
+    level >= follower.app.rules.knows ||
+    follower.origin === null ||
+    follower.rank !== Math.min(...follower.roster.ranks)
+  )
     return
-  const item = raiseOf(f)
-  queueEvent(f, item, RULES_LOG, item.request)
+  if (
+    commonLevel(offersOf(follower).values()) <= level ||
+    neededFor(follower, [...(follower.batch?.events ?? []), ...follower.queue]) > level
+  )
+    return
+  const item = raiseOf(follower)
+  queueEvent(follower, item, RULES_LOG, item.request)
 }
 
-/** Call this when an event has raised the level. That counts as a join, so a join of the old level is too late (L2). */
-export function foldRise(f: Follower): void {
-  f.ledger.writes = writesOf(f)
-  f.ledger.joins++
-  f.effects.push({ type: 'requireLevel', level: levelOf(f.state) })
+/**
+ * Call this when an event has raised the level. That counts as a join, so a pending join of the old level has no
+ * effect.
+ */
+export function foldRise(follower: Follower): void {
+  follower.ledger.writes = writesOf(follower)
+  follower.ledger.joins++
+  follower.effects.push({ type: 'requireLevel', level: levelOf(follower.state) })
 }
 
 /** Only a member knows what the level waits for. */
-export const rulesOf = (f: Follower): RulesStatus | undefined =>
-  f.origin === null ? undefined : rulesStatusOf(levelOf(f.state), f.app.rules, offersOf(f))
+export const rulesOf = (follower: Follower): RulesStatus | undefined =>
+  follower.origin === null ? undefined : rulesStatusOf(levelOf(follower.state), follower.app.rules, offersOf(follower))

@@ -1,60 +1,83 @@
-/** Reading the log: whether an entry continues what this server has folded (L1, L5, L7). */
+/**
+ * Reads the external log (etcd or RabbitMQ) that orders all servers' writes, and checks that each entry continues what
+ * this server, the *follower*, has applied. Entries have the offsets 1, 2, 3 …, and `ledger.last` is the last applied
+ * one.
+ *
+ * Every new connection first delivers that entry again. If its checksum matches, the connection is *checked*, and later
+ * entries are applied in order. If the log has lost or changed entries, or belongs to another cluster, the server
+ * stops. If the log has been trimmed beyond that entry, the server is `behind`, and must copy another server's files.
+ */
 import { crc32 } from 'node:zlib'
 import { foldRecord } from './fold.ts'
 import { type LogRecord, readRecord } from './record.ts'
 import { isBeforeBarrier } from './stale.ts'
 import { type Entry, end, type Follower, LONG_AGO, stopForgotten } from './state.ts'
 
-/** A connection is given up if an entry is expected and none comes for this long, ms. The log may just be slow, so the time grows. */
+/**
+ * A connection is given up if an entry is expected and none comes for this long, ms. The log may just be slow, so the
+ * time grows.
+ */
 const SILENCE_MS = 3000
-const LONGEST_SILENCE_MS = 9000
+const MAX_SILENCE_MS = 9000
 
-export function handleEntry(f: Follower, entry: Entry): void {
-  const { connection } = f
-  if (connection === null || f.hasEnded) return
+export function handleEntry(follower: Follower, entry: Entry): void {
+  const { connection } = follower
+  if (connection === null || follower.hasEnded) return
   const record = readRecord(entry.bytes)
-  const hasReturned = record?.session === f.session && record.attempt > connection.attempts
-  if (hasReturned) connection.returned++
+  const isOwnNewRecord = record?.session === follower.session && record.attempt > connection.attempts
+  if (isOwnNewRecord) connection.returned++
   // Only an own record shows that appending works. But at the start, a long log may come before it.
-  if (record?.session === f.session || !f.isCaughtUp) connection.heardAt = f.now
-  const { offset, sum } = f.ledger.last
-  if (connection.isChecked && entry.offset === offset + 1) return foldNextEntry(f, entry, record)
+  if (record?.session === follower.session || !follower.isCaughtUp) connection.heardAt = follower.now
+  const { offset, sum } = follower.ledger.last
+  if (connection.isChecked && entry.offset === offset + 1) return foldNextEntry(follower, entry, record)
   if (entry.offset > offset) {
-    if (isForeign(f, record)) return stopForeign(f, record!)
-    return end(f, 'behind', `the log goes on at entry ${entry.offset}, and this server has only ${offset} entries`)
+    // There is a gap.
+    if (isForeign(follower, record)) return stopForeign(follower, record!)
+    return end(
+      follower,
+      'behind',
+      `the log goes on at entry ${entry.offset}, and this server has only ${offset} entries`,
+    )
   }
-  if (connection.isChecked) return reconnect(f)
+  // A checked connection must not go backwards.
+  if (connection.isChecked) return reconnect(follower)
   if (entry.offset < offset) {
     // A node that lags may begin with earlier entries. But a record that was appended just now marks the log's end.
-    if (hasReturned) stopForgotten(f, `it ends at entry ${entry.offset}, and this server has read ${offset}`)
-  } else if (crc32(entry.bytes) === sum) {
+    if (isOwnNewRecord) stopForgotten(follower, `it ends at entry ${entry.offset}, and this server has read ${offset}`)
+    return
+  }
+  // This is the offset of the last applied entry, so the bytes must be the same.
+  if (crc32(entry.bytes) === sum) {
     connection.isChecked = true
-    f.appendedAt = LONG_AGO
-  } else if (isForeign(f, record)) stopForeign(f, record!)
-  else stopForgotten(f, `its entry ${offset} differs from the one that this server has read`)
+    follower.appendedAt = LONG_AGO
+  } else if (isForeign(follower, record)) stopForeign(follower, record!)
+  else stopForgotten(follower, `its entry ${offset} differs from the one that this server has read`)
 }
 
-function foldNextEntry(f: Follower, { offset, cursor, bytes }: Entry, record: LogRecord | null): void {
-  const { ledger } = f
-  if (record?.session === f.session) f.silences = 0
+/** Applies the next entry, and notes the places at which the log may later be trimmed. */
+function foldNextEntry(follower: Follower, { offset, cursor, bytes }: Entry, record: LogRecord | null): void {
+  const { ledger } = follower
+  if (record?.session === follower.session) follower.silences = 0
   if (offset === 1) {
-    if (record === null) return end(f, 'stop', `another program uses the log; ${OWN_LOG}`)
-    if (isForeign(f, record)) return stopForeign(f, record)
+    if (record === null) return end(follower, 'stop', `another program uses the log; ${OWN_LOG}`)
+    if (isForeign(follower, record)) return stopForeign(follower, record)
     ledger.identity = record.session
   }
-  if (record === null || isForeign(f, record)) {
+  if (record === null || isForeign(follower, record)) {
     const text = 'ignored an entry of the log that another cluster or program has appended'
-    f.effects.push({ type: 'warn', text, fields: { offset, cluster: record?.cluster } })
+    follower.effects.push({ type: 'warn', text, fields: { offset, cluster: record?.cluster } })
   } else {
-    // The entry that completes an erasure is passed over, so that no batch of that time stays in the log.
-    const cut = f.app.compactable?.storage(f.state).receipts.at(-1)?.cut
-    const mayHaveErased = isBeforeBarrier(f, record)
-    foldRecord(f, record)
-    if (f.hasEnded) return
-    // So is a stale batch: the next entry becomes the place at which the log is trimmed.
+    // Erased data must leave the log too, so the log is trimmed at the first entry after the compaction that has
+    // completed an erasure. That is why the compaction is looked up before this entry is applied.
+    const compaction = follower.app.compactable?.storage(follower.state).receipts.at(-1)?.cut
+    const mayHaveErased = isBeforeBarrier(follower, record)
+    foldRecord(follower, record)
+    if (follower.hasEnded) return
+    // A batch that was made before the erasure may contain erased data, so the place moves on to the next entry.
     if (mayHaveErased) ledger.erased = undefined
-    else if (cut !== undefined && cut !== ledger.erased?.cut) ledger.erased = { offset, cursor, cut }
-    if (ledger.bytes - (ledger.milestones.at(-1)?.bytes ?? 0) >= f.options.keptBytes)
+    else if (compaction !== undefined && compaction !== ledger.erased?.cut)
+      ledger.erased = { offset, cursor, cut: compaction }
+    if (ledger.bytes - (ledger.milestones.at(-1)?.bytes ?? 0) >= follower.options.keptBytes)
       ledger.milestones = [...ledger.milestones.slice(-1), { offset, cursor, bytes: ledger.bytes }]
   }
   ledger.last = { offset, cursor, sum: crc32(bytes) }
@@ -63,21 +86,26 @@ function foldNextEntry(f: Follower, { offset, cursor, bytes }: Entry, record: Lo
 
 const OWN_LOG = 'set LOG_URL to a log of its own: another etcd, or another virtual host of RabbitMQ'
 
-const isForeign = (f: Follower, record: LogRecord | null): boolean => record !== null && record.cluster !== f.cluster
+const isForeign = (follower: Follower, record: LogRecord | null): boolean =>
+  record !== null && record.cluster !== follower.cluster
 
-const stopForeign = (f: Follower, { cluster }: LogRecord): void =>
-  end(f, 'stop', `the log belongs to cluster ${cluster}, but this server belongs to cluster ${f.cluster}; ${OWN_LOG}`)
+const stopForeign = (follower: Follower, { cluster }: LogRecord): void =>
+  end(
+    follower,
+    'stop',
+    `the log belongs to cluster ${cluster}, but this server belongs to cluster ${follower.cluster}; ${OWN_LOG}`,
+  )
 
-/** Gives up a connection on which nothing comes back. Its node may be cut off from the other nodes. */
-export function watchSilence(f: Follower): void {
-  if (f.connection === null || (f.origin !== null && f.batch === null)) return
-  const since = Math.max(f.connection.heardAt, f.batch?.madeAt ?? LONG_AGO)
-  if (f.now - since < Math.min(SILENCE_MS * (f.silences + 1), LONGEST_SILENCE_MS)) return
-  f.silences++
-  reconnect(f)
+/** Gives up a connection on which nothing comes back. Its node of the log may be partitioned from the other nodes. */
+export function watchSilence(follower: Follower): void {
+  if (follower.connection === null || (follower.origin !== null && follower.batch === null)) return
+  const since = Math.max(follower.connection.heardAt, follower.batch?.madeAt ?? LONG_AGO)
+  if (follower.now - since < Math.min(SILENCE_MS * (follower.silences + 1), MAX_SILENCE_MS)) return
+  follower.silences++
+  reconnect(follower)
 }
 
-function reconnect(f: Follower): void {
-  f.connection = null
-  f.effects.push({ type: 'reconnect' })
+function reconnect(follower: Follower): void {
+  follower.connection = null
+  follower.effects.push({ type: 'reconnect' })
 }

@@ -1,4 +1,8 @@
-/** The records of the log: one line of JSON, and in a batch the lines of its events after it. */
+/**
+ * The format of the records that servers append to an external log (etcd or RabbitMQ), which orders their writes. A
+ * record is one line of JSON with its sender and type. In a batch, the lines of its events (writes) follow. Appends may
+ * be lost or repeated, and a record counts only when it is read back, so each says enough to recognise a repeat.
+ */
 import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
 import { isLevel, isOfferOrNone, type Offer } from '../../protocol/levels.ts'
 import {
@@ -14,7 +18,7 @@ import {
 
 /**
  * Probes and joins are the same in every format. Format 2 is that of a batch with `needs`, so that a version which
- * knows only the first level of rules stops before it.
+ * knows only the first feature level stops before it.
  */
 const RECORD_FORMAT = 2
 const PLAIN_FORMAT = 1
@@ -22,25 +26,26 @@ const PLAIN_FORMAT = 1
 export type Sender = {
   cluster: Cluster
   rank: Rank
-  /** The random name of one follower, from loading its directory to its end. */
+  /** The random name of one run of a server, from loading its directory to its end. */
   session: string
-  /** Counts the session's appends, so that no two have the same bytes (L5). */
+  /** Counts the session's appends, so that no two have the same bytes. */
   attempt: number
   clock: number
-  /** The offset of the sender's last fsynced checkpoint (L6). */
+  /** The offset in the log of the sender's last fsynced checkpoint. The log is trimmed by these. */
   saved: number
-  /** Older versions leave it out. */
+  /** The feature levels that the sender knows. Older versions leave it out. */
   rules?: Offer
 }
 
 export type Content =
   /** Has no effect. When it comes back, its sender has read everything that was in the log before. */
   | { type: 'probe' }
-  /** Asks for a new origin. `after` is the number of joins that the sender has seen. */
+  /** Asks to become a member. `after` is the number of joins that the sender has seen, and `writes` its services. */
   | { type: 'join'; after: number; writes: readonly string[] }
   /**
-   * Events, or none. `number` counts the batches of a session from 1. `needs` is the level of rules that a reader must
-   * know, unless that is the first. `made` is the sender's position when it made the first event (L11).
+   * Events, or none. `number` counts the batches of a session from 1. `needs` is the feature level that a reader must
+   * know, unless that is the first. `made` is the sender's position when it made the first event, by which a batch from
+   * before an erasure is recognised.
    */
   | { type: 'batch'; number: number; logs: Runs; needs?: number; made?: number | undefined }
   /**
@@ -76,7 +81,8 @@ const isSender = ({ cluster, rank, session, attempt, clock, saved, rules }: Data
 
 function isContent({ type, after, writes, number, logs, needs, made, position, digest }: Data): boolean {
   if ((needs !== undefined && !isLevel(needs)) || (made !== undefined && !isCount(made))) return false
-  if (type === 'join') return isCount(after) && Array.isArray(writes) && writes.every((one) => typeof one === 'string')
+  if (type === 'join')
+    return isCount(after) && Array.isArray(writes) && writes.every((service) => typeof service === 'string')
   if (type === 'batch') return isCount(number) && Array.isArray(logs) && (logs.length === 0 || isRuns(logs))
   if (type === 'start') return isCount(position) && typeof digest === 'string'
   return type === 'probe'

@@ -1,9 +1,12 @@
 /**
- * L11. A server may be paused between making an event and appending it, for as long as a whole erasure takes. The event
- * would then bring erased text back, even as a repeat in `skipped.jsonl`. So a batch that was made before the state's
- * barrier counts as empty, and its clients are told to try again.
+ * Recognises *stale* batches of events (writes) in the external log that orders all servers' writes. A server may be
+ * paused between making an event and appending it, for as long as a whole erasure of data takes. The event would then
+ * bring erased text back, even if only as a duplicate in `skipped.jsonl`. So each batch says at which position it was
+ * `made`, and the state has a *barrier*, the position of the last erasure or similar change that a maker must have
+ * known. A batch from before the barrier counts as empty, and its clients are told to try again (L11).
  *
- * U6. The same goes for a batch that was made before ids came to belong to their keys (writes/key-ids.ts).
+ * The same goes for a batch from before the *rise* of the feature level at which request ids came to belong to their
+ * client keys (U6).
  */
 import { UNAVAILABLE } from '../writes/answers.ts'
 import { positionOfRise } from '../writes/key-ids.ts'
@@ -18,15 +21,16 @@ const isMadeBefore = (record: LogRecord, position: number): boolean =>
 export const isBeforeBarrier = ({ app, state }: Follower, record: LogRecord): boolean =>
   isMadeBefore(record, app.compactable?.barrier(state) ?? 0)
 
-export const isStale = (f: Follower, record: LogRecord): boolean =>
-  isBeforeBarrier(f, record) || isMadeBefore(record, positionOfRise(f))
+export const isStale = (follower: Follower, record: LogRecord): boolean =>
+  isBeforeBarrier(follower, record) || isMadeBefore(record, positionOfRise(follower))
 
 /** The events that wait behind a stale batch go too, so that the origin's numbers have no gap. */
-export function dropOwnEvents(f: Follower, member: Member): void {
-  f.events = member.events
-  f.queue.length = 0
-  f.queuedBytes = 0
-  for (const { replyTos } of f.waiters.values())
-    for (const replyTo of replyTos) f.effects.push({ type: 'reply', replyTo, outcome: TOO_LATE, position: f.position })
-  f.waiters.clear()
+export function dropOwnEvents(follower: Follower, member: Member): void {
+  follower.events = member.events
+  follower.queue.length = 0
+  follower.queuedBytes = 0
+  for (const { replyTos } of follower.waiters.values())
+    for (const replyTo of replyTos)
+      follower.effects.push({ type: 'reply', replyTo, outcome: TOO_LATE, position: follower.position })
+  follower.waiters.clear()
 }

@@ -1,4 +1,13 @@
-/** The state of a follower, what goes into it, and what it asks for. */
+/**
+ * The state, inputs and effects of a *follower*: a server whose writes are ordered by an external log, on etcd or
+ * RabbitMQ. The follower appends its writes (*events*) to that log in batches, one batch at a time. It *folds* all
+ * entries: it applies them in order to its state, and to its *public files*, which have one line for each event. So all
+ * servers get the same result. It is a state machine without I/O, whose caller carries out the effects.
+ *
+ * A *rank* is a server's number, and a *session* is one run of it. A session that has joined the log is a *member*, and
+ * numbers its events under a new name, its *origin*. An event's *position* counts events; an entry's *offset* counts
+ * entries.
+ */
 
 import type { DiskState } from '../../protocol/disk.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -17,8 +26,18 @@ import type { Window } from '../writes/window.ts'
 export type LogLocation = { offset: number; cursor: number }
 export type Entry = LogLocation & { bytes: Buffer }
 
-/** The session that has a rank, how many of its batches and events were folded, and the offsets of its checkpoint and its last record. */
-export type Member = { session: string; origin: Origin; batches: number; events: number; saved: number; heard: number }
+/** The session that currently has a rank. */
+export type Member = {
+  session: string
+  origin: Origin
+  /** How many of its batches and events were folded. */
+  batches: number
+  events: number
+  /** The offset of its last checkpoint. */
+  saved: number
+  /** The offset of its last record. */
+  heard: number
+}
 
 /** What the fold knows about the log itself. */
 export type Ledger = {
@@ -30,18 +49,20 @@ export type Ledger = {
   bytes: number
   joins: number
   members: Record<number, Member>
-  /** The members' write services, and the level of rules in force. */
+  /** The members' write services, and the feature level in force. */
   writes: readonly string[]
   /** Up to two places, `keptBytes` apart. The log is trimmed at the older of two. */
   milestones: (LogLocation & { bytes: number })[]
-  /** The first entry after the last compaction that has completed an erasure. The log is trimmed there at once (L9). */
+  /**
+   * The first entry after the last compaction (number `cut`) that has completed an erasure. The log is trimmed there.
+   */
   erased?: (LogLocation & { cut: number }) | undefined
 }
 
 /** With the public files, this is all that a server needs to read on. It is valid for every server of the cluster. */
 export type FollowerCheckpoint = { cluster: Cluster; position: Position; digest: string; clock: number; ledger: Ledger }
 
-/** What ref says: the ranks that count, and those whose servers run. */
+/** What the membership process `ref` says: the ranks that count, and those whose servers run. */
 export type Roster = { ranks: readonly number[]; live: readonly number[] }
 
 export type FollowerInput =
@@ -64,7 +85,7 @@ export type FollowerEffect =
   | { type: 'reconnect' }
   /** The log may discard the entries before this place. */
   | { type: 'trim'; cursor: number }
-  /** The next lines of a public file. The file has their first `held` bytes already. */
+  /** The next lines of a public file. The file has their first `existingBytes` already. */
   | (Extract<Effect, { type: 'write' }> & { existingBytes: number })
   /** Fsync the public files, then save this, and answer `checkpointed`. There is one at a time. */
   | { type: 'checkpoint'; checkpoint: FollowerCheckpoint }
@@ -92,7 +113,7 @@ type PendingRequest<Service> = {
   caller?: Caller | undefined
 }
 export type Write = PendingRequest<WriteService<unknown>>
-/** A request that is answered when the batch with this number is back (L4). */
+/** A request that needs a current state. It is answered when the batch with this number has been read back. */
 export type Deferred = PendingRequest<ReadService<unknown> | WriteService<unknown>> & { batch: number }
 /** The clients that wait for the outcome of an id. */
 export type Waiter = { write: Write; replyTos: unknown[]; refusal: Refusal | null }
@@ -106,7 +127,7 @@ export type Follower = {
   readonly session: string
   readonly options: FollowerOptions
 
-  // The result of the fold (L1).
+  // The result of the fold, which depends only on the log's entries.
   readonly state: unknown
   readonly window: Window
   readonly digest: Digest
@@ -165,9 +186,9 @@ export type Follower = {
 /** The value of `appendedAt` that makes the next append due. */
 export const LONG_AGO = Number.NEGATIVE_INFINITY
 
-export function end(f: Follower, type: 'stop' | 'behind', why: string): void {
-  f.hasEnded = true
-  f.effects.push({ type, why })
+export function end(follower: Follower, type: 'stop' | 'behind', why: string): void {
+  follower.hasEnded = true
+  follower.effects.push({ type, why })
 }
 
 export function describeForgotten(evidence: string): string {
@@ -175,14 +196,15 @@ export function describeForgotten(evidence: string): string {
   return `the log has forgotten events, or it is not the log that this cluster used: ${evidence}; ${remedy}`
 }
 
-export const stopForgotten = (f: Follower, evidence: string): void => end(f, 'stop', describeForgotten(evidence))
+export const stopForgotten = (follower: Follower, evidence: string): void =>
+  end(follower, 'stop', describeForgotten(evidence))
 
-/** A server whose batch has been away for this long, and for longer than a request may wait, is cut off, ms. */
+/** A server whose batch has been away for this long, and for longer than a request may wait, is partitioned, ms. */
 const CUT_OFF_MS = 5000
 
-export function stateOf(f: Follower): LogEngineState {
-  if (f.hasEnded) return 'catching-up'
-  if (f.origin === null) return f.connection === null ? 'cut-off' : 'catching-up'
-  const limit = Math.max(CUT_OFF_MS, f.options.requestTimeoutMs)
-  return f.batch !== null && f.now - f.batch.madeAt >= limit ? 'cut-off' : 'following'
+export function stateOf(follower: Follower): LogEngineState {
+  if (follower.hasEnded) return 'catching-up'
+  if (follower.origin === null) return follower.connection === null ? 'cut-off' : 'catching-up'
+  const limit = Math.max(CUT_OFF_MS, follower.options.requestTimeoutMs)
+  return follower.batch !== null && follower.now - follower.batch.madeAt >= limit ? 'cut-off' : 'following'
 }

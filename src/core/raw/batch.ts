@@ -1,7 +1,9 @@
 /**
- * Recognises a raw batch, and finds the ids and texts in it. Whatever `decode` would refuse is no raw batch.
- *
- * The fast path of this folder raises the rate of the workload `publish` of `npm run bench` by about half.
+ * The first step of the fast path for publications. A *raw batch* is a client's MessagePack message with many requests
+ * that differ mainly in their ids and texts. This file recognises one, and notes where each id and text lies, so that
+ * they can be copied as bytes and never become objects. What remains of a request's `data` is its *head*; each
+ * different head is decoded once. Anything unusual, and whatever `decode` would refuse, is no raw batch, and is handled
+ * the ordinary way. The fast path raises the rate of the workload `publish` of `npm run bench` by about half.
  */
 import { isUtf8 } from 'node:buffer'
 import { after, afterSame, type Fixed, fixed, plainUpTo, viewOf } from '../../protocol/bytes.ts'
@@ -19,7 +21,7 @@ import {
 } from '../../protocol/msgpack/values.ts'
 import type { Application, WriteService } from '../../protocol/service.ts'
 
-/** All envelopes are `{service, id, data}` in this order, for one `verbatim` service. */
+/** All envelopes are `{service, id, data}` in this order, for one service that stores its text unchanged. */
 export type RawBatch = {
   /** The name under which the service was called. */
   name: string
@@ -35,7 +37,7 @@ export type RawBatch = {
   clock: number
 }
 
-/** The numbers of a request in `spans`: places in the body, and an index of `heads`. */
+/** The columns of a request's row in `spans`: offsets in the body, and an index of `heads`. SPAN is their number. */
 export const START = 0
 export const ID_START = 1
 export const ID_END = 2
@@ -51,6 +53,10 @@ const MAX_FIELDS = 15
 const MAX_VALUES = 64
 /** Brokers' ids begin with it, and clients may not use those. */
 const TILDE = 0x7e
+/** In MessagePack: the size of an array header with a 16-bit length, an empty text, and an array of one item. */
+const MAX_ARRAY_HEADER_BYTES = 3
+const EMPTY_TEXT = '\xa0'
+const ARRAY_OF_ONE = '\x91'
 const DATA = fixed(encode('data'))
 
 /** How the envelopes for a service begin, up to the id, and the key of its text. */
@@ -70,7 +76,7 @@ export function createRawReader({ services }: Application): (body: Buffer) => Ra
     const first = isArrayType(body[0]!) ? contentAt(body, 0) : 0
     const count = first > 0 ? sizeAt(body, 0) : 1
     // The reply repeats the array's header, which must not be the one of 32 bits that no other reply has.
-    if (first > 3 || count === 0 || count > LIMITS.batchEnvelopes) return null
+    if (first > MAX_ARRAY_HEADER_BYTES || count === 0 || count > LIMITS.batchEnvelopes) return null
     const view = viewOf(body)
     const form = forms.find(({ start }) => after(view, first, start) > 0)
     if (form === undefined) return null
@@ -87,7 +93,7 @@ type Shape = { idEnd: number; textAt: number; textEnd: number; end: number; head
 /** @returns where the last request ends, or -1 */
 function readRequests(batch: RawBatch, form: Form, view: DataView, first: number): number {
   const { body, spans } = batch
-  const known = new Map<string, number>()
+  const headIndexes = new Map<string, number>()
   let shape: Shape | null = null
   let at = first
   for (let row = 0; row < spans.length; row += SPAN) {
@@ -96,7 +102,7 @@ function readRequests(batch: RawBatch, form: Form, view: DataView, first: number
     if (idEnd < 0 || !isPlainId(view, spans[row + ID_START]!, idEnd)) return -1
     at = shape === null ? -1 : readAs(shape, body, view, idEnd, spans, row)
     if (at < 0) {
-      shape = findShape(batch, form, view, idEnd, row, known)
+      shape = findShape(batch, form, view, idEnd, row, headIndexes)
       if (shape === null) return -1
       at = shape.end
     }
@@ -112,27 +118,27 @@ function readAs(shape: Shape, body: Buffer, view: DataView, idEnd: number, spans
   return afterSame(view, textEnd, shape.textEnd, shape.end)
 }
 
-/** Reads the rest of any request. @param known the index of each head, by its bytes */
+/** Reads the rest of any request. @param headIndexes the index of each head, by its bytes */
 function findShape(
   batch: RawBatch,
   form: Form,
   view: DataView,
   idEnd: number,
   row: number,
-  known: Map<string, number>,
+  headIndexes: Map<string, number>,
 ): Shape | null {
   const { body, spans, heads } = batch
   const place = findText(body, after(view, idEnd, DATA), form.key)
   const textEnd = place === null ? -1 : readText(body, place.textAt, spans, row + TEXT_START)
   if (place === null || textEnd < 0) return null
   const { textAt, end } = place
-  const bytes = `${body.toString('latin1', idEnd, textAt)}\xa0${body.toString('latin1', textEnd, end)}`
-  if (!known.has(bytes)) {
+  const bytes = `${body.toString('latin1', idEnd, textAt)}${EMPTY_TEXT}${body.toString('latin1', textEnd, end)}`
+  if (!headIndexes.has(bytes)) {
     const envelope = body.toString('latin1', spans[row + START], idEnd) + bytes
     if (heads.length === MAX_HEADS || !addHead(batch, envelope)) return null
-    known.set(bytes, heads.length - 1)
+    headIndexes.set(bytes, heads.length - 1)
   }
-  return { idEnd, textAt, textEnd, end, head: known.get(bytes)! }
+  return { idEnd, textAt, textEnd, end, head: headIndexes.get(bytes)! }
 }
 
 /** Finds the value of a key in a small map, and the map's end. Null unless the key occurs once. */
@@ -157,7 +163,7 @@ function findText(body: Buffer, start: number, key: string): { textAt: number; e
 function addHead(batch: RawBatch, envelope: string): boolean {
   let value: unknown
   try {
-    value = decode(Buffer.from(batch.isArray ? `\x91${envelope}` : envelope, 'latin1'))
+    value = decode(Buffer.from(batch.isArray ? `${ARRAY_OF_ONE}${envelope}` : envelope, 'latin1'))
   } catch {
     return false
   }

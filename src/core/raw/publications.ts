@@ -1,4 +1,9 @@
-/** The publications of a raw batch: as bytes, or one by one for those who need them as objects. */
+/**
+ * Makes the messages for the subscribers of a *raw batch*: a client's message with many publications, which the server
+ * handles as bytes for speed. For each request, `raw.spans` has a row with the offsets of its id and text in
+ * `raw.body`, and the index of its *head*, the other fields, which many requests share. `encodeRawPublications` writes
+ * MessagePack by copying these bytes. `noticeAt` makes an ordinary object of one publication, for code that needs one.
+ */
 
 import { copy, type Fixed, fixed, put, viewOf } from '../../protocol/bytes.ts'
 import { extend } from '../../protocol/envelope.ts'
@@ -31,19 +36,19 @@ export function byTopic({ raw, bodies }: RawNotice, isWanted: (topic: string) =>
 const SENT = fixed(encode({ sent: WIDE }).subarray(1))
 /** The entries after the text: timestamp, clock, origin, seq and id. */
 const LATER_ENTRIES = 5
-/** The most bytes of two numbers, the headers of two texts, and the key `id`. */
+/** The maximum bytes of two numbers, the headers of two texts, and the key `id`. */
 const VALUE_BYTES = 9 + 9 + 5 + 2 + 3
 const ID_KEY = encode('id')
 const ARRAY_HEADER = 3
 
 /**
- * Encodes publications. Each message ends with the placeholder for `sent` (protocol/msgpack/carried.ts).
- * @param most the limits of an array; a message with one publication is no array
+ * Encodes publications. Each message ends with a placeholder for the time `sent`, which is filled in later.
+ * @param limits those of an array; a message with one publication is no array
  */
 export function encodeRawPublications(
   { raw, scope, bodies, origin, seq, clock, time }: RawNotice,
   indexes: readonly number[],
-  most: { maps: number; bytes: number },
+  limits: { maps: number; bytes: number },
 ): Buffer[] {
   const { spans, service } = raw
   const from = viewOf(raw.body)
@@ -55,13 +60,13 @@ export function encodeRawPublications(
     encode({ ...(scope !== undefined && { id_scope: scope }), timestamp: time, clock: 0 }).subarray(1, -1),
   )
   const beforeSeq = fixed(encode({ origin, seq: 0 }).subarray(1, -1))
-  const roomOf = (row: number): number =>
+  const maxBytesOf = (row: number): number =>
     startOf(spans[row + HEAD]!).length +
     (spans[row + TEXT_END]! - spans[row + TEXT_START]! + spans[row + ID_END]! - spans[row + ID_START]!) +
     (beforeClock.length + beforeSeq.length + VALUE_BYTES)
 
-  const encodePiece = (piece: readonly number[], room: number): Buffer => {
-    const body = Buffer.allocUnsafe(room)
+  const encodePiece = (piece: readonly number[], capacity: number): Buffer => {
+    const body = Buffer.allocUnsafe(capacity)
     const to = viewOf(body)
     const putText = (at: number, start: number, end: number): number =>
       copy(to, writeHeader(body, at, TEXT, end - start), from, start, end)
@@ -84,13 +89,13 @@ export function encodeRawPublications(
 
   const messages: Buffer[] = []
   for (let first = 0, next = 0; first < indexes.length; first = next) {
-    let room = ARRAY_HEADER + SENT.length + roomOf(indexes[next++]! * SPAN)
-    for (; next < indexes.length && next - first < most.maps; next++) {
-      const more = roomOf(indexes[next]! * SPAN)
-      if (room + more > most.bytes) break
-      room += more
+    let capacity = ARRAY_HEADER + SENT.length + maxBytesOf(indexes[next++]! * SPAN)
+    for (; next < indexes.length && next - first < limits.maps; next++) {
+      const nextBytes = maxBytesOf(indexes[next]! * SPAN)
+      if (capacity + nextBytes > limits.bytes) break
+      capacity += nextBytes
     }
-    messages.push(encodePiece(indexes.slice(first, next), room))
+    messages.push(encodePiece(indexes.slice(first, next), capacity))
   }
   return messages
 }

@@ -1,4 +1,8 @@
-/** Encodes the reply to a raw batch, all of whose requests have the same answer. */
+/**
+ * Encodes the reply to a *raw batch*: a client's MessagePack message with many publications, which the server handles
+ * as bytes for speed. All its requests have the same answer. `spans` has a row of SPAN offsets into `body` for each
+ * request, so each reply is made by copying the request's bytes up to the end of its id, and appending the answer.
+ */
 
 import { copy, type Fixed, fixed, put, viewOf } from '../../protocol/bytes.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
@@ -7,18 +11,20 @@ import { encode } from '../../protocol/msgpack/codec.ts'
 import { ID_END, type RawBatch, SPAN, START } from './batch.ts'
 
 /**
- * Each envelope begins with the bytes of its request. The last clock has a fixed width (protocol/msgpack/carried.ts).
+ * The last Lamport clock in the reply has a fixed width, so that it can be overwritten without decoding.
  * @param data the answer, with its timestamp
  */
 export function encodeRawReply({ body, spans }: RawBatch, data: Data, clock: number): Buffer {
   const dataWith = (clock: number): Fixed => fixed(encode({ data: extend(data, { clock }) }).subarray(1))
-  const [usual, last] = [dataWith(clock), dataWith(WIDE)]
+  const usual = dataWith(clock)
+  const last = dataWith(WIDE)
   // An array of replies has the same header as the array of requests.
   const header = spans[START]!
   let bytes = header + last.length - usual.length
   for (let row = 0; row < spans.length; row += SPAN) bytes += spans[row + ID_END]! - spans[row + START]! + usual.length
   const reply = Buffer.allocUnsafe(bytes)
-  const [from, to] = [viewOf(body), viewOf(reply)]
+  const from = viewOf(body)
+  const to = viewOf(reply)
   let at = copy(to, 0, from, 0, header)
   for (let row = 0; row < spans.length; row += SPAN) {
     at = copy(to, at, from, spans[row + START]!, spans[row + ID_END]!)

@@ -1,8 +1,13 @@
-/** Reads the public lines that another server has sent. */
+/**
+ * Checks and reads the stored events that another server has sent, so that this one can catch up. They come as JSON
+ * lines from several files (*logs*), each line with its position `n` in the order of all files, and the *origin*
+ * (server) that made it. The first line of each origin is parsed as JSON. Its further lines are usually *plain*: they
+ * have the usual form, and nobody needs their content, so they are only scanned as bytes, which is much faster.
+ */
 import { isUtf8 } from 'node:buffer'
 import { type Fixed, viewOf } from '../../protocol/bytes.ts'
 import { type CopiedMessage, type Origin, readOrigin } from '../../protocol/replica.ts'
-import { type ParsedLine, parseLine, REFUSALS, SKIPPED, type Span, textOf } from './lines.ts'
+import { NEWLINE, type ParsedLine, parseLine, REFUSALS, SKIPPED, type Span, textOf } from './lines.ts'
 import { lastHead, originPart, readPlainPublic } from './plain.ts'
 
 /** A plain line that had its effect. Of its id, only the hash is known. */
@@ -35,7 +40,7 @@ export function readCopied(
     for (let start = 0, end = 0; start < bytes.length; start = end) {
       end = addPlain(lines, bytes, view, start, log, sources)
       if (end > 0) continue
-      end = bytes.indexOf(10, start) + 1
+      end = bytes.indexOf(NEWLINE, start) + 1
       const line = end === 0 ? null : parseLine(textOf(bytes, start, end), log)
       if (line === null) return null
       lines.push(Object.assign(line, { blob: bytes, start, end }))

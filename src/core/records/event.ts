@@ -1,4 +1,11 @@
-/** An event in memory: its line as bytes, and the little that ordering needs to know of it. */
+/**
+ * An *event* (a replicated write) in memory: its JSON line as bytes, and the little that ordering needs to know of it,
+ * which is its Lamport clock, its file (*log*), and the hash of its request id. The file also validates the lines that
+ * another server sends, whose *origin* names their maker and whose *seq* numbers them.
+ *
+ * Most lines are *plain*: they have the usual form and an id without escapes, so they are scanned as bytes, and no
+ * string is made of the id. The exception is a *follow-up*, an event caused by another one, whose id names its cause.
+ */
 
 import { viewOf } from '../../protocol/bytes.ts'
 import { type Data, isDeeper, parseJson } from '../../protocol/envelope.ts'
@@ -7,7 +14,7 @@ import { type Hash, hashText } from '../../protocol/hash.ts'
 import { sentId } from '../../protocol/id-scope.ts'
 import { asBuffer } from '../../protocol/msgpack/values.ts'
 import { isCount, type Origin } from '../../protocol/replica.ts'
-import { type ParsedLine, parseLine, type Span, startOf, textOf } from './lines.ts'
+import { NEWLINE, type ParsedLine, parseLine, type Span, startOf, textOf } from './lines.ts'
 import { lastHead, originPart, readEventOrFollowUp } from './plain.ts'
 
 /** The line is `blob[start, end)`; all events of a batch share one blob. */
@@ -66,7 +73,8 @@ export type EventReader = (start: number, log: string, seq: number) => BufferedE
 
 /** @param blob lines of an origin that another server has sent; they must be UTF-8 */
 export function createEventReader(blob: Uint8Array, origin: Origin): EventReader {
-  const [view, bytes] = [viewOf(blob), asBuffer(blob)]
+  const view = viewOf(blob)
+  const bytes = asBuffer(blob)
   const part = originPart(origin)
   return (start, log, seq) => {
     const plainEnd = readEventOrFollowUp(view, start, part)
@@ -74,7 +82,7 @@ export function createEventReader(blob: Uint8Array, origin: Origin): EventReader
       const id = lastHead.isFollowUp ? bytes.toString('latin1', lastHead.idAt, lastHead.idEnd) : lastHead
       return lastHead.seq === seq ? createBufferedEvent(lastHead.clock, log, id, blob, start, plainEnd) : null
     }
-    const end = blob.indexOf(10, start) + 1
+    const end = blob.indexOf(NEWLINE, start) + 1
     const head = end === 0 ? null : parseHead(textOf(blob, start, end - 1), origin, seq)
     return head === null ? null : createBufferedEvent(head.clock, log, head.id, blob, start, end)
   }
@@ -93,7 +101,7 @@ function parseHead(text: string, origin: Origin, seq: number): { clock: number; 
   // If a key occurs twice, JSON.parse takes the last one. The line must begin with the same values, for readers that
   // take the first.
   if (line.origin !== origin || line.seq !== seq || !text.startsWith(startOf({ clock, origin, seq, id }))) return null
-  // Only public lines have these keys.
+  // These keys are added when the event is ordered and stored, so an event must not bring its own.
   if (line.n !== undefined || line.log !== undefined || line.skipped !== undefined) return null
   for (const key in line) if (typeof line[key] === 'object' && isDeeper(line[key], FROZEN.depth)) return null
   return { clock, id }

@@ -1,4 +1,10 @@
-/** Reads the body of a line up to its text, `meta` or payload, which may be long and are not even looked at. */
+/**
+ * Quickly reads the *head* of a stored publication: its time, and the small fields such as the channel. Queues need
+ * only these to make a job of it. A line looks like `{…,"id":"…","time":…,"channel":…,"payload":…}`, and reading stops
+ * at the text (`message`), `meta` or `payload`, which may be long. Consecutive lines of one server usually have the
+ * same fields, so the last ones are cached by *rank* (server number), and compared as bytes instead of being parsed
+ * again.
+ */
 import { closingQuote, isAt } from '../../protocol/bytes.ts'
 import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
 import type { WatchedLine } from '../../protocol/service.ts'
@@ -6,6 +12,8 @@ import { textOf } from './lines.ts'
 
 const QUOTE = 0x22
 const COMMA = 0x2c
+const DIGIT_0 = 0x30
+const DIGIT_9 = 0x39
 const TIME = Buffer.from('","time":')
 const SHORTEST_START = '{"clock":1,"origin":"server-1@1","seq":1,"id":"'.length
 const LAST_KEYS = [',"message":', ',"payload":', ',"meta":'].map((key) => Buffer.from(key))
@@ -18,16 +26,16 @@ const INDEX = Buffer.from(',"index":')
  */
 type Known = { fields: Data; bytes: Uint8Array; isInList: boolean }
 /** By rank. */
-const lastOf = new Map<number, Known>()
+const lastFieldsByRank = new Map<number, Known>()
 
-/** Reads an event's line or its public line, with the same result. It must be valid JSON. */
+/** Reads an event's line, with or without its position `n` in front. It must be valid JSON. */
 export function readHead(n: number, rank: number, blob: Uint8Array, start: number, end: number): WatchedLine {
   let at = start + SHORTEST_START
   while (at < end && !(blob[at] === QUOTE && isAt(blob, at, TIME))) at++
   let time = 0
-  for (at += TIME.length; isDigit(blob[at]!); at++) time = time * 10 + blob[at]! - 0x30
+  for (at += TIME.length; isDigit(blob[at]!); at++) time = time * 10 + blob[at]! - DIGIT_0
   while (at < end && blob[at] !== COMMA) at++
-  const fields = knownFields(lastOf.get(rank), blob, at) ?? readFields(rank, blob, at, end)
+  const fields = knownFields(lastFieldsByRank.get(rank), blob, at) ?? readFields(rank, blob, at, end)
   return { n, rank, time, bytes: Math.max(0, end - at), fields }
 }
 
@@ -36,7 +44,7 @@ function knownFields(last: Known | undefined, blob: Uint8Array, start: number): 
   if (!last.isInList) return last.fields
   let at = start + last.bytes.length
   let index = 0
-  for (; isDigit(blob[at]!); at++) index = index * 10 + blob[at]! - 0x30
+  for (; isDigit(blob[at]!); at++) index = index * 10 + blob[at]! - DIGIT_0
   return lastKeyAt(blob, at) !== undefined ? { ...last.fields, index } : null
 }
 
@@ -45,7 +53,7 @@ function lastKeyAt(blob: Uint8Array, at: number): Buffer | undefined {
   return undefined
 }
 
-const isDigit = (byte: number): boolean => byte >= 0x30 && byte <= 0x39
+const isDigit = (byte: number): boolean => byte >= DIGIT_0 && byte <= DIGIT_9
 
 function readFields(rank: number, blob: Uint8Array, start: number, end: number): Data {
   for (let at = start; at < end; at++) {
@@ -59,7 +67,7 @@ function readFields(rank: number, blob: Uint8Array, start: number, end: number):
       while (isDigit(blob[digits - 1]!)) digits--
       const isInList = isAt(blob, digits - INDEX.length, INDEX)
       const bytes = Uint8Array.prototype.slice.call(blob, start, isInList ? digits : at + key.length)
-      lastOf.set(rank, { fields, bytes, isInList })
+      lastFieldsByRank.set(rank, { fields, bytes, isInList })
       return fields
     }
   }

@@ -1,13 +1,13 @@
 /**
- * The records of the journal and their format on disk.
+ * The format of the *journal*, a server's private write-ahead log, with functions to encode and read it. Its records
+ * are the views (lists of members) that the server has heard of or installed, the events (writes) that it has made or
+ * received, and ordered lines that it has copied from another server.
  *
- * A segment `journal-<n>.wal` is a sequence of groups. A group is some records, followed by a line
+ * A segment `journal-<n>.wal` is a sequence of groups, one for each fsync. A group is some records, followed by a line
  * `{"commit":k,"segment":n,"crc":…}` with the CRC-32 of the group's bytes before that line. k counts 1, 2, 3 … in a
- * segment. Segments are preallocated or recycled, so after the last group there are empty lines, zeros or the groups
- * of another segment.
- *
- * The records `{"events":…}` and `{"copied":…}` are each followed by raw lines of the stated length. The others are one
- * line.
+ * segment. Segments are preallocated or recycled, so after the last group there are empty lines, zeros or the groups of
+ * another segment. The records `{"events":…}` and `{"copied":…}` are each followed by raw lines of the stated length.
+ * The others are one line.
  *
  * A group may also contain a note. `{"next":n,"bytes":b}` closes a segment: the journal continues in segment n, whose
  * file was made with b bytes. `{"idle":"…"}` stands in an otherwise empty group, which the next group overwrites. Its
@@ -30,6 +30,9 @@ import {
   withCluster,
 } from '../../protocol/replica.ts'
 
+const NEWLINE = 0x0a
+const OPEN_BRACE = 0x7b
+
 export type JournalRecord =
   | { type: 'known'; view: View }
   | { type: 'installed'; installed: Installed }
@@ -43,7 +46,7 @@ export const knownRecord = (view: View): Pieces => [line({ known: view })]
 
 export const installedRecord = (installed: Installed): Pieces => [line({ installed })]
 
-/** The record of consecutive events of one origin: the log of each event, as runs, and the events' lines. */
+/** The record of consecutive events of one server: the file (*log*) of each, run-length encoded, and their lines. */
 export const eventsRecord = (origin: Origin, from: number, logs: Runs, lines: Uint8Array): Pieces => [
   line({ events: origin, from, logs, bytes: lines.length }),
   lines,
@@ -78,7 +81,7 @@ export function makeGroup(pieces: readonly Uint8Array[], commit: number, segment
   return Buffer.concat(groupPieces(pieces, commit, segment))
 }
 
-/** The same in pieces, which need not be copied to be written. */
+/** A group in pieces, which need not be copied to be written. */
 export function groupPieces(pieces: readonly Uint8Array[], commit: number, segment: number): Pieces {
   let crc = 0
   for (const piece of pieces) crc = crc32(piece, crc)
@@ -127,7 +130,7 @@ export function readSegment(bytes: Uint8Array, segment: number): JournalSegment 
     result.next = group.next
     result.end = group.end
   }
-  lookBehind(buffer, segment, result)
+  classifyRemainder(buffer, segment, result)
   return result
 }
 
@@ -137,7 +140,7 @@ function readGroup(buffer: Buffer, start: number, segment: number, commit: numbe
   const records: JournalRecord[] = []
   let next: Next | null = null
   for (let at = start; ; ) {
-    const end = buffer.indexOf(10, at) + 1
+    const end = buffer.indexOf(NEWLINE, at) + 1
     if (end === 0) return null
     const header = parse(buffer, at, end)
     if (header === null) return null
@@ -185,10 +188,10 @@ function readRecord(header: Data, buffer: Buffer, at: number): { record: Journal
  * Looks for commit lines of this segment after the last readable group. If there is one, the bytes before it were
  * written.
  */
-function lookBehind(buffer: Buffer, segment: number, result: JournalSegment): void {
+function classifyRemainder(buffer: Buffer, segment: number, result: JournalSegment): void {
   const { end: start, commits } = result
   for (let at = buffer.indexOf('{"commit":', start); at !== -1; at = buffer.indexOf('{"commit":', at + 1)) {
-    const end = buffer.indexOf(10, at) + 1
+    const end = buffer.indexOf(NEWLINE, at) + 1
     const header = end === 0 ? null : parse(buffer, at, end)
     if (header === null || header.segment !== segment || !isCount(header.commit)) continue
     // The next group may be torn in the middle although its commit line is on disk. It was never acknowledged.
@@ -201,7 +204,7 @@ function lookBehind(buffer: Buffer, segment: number, result: JournalSegment): vo
 }
 
 function parse(buffer: Buffer, start: number, end: number): Data | null {
-  if (buffer[start] !== 0x7b) return null
+  if (buffer[start] !== OPEN_BRACE) return null
   return (parseJson(buffer.toString('utf8', start, end)) as Data | undefined) ?? null
 }
 

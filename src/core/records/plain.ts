@@ -1,8 +1,11 @@
 /**
- * Reads plain lines as bytes, without making a string or an object. A line is plain if its id needs no escaping,
- * and no key of its body has a meaning in a public line. Nearly all lines are plain. The functions
- * here return -1 for any other line, valid or not, and their callers then parse it as JSON.
+ * A fast reader for the JSON lines in which events (writes) are replicated and stored. It validates a line as bytes,
+ * without making a string or an object, and leaves its first fields in `lastHead`. An event's line is
+ * `{"clock":…,"origin":…,"seq":…,"id":…,"time":…,…body}`; a *public* line, as stored, also begins with its position
+ * `n`.
  *
+ * Only *plain* lines are read: the id needs no escaping, and the body uses none of the reserved keys. Nearly all lines
+ * are plain. The functions here return -1 for any other line, valid or not, and their callers then parse it as JSON.
  * With json.ts, this raises the rate of the workload `publish` of `npm run bench` by about 30 %.
  */
 
@@ -22,20 +25,20 @@ const TIME = fixed('","time":')
 export const originPart = (origin: Origin): Fixed => fixed(`,"origin":"${origin}","seq":`)
 
 /**
- * The head of the line that was read last. `hi` and `lo` are the hash of its id; only a public line has `n`. The id of a
- * follow-up is needed as text (writes/chains.ts), and lies between `idAt` and `idEnd`.
+ * The head of the line that was read last. `hi` and `lo` are the hash of its id; only a public line has `n`. The id of
+ * a *follow-up*, an event that another one has caused, is needed as text, and lies between `idAt` and `idEnd`.
  */
 export const lastHead = { n: 0, clock: 0, seq: 0, hi: 0, lo: 0, isFollowUp: false, idAt: 0, idEnd: 0 }
 
 /**
- * Reads an event's line into `found`. The bytes must be UTF-8.
+ * Reads an event's line into `lastHead`. The bytes must be UTF-8.
  * @param origin from `originPart`
- * @returns where the line ends, or -1 if it is not a plain line of this origin
+ * @returns where the line ends, or -1 if it is not a plain line of this origin, or is a follow-up
  */
 export const readPlainEvent = (view: DataView, start: number, origin: Fixed): number =>
   unlessFollowUp(readEventOrFollowUp(view, start, origin))
 
-/** The same for a caller that can make the text of a follow-up's id. */
+/** Like `readPlainEvent`, for a caller that can make the text of a follow-up's id. */
 export const readEventOrFollowUp = (view: DataView, start: number, origin: Fixed): number =>
   readFromClock(view, after(view, start, CLOCK), origin)
 
@@ -44,46 +47,53 @@ const unlessFollowUp = (end: number): number => (lastHead.isFollowUp ? -1 : end)
 /** As `readPlainEvent`, for a public line. */
 export function readPlainPublic(view: DataView, start: number, origin: Fixed): number {
   const at = readDigits(view, after(view, start, POSITION))
-  lastHead.n = number
+  lastHead.n = lastNumber
   return unlessFollowUp(readFromClock(view, after(view, at, LATER_CLOCK), origin))
 }
 
+// The id of a follow-up is `~`, 16 hexadecimal digits, `-F` and an index.
 const TILDE = 0x7e
-const MARK = 0x46
-const MARK_AT = 18
+const LETTER_F = 0x46
+const FOLLOW_UP_LETTER_AT = 18
 
 function readFromClock(view: DataView, start: number, origin: Fixed): number {
   const clockEnd = readDigits(view, start)
-  lastHead.clock = number
+  lastHead.clock = lastNumber
   const idAt = after(view, readDigits(view, after(view, clockEnd, origin)), ID)
-  lastHead.seq = number
+  lastHead.seq = lastNumber
   if (idAt < 0) return -1
   const idEnd = plainUpTo(view, idAt, view.byteLength)
   if (idEnd === idAt || idEnd - idAt > FROZEN.idLength) return -1
   lastHead.isFollowUp =
-    view.getUint8(idAt) === TILDE && idEnd > idAt + MARK_AT && view.getUint8(idAt + MARK_AT) === MARK
+    view.getUint8(idAt) === TILDE &&
+    idEnd > idAt + FOLLOW_UP_LETTER_AT &&
+    view.getUint8(idAt + FOLLOW_UP_LETTER_AT) === LETTER_F
   lastHead.idAt = idAt
   lastHead.idEnd = idEnd
   hashAscii(view, idAt, idEnd, lastHead)
   return readBody(view, readDigits(view, after(view, idEnd, TIME)))
 }
 
-/** What `readDigits` has read. */
-let number = 0
+const DIGIT_0 = 0x30
+/** Every number of this length is a safe integer. */
+const MAX_DIGITS = 15
 
-/** Reads a whole number of at most 15 digits. @returns where it ends */
+/** What `readDigits` has read. */
+let lastNumber = 0
+
+/** Reads a whole number without leading zeros. @returns where it ends */
 function readDigits(view: DataView, start: number): number {
   if (start < 0) return -1
-  const end = Math.min(start + 15, view.byteLength)
+  const end = Math.min(start + MAX_DIGITS, view.byteLength)
   let at = start
-  let read = 0
+  let value = 0
   for (; at < end; at++) {
-    const digit = view.getUint8(at) - 0x30
+    const digit = view.getUint8(at) - DIGIT_0
     if (digit < 0 || digit > 9) break
-    read = read * 10 + digit
+    value = value * 10 + digit
   }
-  number = read
-  return at === start || (at > start + 1 && view.getUint8(start) === 0x30) ? -1 : at
+  lastNumber = value
+  return at === start || (at > start + 1 && view.getUint8(start) === DIGIT_0) ? -1 : at
 }
 
 const LINE_END = 0x7d0a
@@ -94,9 +104,9 @@ const QUOTE_AND_COLON = 0x223a
 function readBody(view: DataView, start: number): number {
   const end = view.byteLength
   for (let at = start; at >= 0 && at + 2 <= end; ) {
-    const two = view.getUint16(at)
-    if (two === LINE_END) return at + 2
-    if (two !== COMMA_AND_QUOTE) return -1
+    const twoBytes = view.getUint16(at)
+    if (twoBytes === LINE_END) return at + 2
+    if (twoBytes !== COMMA_AND_QUOTE) return -1
     const key = at + 2
     at = key
     while (at < end && IN_KEY[view.getUint8(at)] === 1) at++

@@ -1,6 +1,7 @@
 /**
- * CRC-32 checksums of a file's blocks: 4 bytes for each 16 KiB. A checkpoint has them for the public files, and a
- * manifest for the files of the archive.
+ * CRC-32 checksums of a file's blocks: 4 bytes for each 16 KiB. A server stores them for its data files, in each
+ * checkpoint and in the manifest of each snapshot. With them it finds damaged blocks, and checks the replacements that
+ * another server or a backup offers.
  */
 import { crc32 } from 'node:zlib'
 
@@ -18,11 +19,11 @@ export class BlockSums {
   /** Takes over the checksums of a checkpoint or a manifest. */
   static from({ bytes, sums }: Checksummed): BlockSums {
     const stated = Buffer.from(sums, 'base64')
-    const taken = new BlockSums()
-    taken.#length = bytes
-    taken.#sums = new Uint32Array(Math.max(16, stated.length / 4))
-    for (let block = 0; 4 * block < stated.length; block++) taken.#sums[block] = stated.readUInt32LE(4 * block)
-    return taken
+    const result = new BlockSums()
+    result.#length = bytes
+    result.#sums = new Uint32Array(Math.max(16, stated.length / 4))
+    for (let block = 0; 4 * block < stated.length; block++) result.#sums[block] = stated.readUInt32LE(4 * block)
+    return result
   }
 
   /** The number of bytes covered. */
@@ -49,7 +50,7 @@ export class BlockSums {
     const sums = new BlockSums()
     sums.#sums = this.#sums.slice()
     sums.#length = this.#length
-    for (const one of bytes) sums.update(one)
+    for (const piece of bytes) sums.update(piece)
     return sums
   }
 
@@ -74,9 +75,9 @@ export class BlockSums {
   }
 
   #grow(): void {
-    const more = new Uint32Array(this.#sums.length * 2)
-    more.set(this.#sums)
-    this.#sums = more
+    const larger = new Uint32Array(this.#sums.length * 2)
+    larger.set(this.#sums)
+    this.#sums = larger
   }
 }
 
@@ -98,14 +99,14 @@ export function wrongBlocks(sums: Sums, bytes: Uint8Array, at: number): number[]
  * @returns the number of blocks replaced
  */
 export function repairBlocks(sums: Sums, bytes: Uint8Array, at: number, offered: Uint8Array): number {
-  let taken = 0
+  let repaired = 0
   for (const offset of wrongBlocks(sums, bytes, at)) {
     const from = offset - at
     const block = Buffer.from(bytes.subarray(from, from + BLOCK_BYTES))
     block.set(offered.subarray(from, from + block.length))
     if (wrongBlocks(sums, block, offset).length > 0) continue
     bytes.set(block, from)
-    taken++
+    repaired++
   }
-  return taken
+  return repaired
 }

@@ -1,6 +1,10 @@
 /**
- * Views that `ref` makes when it has none to continue from: the first view of a cluster, and the first one after `ref`
- * has lost its state or is behind, if the servers' views have no `ranks`. N must then be inferred from their quorums.
+ * Makes a *view* (a numbered list of the cluster's members) when `ref`, the process that issues views, has none to
+ * continue from. That is so for the first view of a cluster. It also happens if `ref` has lost its state or is behind,
+ * and the servers' views are from release 0.1.0. Those lack `ranks`, the list of all server numbers that count, so the
+ * cluster's size N must be inferred from the quorums that the servers remember.
+ *
+ * Such a view needs a quorum of servers that kept their disks, or else every server that can exist.
  */
 
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
@@ -14,61 +18,69 @@ import { GRACE_MS, isFresh, quorumOf, type RefState, type Registered, reportsOf 
 
 /** Notes that the issuer is behind, if a server knows a view that could not be adopted. */
 export function noteUnadoptableView(state: RefState, effects: { push(effect: LogEffect): void }): void {
-  const news = state.behind ? undefined : reportsOf(state).find((report) => knowsUnadoptableView(state, report))
-  if (news === undefined) return
+  const knowing = state.behind ? undefined : reportsOf(state).find((report) => knowsUnadoptableView(state, report))
+  if (knowing === undefined) return
   state.behind = true
   state.stalledSince = null
   const text = 'servers know a view that this ref does not know; waiting for their reports'
-  effects.push(logEffect('warn', text, { known: news.known!.number }))
+  effects.push(logEffect('warn', text, { known: knowing.known!.number }))
 }
 
 /** Whether a server knows a view without `ranks` that is unknown here, and not older than the newest one. */
-function knowsUnadoptableView({ view, cluster }: RefState, { known, record, pending, cluster: its }: Report): boolean {
-  if (known === null || known.number < (view?.number ?? 0) || !mayBeSame(its, cluster)) return false
+function knowsUnadoptableView(
+  { view, cluster }: RefState,
+  { known, record, pending, cluster: reportedCluster }: Report,
+): boolean {
+  if (known === null || known.number < (view?.number ?? 0) || !mayBeSame(reportedCluster, cluster)) return false
   if ((pending ?? record)?.ranks !== undefined) return false
   return known.number !== view?.number || known.nonce !== view.nonce
 }
 
-/** Every server gets a new origin, and the view's number is above every number that any of them knows. */
-export function firstView(state: RefState, all: Registered[], now: number, nonce: string): NextView | null {
-  const cluster = state.cluster || commonCluster(all)
+/**
+ * The first view, or null if `ref` must wait for more servers. Every server joins as a new member, and the view's
+ * number is above every number that any of them knows.
+ */
+export function firstView(state: RefState, heardServers: Registered[], now: number, nonce: string): NextView | null {
+  const cluster = state.cluster || commonCluster(heardServers)
   if (cluster === null) return null
-  if (cluster === NO_CLUSTER && all.some(isRestored)) return restoredView(state, all, now, nonce)
-  const asking = all.filter(({ heard: { report } }) => mayBeSame(report.cluster, cluster))
-  const known = Math.max(
+  if (cluster === NO_CLUSTER && heardServers.some(isRestored)) return restoredView(state, heardServers, now, nonce)
+  const asking = heardServers.filter(({ heard: { report } }) => mayBeSame(report.cluster, cluster))
+  const highestNumber = Math.max(
     pastOf(cluster).views,
     state.view?.number ?? 0,
     ...asking.map(({ heard }) => heard.report.known?.number ?? 0),
   )
-  const everUsed = known > 0
+  const everUsed = highestNumber > 0
   const servers = byRank(asking).filter((server) => !state.left.has(server.heard.report.instance))
-  const counts = ({ heard: { report } }: Registered): boolean => !everUsed || !isFresh(state, report)
-  const used = everUsed ? servers.filter(counts).map((server) => server.heard.report.rank) : []
-  const stated = state.installedView?.ranks
-  const ranks = [...new Set(stated ?? [...state.ranks, ...used])]
+  const hasKeptDisk = ({ heard: { report } }: Registered): boolean => !everUsed || !isFresh(state, report)
+  const usedRanks = everUsed ? servers.filter(hasKeptDisk).map((server) => server.heard.report.rank) : []
+  const storedRanks = state.installedView?.ranks
+  const ranks = [...new Set(storedRanks ?? [...state.ranks, ...usedRanks])]
   // A server that is still repairing its files is in no view and does not ask to join yet, but its rank counts.
   const isAble = ({ joining, origin }: Report): boolean => joining || origin !== null
-  const inside = servers.filter(({ heard: { report } }) => ranks.includes(report.rank) && isAble(report))
-  const kept = inside.filter(counts).length
+  const able = servers.filter(({ heard: { report } }) => ranks.includes(report.rank) && isAble(report))
+  const keptDisks = able.filter(hasKeptDisk).length
   // N may have been larger than `ref` knows. The servers know how large the quorum was.
-  const quorums = stated === undefined ? servers.map((server) => server.heard.report.quorum) : []
+  const quorums = storedRanks === undefined ? servers.map((server) => server.heard.report.quorum) : []
   const quorum = Math.max(quorumOf(ranks.length), ...quorums)
   // N grows only after all members of a view have installed it, and not all of them can have lost their disks since. So
   // if no disk has a record of a view, or no server knows a view after the first, N is as configured.
-  const hasGrown = known > FIRST_VIEW && asking.some((server) => server.heard.report.recorded > 0)
-  const isKnown = stated !== undefined || (!hasGrown && quorum === quorumOf(ranks.length))
-  const most = isKnown ? ranks.length : 2 * quorum - 1
-  const isComplete = ranks.every((rank) => inside.some((server) => server.heard.report.rank === rank))
-  if (inside.length > 0) state.stalledSince ??= now
-  const waited = state.stalledSince !== null && now - state.stalledSince >= GRACE_MS
-  if (kept < quorum ? !isComplete || inside.length < most : !isComplete && !waited) return null
+  const hasGrown = highestNumber > FIRST_VIEW && asking.some((server) => server.heard.report.recorded > 0)
+  const isSizeKnown = storedRanks !== undefined || (!hasGrown && quorum === quorumOf(ranks.length))
+  const maxServers = isSizeKnown ? ranks.length : 2 * quorum - 1
+  const isComplete = ranks.every((rank) => able.some((server) => server.heard.report.rank === rank))
+  if (able.length > 0) state.stalledSince ??= now
+  const hasWaited = state.stalledSince !== null && now - state.stalledSince >= GRACE_MS
+  const hasEveryServer = isComplete && able.length >= maxServers
+  const mayGoOn = keptDisks < quorum ? hasEveryServer : isComplete || hasWaited
+  if (!mayGoOn) return null
   if (!everUsed && !mayFound(state)) return null
-  const members = inside.map((server) => memberOf(server, known + 1))
+  const members = able.map((server) => memberOf(server, highestNumber + 1))
   return makeView(
     state,
     members,
     ranks.sort((a, b) => a - b),
     nonce,
-    known + 1,
+    highestNumber + 1,
   )
 }

@@ -1,6 +1,8 @@
 /**
- * A cluster whose servers follow a log has no views. ref only gives it an identity, and remembers its log and its
- * ranks.
+ * What the membership process `ref` does for a cluster whose servers are *followers* of an external log on etcd or
+ * RabbitMQ. That log orders the writes, so such a cluster needs no *views* (agreed lists of members). `ref` only gives
+ * it an identity, remembers which log it uses, and records the *ranks* (server numbers) that have a disk. It also
+ * detects servers that are configured for the other engine, or for another log.
  */
 import { NO_CLUSTER, type Report } from '../../protocol/replica.ts'
 import { mayFound } from './founding.ts'
@@ -24,6 +26,7 @@ export function wrongEngine(state: RefState, report: Report): string | null {
 export const hasOtherLog = (state: RefState, { log }: Report): boolean => Boolean(log && state.log && log !== state.log)
 
 /**
+ * Updates identity, log and ranks from the followers' heartbeats.
  * @param nonce random text, for the identity of a new cluster
  * @returns whether the cluster follows a log, or is about to
  */
@@ -35,10 +38,10 @@ export function keepFollowers(state: RefState, now: number, nonce: string): bool
     // If ref has lost its state, a server that knows the identity may still report.
     state.stalledSince ??= now
     const isNew = followers.length >= state.ranks.length || now - state.stalledSince >= GRACE_MS
-    const known = commonCluster(followers)
-    if (known === null || (known === NO_CLUSTER && !(isNew && mayFound(state)))) return true
-    if (now < state.graceUntil && known !== NO_CLUSTER && !isChoiceClear(state, known)) return true
-    state.cluster = known || newCluster(state, nonce)
+    const reportedCluster = commonCluster(followers)
+    if (reportedCluster === null || (reportedCluster === NO_CLUSTER && !(isNew && mayFound(state)))) return true
+    if (now < state.graceUntil && reportedCluster !== NO_CLUSTER && !isChoiceClear(state, reportedCluster)) return true
+    state.cluster = reportedCluster || newCluster(state, nonce)
   }
   for (const { cluster, rank, isCaughtUp, log } of followers.map(({ heard }) => heard.report)) {
     if (cluster !== state.cluster) continue

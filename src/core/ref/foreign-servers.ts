@@ -1,4 +1,9 @@
-/** Servers of other clusters that report to `ref`. They change nothing, but may show that `ref` is out of place. */
+/**
+ * Keeps track of *foreign* servers: those that send heartbeats to the membership process `ref`, but whose data belongs
+ * to another cluster. They never become members. But if there are many, it may be `ref` that was started with the wrong
+ * data folder, so the functions here compare their number with the configured size of the cluster. Servers are counted
+ * by *rank*, their number within their cluster.
+ */
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
 import { type Beat, type Cluster, NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
 import { isUnfounded } from '../../protocol/restored.ts'
@@ -20,40 +25,37 @@ export function noteForeignServer(state: RefState, now: number, { name, report }
   state.foreignServers.set(instance, { cluster, rank, at: now })
 }
 
-/** Forgets silent strangers, and those that were registered before `ref` knew its cluster. */
-export function forgetForeignServers(
-  { foreignServers: strangers, servers, rivals, cluster }: RefState,
-  now: number,
-): void {
-  for (const [instance, { at }] of strangers) if (now - at >= DEAD_MS) strangers.delete(instance)
+/** Forgets foreign servers that are no longer heard, and those that were registered before `ref` knew its cluster. */
+export function forgetForeignServers({ foreignServers, servers, rivals, cluster }: RefState, now: number): void {
+  for (const [instance, { at }] of foreignServers) if (now - at >= DEAD_MS) foreignServers.delete(instance)
   for (const known of [servers, rivals])
     for (const [instance, { heard }] of known) if (!mayBeSame(heard.report.cluster, cluster)) known.delete(instance)
 }
 
-/** Another cluster of which at least so many ranks report here. */
-function clusterWith({ foreignServers: strangers }: RefState, least: number): Cluster | undefined {
+/** Another cluster of which at least `minRanks` ranks report here. */
+function clusterWith({ foreignServers }: RefState, minRanks: number): Cluster | undefined {
   const ranks = new Map<Cluster, Set<Rank>>()
-  for (const { cluster, rank } of strangers.values())
+  for (const { cluster, rank } of foreignServers.values())
     if (!isUnfounded(cluster)) ranks.set(cluster, (ranks.get(cluster) ?? new Set<Rank>()).add(rank))
-  return [...ranks].find(([, { size }]) => size >= least)?.[0]
+  return [...ranks].find(([, { size }]) => size >= minRanks)?.[0]
 }
 
 /**
- * J2: the cluster that has a majority of the configured servers, if all of `ref`'s own would be none. So no number of
- * strangers outvotes a cluster that has its configured size.
+ * The foreign cluster that has a majority of the configured servers, if all of `ref`'s own would be no majority. So no
+ * number of foreign servers outvotes a cluster that has its configured size (J2).
  */
 export function outvotedBy(state: RefState): Cluster | undefined {
   const majority = quorumOf(state.configured)
   return state.ranks.length < majority ? clusterWith(state, majority) : undefined
 }
 
-/** J3: whether an empty server may as well be meant for another cluster. */
+/** Whether an empty server may as well be meant for another cluster. It must then join none (J3). */
 export function isContested(state: RefState): boolean {
-  const own = reportsOf(state).filter(({ cluster }) => cluster !== NO_CLUSTER).length
-  return own < quorumOf(state.configured) && clusterWith(state, own) !== undefined
+  const ownCount = reportsOf(state).filter(({ cluster }) => cluster !== NO_CLUSTER).length
+  return ownCount < quorumOf(state.configured) && clusterWith(state, ownCount) !== undefined
 }
 
-/** J2: whether most of the configured servers report here with another cluster, and too few with that of `ref`. */
+/** Whether most of the configured servers report here with another cluster, and too few with that of `ref`. */
 export function isDeserted(state: RefState): boolean {
   const majority = quorumOf(state.configured)
   return reportsOf(state).length < majority && clusterWith(state, majority) !== undefined

@@ -1,9 +1,9 @@
 /**
- * When `ref` may found a new cluster from empty servers. A server that has not started yet may have a restored backup,
- * and a new cluster would lock it out.
+ * Decides when the membership process `ref` may found a new cluster from empty servers, and logs why it is waiting. A
+ * server that has not started yet may have a restored backup, and a new cluster would lock it out.
  *
- * - V10: a cluster is founded only when every rank has reported, and no server has found the data of a cluster. A
- *   quorum is enough only where no backup can be out of sight (`isAllNew`).
+ * - V10: a cluster is founded only when every *rank* (server number) has reported, and no server has found the data of
+ *   a cluster in its folder. A quorum is enough only where no backup can be out of sight (`isAllNew`).
  */
 
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
@@ -13,7 +13,8 @@ import { conflictAmong, isRestored } from './restoring.ts'
 import { GRACE_MS, type RefState, reportsOf } from './state.ts'
 
 /**
- * J6: what a server without a cluster adds to its heartbeats, because `ref` may have restarted since it gave the rank.
+ * The ranks whose data a server without a cluster has found in its folder. It adds them to every heartbeat, because
+ * `ref` may have restarted since it was first told (J6).
  */
 export const foundFor = (cluster: unknown, disks: readonly FoundDisk[]): { found?: Rank[] } =>
   cluster === NO_CLUSTER ? { found: ranksWithData(disks) } : {}

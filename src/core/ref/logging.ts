@@ -1,4 +1,8 @@
-/** What an issuer says in its log output. */
+/**
+ * The log output about the cluster's membership: who has left, returned or joined with each new *view* (list of
+ * members), when a majority is lost or back, and when acknowledged writes may be gone. It is written by whoever issues
+ * views: the process `ref`, or a server that stands in for it. Servers are named by *rank*, their number.
+ */
 import { type LogEffect, type LogFields, logEffect, told } from '../../protocol/log-messages.ts'
 import type { View } from '../../protocol/replica.ts'
 import { countsForQuorum, GRACE_MS, quorumOf, type RefState } from './state.ts'
@@ -8,7 +12,7 @@ const STALLED_MS = 500
 
 type Effects = { push(effect: LogEffect): void }
 
-/** What changed with a view, in terms of servers. */
+/** The log line for a new view. It also notes since when members are away, for the line about their return. */
 export function logView(state: RefState, before: View | null, view: View, now: number): LogEffect {
   const { number, quorum } = view
   const members = view.members.map(({ rank }) => rank)
@@ -23,7 +27,9 @@ export function logView(state: RefState, before: View | null, view: View, now: n
     return [{ rank, away_ms: Math.round(now - away.since), copied: position - (away.position ?? position) }]
   })
   const known = new Set([...(before?.members ?? []), ...back].map(({ rank }) => rank))
-  const hasSurvivor = before?.members.some(({ instance }) => view.members.some((one) => one.instance === instance))
+  const hasSurvivor = before?.members.some(({ instance }) =>
+    view.members.some((member) => member.instance === instance),
+  )
   const hasRestarted = !hasSurvivor && back.length === 0 && missing.length === 0
   const joined = hasRestarted ? members : members.filter((rank) => !known.has(rank))
   for (const rank of members) state.away.delete(rank)

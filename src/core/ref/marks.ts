@@ -1,7 +1,10 @@
 /**
- * J4: how issuers learn the newest view that each rank has installed. A view's own marks are from before it was
- * installed, so they cannot expose a copy from the view before. Each server therefore also stores and reports the marks
- * that its deputy knows.
+ * Keeps each server's *mark*: the number of the newest view (list of members) that it is known to have installed. If a
+ * server returns with an older view on its disk, that disk is an old copy, and must not count for a quorum (J4).
+ * `state.installed` has the marks by *rank*, the server's number.
+ *
+ * Every view carries marks, but those are from before it was installed, so they cannot expose a copy from the view
+ * before. Each server therefore also stores the marks that it has learnt from heartbeats, and reports them as `seen`.
  */
 import type { Marks, Rank, Report } from '../../protocol/replica.ts'
 import type { RefState } from './state.ts'
@@ -12,11 +15,12 @@ function raise({ installed }: RefState, rank: Rank, mark = 0): void {
   if (mark > (installed.get(rank) ?? 0)) installed.set(rank, mark)
 }
 
-/** Gives a deputy the marks that its server has stored. */
+/** Gives a server's deputy, which issues views while `ref` is down, the marks that the server has stored. */
 export function recallMarks(state: RefState, stored: Marks): void {
   for (const [rank, mark] of Object.entries(stored)) raise(state, Number(rank) as Rank, mark)
 }
 
+/** Raises the marks to those in a heartbeat: those of the sender's installed view (`record`), and those it has seen. */
 export function mergeMarks(state: RefState, { record, pending, seen }: Report): void {
   if (record === undefined) return
   for (const rank of state.ranks) {

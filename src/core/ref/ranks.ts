@@ -1,9 +1,11 @@
 /**
- * Which server has which rank. A rank belongs to a disk: the directory `server-<rank>` has what its server
- * acknowledged. So a server tells `ref` which directories it finds, and gets the rank of its own directory, even if
- * `ref` has lost its state or lists this rank under another name. No other server gets the rank of a disk that exists,
- * except that an empty `server-N` takes the place of a lost one. The empty one counts for no quorum until it has
- * installed a view. From then on the old disk is a set-back one, which an issuer notices by the rank's mark (V5).
+ * How the membership process `ref` gives each starting server its *rank*, or server number.
+ *
+ * A rank belongs to a disk: the directory `server-<rank>` has what its server acknowledged. So a server tells `ref`
+ * which directories it finds, and gets the rank of its own directory, even if `ref` has lost its state or lists this
+ * rank under another name. No other server gets the rank of a disk that exists, except that an empty `server-N` takes
+ * the place of a lost one. The empty one counts for no quorum until it has joined and copied the data. From then on the
+ * old disk is recognised as outdated. The file also decides to which cluster a set of disks belongs.
  */
 
 import type { Data } from '../../protocol/envelope.ts'
@@ -19,8 +21,8 @@ import { quorumOf, type RefState, type Registered, reportsOf } from './state.ts'
 export type FoundDisk = { rank: Rank; cluster: Cluster; name: string }
 
 /**
- * `disks` is null for a server that only follows the course's protocol (◆) and stores nothing. It gets a number, but is
- * never a member.
+ * `disks` is null for a server that only speaks the course's simple protocol, and stores nothing. It gets a number, but
+ * is never a member.
  */
 export type RankRequest = { name: string; exclude: readonly Rank[]; disks: readonly FoundDisk[] | null }
 
@@ -53,42 +55,45 @@ export function commonCluster(servers: readonly Registered[]): Cluster | null {
   return first[1] === second?.[1] ? null : first[0]
 }
 
-/**
- * J3: whether a `ref` without a state need wait for no more reports: a quorum has this cluster, or all servers fit it.
- */
+/** Whether a `ref` without a state has heard enough: a quorum has this cluster, or all servers fit it (J3). */
 export function isChoiceClear(state: RefState, cluster: Cluster): boolean {
   const fitting = reportsOf(state).filter((report) => mayBeSame(report.cluster, cluster))
-  const holders = fitting.filter((report) => report.cluster === cluster)
-  return holders.length >= quorumOf(state.ranks.length) || fitting.length >= state.ranks.length
+  const exact = fitting.filter((report) => report.cluster === cluster)
+  return exact.length >= quorumOf(state.ranks.length) || fitting.length >= state.ranks.length
 }
 
 /** The ranks of those directories that have a cluster's data. */
 export const ranksWithData = (disks: readonly FoundDisk[]): Rank[] =>
   disks.flatMap(({ cluster, rank }) => (cluster === NO_CLUSTER ? [] : rank))
 
+/** Gives the first rank that is free and allowed: that of its own disk, its earlier one, its name's, or any other. */
 export function assignRank(state: RefState, now: number, request: RankRequest): Data | Refusal {
   const { name, exclude, disks } = request
   const found = (disks ?? []).filter(({ cluster }) => mayBeSame(cluster, state.cluster))
-  const here = found.map(({ rank }) => rank).sort((a, b) => a - b)
-  const held = occupiedRanks(state, now, request)
-  const isFree = (rank: Rank): boolean => !exclude.includes(rank) && !held.has(rank)
-  const own = found.find((disk) => disk.name === name)?.rank
-  const known = state.names.get(name)
-  if (own === undefined && known === undefined && now - state.startedAt < REPORTS_MS) {
+  const foundRanks = found.map(({ rank }) => rank).sort((a, b) => a - b)
+  const occupied = occupiedRanks(state, now, request)
+  const isFree = (rank: Rank): boolean => !exclude.includes(rank) && !occupied.has(rank)
+  const ownRank = found.find((disk) => disk.name === name)?.rank
+  const knownRank = state.names.get(name)
+  if (ownRank === undefined && knownRank === undefined && now - state.startedAt < REPORTS_MS) {
     // Live servers have disks. If `ref` has no saved state and no disk was found, there are none to wait for.
     if (state.hadSavedState || found.length > 0)
       return refuse('unavailable', 'ref has just started and waits for live servers to report; try again')
   }
   // If the disks of other live servers are found here, all servers share one folder. A disk that is missing there does
   // not exist.
-  const isShared = here.some((rank) => held.has(rank))
-  const lost = here.length === 0 && disks !== null ? wantedRank(name) : undefined
+  const isShared = foundRanks.some((rank) => occupied.has(rank))
+  const lostRank = foundRanks.length === 0 && disks !== null ? wantedRank(name) : undefined
   const mayHave = (rank: Rank): boolean =>
-    rank === known || rank === lost || here.includes(rank) || isShared || !hasDisk(state, rank, disks === null)
-  const wishes = [own, known, wantedRank(name), ...here]
-  let rank = wishes.find((one) => one !== undefined && isFree(one) && mayHave(one))
+    rank === knownRank ||
+    rank === lostRank ||
+    foundRanks.includes(rank) ||
+    isShared ||
+    !hasDisk(state, rank, disks === null)
+  const wishes = [ownRank, knownRank, wantedRank(name), ...foundRanks]
+  let rank = wishes.find((wish) => wish !== undefined && isFree(wish) && mayHave(wish))
   if (rank === undefined) for (rank = 1 as Rank; !isFree(rank) || !mayHave(rank); ) rank = (rank + 1) as Rank
-  // J1: nothing is reserved for a stranger, or the rank's own server would have to take another one.
+  // Nothing is reserved for a server of another cluster, or the rank's own server would have to take another one (J1).
   if (disks?.length && found.length === 0) return { rank, cluster: state.cluster }
   keepRank(state, name, rank)
   if (state.cluster === NO_CLUSTER && disks !== null) state.found.set(name, ranksWithData(found))
@@ -99,11 +104,11 @@ export function assignRank(state: RefState, now: number, request: RankRequest): 
 /** Records that a name has a rank, and that no other name has it. */
 export function keepRank(state: RefState, name: string, rank: Rank): void {
   if (state.names.get(name) === rank) return
-  for (const [other, its] of state.names) if (its === rank) state.names.delete(other)
+  for (const [other, otherRank] of state.names) if (otherRank === rank) state.names.delete(other)
   state.names.set(name, rank)
   if (state.names.size <= MAX_NAMES) return
-  for (const [other, its] of state.names) {
-    if (other === name || state.reservations.has(other) || hasDisk(state, its, false)) continue
+  for (const [other, otherRank] of state.names) {
+    if (other === name || state.reservations.has(other) || hasDisk(state, otherRank, false)) continue
     state.names.delete(other)
     return
   }
@@ -115,14 +120,14 @@ export function forgetReservations(state: RefState, now: number): void {
 
 /** The ranks that other servers have now. A server without a disk gives way to one with a disk. */
 function occupiedRanks(state: RefState, now: number, { name, disks }: RankRequest): Set<Rank> {
-  const held = new Set<Rank>()
-  for (const server of state.servers.values()) if (server.name !== name) held.add(server.heard.report.rank)
-  for (const [other, lease] of state.reservations) {
+  const occupied = new Set<Rank>()
+  for (const server of state.servers.values()) if (server.name !== name) occupied.add(server.heard.report.rank)
+  for (const [other, reservation] of state.reservations) {
     const rank = state.names.get(other)
-    if (other === name || rank === undefined || now - lease.at >= RESERVATION_MS) continue
-    if (lease.hasDisk || disks === null) held.add(rank)
+    if (other === name || rank === undefined || now - reservation.at >= RESERVATION_MS) continue
+    if (reservation.hasDisk || disks === null) occupied.add(rank)
   }
-  return held
+  return occupied
 }
 
 /**

@@ -1,4 +1,9 @@
-/** The first view of a cluster that begins with a backup. src/backup/README.md has the invariants E6 to E8. */
+/**
+ * How the membership process `ref` founds a cluster on a restored backup. A restored disk has an *unfounded* identity,
+ * which names the backup and how far it goes. When all servers have asked to join, and none has another backup or a
+ * cluster's data, `ref` makes the first *view* (numbered list of members). Its number continues after the backup's, and
+ * its cluster gets a new identity. The empty servers then copy the data. src/backup/README.md has the invariants.
+ */
 
 import { KEEP_IT } from '../../protocol/advice.ts'
 import { NO_CLUSTER, type View } from '../../protocol/replica.ts'
@@ -19,23 +24,31 @@ export function conflictAmong(servers: readonly Registered[]): string | null {
       : report.cluster !== backup && !isFoundedOn(report.cluster, backup),
   )
   if (other === undefined) return null
-  const [one, two] = [holder, other].map(({ name, heard }) => `${name} (position ${heard.report.position})`)
-  const what = isRestored(other)
-    ? `${one} and ${two} have different backups`
-    : `${one} has a restored backup, but ${two} still has the data of a cluster`
-  return `${what}; stop the servers whose data shall not count, move their folders away, and start them again. ${KEEP_IT}`
+  const describe = ({ name, heard }: Registered): string => `${name} (position ${heard.report.position})`
+  const conflict = isRestored(other)
+    ? `${describe(holder)} and ${describe(other)} have different backups`
+    : `${describe(holder)} has a restored backup, but ${describe(other)} still has the data of a cluster`
+  return `${conflict}; stop the servers whose data shall not count, move their folders away, and start them again. ${KEEP_IT}`
 }
 
-/** @param all the servers that are heard. Some have a backup, and none knows a cluster. */
-export function restoredView(state: RefState, all: readonly Registered[], now: number, nonce: string): NextView | null {
+/**
+ * The first view, or null while servers are missing or in conflict.
+ * @param servers those that are heard. Some have a backup, and none knows a cluster.
+ */
+export function restoredView(
+  state: RefState,
+  servers: readonly Registered[],
+  now: number,
+  nonce: string,
+): NextView | null {
   state.stalledSince ??= now
-  const inside = all.filter(({ heard: { report } }) => state.ranks.includes(report.rank) && report.joining)
-  const backup = inside.find(isRestored)?.heard.report.cluster
-  if (backup === undefined || conflictAmong(all) !== null || inside.length !== state.ranks.length) return null
+  const joining = servers.filter(({ heard: { report } }) => state.ranks.includes(report.rank) && report.joining)
+  const backup = joining.find(isRestored)?.heard.report.cluster
+  if (backup === undefined || conflictAmong(servers) !== null || joining.length !== state.ranks.length) return null
   // A server of the old cluster may have reported here before its folder was moved away.
   state.installed.clear()
   const number = pastOf(backup).views + 1
-  const members = inside.map((server) => memberOf(server, number))
+  const members = joining.map((server) => memberOf(server, number))
   const { view, ranks } = makeView(state, members, state.ranks, nonce, number)
   return { view: { ...view, cluster: foundOn(backup, nonce) }, ranks }
 }
@@ -44,7 +57,7 @@ export const BACKUP_LOST =
   'no server has the backup with which this cluster began; start the server that has it, ' +
   `or move all data folders away, and restore it again. ${KEEP_IT}`
 
-/** E7: whether the backup was lost before any member of this view had copied it. */
+/** Whether the backup was lost before any member of this view had copied it. Such a view is never issued (E7). */
 export function lacksBackup({ servers }: RefState, { cluster, members }: View): boolean {
   const { position } = pastOf(cluster)
   return members.every(({ instance }) => (servers.get(instance)?.heard.report.position ?? 0) < position)

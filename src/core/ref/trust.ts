@@ -1,6 +1,10 @@
 /**
- * What a server makes of an answer from `ref` (J2, J5). `ref` is one process, and may itself have the wrong folder.
- * So an answer that contradicts the server counts as no answer, unless the server is shown to be the one out of place.
+ * Decides what a server makes of the answer to its heartbeat from `ref`, the process that manages membership. The
+ * verdict is to accept the answer (`take`), to ignore it, or to stop.
+ *
+ * An answer may contradict the server: `ref` has another cluster, log or engine, or another process has the server's
+ * *rank* (number). But `ref` is one process, and may itself have the wrong data folder, so it must never stop a healthy
+ * majority (J2). Such an answer therefore counts as no answer, unless the server is shown to be the one out of place.
  */
 import { KEEP_IT, START_EMPTY } from '../../protocol/advice.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
@@ -10,12 +14,14 @@ import { describeLateRestore, isUnfounded } from '../../protocol/restored.ts'
 import { mayBeSame } from './ranks.ts'
 import { quorumOf } from './state.ts'
 
-/** How long a server that starts among strangers looks for another server of its own cluster, ms. */
+/** How long a server that starts among foreign servers looks for another server of its own cluster, ms. */
 const ALONE_MS = 10_000
 /** How long a server waits for its rank while `ref` hears another process that has it, ms. */
 const RIVAL_MS = 5000
+/** On an overloaded machine, both times grow by this multiple of `slackMs`. */
+const SLACK_FACTOR = 5
 /** Of a longer gap between two answers only this much counts, because one side may have stood still, ms. */
-const LONGEST_GAP_MS = 1250
+const MAX_GAP_MS = 1250
 
 const OTHER_LOG =
   'LOG_URL leads to another log than the one that this cluster follows; all servers need the same LOG_URL, and its ' +
@@ -29,7 +35,9 @@ export type Trust = {
   /** Since this process started, a `ref` has agreed with it, or it has heard another server of its cluster. */
   isVouchedFor: boolean
   answeredAt: number | null
-  /** For how long, without a break, the answers have shown a majority of strangers, and a rival, ms. */
+  /**
+   * For how long, without a break, the answers have shown a foreign majority, and another process with this rank, ms.
+   */
   outnumberedMs: number
   rivalledMs: number
 }
@@ -57,7 +65,7 @@ export const createTrust = (place: Place): Trust => ({
 
 /** @param answer the data of the answer to a heartbeat */
 export function judgeAnswer(trust: Trust, own: Standing, answer: Data, now: number): Verdict {
-  const gapMs = Math.min(now - (trust.answeredAt ?? now), LONGEST_GAP_MS)
+  const gapMs = Math.min(now - (trust.answeredAt ?? now), MAX_GAP_MS)
   trust.answeredAt = now
   if (own.hearsOthers) trust.isVouchedFor = true
   if (isOfOtherCluster(own.cluster, answer)) return judgeForeignRef(trust, own, answer, gapMs)
@@ -70,15 +78,15 @@ export function judgeAnswer(trust: Trust, own: Standing, answer: Data, now: numb
     return { type: 'ignore', why: 'ref has another log or engine than this cluster, so this server goes on without it' }
   }
   if (isCluster(answer.outvoted)) {
-    const what = `${directory} belongs to cluster ${own.cluster}, but most servers here belong to cluster ${answer.outvoted}`
+    const problem = `${directory} belongs to cluster ${own.cluster}, but most servers here belong to cluster ${answer.outvoted}`
     const remedy = `to join them, stop ref, and move aside its folder and this one. ${KEEP_IT}`
-    return { type: 'stop', why: `${what}; ${remedy}` }
+    return { type: 'stop', why: `${problem}; ${remedy}` }
   }
   // A log decides by itself between two processes with one rank (L2).
   trust.rivalledMs = answer.holder === undefined || own.log !== undefined ? 0 : trust.rivalledMs + gapMs
-  if (trust.rivalledMs > RIVAL_MS + 5 * own.slackMs) {
-    const what = `${directory}: rank ${rank} belongs to ${quote(answer.holder)}, which is alive`
-    return { type: 'stop', why: `${what}, so this server must start again with another rank` }
+  if (trust.rivalledMs > RIVAL_MS + SLACK_FACTOR * own.slackMs) {
+    const problem = `${directory}: rank ${rank} belongs to ${quote(answer.holder)}, which is alive`
+    return { type: 'stop', why: `${problem}, so this server must start again with another rank` }
   }
   const isSameLog = own.log !== null && own.log === answer.log
   if (own.cluster !== NO_CLUSTER && own.cluster === answer.cluster && isSameLog) trust.isVouchedFor = true
@@ -89,22 +97,26 @@ export const isOfOtherCluster = (own: Cluster, { cluster }: Data): boolean =>
   isCluster(cluster) && !mayBeSame(own, cluster)
 
 function judgeForeignRef(trust: Trust, own: Standing, answer: Data, gapMs: number): Verdict {
-  const refs = answer.cluster as Cluster
+  const refCluster = answer.cluster as Cluster
   // One start without peers makes a cluster of one, so such a majority proves nothing.
   const isOutnumbered = own.total !== null && majorityIn(answer) > 1
   trust.outnumberedMs = isOutnumbered ? trust.outnumberedMs + gapMs : 0
   // A single server has nobody to wait for, and would confirm writes meanwhile.
-  const isAlone = own.total === 1 || trust.outnumberedMs > ALONE_MS + 5 * own.slackMs
+  const isAlone = own.total === 1 || trust.outnumberedMs > ALONE_MS + SLACK_FACTOR * own.slackMs
   if (isUnfounded(own.cluster) || (isAlone && !trust.isVouchedFor))
-    return { type: 'stop', why: describeForeignRef(trust.place, own.cluster, refs) }
-  const what = `the ref at ${trust.place.refUrl} has cluster ${refs} instead of ${own.cluster}`
-  return { type: 'ignore', why: `${what}, so this server goes on without it; check that address and ref's DATA_DIR` }
+    return { type: 'stop', why: describeForeignRef(trust.place, own.cluster, refCluster) }
+  const problem = `the ref at ${trust.place.refUrl} has cluster ${refCluster} instead of ${own.cluster}`
+  return { type: 'ignore', why: `${problem}, so this server goes on without it; check that address and ref's DATA_DIR` }
 }
 
-export function describeForeignRef(place: Pick<Place, 'directory' | 'refUrl'>, its: Cluster, refs: Cluster): string {
-  if (isUnfounded(its)) return describeLateRestore(refs)
-  const what = `${place.directory} belongs to cluster ${its}, but the ref at ${place.refUrl} belongs to cluster ${refs}`
-  return `${what}: set REF_URL or the peers to those of ${its}, or correct DATA_DIR here or at ref. ${START_EMPTY}`
+export function describeForeignRef(
+  place: Pick<Place, 'directory' | 'refUrl'>,
+  ownCluster: Cluster,
+  refCluster: Cluster,
+): string {
+  if (isUnfounded(ownCluster)) return describeLateRestore(refCluster)
+  const problem = `${place.directory} belongs to cluster ${ownCluster}, but the ref at ${place.refUrl} belongs to cluster ${refCluster}`
+  return `${problem}: set REF_URL or the peers to those of ${ownCluster}, or correct DATA_DIR here or at ref. ${START_EMPTY}`
 }
 
 /** Why a `ref` of the same cluster does not fit, or null. One of the two folders may be from before a move to a log. */
@@ -115,7 +127,9 @@ function misfitOf({ engineAdvice }: Place, { log }: Standing, answer: Data): str
 
 /** How many members report to this `ref`, if they are a majority of its cluster; otherwise 0. */
 function majorityIn({ servers, view, ranks }: Data): number {
-  const members = Array.isArray(servers) ? servers.filter((one) => isMap(one) && one.member === true).length : 0
+  const members = Array.isArray(servers)
+    ? servers.filter((server) => isMap(server) && server.member === true).length
+    : 0
   const quorum = isView(view) ? view.quorum : quorumOf(Array.isArray(ranks) ? ranks.length : 1)
   return members >= quorum ? members : 0
 }

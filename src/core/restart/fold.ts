@@ -1,8 +1,11 @@
 /**
- * Rebuilds the services' state at a checkpoint from the public files. The lines are applied in the order of their
- * positions, from the first one or from a snapshot on.
+ * Rebuilds the services' state (users, queues and so on) at a restart, by *folding* the stored events: applying them in
+ * order. Each *log* is a file with one JSON line for each event, which begins with the event's position `n` in the
+ * order of all logs. So this is a merge of several sorted files, from the first position or from a snapshot on.
  *
- * This does no I/O: it asks for one piece of a file after the other, so long files need no more memory.
+ * One log, that of publications, is *watched*: its lines matter only while the state asks for them, as when a queue
+ * exists, and it is not read otherwise. This file does no I/O. `foldFiles` is a generator that yields requests for the
+ * next piece of a file, so long files need no more memory.
  */
 
 import type { Application } from '../../protocol/service.ts'
@@ -19,7 +22,7 @@ type Asking<Result> = Generator<WantedLines, Result, Uint8Array | number>
 /** A state whose built-in parts are those at a position, and whose plug-ins have seen no event. */
 export type FoldFrom = { state: unknown; position: number }
 
-/** A public file holds something that is not a line. */
+/** A public file contains something that is not an event's line. */
 export class UnreadableLine extends Error {}
 
 /** The logs whose events can change the state. */
@@ -34,29 +37,29 @@ export function* foldFiles(
   logs: readonly string[],
   { state, position }: FoldFrom = { state: app.create(), position: 0 },
 ): Asking<unknown> {
-  const r = { app, state }
+  const engine = { app, state }
   const watchedLog = logs.find((log) => log === app.watch?.log)
   const readers: Reader[] = []
   for (const log of logs)
     if (log !== watchedLog) readers.push(yield* open(log, app.pluginLogs?.includes(log) ? 0 : position))
   let watched: Reader | null = null
-  for (let last = position; ; ) {
-    if (watchedLog === undefined || !isWatched(r, watchedLog)) watched = null
-    else watched ??= yield* open(watchedLog, last)
-    let first: Reader | null = watched
-    for (const reader of readers) if (first === null || reader.n < first.n) first = reader
-    if (first === null || first.n === Number.POSITIVE_INFINITY) return state
-    if (first === watched) replayWatched(r, first.log, first.n, rankAt(first), first)
+  for (let lastPosition = position; ; ) {
+    if (watchedLog === undefined || !isWatched(engine, watchedLog)) watched = null
+    else watched ??= yield* open(watchedLog, lastPosition)
+    let earliest: Reader | null = watched
+    for (const reader of readers) if (earliest === null || reader.n < earliest.n) earliest = reader
+    if (earliest === null || earliest.n === Number.POSITIVE_INFINITY) return state
+    if (earliest === watched) replayWatched(engine, earliest.log, earliest.n, rankAt(earliest), earliest)
     else {
-      const { log, blob, start, end } = first
+      const { log, blob, start, end } = earliest
       const head = app.folds.get(log)?.skipsPayload && parseLine(textBeforePayload(blob, start, end), log)
       const line = head || parseLine(blob.toString('utf8', start, end), log)
-      if (line === null) throw unreadable(first)
-      replayLine(r, line)
+      if (line === null) throw unreadable(earliest)
+      replayLine(engine, line)
     }
-    last = Math.max(last, first.n)
-    if (first.end === first.blob.length) yield* readOn(first)
-    else nextLine(first)
+    lastPosition = Math.max(lastPosition, earliest.n)
+    if (earliest.end === earliest.blob.length) yield* readOn(earliest)
+    else nextLine(earliest)
   }
 }
 
@@ -99,8 +102,10 @@ function nextLine(reader: Reader): void {
 }
 
 const HYPHEN = 0x2d
+const DIGIT_0 = 0x30
+const DIGIT_9 = 0x39
 
-/** The first hyphen of a line is that of its origin, such as `server-2@7`. */
+/** The number of the server that made the line's event. It follows the line's first hyphen, as in `server-2@7`. */
 function rankAt({ blob, start, end }: Reader): number {
   let at = start
   while (at < end && blob[at] !== HYPHEN) at++
@@ -110,7 +115,7 @@ function rankAt({ blob, start, end }: Reader): number {
 /** The whole number that begins at an offset; 0 if none does. */
 export function numberAt(blob: Buffer, start: number): number {
   let number = 0
-  for (let at = start; blob[at]! >= 0x30 && blob[at]! <= 0x39; at++) number = number * 10 + blob[at]! - 0x30
+  for (let at = start; blob[at]! >= DIGIT_0 && blob[at]! <= DIGIT_9; at++) number = number * 10 + blob[at]! - DIGIT_0
   return number
 }
 

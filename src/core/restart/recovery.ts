@@ -1,17 +1,18 @@
 /**
- * Restart: from what is on disk to a replica's state. The journal since the last checkpoint is replayed: its events are
- * held again, and copied lines take their positions.
+ * Crash recovery: computes a replica's state from what is on its disk. Since the last checkpoint, the server has
+ * fsynced events in its private *journal*, numbered by *origin* (the server that made them). Those that got a position
+ * in the common order were also appended, without fsync, as lines to the *public files*.
  *
- * Problem: the journal does not say which positions its events had, and the public files may lack some of their lines.
- * One step writes to several files, and a process may be killed between two of them. Then one file has a line, while
- * others lack lines with earlier positions. If that line were cut, a program that follows the file would see it taken
- * back.
+ * The journal does not say which positions its events had, and the public files may lack some of their lines. One step
+ * writes to several files, and a process may be killed between two of them. Then one file has a line, while others lack
+ * lines with earlier positions. If that line were removed, a program that follows the file would see it taken back.
  *
- * Idea: the server always ordered the first event, in the total order, of those that it held. So sorting the journal's
- * events gives each its old position. Two things show how far the order had been decided: copied lines, which continue
- * it, and the last public line that is where the sorting puts its event. Lines that are missing up to there are written
- * now. Any other lines in the files are cut; only a power cut leaves such lines. The remaining events are held without
- * a position, each origin up to its first gap and its seal.
+ * But the server always ordered the earliest of the events that it had received, so sorting the journal's events gives
+ * each its old position. Two things show how far the order had been decided: lines that were copied from another
+ * server, and the last public line that is where the sorting puts its event. Lines that are missing up to there are
+ * written now. Any other lines are truncated; only a power failure leaves such lines. The remaining events stay in
+ * memory without a position, each origin up to its first gap, and up to its *seal* (last valid event) if it has left
+ * the cluster.
  */
 
 import { viewOf } from '../../protocol/bytes.ts'
@@ -34,7 +35,7 @@ import {
   takeLines,
   textOf,
 } from '../records/lines.ts'
-import { originPart, lastHead as plain, readPlainEvent } from '../records/plain.ts'
+import { lastHead, originPart, readPlainEvent } from '../records/plain.ts'
 import { eventsOf, orderedSeqs, type Restored } from '../state.ts'
 import type { Checkpoint } from '../types.ts'
 import { foldEvent } from '../writes/applying.ts'
@@ -73,9 +74,9 @@ export type Recovery = {
 /** What the replay works on. */
 type Replay = Ordering & { tails: Tails; writer: LineWriter }
 
-/** Makes the state to start with. Pure: the caller cuts the files and appends to them. */
+/** Makes the state to start with. It does no I/O: the caller truncates the files and appends to them. */
 export function recover(app: Application, { checkpoint, state, window, tails, journal }: RecoveryInput): Recovery {
-  const r: Replay = {
+  const replay: Replay = {
     app,
     state,
     window,
@@ -90,8 +91,8 @@ export function recover(app: Application, { checkpoint, state, window, tails, jo
   let known: Restored['known'] = null
   let installed: Restored['installed'] = null
   for (const record of journal) {
-    if (record.type === 'events') restoreEvents(r, record)
-    else if (record.type === 'copied') restoreCopiedLines(r, record)
+    if (record.type === 'events') restoreEvents(replay, record)
+    else if (record.type === 'copied') restoreCopiedLines(replay, record)
     else if (record.type === 'installed') installed = record.installed
     else if (record.view.number >= (known?.number ?? 0)) {
       known = record.view
@@ -99,91 +100,98 @@ export function recover(app: Application, { checkpoint, state, window, tails, jo
     }
   }
   orderWhile(
-    r,
-    r.tails.last,
-    (n, { origin, orderedSeq: ordered }) => findLine(r.tails, n, origin, ordered) !== undefined,
+    replay,
+    replay.tails.last,
+    (n, { origin, orderedSeq: ordered }) => findLine(replay.tails, n, origin, ordered) !== undefined,
   )
-  const ordered = orderedSeqs(r)
-  for (const events of [...r.origins.values()]) {
+  const ordered = orderedSeqs(replay)
+  for (const events of [...replay.origins.values()]) {
     releaseUpTo(events, events.orderedSeq)
     events.committedSeq = events.receivedSeq
     events.durableSeq = events.orderedSeq
-    if (!applySeal(events, installed)) r.origins.delete(events.origin)
+    if (!applySeal(events, installed)) replay.origins.delete(events.origin)
   }
   // A server that never made a checkpoint in its cluster learns the cluster's identity from the view.
   const isNamed = checkpoint.cluster !== NO_CLUSTER && !isUnfounded(checkpoint.cluster)
   const cluster = isNamed ? checkpoint.cluster : (known?.cluster ?? checkpoint.cluster)
-  const reached = { cluster, position: r.position, ordered, digest: showDigest(r.digest), clock: r.clock }
+  const reached = {
+    cluster,
+    position: replay.position,
+    ordered,
+    digest: showDigest(replay.digest),
+    clock: replay.clock,
+  }
   return {
-    restored: { checkpoint: reached, state, window, known, installed, origins: r.origins },
-    keep: r.tails.keep,
-    append: new Map([...r.tails.append].map(([file, lines]) => [file, Buffer.concat(lines)])),
+    restored: { checkpoint: reached, state, window, known, installed, origins: replay.origins },
+    keep: replay.tails.keep,
+    append: new Map([...replay.tails.append].map(([file, lines]) => [file, Buffer.concat(lines)])),
   }
 }
 
-/** Holds events again, unless some are missing before them. */
-function restoreEvents(r: Replay, record: Extract<JournalRecord, { type: 'events' }>): void {
-  const events = eventsOf(r, record.origin)
+/** Puts the events of a journal record back into memory, unless some are missing before them. */
+function restoreEvents(replay: Replay, record: Extract<JournalRecord, { type: 'events' }>): void {
+  const events = eventsOf(replay, record.origin)
   if (record.from > events.receivedSeq + 1) return
   let seq = record.from
-  const [view, part] = [viewOf(record.lines), originPart(record.origin)]
-  for (const [name, start, end] of eventLines(record)) {
+  const view = viewOf(record.lines)
+  const part = originPart(record.origin)
+  for (const [log, start, end] of eventLines(record)) {
     const isPlain = readPlainEvent(view, start, part) === end
-    const line = isPlain ? { clock: plain.clock, id: plain } : parseLine(textOf(record.lines, start, end), name)
+    const line = isPlain ? { clock: lastHead.clock, id: lastHead } : parseLine(textOf(record.lines, start, end), log)
     if (line === null) throw new Error(`the journal has an unreadable event of ${record.origin}`)
-    r.clock = Math.max(r.clock, line.clock)
+    replay.clock = Math.max(replay.clock, line.clock)
     if (seq++ > events.receivedSeq)
-      appendEvent(events, createBufferedEvent(line.clock, name, line.id, record.lines, start, end))
+      appendEvent(events, createBufferedEvent(line.clock, log, line.id, record.lines, start, end))
   }
 }
 
-/** Takes lines that were copied. They continued the order here, so all positions before them had been decided. */
-function restoreCopiedLines(r: Replay, record: Extract<JournalRecord, { type: 'copied' }>): void {
-  orderWhile(r, record.from, (n) => n === record.from)
+/** Applies lines that were copied. They continued the order here, so all positions before them had been decided. */
+function restoreCopiedLines(replay: Replay, record: Extract<JournalRecord, { type: 'copied' }>): void {
+  orderWhile(replay, record.from, (n) => n === record.from)
   const lines = record.files.flatMap(([file, bytes]) => [...linesOf(file, bytes)])
   for (const { line, file, bytes } of lines.sort((a, b) => a.line.n - b.line.n)) {
-    if (line.n !== r.position + 1) continue
-    applyCopiedLine(r, { ...line, blob: bytes, start: 0, end: bytes.length })
-    putLine(r.tails, line.n, file, bytes)
+    if (line.n !== replay.position + 1) continue
+    applyCopiedLine(replay, { ...line, blob: bytes, start: 0, end: bytes.length })
+    putLine(replay.tails, line.n, file, bytes)
   }
 }
 
 /**
  * Orders events up to the last position, at most `last`, that is known to have been decided.
- * @param isDecided whether position n is known to belong to the event `events.ordered` of this origin
+ * @param isDecided whether position n is known to belong to the event `events.orderedSeq` of this origin
  */
-function orderWhile(r: Replay, last: number, isDecided: (n: number, events: OriginEvents) => boolean): void {
-  let open: [log: OriginEvents, seq: number][] = []
-  for (let n = r.position + 1; n <= last; n++) {
-    const events = nextOrigin(r)
+function orderWhile(replay: Replay, last: number, isDecided: (n: number, events: OriginEvents) => boolean): void {
+  let undecided: [origin: OriginEvents, seq: number][] = []
+  for (let n = replay.position + 1; n <= last; n++) {
+    const events = nextOrigin(replay)
     if (events === null) break
-    open.push([events, ++events.orderedSeq])
+    undecided.push([events, ++events.orderedSeq])
     if (!isDecided(n, events)) continue
-    for (const [of, seq] of open) order(r, of, seq)
-    open = []
+    for (const [origin, seq] of undecided) order(replay, origin, seq)
+    undecided = []
   }
-  for (const [events] of open) events.orderedSeq--
+  for (const [events] of undecided) events.orderedSeq--
 }
 
 /** Gives an event the position that it had before. */
-function order(r: Replay, events: OriginEvents, seq: number): void {
+function order(replay: Replay, events: OriginEvents, seq: number): void {
   const event = eventAt(events, seq)
-  const n = r.position + 1
+  const n = replay.position + 1
   // If the event's service has been removed, only the old public line can say whether the event had an effect.
-  const isKnown = event.log === REFUSALS || r.app.logs.includes(event.log)
-  const decide = isKnown ? foldEvent : () => readCode(findLine(r.tails, n, events.origin, seq)?.skipped)
-  const { reason } = assignPosition(r, event, events.rank, seq, decide)
-  if (reason !== null && findLine(r.tails, n, events.origin, seq)?.skipped === null)
-    r.app.onRefusedLine?.({ log: event.log, n, code: reason })
+  const isKnown = event.log === REFUSALS || replay.app.logs.includes(event.log)
+  const decide = isKnown ? foldEvent : () => readCode(findLine(replay.tails, n, events.origin, seq)?.skipped)
+  const { reason } = assignPosition(replay, event, events.rank, seq, decide)
+  if (reason !== null && findLine(replay.tails, n, events.origin, seq)?.skipped === null)
+    replay.app.onRefusedLine?.({ log: event.log, n, code: reason })
   if (event.log === REFUSALS) events.refusals.delete(idOf(event))
   const skipped = reason === null ? undefined : { log: event.log, reason }
-  addLine(r.writer, n, event.blob, event.start, event.end, skipped)
-  putLine(r.tails, n, reason === null ? event.log : SKIPPED, takeLines(r.writer))
+  addLine(replay.writer, n, event.blob, event.start, event.end, skipped)
+  putLine(replay.tails, n, reason === null ? event.log : SKIPPED, takeLines(replay.writer))
 }
 
 /**
- * Cuts an origin at its seal.
- * @returns false if none of its events are needed
+ * Drops an origin's events beyond its seal in the installed view.
+ * @returns whether the origin is still needed in memory
  */
 function applySeal(events: OriginEvents, installed: Restored['installed']): boolean {
   if (installed !== null) {

@@ -1,7 +1,11 @@
 /**
- * Ends the order of a stopped cluster. This is a view change into a view without members: the disks decide where each
- * origin ends (R6), and the furthest one orders all events up to there. If the disks are a quorum, no seal cuts off an
- * event that was answered `OK`, and the files of the other servers are prefixes of the result.
+ * Orders the last events of a stopped cluster, offline, before it moves from the built-in replication to an external
+ * log. Each server's journal may contain events that have no position in the common order yet.
+ *
+ * This works like a change of membership in which all servers leave. The disks together decide the *seal* of each
+ * *origin*, that is, the last event that counts of each server that made events. The disk that is furthest then orders
+ * all events up to there. If the disks are a quorum, no event that was answered `OK` is lost, and the files of the
+ * other servers are prefixes of the result.
  */
 
 import { readDigest, showDigest } from '../../protocol/hash.ts'
@@ -17,7 +21,7 @@ import { appendEvent, createOriginEvents, eventAt, type OriginEvents } from '../
 /** The end of the order, and the lines that each public file of the furthest disk lacks up to there. */
 export type Settled = { position: number; digest: string; lines: Map<string, Uint8Array> }
 
-/** The disks do not hold an event that they have reported, or its service is not installed. */
+/** No disk has an event that one of them has reported, or the event's service is not installed. */
 export class Unsettled extends Error {}
 
 /**
@@ -31,35 +35,35 @@ export function settleOrder(app: Application, furthest: Restored, disks: readonl
   const origins = new Map<Origin, OriginEvents>()
   for (const [origin, seal] of Object.entries(seals) as [Origin, number][])
     origins.set(origin, collect(disks, origin, checkpoint.ordered[origin] ?? 0, seal))
-  const r = { app, state, window, origins, position: checkpoint.position, digest: readDigest(checkpoint.digest) }
+  const engine = { app, state, window, origins, position: checkpoint.position, digest: readDigest(checkpoint.digest) }
   const writers = new Map<string, LineWriter>()
-  for (let events = nextOrigin(r); events !== null; events = nextOrigin(r)) {
+  for (let events = nextOrigin(engine); events !== null; events = nextOrigin(engine)) {
     const event = eventAt(events, ++events.orderedSeq)
     const { log } = event
     if (log !== REFUSALS && !app.logs.includes(log))
       throw new Unsettled(`a journal has an event for ${log}.jsonl, which no service writes; check SERVICES_DIR`)
-    const { reason } = assignPosition(r, event, events.rank, events.orderedSeq, foldEvent)
-    addToFile(writers, r.position, event, reason)
+    const { reason } = assignPosition(engine, event, events.rank, events.orderedSeq, foldEvent)
+    addToFile(writers, engine.position, event, reason)
   }
   const lines = new Map([...writers].map(([file, writer]) => [file, takeLines(writer)]))
-  return { position: r.position, digest: showDigest(r.digest), lines }
+  return { position: engine.position, digest: showDigest(engine.digest), lines }
 }
 
-/** The fields of a flush that decide the seals. */
+/** What this disk would report in a change of membership (its *flush*), as far as that decides the seals. */
 function flushOf({ checkpoint: { position, ordered }, installed, origins }: Restored): FlushMessage {
   const have: Seqs = {}
-  for (const { origin, receivedSeq: held } of origins.values()) have[origin] = held
+  for (const { origin, receivedSeq } of origins.values()) have[origin] = receivedSeq
   return { installed, position, ordered, have } as FlushMessage
 }
 
-/** R7: the events of an origin after `ordered` and up to its seal, from a disk that has them. */
+/** The events of an origin after `ordered` and up to its seal, from a disk that has them. */
 function collect(disks: readonly Restored[], origin: Origin, ordered: number, seal: number): OriginEvents {
   const events = createOriginEvents(origin, ordered)
   if (ordered >= seal) return events
-  const holder = disks
+  const source = disks
     .map(({ origins }) => origins.get(origin))
-    .find((its) => its !== undefined && its.orderedSeq <= ordered && its.receivedSeq >= seal)
-  if (holder === undefined) throw new Unsettled(`no journal has the events ${ordered + 1} to ${seal} of ${origin}`)
-  for (let seq = ordered + 1; seq <= seal; seq++) appendEvent(events, eventAt(holder, seq))
+    .find((candidate) => candidate !== undefined && candidate.orderedSeq <= ordered && candidate.receivedSeq >= seal)
+  if (source === undefined) throw new Unsettled(`no journal has the events ${ordered + 1} to ${seal} of ${origin}`)
+  for (let seq = ordered + 1; seq <= seal; seq++) appendEvent(events, eventAt(source, seq))
   return events
 }

@@ -1,10 +1,11 @@
 /**
- * The replica's part in a switch to a new snapshot. If it has ordered the compaction, the switch is a checkpoint. If it
- * lacks lines that the others have removed, it is a *snapshot installation* (`rebase`): the snapshot takes the place of
- * its files and state.
+ * The replica's part in switching to a new *snapshot*, the result of a compaction on which the servers have agreed. If
+ * this server has ordered all events up to the snapshot, the switch is just a checkpoint. If it lacks events that the
+ * others have removed, it needs a *snapshot installation* (the effect `rebase`): the snapshot replaces its files and
+ * its state.
  *
- * A snapshot installation keeps the journal (K9), because the events that this server has acknowledged may be on no
- * other disk that is left. It is durable before the replica learns of it. Otherwise the replica would acknowledge
+ * An installation keeps the server's journal, because the events that it has acknowledged may be on no other disk that
+ * is left (K9). The installation is durable before the replica learns of it. Otherwise the replica would acknowledge
  * events after the snapshot, and a restart from the old checkpoint would drop them, because they follow a gap.
  */
 import { readDigest } from '../../protocol/hash.ts'
@@ -18,66 +19,66 @@ import { skipTo } from '../writes/ordering.ts'
 import { findId, NO_OUTCOME } from '../writes/window.ts'
 
 /** Whether this server needs a snapshot from another one. */
-export const lacksSnapshot = (r: Replica): boolean =>
-  r.copying.snapshotPosition > r.position && wantedUpTo(r) !== undefined
+export const lacksSnapshot = (replica: Replica): boolean =>
+  replica.copying.snapshotPosition > replica.position && wantedUpTo(replica) !== undefined
 
 /** @returns a function that says whether every current server that can write has the state that this one has now */
-export function trackReplication(r: Replica): () => boolean {
-  const { position } = r
-  return () => r.active && [...r.peers.values()].every(({ ordered }) => ordered >= position)
+export function trackReplication(replica: Replica): () => boolean {
+  const { position } = replica
+  return () => replica.active && [...replica.peers.values()].every(({ ordered }) => ordered >= position)
 }
 
-/** Begins the switch or purge that the scheduler has asked for, as soon as that is possible. */
-export function switchIfDue(r: Replica): void {
-  const { wanted } = r.journal
-  if (wanted === null || !mayCheckpoint(r)) return
-  if (wanted.type === 'purge' || wanted.position <= r.position) {
-    r.journal.wanted = null
-    startCheckpoint(r, wanted.type === 'purge' ? { purges: true } : { switches: true })
+/** Begins what the compaction scheduler has asked for, as soon as possible: a switch, or a purge of erased data. */
+export function switchIfDue(replica: Replica): void {
+  const { wanted } = replica.journal
+  if (wanted === null || !mayCheckpoint(replica)) return
+  if (wanted.type === 'purge' || wanted.position <= replica.position) {
+    replica.journal.wanted = null
+    startCheckpoint(replica, wanted.type === 'purge' ? { purges: true } : { switches: true })
     return
   }
-  const upTo = wantedUpTo(r)
+  const upTo = wantedUpTo(replica)
   if (upTo === undefined || (upTo !== null && upTo < wanted.position)) return
-  r.journal.wanted = null
-  r.journal.checkpoint = ++r.journal.lastCommitId
-  r.journal.isInstallingSnapshot = true
-  r.effects.push({ type: 'rebase' })
+  replica.journal.wanted = null
+  replica.journal.checkpoint = ++replica.journal.lastCommitId
+  replica.journal.isInstallingSnapshot = true
+  replica.effects.push({ type: 'rebase' })
 }
 
 /** Goes on from a snapshot that is durable here, as if its lines had been copied. */
-export function handleSnapshotInstalled(r: Replica, { snapshot: base }: Extract<Input, { type: 'rebased' }>): void {
-  r.journal.checkpoint = null
-  r.journal.isInstallingSnapshot = false
-  r.copying.askedAt = 0
-  if (base === null) return
-  const { checkpoint, state, window } = base
-  logText(r, 'info', 'rebased', { from: r.position, position: checkpoint.position })
+export function handleSnapshotInstalled(replica: Replica, { snapshot }: Extract<Input, { type: 'rebased' }>): void {
+  replica.journal.checkpoint = null
+  replica.journal.isInstallingSnapshot = false
+  replica.copying.askedAt = 0
+  if (snapshot === null) return
+  const { checkpoint, state, window } = snapshot
+  logText(replica, 'info', 'rebased', { from: replica.position, position: checkpoint.position })
   // Other parts of the process keep these two objects.
-  Object.assign(r.state as object, state)
-  Object.assign(r.window, window)
-  r.digest = readDigest(checkpoint.digest)
-  r.position = checkpoint.position
-  r.clock = Math.max(r.clock, checkpoint.clock)
+  Object.assign(replica.state as object, state)
+  Object.assign(replica.window, window)
+  replica.digest = readDigest(checkpoint.digest)
+  replica.position = checkpoint.position
+  replica.clock = Math.max(replica.clock, checkpoint.clock)
   for (const [origin, seq] of Object.entries(checkpoint.ordered) as [Origin, number][]) {
-    const events = r.origins.get(origin)
-    if (events === undefined) r.pastOrigins.set(origin, seq)
+    const events = replica.origins.get(origin)
+    if (events === undefined) replica.pastOrigins.set(origin, seq)
     else if (seq > events.orderedSeq) {
-      // The clock of its last event is not known, only that it is no lower than those that are held.
+      // The clock of its last event is not known, only that it is no lower than those of the events in memory.
       skipTo(events, { seq, clock: events.clock })
-      for (const [id, at] of events.refusals) if (at <= seq) events.refusals.delete(id)
+      for (const [id, refusalSeq] of events.refusals) if (refusalSeq <= seq) events.refusals.delete(id)
     }
   }
-  settleSkipped(r)
+  settleSkipped(replica)
 }
 
 /** Answers the clients whose events the snapshot has ordered. */
-function settleSkipped(r: Replica): void {
-  for (const [id, waiter] of [...r.requests.writes]) {
-    const outcome = findId(r.window, id)
-    if (outcome !== NO_OUTCOME) settle(r, id, outcome)
-    else if (waiter.refusal === null && waiter.seq <= r.own!.orderedSeq) {
-      // Its id has left the window. The client is not answered, and asks again.
-      r.requests.writes.delete(id)
+function settleSkipped(replica: Replica): void {
+  for (const [id, waiter] of [...replica.requests.writes]) {
+    const outcome = findId(replica.window, id)
+    if (outcome !== NO_OUTCOME) settle(replica, id, outcome)
+    else if (waiter.refusal === null && waiter.seq <= replica.own!.orderedSeq) {
+      // Its outcome is too old to be remembered. The client is not answered, and asks again.
+      replica.requests.writes.delete(id)
     }
   }
 }

@@ -1,12 +1,14 @@
 /**
- * The tails of the public files, after the last checkpoint: what a restart finds there, and what should be there. Lines
- * that are in their place stay, missing lines are appended, and the rest is cut.
+ * Helps crash recovery to repair the *tails* of the data files: the lines after the last checkpoint, which were not
+ * fsynced. Each line is an event with a position `n` in the order of all files. `readTails` indexes the lines that are
+ * there. Recovery then calls `putLine` for each line that should be there, in order. The result says for each file how
+ * many bytes are right and stay, and which lines to append after truncating the rest.
  */
 
 import { type Fixed, viewOf } from '../../protocol/bytes.ts'
 import type { Origin } from '../../protocol/replica.ts'
 import { type ParsedLine, parseLine, SKIPPED, spans, textOf } from '../records/lines.ts'
-import { originPart, lastHead as plain, readPlainPublic } from '../records/plain.ts'
+import { lastHead, originPart, readPlainPublic } from '../records/plain.ts'
 
 /** What a restart needs to know of a line in a tail. */
 type Head = Pick<ParsedLine, 'n' | 'origin' | 'seq' | 'skipped'>
@@ -17,6 +19,7 @@ export type FoundLine<Line = ParsedLine> = { line: Line; file: string; start: nu
 export type Tails = {
   /** By the position in the line. */
   found: Map<number, FoundLine<Head>[]>
+  /** The highest position in any tail. */
   last: number
   /** For each public file: how many bytes of its tail stay, and the lines to append after those. */
   keep: Map<string, number>
@@ -32,21 +35,21 @@ export function* linesOf(file: string, bytes: Uint8Array): Generator<FoundLine> 
   }
 }
 
-/** How many origins are tried for each line. */
+/** How many origins (servers that made events) are tried for each line before it is parsed as JSON. */
 const MAX_ORIGINS = 9
 
-/** The same lines, of which the plain ones are not parsed. A tail may have 100,000 of them. */
+/** Like `linesOf`, but lines of the usual form are not parsed as JSON, because a tail may have 100,000 of them. */
 function* headsOf(file: string, bytes: Uint8Array): Generator<FoundLine<Head>> {
   const view = viewOf(bytes)
   const origins: { origin: Origin; part: Fixed }[] = []
   for (const [start, end] of spans(bytes)) {
-    const from = origins.find(({ part }) => readPlainPublic(view, start, part) === end)
-    const line = from
-      ? { n: plain.n, origin: from.origin, seq: plain.seq, skipped: null }
+    const plainOrigin = origins.find(({ part }) => readPlainPublic(view, start, part) === end)
+    const line = plainOrigin
+      ? { n: lastHead.n, origin: plainOrigin.origin, seq: lastHead.seq, skipped: null }
       : parseLine(textOf(bytes, start, end), file)
     if (line === null) return
     const { origin } = line
-    if (file !== SKIPPED && !origins.some((one) => one.origin === origin))
+    if (file !== SKIPPED && !origins.some((known) => known.origin === origin))
       if (origins.unshift({ origin, part: originPart(origin) }) > MAX_ORIGINS) origins.pop()
     yield { line, file, start, bytes: bytes.subarray(start, end) }
   }
@@ -56,11 +59,11 @@ export function readTails(files: ReadonlyMap<string, Uint8Array>): Tails {
   const tails: Tails = { found: new Map(), last: 0, keep: new Map(), append: new Map() }
   for (const [file, bytes] of files) {
     tails.keep.set(file, 0)
-    for (const one of headsOf(file, bytes)) {
-      const { n } = one.line
+    for (const candidate of headsOf(file, bytes)) {
+      const { n } = candidate.line
       const others = tails.found.get(n)
-      if (others === undefined) tails.found.set(n, [one])
-      else others.push(one)
+      if (others === undefined) tails.found.set(n, [candidate])
+      else others.push(candidate)
       tails.last = Math.max(tails.last, n)
     }
   }
@@ -78,7 +81,9 @@ export function putLine({ found, keep, append }: Tails, n: number, file: string,
   const at = keep.get(file) ?? 0
   const isThere = found
     .get(n)
-    ?.some((one) => one.file === file && one.start === at && Buffer.compare(one.bytes, bytes) === 0)
+    ?.some(
+      (candidate) => candidate.file === file && candidate.start === at && Buffer.compare(candidate.bytes, bytes) === 0,
+    )
   if (isThere) keep.set(file, at + bytes.length)
   else append.set(file, [bytes])
 }

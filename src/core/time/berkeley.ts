@@ -18,8 +18,9 @@ export const TOLERANCE_MS = 10_000
 
 /** One measurement of another clock. */
 export type Sample = {
-  /** How far its raw clock is ahead of the asker's, and by how much that may be wrong, ms. */
+  /** How far its raw (uncorrected) clock is ahead of the asker's, ms. */
   offset: number
+  /** Half the round trip, by which the offset may be wrong, ms. */
   half: number
   /** When it was asked, on the asker's raw clock, and what its own raw clock showed. */
   asked: number
@@ -55,9 +56,9 @@ export const betterSample = (known: Sample | null, sample: Sample, raw: number):
   known !== null && errorOf(known, raw) <= errorOf(sample, raw) ? known : sample
 
 /**
- * A clock as the coordinator sees it, relative to the coordinator's raw clock, ms. `shows` is what it shows now, and
- * `wants` what it will show when its earlier correction is complete. `fresh`: no round has taken its own opinion into
- * account yet.
+ * A server's clock as the *coordinator*, the server that asks, sees it. The times are in ms, relative to the
+ * coordinator's *raw* (uncorrected) clock. `shows` is what it shows now, and `wants` what it will show when its earlier
+ * correction is complete. It is `fresh` if it has just started or was set, and no round has counted it yet.
  */
 export type SeenClock = { rank: Rank; shows: number; wants: number; fresh: boolean }
 
@@ -92,9 +93,10 @@ export function agree(clocks: readonly SeenClock[], members: number): Agreement 
  */
 export function followMachines(agreement: Agreement, raws: ReadonlyMap<Rank, number>): Agreement {
   const values = [...raws.values()]
-  const [least, most] = [Math.min(...values), Math.max(...values)]
-  const isFar = agreement.at < least - TOLERANCE_MS || agreement.at > most + TOLERANCE_MS
-  if (!isFar || most - least > TOLERANCE_MS) return agreement
+  const lowest = Math.min(...values)
+  const highest = Math.max(...values)
+  const isFar = agreement.at < lowest - TOLERANCE_MS || agreement.at > highest + TOLERANCE_MS
+  if (!isFar || highest - lowest > TOLERANCE_MS) return agreement
   const at = values.reduce((sum, raw) => sum + raw / values.length, 0)
   return { at, voters: [...raws.keys()].sort((a, b) => a - b), thrownOut: [] }
 }

@@ -1,15 +1,19 @@
-/** How much faster a clock runs than the agreed time: the slope of the line that fits the rounds' measurements best. */
+/**
+ * Estimates a server's clock drift: how much faster its *raw* (uncorrected) clock runs than the time on which the
+ * servers agree. Each round of clock synchronisation measures the clock's offset, and the drift is the slope of the
+ * least-squares line through the recent measurements.
+ */
 
 /** The maximum number of measurements for the line. */
 const MAX_POINTS = 60
 /** How old a measurement may be, ms. */
 const WINDOW_MS = 300_000
-/** The drift is unknown until the measurements cover this much time, and until there are LEAST_POINTS of them. */
-const LEAST_SPREAD_MS = 15_000
-const LEAST_POINTS = 4
+/** The drift is unknown until the measurements cover this much time, and until there are MIN_POINTS of them. */
+const MIN_SPREAD_MS = 15_000
+const MIN_POINTS = 4
 /**
  * If the offset changes by more than this between two rounds, the agreed time was moved. That says nothing about a
- * clock's speed. ms
+ * clock's speed, so the earlier measurements are dropped.
  */
 const MOVED_MS = 20
 
@@ -31,17 +35,17 @@ export function driftPpm({ points }: Drift): number | null {
   const first = points[0]
   const last = points.at(-1)
   if (first === undefined || last === undefined) return null
-  if (points.length < LEAST_POINTS || last.raw - first.raw < LEAST_SPREAD_MS) return null
-  const mean = (of: (point: Drift['points'][number]) => number): number =>
-    points.reduce((sum, point) => sum + of(point), 0) / points.length
-  const x = mean(({ raw }) => raw - first.raw)
-  const y = mean(({ ahead }) => ahead - first.ahead)
-  let over = 0
-  let under = 0
+  if (points.length < MIN_POINTS || last.raw - first.raw < MIN_SPREAD_MS) return null
+  const mean = (valueIn: (point: Drift['points'][number]) => number): number =>
+    points.reduce((sum, point) => sum + valueIn(point), 0) / points.length
+  const meanRaw = mean(({ raw }) => raw - first.raw)
+  const meanAhead = mean(({ ahead }) => ahead - first.ahead)
+  let covariance = 0
+  let variance = 0
   for (const { raw, ahead } of points) {
-    const dx = raw - first.raw - x
-    over += dx * (ahead - first.ahead - y)
-    under += dx * dx
+    const dx = raw - first.raw - meanRaw
+    covariance += dx * (ahead - first.ahead - meanAhead)
+    variance += dx * dx
   }
-  return (over / under) * 1e6
+  return (covariance / variance) * 1e6
 }

@@ -53,15 +53,18 @@ export type Correction = { goal: number; epoch: number; bound: Bound }
 export type PhysicalClock = {
   readonly rate: number
   readonly driftBound: number
-  /** When the monotonic clock showed `origin`, the raw clock showed `base`, and the wall clock `wall`. */
+  /** When the monotonic clock showed `origin`, the raw clock showed `rawAtOrigin`, and the wall clock `wall`. */
   readonly origin: number
-  base: number
+  rawAtOrigin: number
   wall: number
+  /** Counts the jumps of the wall clock. A correction that was measured before the last one is ignored. */
   epoch: number
   jumped: number
+  /** The clock has just started or was set, and has had no correction since. */
   fresh: boolean
   adjust: number
   goal: number
+  /** The clock is being corrected quickly. */
   fast: boolean
   /** The monotonic time up to which `adjust` is computed, and the latest time that was shown. */
   at: number
@@ -75,7 +78,7 @@ export function createPhysical(mono: number, wall: number, { skewMs, driftPpm }:
     rate: 1 + driftPpm / 1e6,
     driftBound: USUAL_DRIFT_PPM + Math.abs(driftPpm),
     origin: mono,
-    base: wall + skewMs,
+    rawAtOrigin: wall + skewMs,
     wall,
     epoch: 0,
     jumped: 0,
@@ -91,7 +94,8 @@ export function createPhysical(mono: number, wall: number, { skewMs, driftPpm }:
 }
 
 /** The raw clock, ms since 1970. */
-export const rawAt = (clock: PhysicalClock, mono: number): number => clock.base + (mono - clock.origin) * clock.rate
+export const rawAt = (clock: PhysicalClock, mono: number): number =>
+  clock.rawAtOrigin + (mono - clock.origin) * clock.rate
 
 /** The synchronised clock, ms since 1970. It never goes back. */
 export function syncedAt(clock: PhysicalClock, mono: number): number {
@@ -128,9 +132,9 @@ export function correct(clock: PhysicalClock, mono: number, { goal, epoch, bound
 function aim(clock: PhysicalClock, goal: number): void {
   clock.goal = goal
   clock.adjust = afterStep(clock.adjust, goal)
-  const off = Math.abs(goal - clock.adjust)
-  if (off > FAR_MS) clock.fast = true
-  else if (off <= NEAR_MS) clock.fast = false
+  const distanceMs = Math.abs(goal - clock.adjust)
+  if (distanceMs > FAR_MS) clock.fast = true
+  else if (distanceMs <= NEAR_MS) clock.fast = false
 }
 
 /**
@@ -142,7 +146,7 @@ export function noticeWall(clock: PhysicalClock, mono: number, wall: number): nu
   if (Math.abs(jump) < JUMP_MS) return 0
   slew(clock, mono)
   clock.wall += jump
-  clock.base += jump
+  clock.rawAtOrigin += jump
   clock.adjust -= jump
   clock.goal -= jump
   clock.jumped += jump
@@ -175,6 +179,6 @@ function slew(clock: PhysicalClock, mono: number): void {
   const pending = clock.goal - clock.adjust
   if (pending === 0) return
   const speed = !clock.fast ? SLOW : pending > 0 ? CATCH_UP : FALL_BACK
-  const most = elapsed * speed
-  clock.adjust = Math.abs(pending) <= most ? clock.goal : clock.adjust + Math.sign(pending) * most
+  const maxChangeMs = elapsed * speed
+  clock.adjust = Math.abs(pending) <= maxChangeMs ? clock.goal : clock.adjust + Math.sign(pending) * maxChangeMs
 }

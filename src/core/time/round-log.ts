@@ -1,6 +1,8 @@
 /**
- * How rounds are logged: as `info` or `warn` if something happened, and otherwise as `debug`, with an `info` line from
- * time to time.
+ * Logs the rounds of clock synchronisation. In each round, one server (the coordinator, for a numbered *term*) measures
+ * the others' clocks, averages those that agree, and sends corrections. Rounds come every few seconds, so most are
+ * logged as `debug`. A round is `info` or `warn` if something changed or a clock needed a notable correction, and at
+ * least every 10 s.
  */
 import { type LogEffect, type LogFields, type LogMessage, told } from '../../protocol/log-messages.ts'
 import type { Conclusion } from './rounds.ts'
@@ -22,8 +24,8 @@ export function logRound(roundLog: RoundLog, conclusion: Conclusion, term: numbe
   const situation = JSON.stringify([term, agreement === null, thrownOut, silent])
   const isNotable =
     situation !== roundLog.situation || findings.some(({ correction }) => Math.abs(correction) > NOTABLE_MS)
-  const worries = agreement === null || thrownOut.length > 0
-  const level = !isNotable && now - roundLog.loggedAt < QUIET_MS ? 'debug' : worries ? 'warn' : 'info'
+  const isWorrying = agreement === null || thrownOut.length > 0
+  const level = !isNotable && now - roundLog.loggedAt < QUIET_MS ? 'debug' : isWorrying ? 'warn' : 'info'
   if (level !== 'debug') Object.assign(roundLog, { loggedAt: now, situation })
   return [told(level, textOf(conclusion), fieldsOf(conclusion, term))]
 }
@@ -34,17 +36,17 @@ function textOf({ agreement }: Conclusion): Extract<LogMessage, `round${string}`
 }
 
 function fieldsOf({ round, agreement, findings, silent }: Conclusion, term: number): LogFields['round'] {
-  const by = (value: (finding: Conclusion['findings'][number]) => number | null): Record<string, number | null> => {
+  const byRank = (value: (finding: Conclusion['findings'][number]) => number | null): Record<string, number | null> => {
     const sorted = [...findings].sort((a, b) => a.rank - b.rank)
     return Object.fromEntries(sorted.map((finding) => [finding.rank, thousandths(value(finding))]))
   }
   return {
     round,
     term,
-    offset_ms: by(({ offset }) => offset),
-    error_ms: by(({ error }) => error),
-    round_trip_ms: by(({ roundTrip }) => roundTrip),
-    correction_ms: by(({ correction }) => correction),
+    offset_ms: byRank(({ offset }) => offset),
+    error_ms: byRank(({ error }) => error),
+    round_trip_ms: byRank(({ roundTrip }) => roundTrip),
+    correction_ms: byRank(({ correction }) => correction),
     ...(agreement !== null && agreement.thrownOut.length > 0 && { thrown_out: agreement.thrownOut }),
     ...(silent.length > 0 && ({ silent } satisfies Partial<LogFields['round']>)),
   }

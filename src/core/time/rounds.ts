@@ -1,13 +1,12 @@
 /**
- * The coordinator's rounds. In each round, the coordinator asks every other member for its time, a few times, for at
- * most ROUND_MS. Then it averages the clocks that agree (berkeley.ts), sends each member a correction, and corrects its
- * own clock.
+ * The rounds in which one server, the *coordinator*, synchronises the clocks of all members of the cluster. In each
+ * round it asks every other member for its time, a few times, for at most ROUND_MS. Then it averages the clocks that
+ * agree (the Berkeley algorithm), sends each member a correction, and corrects its own clock. A *raw* time is that of
+ * an uncorrected clock, and a clock's *goal* is the correction towards which it slowly moves.
  *
- * A round begins every 5 s, or after 10 messages exchanged with clients, but at most twice per second. During the first
- * rounds of a term, and while a clock is still being corrected, a round begins every second; otherwise that clock's
- * drift would show.
- *
- * Pure: the clock and the monotonic time are arguments.
+ * A round begins every 5 s, or after 10 messages exchanged with clients, but at most twice per second. During a
+ * coordinator's first rounds, and while a clock is still being corrected, a round begins every second; otherwise that
+ * clock's drift would show. This file does no I/O: the clock and the monotonic time are arguments.
  */
 import type { Rank } from '../../protocol/replica.ts'
 import type { ClockMessage, CorrectMessage, Reading, TimeMessage } from '../../protocol/timekeeping.ts'
@@ -25,20 +24,24 @@ import { afterStep, correct, NEAR_MS, type PhysicalClock, readingAt } from './ph
 
 const ROUND_EVERY_MS = 5000
 const ROUND_EVERY_MESSAGES = 10
-const LEAST_BETWEEN_MS = 500
+const MIN_BETWEEN_MS = 500
 const UNSETTLED_MS = 1000
 const FIRST_ROUNDS = 3
-/** The shorter pauses grow by so many times the slack. A slow machine measures badly, so its clocks never settle. */
-const SLACKS = 20
+/**
+ * The shorter pauses grow by this multiple of `slackMs`, which measures how overloaded the machine is. Such a machine
+ * measures badly, so its clocks never settle.
+ */
+const SLACK_FACTOR = 20
 /** How long a round waits for members that do not answer, ms. */
 const ROUND_MS = 600
 /** After this time without an answer, a member is asked again, ms. */
 const AGAIN_MS = 250
 /** How many answers a round needs from each member. */
 const ANSWERS = 4
-/** The same once earlier rounds have measured the clocks well. */
+/** That number once earlier rounds have measured the clocks well. */
 const ANSWERS_WHEN_SETTLED = 2
 
+/** What the coordinator knows of another member's clock. */
 type Polled = {
   /** The best measurement, from this round or an earlier one. */
   sample: Sample | null
@@ -105,25 +108,25 @@ export function createRounds(self: Rank, others: readonly Rank[], round: number)
 }
 
 /** Lets time pass: begins a round, asks, or concludes. Must be called about every 50 ms. */
-export function tickRounds(r: Rounds, clock: PhysicalClock, now: number, slackMs = 0): RoundEffect[] {
-  if (clock.epoch !== r.epoch) {
-    r.epoch = clock.epoch
-    r.unsettled = true
-    for (const polled of r.members.values())
+export function tickRounds(rounds: Rounds, clock: PhysicalClock, now: number, slackMs = 0): RoundEffect[] {
+  if (clock.epoch !== rounds.epoch) {
+    rounds.epoch = clock.epoch
+    rounds.unsettled = true
+    for (const polled of rounds.members.values())
       Object.assign(polled, { sample: null, latest: null, asked: null, answers: 0 })
   }
-  if (!r.running) {
-    if (now - r.beganAt < Math.min(pauseOf(r) + SLACKS * slackMs, ROUND_EVERY_MS)) return []
-    Object.assign(r, { running: true, beganAt: now, exchanged: 0, round: r.round + 1 })
-    for (const polled of r.members.values()) Object.assign(polled, { answers: 0, asked: null })
+  if (!rounds.running) {
+    if (now - rounds.beganAt < Math.min(pauseOf(rounds) + SLACK_FACTOR * slackMs, ROUND_EVERY_MS)) return []
+    Object.assign(rounds, { running: true, beganAt: now, exchanged: 0, round: rounds.round + 1 })
+    for (const polled of rounds.members.values()) Object.assign(polled, { answers: 0, asked: null })
   }
-  const complete = [...r.members.values()].every(({ answers }) => answers >= answersWanted(r))
-  return complete || now - r.beganAt >= ROUND_MS ? conclude(r, clock, now) : ask(r, clock, now)
+  const complete = [...rounds.members.values()].every(({ answers }) => answers >= answersWanted(rounds))
+  return complete || now - rounds.beganAt >= ROUND_MS ? conclude(rounds, clock, now) : ask(rounds, clock, now)
 }
 
 /** Takes a member's answer. */
-export function takeTime(r: Rounds, clock: PhysicalClock, from: Rank, message: TimeMessage, now: number): void {
-  const polled = r.members.get(from)
+export function takeTime(rounds: Rounds, clock: PhysicalClock, from: Rank, message: TimeMessage, now: number): void {
+  const polled = rounds.members.get(from)
   if (!polled?.asked || polled.asked.question !== message.question) return
   // This process was paused, so it is unknown when the answer came.
   if (now - polled.asked.at > ROUND_MS) return
@@ -138,62 +141,64 @@ export function takeTime(r: Rounds, clock: PhysicalClock, from: Rank, message: T
   polled.answers++
 }
 
-function pauseOf(r: Rounds): number {
-  if (r.exchanged >= ROUND_EVERY_MESSAGES) return LEAST_BETWEEN_MS
-  return isSettled(r) ? ROUND_EVERY_MS : UNSETTLED_MS
+function pauseOf(rounds: Rounds): number {
+  if (rounds.exchanged >= ROUND_EVERY_MESSAGES) return MIN_BETWEEN_MS
+  return isSettled(rounds) ? ROUND_EVERY_MS : UNSETTLED_MS
 }
 
-const answersWanted = (r: Rounds): number => (isSettled(r) ? ANSWERS_WHEN_SETTLED : ANSWERS)
+const answersWanted = (rounds: Rounds): number => (isSettled(rounds) ? ANSWERS_WHEN_SETTLED : ANSWERS)
 
-const isSettled = (r: Rounds): boolean => r.concluded >= FIRST_ROUNDS && !r.unsettled
+const isSettled = (rounds: Rounds): boolean => rounds.concluded >= FIRST_ROUNDS && !rounds.unsettled
 
-function ask(r: Rounds, clock: PhysicalClock, now: number): RoundEffect[] {
+function ask(rounds: Rounds, clock: PhysicalClock, now: number): RoundEffect[] {
   const effects: RoundEffect[] = []
-  for (const [to, polled] of r.members) {
-    if (polled.answers >= answersWanted(r) || (polled.asked !== null && now - polled.asked.at < AGAIN_MS)) continue
-    const question = ++r.question
+  for (const [to, polled] of rounds.members) {
+    if (polled.answers >= answersWanted(rounds) || (polled.asked !== null && now - polled.asked.at < AGAIN_MS)) continue
+    const question = ++rounds.question
     polled.asked = { question, raw: readingAt(clock, now).raw, at: now }
-    effects.push({ type: 'send', to, message: { type: 'clock', round: r.round, question } })
+    effects.push({ type: 'send', to, message: { type: 'clock', round: rounds.round, question } })
   }
   return effects
 }
 
 type Measured = { clock: SeenClock; reading: Reading; sample: Sample }
 
-function conclude(r: Rounds, clock: PhysicalClock, now: number): RoundEffect[] {
-  r.running = false
-  r.concluded++
+function conclude(rounds: Rounds, clock: PhysicalClock, now: number): RoundEffect[] {
+  rounds.running = false
+  rounds.concluded++
   const own = readingAt(clock, now)
   const measured = new Map<Rank, Measured>()
-  for (const [rank, { sample, latest, answers }] of r.members) {
+  for (const [rank, { sample, latest, answers }] of rounds.members) {
     if (answers === 0 || sample === null || latest === null) continue
     const { offset } = sample
     const seen = { rank, shows: offset + latest.adjust, wants: offset + latest.wants, fresh: latest.fresh }
     measured.set(rank, { clock: seen, reading: latest, sample })
   }
   const { adjust, wants, fresh } = own
-  const self: SeenClock = { rank: r.self, shows: adjust, wants, fresh }
-  const clocks = [self, ...[...measured.values()].map((one) => one.clock)]
-  const silent = [...r.members.keys()].filter((rank) => !measured.has(rank))
+  const self: SeenClock = { rank: rounds.self, shows: adjust, wants, fresh }
+  const clocks = [self, ...[...measured.values()].map((seenClock) => seenClock.clock)]
+  const silent = [...rounds.members.keys()].filter((rank) => !measured.has(rank))
   // A clock that is about to step must still agree with those that have stepped, in case its correction was lost.
-  const stepped = clocks.map((one) => ({ ...one, shows: afterStep(one.shows, one.wants) }))
-  const voted = agree(stepped, r.members.size + 1)
+  const stepped = clocks.map((seenClock) => ({ ...seenClock, shows: afterStep(seenClock.shows, seenClock.wants) }))
+  const voted = agree(stepped, rounds.members.size + 1)
   const raws = new Map(clocks.map(({ rank }) => [rank, measured.get(rank)?.sample.offset ?? 0]))
   const agreement = voted === null || silent.length > 0 ? voted : followMachines(voted, raws)
-  const findings = clocks.map((one) => find(one, measured.get(one.rank)?.sample ?? null, agreement, own.raw))
+  const findings = clocks.map((seenClock) =>
+    findingOf(seenClock, measured.get(seenClock.rank)?.sample ?? null, agreement, own.raw),
+  )
   // Whether a clock that belongs to the majority is still being corrected.
   const isOnItsWay = ({ rank, offset }: Finding): boolean =>
     Math.abs(offset) > NEAR_MS && !agreement?.thrownOut.includes(rank)
-  r.unsettled = agreement !== null && findings.some(isOnItsWay)
-  const conclusion: Conclusion = { round: r.round, agreement, findings, silent }
+  rounds.unsettled = agreement !== null && findings.some(isOnItsWay)
+  const conclusion: Conclusion = { round: rounds.round, agreement, findings, silent }
   if (agreement === null) return [{ type: 'concluded', conclusion }]
   const bound = { half: 0, ppm: 0, since: own.raw }
   correct(clock, now, { goal: agreement.at, epoch: clock.epoch, bound })
-  const tell = ([to, { reading, sample }]: [Rank, Measured]): RoundEffect => {
+  const correctionFor = ([to, { reading, sample }]: [Rank, Measured]): RoundEffect => {
     const { half, ppm, raw: since, offset } = sample
     const message: Tell = {
       type: 'correct',
-      round: r.round,
+      round: rounds.round,
       goal: agreement.at - offset,
       epoch: reading.epoch,
       half,
@@ -202,10 +207,10 @@ function conclude(r: Rounds, clock: PhysicalClock, now: number): RoundEffect[] {
     }
     return { type: 'send', to, message }
   }
-  return [...[...measured].map(tell), { type: 'concluded', conclusion }]
+  return [...[...measured].map(correctionFor), { type: 'concluded', conclusion }]
 }
 
-function find(clock: SeenClock, sample: Sample | null, agreement: Agreement | null, raw: number): Finding {
+function findingOf(clock: SeenClock, sample: Sample | null, agreement: Agreement | null, raw: number): Finding {
   const { rank, shows, wants } = clock
   const at = agreement?.at ?? 0
   return {

@@ -1,12 +1,12 @@
 /**
- * A server's part in keeping the cluster's time: its physical clock, and the rounds while it is the coordinator. It is
- * a state machine like the replica: `stepTime` takes what happened and returns what to do, and the simulator runs the
- * same code as a server.
+ * A server's part in keeping the cluster's clocks together. One server, the *coordinator*, runs rounds in which it asks
+ * the others for their time and sends them corrections. The others only answer and correct their clocks. This is a
+ * state machine without I/O: `stepTime` takes what happened and returns what to do.
  *
- * The coordinator is the member with the lowest rank in the installed view, and its term is the number of that view.
- * Two installed views with the same number have the same members, so each term has one coordinator, and no election is
- * needed. If the coordinator dies, the next view has another one. Messages about any other view than the installed one
- * are ignored, because their sender is behind or ahead.
+ * The coordinator is the member with the lowest *rank* (server number) in the installed *view*, the numbered list of
+ * members, and its *term* is the number of that view. Two installed views with the same number have the same members,
+ * so each term has one coordinator, and no election is needed. If the coordinator dies, the next view has another one.
+ * Messages about any other view than the installed one are ignored, because their sender is behind or ahead.
  */
 import type { ClockStatus } from '../../protocol/clock-status.ts'
 import { type LogEffect, logEffect, told } from '../../protocol/log-messages.ts'
@@ -72,14 +72,14 @@ export function createTimekeeper(rank: Rank, clock: PhysicalClock): Timekeeper {
 }
 
 /** @param now monotonic, ms */
-export function stepTime(k: Timekeeper, now: number, input: TimekeepingInput): TimekeepingEffect[] {
+export function stepTime(timekeeper: Timekeeper, now: number, input: TimekeepingInput): TimekeepingEffect[] {
   switch (input.type) {
     case 'view':
-      return learnView(k, input.view)
+      return learnView(timekeeper, input.view)
     case 'tick':
-      return tick(k, now, input.wall, input.slackMs ?? 0)
+      return tick(timekeeper, now, input.wall, input.slackMs ?? 0)
     case 'message':
-      return takeMessage(k, input.from, input.message, now)
+      return handleMessage(timekeeper, input.from, input.message, now)
   }
 }
 
@@ -95,10 +95,10 @@ export function clockStatus({ clock, corrected, view, term }: Timekeeper, now: n
   const error = errorAt(clock, now)
   const drift = driftPpm(clock.drift)
   return {
-    now: micro(syncedAt(clock, now)),
-    rawOffsetMs: micro(0 - goal),
-    offsetMs: micro(adjust - goal),
-    errorMs: error === null ? null : micro(error),
+    now: roundToMicroseconds(syncedAt(clock, now)),
+    rawOffsetMs: roundToMicroseconds(0 - goal),
+    offsetMs: roundToMicroseconds(adjust - goal),
+    errorMs: error === null ? null : roundToMicroseconds(error),
     driftPpm: drift === null ? null : Math.round(drift * 10) / 10,
     slewing: isSlewing(clock),
     round: corrected.round,
@@ -107,7 +107,7 @@ export function clockStatus({ clock, corrected, view, term }: Timekeeper, now: n
   }
 }
 
-const micro = (ms: number): number => Math.round(ms * 1000) / 1000
+const roundToMicroseconds = (ms: number): number => Math.round(ms * 1000) / 1000
 
 /** The view that decides who coordinates; null while the newest known view is not installed. */
 export const viewOf = ({ active, installed }: Pick<Replica, 'active' | 'installed'>): View | null =>
@@ -115,29 +115,38 @@ export const viewOf = ({ active, installed }: Pick<Replica, 'active' | 'installe
 
 export const coordinatorOf = ({ members }: View): Rank => Math.min(...members.map(({ rank }) => rank)) as Rank
 
-function learnView(k: Timekeeper, view: View | null): TimekeepingEffect[] {
-  k.view = view
-  k.rounds = null
+function learnView(timekeeper: Timekeeper, view: View | null): TimekeepingEffect[] {
+  timekeeper.view = view
+  timekeeper.rounds = null
   if (view === null) return []
-  k.term = view.number
+  timekeeper.term = view.number
   const coordinator = coordinatorOf(view)
-  const logLine = told('info', 'new coordinator', { coordinator, term: k.term })
-  if (coordinator !== k.rank) return [logLine]
-  const others = view.members.map(({ rank }) => rank).filter((rank) => rank !== k.rank)
-  k.rounds = createRounds(k.rank, others, k.corrected.round)
-  return [logLine, { type: 'announce', term: k.term }]
+  const logLine = told('info', 'new coordinator', { coordinator, term: timekeeper.term })
+  if (coordinator !== timekeeper.rank) return [logLine]
+  const others = view.members.map(({ rank }) => rank).filter((rank) => rank !== timekeeper.rank)
+  timekeeper.rounds = createRounds(timekeeper.rank, others, timekeeper.corrected.round)
+  return [logLine, { type: 'announce', term: timekeeper.term }]
 }
 
-function tick(k: Timekeeper, now: number, wall: number, slackMs: number): TimekeepingEffect[] {
-  const jump = noticeWall(k.clock, now, wall)
+function tick(timekeeper: Timekeeper, now: number, wall: number, slackMs: number): TimekeepingEffect[] {
+  const jump = noticeWall(timekeeper.clock, now, wall)
   const effects = jump === 0 ? [] : [told('warn', "the system's clock was set", { by_ms: Math.round(jump) })]
-  if (k.rounds === null) return effects
-  const before = courseOf(k.clock, now)
-  return [...effects, ...carryOut(k, tickRounds(k.rounds, k.clock, now, slackMs), now), ...tellCourse(k, before)]
+  if (timekeeper.rounds === null) return effects
+  const before = courseOf(timekeeper.clock, now)
+  return [
+    ...effects,
+    ...carryOut(timekeeper, tickRounds(timekeeper.rounds, timekeeper.clock, now, slackMs), now),
+    ...logCourseChange(timekeeper, before),
+  ]
 }
 
-function takeMessage(k: Timekeeper, from: From, message: TimekeepingMessage, now: number): TimekeepingEffect[] {
-  const { view, rounds, clock } = k
+function handleMessage(
+  timekeeper: Timekeeper,
+  from: From,
+  message: TimekeepingMessage,
+  now: number,
+): TimekeepingEffect[] {
+  const { view, rounds, clock } = timekeeper
   if (view === null || !sameView(message.view, view)) return []
   if (!view.members.some(({ rank, instance }) => rank === from.rank && instance === from.instance)) return []
   if (message.type === 'time') {
@@ -145,7 +154,7 @@ function takeMessage(k: Timekeeper, from: From, message: TimekeepingMessage, now
     return []
   }
   if (from.rank !== coordinatorOf(view)) return []
-  if (message.type === 'correct') return takeCorrection(k, message, now)
+  if (message.type === 'correct') return handleCorrection(timekeeper, message, now)
   const { question } = message
   const answer: TimekeepingMessage = { type: 'time', view: idOf(view), question, ...readingAt(clock, now) }
   return [{ type: 'send', to: from.instance, message: answer }]
@@ -153,15 +162,15 @@ function takeMessage(k: Timekeeper, from: From, message: TimekeepingMessage, now
 
 const idOf = ({ number, nonce }: View): ViewId => ({ number, nonce })
 
-function takeCorrection(k: Timekeeper, message: CorrectMessage, now: number): TimekeepingEffect[] {
+function handleCorrection(timekeeper: Timekeeper, message: CorrectMessage, now: number): TimekeepingEffect[] {
   const { round, goal, epoch, half, ppm, since } = message
-  const { term } = k
-  if (term === k.corrected.term && round <= k.corrected.round) return []
-  if (round > k.corrected.round + MAX_ROUNDS_AHEAD) return []
-  const before = courseOf(k.clock, now)
-  if (!correct(k.clock, now, { goal, epoch, bound: { half, ppm, since } })) return []
-  k.corrected = { term, round }
-  return tellCourse(k, before)
+  const { term } = timekeeper
+  if (term === timekeeper.corrected.term && round <= timekeeper.corrected.round) return []
+  if (round > timekeeper.corrected.round + MAX_ROUNDS_AHEAD) return []
+  const before = courseOf(timekeeper.clock, now)
+  if (!correct(timekeeper.clock, now, { goal, epoch, bound: { half, ppm, since } })) return []
+  timekeeper.corrected = { term, round }
+  return logCourseChange(timekeeper, before)
 }
 
 type Course = { adjust: number; slewing: boolean }
@@ -172,30 +181,30 @@ const courseOf = (clock: PhysicalClock, now: number): Course => ({
 })
 
 /** Logs a correction that has made the clock step, or begin to slew. */
-function tellCourse(k: Timekeeper, before: Course): TimekeepingEffect[] {
-  const step = k.clock.adjust - before.adjust
+function logCourseChange(timekeeper: Timekeeper, before: Course): TimekeepingEffect[] {
+  const step = timekeeper.clock.adjust - before.adjust
   if (step > STEP_MS)
     return [logEffect('info', 'more than 10 s behind: the clock steps forward', { by_ms: Math.round(step) })]
-  if (before.slewing || !isSlewing(k.clock)) return []
-  const pending = k.clock.goal - k.clock.adjust
+  if (before.slewing || !isSlewing(timekeeper.clock)) return []
+  const pending = timekeeper.clock.goal - timekeeper.clock.adjust
   const rate = pending > 0 ? 'fast' : 'slow'
   return [
     logEffect('info', `more than 100 ms off: the clock runs ${rate} until it is close`, {
-      correction_ms: micro(pending),
+      correction_ms: roundToMicroseconds(pending),
     }),
   ]
 }
 
-function carryOut(k: Timekeeper, effects: readonly RoundEffect[], now: number): TimekeepingEffect[] {
-  const { term } = k
-  const view = k.view!
+function carryOut(timekeeper: Timekeeper, effects: readonly RoundEffect[], now: number): TimekeepingEffect[] {
+  const { term } = timekeeper
+  const view = timekeeper.view!
   return effects.flatMap((effect): TimekeepingEffect[] => {
     if (effect.type === 'send') {
       const { instance } = view.members.find(({ rank }) => rank === effect.to)!
       return [{ type: 'send', to: instance, message: { ...effect.message, view: idOf(view) } }]
     }
     const { conclusion } = effect
-    if (conclusion.agreement !== null) k.corrected = { term, round: conclusion.round }
-    return logRound(k.roundLog, conclusion, term, now)
+    if (conclusion.agreement !== null) timekeeper.corrected = { term, round: conclusion.round }
+    return logRound(timekeeper.roundLog, conclusion, term, now)
   })
 }

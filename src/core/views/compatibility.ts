@@ -1,14 +1,13 @@
 /**
- * All servers in a view must have the same write services. Every replica decides by itself which events have an effect.
- * A server that lacks a service, or has another version of it, would decide differently, and its state and files would
- * differ.
+ * Makes sure that all servers that work together (the members of a *view*) have the same write services. Every server
+ * decides by itself which events have an effect. One that lacks a service, or has another version of it, would decide
+ * differently, and its state and files would diverge.
  *
- * Idea: servers tell each other which write services they have. The members ignore the `hello` of a joining server that
- * differs, so `ref` never admits it. It stops itself when it copies its first lines. If a view begins with servers that
- * differ, the flushes show it before anything is installed. Those that differ from most stop, and the others go on in a
- * view without them.
- *
- * The same holds for a server that does not know a level of rules which another one has pledged (levels.ts).
+ * So servers list their write services in their messages. The members ignore the `hello` of a joining server that
+ * differs, so it is never admitted, and it stops itself when it copies its first lines. If a view begins with servers
+ * that differ, the *flush* messages that they exchange show it before the view is installed. Those that differ from
+ * most stop, and the others go on without them. The same goes for a server that lacks a feature level that another
+ * requires.
  */
 
 import { LEVELS } from '../../protocol/levels.ts'
@@ -17,16 +16,16 @@ import { areEqual, atLevel, canFollow, describeWrites, levelIn } from '../../pro
 import { logText, type Replica } from '../state.ts'
 import { offerIn } from './levels.ts'
 
-export const isCompatible = (r: Replica, other: Fit): boolean =>
-  canFollow(r.app, other.writes) && offerIn(other).knows >= r.requiredLevel
+export const isCompatible = (replica: Replica, other: Fit): boolean =>
+  canFollow(replica.app, other.writes) && offerIn(other).knows >= replica.requiredLevel
 
 /**
  * Stops this server if the one that it copies from has other write services.
  * @returns whether they are the same
  */
-export function checkCopySource(r: Replica, message: CopiedMessage): boolean {
-  if (isCompatible(r, message)) return true
-  stop(r, message.rank, message.writes)
+export function checkCopySource(replica: Replica, message: CopiedMessage): boolean {
+  if (isCompatible(replica, message)) return true
+  stop(replica, message.rank, message.writes)
   return false
 }
 
@@ -34,19 +33,19 @@ export function checkCopySource(r: Replica, message: CopiedMessage): boolean {
  * Whether all members of a view that is about to be installed have the same write services. If this server differs from
  * most, it stops.
  */
-export function areMembersCompatible(r: Replica): boolean {
-  const flushes = comparable([r.flush!, ...[...r.peers.values()].map((peer) => peer.flush!)])
-  const right = chooseReference(r, flushes)
-  const others = flushes.filter((flush) => !areEqual(flush.writes, right.writes))
-  if (others.some(({ rank }) => rank === r.rank)) stop(r, right.rank, right.writes)
-  else if (others.length > 0)
-    logText(r, 'warn', 'another server has different write services; going on without it', {
-      ranks: others.map(({ rank }) => rank),
+export function areMembersCompatible(replica: Replica): boolean {
+  const flushes = comparable([replica.flush!, ...[...replica.peers.values()].map((peer) => peer.flush!)])
+  const reference = chooseReference(replica, flushes)
+  const differing = flushes.filter((flush) => !areEqual(flush.writes, reference.writes))
+  if (differing.some(({ rank }) => rank === replica.rank)) stop(replica, reference.rank, reference.writes)
+  else if (differing.length > 0)
+    logText(replica, 'warn', 'another server has different write services; going on without it', {
+      ranks: differing.map(({ rank }) => rank),
     })
-  return others.length === 0
+  return differing.length === 0
 }
 
-/** Different pledges are no difference if every member knows all of them. */
+/** Removes the required feature levels from the lists of services, if every member knows all of those levels. */
 function comparable(flushes: readonly FlushMessage[]): readonly FlushMessage[] {
   const needed = Math.max(...flushes.map(({ writes }) => levelIn(writes)))
   if (flushes.some((flush) => offerIn(flush).knows < needed)) return flushes
@@ -57,17 +56,18 @@ function comparable(flushes: readonly FlushMessage[]): readonly FlushMessage[] {
  * The flush whose write services count. Members of an earlier view outweigh new ones. Among those, the services that
  * most of them have count, and if several are equally frequent, those of the lowest rank.
  */
-function chooseReference(r: Replica, flushes: readonly FlushMessage[]): FlushMessage {
+function chooseReference(replica: Replica, flushes: readonly FlushMessage[]): FlushMessage {
   const isOld = ({ rank }: FlushMessage): boolean => {
-    const member = r.known!.members.find((one) => one.rank === rank)
-    return member !== undefined && readOrigin(member.origin)!.incarnation < r.known!.number
+    const member = replica.known!.members.find((candidate) => candidate.rank === rank)
+    return member !== undefined && readOrigin(member.origin)!.incarnation < replica.known!.number
   }
-  const old = flushes.filter(isOld)
-  const candidates = (old.length > 0 ? old : [...flushes]).sort((a, b) => a.rank - b.rank)
-  const like = (one: FlushMessage): number => candidates.filter((other) => areEqual(other.writes, one.writes)).length
-  return candidates.reduce((best, one) => (like(one) > like(best) ? one : best))
+  const oldMembers = flushes.filter(isOld)
+  const candidates = (oldMembers.length > 0 ? oldMembers : [...flushes]).sort((a, b) => a.rank - b.rank)
+  const countAlike = (candidate: FlushMessage): number =>
+    candidates.filter((other) => areEqual(other.writes, candidate.writes)).length
+  return candidates.reduce((best, candidate) => (countAlike(candidate) > countAlike(best) ? candidate : best))
 }
 
-function stop(r: Replica, rank: number, writes: readonly string[]): void {
-  r.effects.push({ type: 'stop', why: describeWrites(r.app, rank, writes) })
+function stop(replica: Replica, rank: number, writes: readonly string[]): void {
+  replica.effects.push({ type: 'stop', why: describeWrites(replica.app, rank, writes) })
 }

@@ -1,6 +1,11 @@
 /**
- * R6: what the flushes of all members decide: up to which position lines are copied, where closed origins end, and
- * which events every member must hold. This is a pure function of the flushes, so all members get the same result.
+ * The decision at the heart of a change of membership. Every member of the new *view* has sent a *flush*, a report of
+ * its position in the common order, of the last view that it installed, and of how many events it has of each *origin*
+ * (a server that makes events, for the time that it is a member).
+ *
+ * From these flushes follows up to which position the members must catch up, which events they must all have, and the
+ * *seal* of each origin that has left: the number of its last event that counts. Later events of it are dropped for
+ * ever. This is a pure function of the flushes, so all members get the same result (R6).
  */
 
 import { LEVELS } from '../../protocol/levels.ts'
@@ -22,7 +27,7 @@ export type Decision = {
   sources: Instance[]
   /** The last seq of each origin that is closed now or was closed before. */
   seals: Seqs
-  /** How far every member must hold each open origin. */
+  /** Up to which seq every member must have the events of each origin that is in the view. */
   targets: Map<Origin, number>
 }
 
@@ -31,17 +36,18 @@ export function decide(view: View, flushes: readonly FlushMessage[]): Decision {
   const givers = flushes.filter((flush) => flush.position === target).map((flush) => flush.instance)
   const have = largestHave(flushes)
   const members = new Set(view.members.map((member) => member.origin))
-  const highest = highestRecord(flushes)
-  const seals: Seqs = { ...highest?.seals }
-  // A member that knows only the first level would not lower them, and all must decide alike.
+  const newestRecord = highestRecord(flushes)
+  const seals: Seqs = { ...newestRecord?.seals }
+  // A member that knows only the first feature level would not lower the seals, and all must decide alike.
   if (flushes.every(({ rules }) => rules !== undefined && rules.knows > LEVELS.first)) lowerToHave(seals, have)
-  for (const member of highest?.view.members ?? []) {
+  for (const member of newestRecord?.view.members ?? []) {
     if (!members.has(member.origin)) seals[member.origin] = have.get(member.origin) ?? 0
   }
-  // E8: the origins in a backup are finished, however far a member has copied their lines.
-  const decided = highest?.view.number ?? pastOf(view.cluster).views
+  // Origins that joined after that record and are gone again end at their last reported event. The origins in a
+  // restored backup are finished, however far a member has copied their lines, so they get no seal (E8).
+  const decidedView = newestRecord?.view.number ?? pastOf(view.cluster).views
   for (const [origin, seq] of have) {
-    const isNewer = readOrigin(origin)!.incarnation > decided
+    const isNewer = readOrigin(origin)!.incarnation > decidedView
     if (isNewer && !members.has(origin)) seals[origin] = seq
   }
   const targets = new Map([...members].map((origin) => [origin, have.get(origin) ?? 0]))
@@ -49,14 +55,16 @@ export function decide(view: View, flushes: readonly FlushMessage[]): Decision {
 }
 
 /**
- * A server may have dropped events below a seal of its own record, in a later view change that it did not complete.
- * Then some member of the record's view never installed it, so nothing was ordered by that seal, and it may come down.
+ * Lowers each seal to the last event that some member still has. A server may have dropped events below a seal of its
+ * own record, in a later view change that it did not complete. Then some member of the record's view never installed
+ * it, so nothing was ordered by that seal, and it may come down.
  */
 function lowerToHave(seals: Seqs, have: ReadonlyMap<Origin, number>): void {
   for (const [origin, seal] of Object.entries(seals) as [Origin, number][])
     seals[origin] = Math.min(seal, have.get(origin) ?? 0)
 }
 
+/** For each origin, the largest seq that any member has on disk or has ordered. */
 function largestHave(flushes: readonly FlushMessage[]): Map<Origin, number> {
   const largest = new Map<Origin, number>()
   for (const flush of flushes) {

@@ -1,10 +1,13 @@
 /**
- * How the level of rules rises on the built-in engine. A server's version changes only with a restart, and so with a
- * view change. If the flushes show that every rank knows a higher level, each member *pledges* it before it installs
- * the view. When all have installed it, one of them makes the event.
+ * Raises the cluster's *feature level*, the version of the behaviour on which all servers must agree. Each server
+ * *offers* the levels that its software knows. Software changes only with a restart, and so with a new *view* (list of
+ * members), for which all members exchange a *flush* message. If those show that every server knows a higher level,
+ * each member durably *requires* that level before it installs the view. When all have installed it, the member with
+ * the lowest rank (server number) makes the event that raises the level.
  *
- * Why the pledge comes first: a version that lacks the level would order the event without noticing it. But every later
- * view has a member that has pledged (R3), so no view with such a version is installed again (sameness.ts).
+ * The requirement comes first because a version that lacks the level would order that event without noticing it. Every
+ * later view has a member that requires the level, since two quorums overlap, so no view with such a version is
+ * installed.
  */
 import {
   commonLevel,
@@ -20,42 +23,49 @@ import type { Fit, FlushMessage, Rank } from '../../protocol/replica.ts'
 import { atLevel, levelIn } from '../../protocol/writes.ts'
 import type { Replica } from '../state.ts'
 
-export const compatibilityOf = ({ app, requiredLevel: pledged }: Replica): Fit => ({
-  writes: atLevel(app.writes, pledged),
+/** What another server needs to decide whether it can work with this one: write services, and offered levels. */
+export const compatibilityOf = ({ app, requiredLevel }: Replica): Fit => ({
+  writes: atLevel(app.writes, requiredLevel),
   rules: app.rules,
 })
 
 export const offerIn = ({ rules }: Fit): Offer => rules ?? FIRST_OFFER
 
-export function requireLevel(r: Replica, level: number): void {
-  if (level <= r.requiredLevel) return
-  r.requiredLevel = level
-  r.effects.push({ type: 'requireLevel', level })
+/** From now on, this server works only with servers that know this level. */
+export function requireLevel(replica: Replica, level: number): void {
+  if (level <= replica.requiredLevel) return
+  replica.requiredLevel = level
+  replica.effects.push({ type: 'requireLevel', level })
 }
 
-/** Takes over the pledges of the other members, and pledges a level to which all ranks agree. */
-export function requireLevelOfView(r: Replica, flushes: readonly FlushMessage[]): void {
-  requireLevel(r, Math.max(commonLevel(offersOf(r).values()), ...flushes.map(({ writes }) => levelIn(writes))))
+/** Requires the highest level that another member requires already, or that all servers offer. */
+export function requireLevelOfView(replica: Replica, flushes: readonly FlushMessage[]): void {
+  requireLevel(
+    replica,
+    Math.max(commonLevel(offersOf(replica).values()), ...flushes.map(({ writes }) => levelIn(writes))),
+  )
 }
 
-/** A view without `ranks` does not say who is missing, so it has no offers. */
-function offersOf(r: Replica): Offers {
+/**
+ * Each rank's offer, or null if it is absent. An old view without `ranks` does not say who is absent, so it has none.
+ */
+function offersOf(replica: Replica): Offers {
   const offerOf = (rank: Rank): Offer | null => {
-    const flush = r.peers.get(rank)?.flush
-    return rank === r.rank ? r.app.rules : flush ? offerIn(flush) : null
+    const flush = replica.peers.get(rank)?.flush
+    return rank === replica.rank ? replica.app.rules : flush ? offerIn(flush) : null
   }
-  const { ranks, members } = r.known!
-  const all = ranks === undefined ? [] : [...ranks, ...members.map(({ rank }) => rank)]
-  return new Map(all.map((rank) => [rank, offerOf(rank)]))
+  const { ranks, members } = replica.known!
+  const allRanks = ranks === undefined ? [] : [...ranks, ...members.map(({ rank }) => rank)]
+  return new Map(allRanks.map((rank) => [rank, offerOf(rank)]))
 }
 
 /** Whether this server should make the event for the next level now. */
-export function isRaiseDue(r: Replica): boolean {
-  if (r.requiredLevel <= levelOf(r.state) || !r.active) return false
-  if ([...r.peers.values()].some((peer) => !peer.ackedView || peer.member.rank < r.rank)) return false
-  return ![...r.requests.writes.values()].some(({ service }) => service.log === RULES_LOG)
+export function isRaiseDue(replica: Replica): boolean {
+  if (replica.requiredLevel <= levelOf(replica.state) || !replica.active) return false
+  if ([...replica.peers.values()].some((peer) => !peer.ackedView || peer.member.rank < replica.rank)) return false
+  return ![...replica.requests.writes.values()].some(({ service }) => service.log === RULES_LOG)
 }
 
-/** Only the member of an installed view knows what the level waits for. */
-export const rulesOf = (r: Replica): RulesStatus | undefined =>
-  r.active ? rulesStatusOf(levelOf(r.state), r.app.rules, offersOf(r)) : undefined
+/** The feature level, and what keeps it from rising. Only the member of an installed view knows that. */
+export const rulesOf = (replica: Replica): RulesStatus | undefined =>
+  replica.active ? rulesStatusOf(levelOf(replica.state), replica.app.rules, offersOf(replica)) : undefined

@@ -1,28 +1,31 @@
 /**
- * Promises ahead. R1 needs a promise of every member, but R2 only the disks of a quorum. So while one member takes a
- * stream of ordered writes, the others promise a clock that they have not reached yet. That member then orders its next
- * events with its quorum alone, and the others wake up less often (urgency.ts).
+ * An optimisation of the total order. A server may order an event only when every other member has *promised* that its
+ * own future events will have larger Lamport clocks. Usually a member promises only the clock that it has reached, so
+ * each write waits for all members. While one member receives a stream of writes, the idle ones therefore *promise
+ * ahead*: they promise a clock that they have not reached yet. The busy member then needs only the disks of a quorum.
  *
- * - A server that has promised a clock ahead passes it before it takes a request or makes an event.
- * - Such a promise does not show that its maker is still in the view, which a read must know. So only the order uses it,
- *   and a long poll that is parked. That poll has missed no event of this view, and so no wake. If the view has ended,
- *   the broker's timer sends it again. The reply that the broker keeps for an early end of the wait is `stale`.
+ * - A server that has promised ahead moves its clock past that promise before it handles a request or makes an event.
+ * - Such a promise does not show that its maker is still a member, which a read must know. So it is used only for
+ *   ordering, and for a long poll that finds nothing and waits in the broker. That poll has missed no event of the
+ *   current members, and so no wake-up. If the members have changed, the broker's timer sends it again. The reply that
+ *   the broker keeps for an early end of the wait is marked `stale`.
  */
 import { MAX_TRUSTED } from '../../protocol/lamport.ts'
 import type { Replica } from '../state.ts'
 
-/** How far ahead a promise is. A job takes about 30 ticks, and a promise must last until the next delayed ack. */
+/** How far ahead a promise is. A job takes about 30 ticks of the clock, and a promise must last until the next ack. */
 const AHEAD_TICKS = 4096
 
-/** The clock that the next ack promises ahead, if any. A clock jumps only after a stream, and so seldom. */
-export function promiseAhead(r: Replica): number | undefined {
-  const { acks, options } = r
-  if (acks.streak < options.aheadAfter || r.clock + AHEAD_TICKS >= MAX_TRUSTED) return undefined
-  acks.ahead = r.clock + AHEAD_TICKS
+/** The clock that the next ack promises ahead, if this server has seen a long enough stream of another's writes. */
+export function promiseAhead(replica: Replica): number | undefined {
+  const { acks, options } = replica
+  if (acks.streak < options.aheadAfter || replica.clock + AHEAD_TICKS >= MAX_TRUSTED) return undefined
+  acks.ahead = replica.clock + AHEAD_TICKS
   return acks.ahead
 }
 
-export function advancePastPromise(r: Replica): void {
-  r.acks.streak = 0
-  if (r.clock < r.acks.ahead) r.clock = r.acks.ahead
+/** Keeps the promise: this server is about to be active itself, so its clock jumps to what it has promised. */
+export function advancePastPromise(replica: Replica): void {
+  replica.acks.streak = 0
+  if (replica.clock < replica.acks.ahead) replica.clock = replica.acks.ahead
 }

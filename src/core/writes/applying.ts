@@ -1,4 +1,11 @@
-/** What an event does to the services' state. Both engines and every restart come here. */
+/**
+ * Applies (*folds*) ordered events into the services' state, such as users and queues. Both engines and every restart
+ * come here. An event is a JSON line in a *log*, and the log decides which service applies it.
+ *
+ * The log of publications is large, so it is only *watched*: while the state asks for it, as when a queue exists, the
+ * beginning of each line is read, and otherwise nothing. A *follow-up* is an event that counts only if the event that
+ * caused it has had an effect; otherwise it is an *orphan*.
+ */
 
 import type { ErrorCode } from '../../protocol/errors.ts'
 import type { Application } from '../../protocol/service.ts'
@@ -15,19 +22,19 @@ type Stateful = { app: Application; state: unknown }
  * @returns why the event has no effect, or null
  */
 export function foldEvent(
-  r: Stateful & { window: Window; position: number },
+  engine: Stateful & { window: Window; position: number },
   event: BufferedEvent,
   rank: number,
 ): ErrorCode | null {
   const { log } = event
   if (log === REFUSALS) return codeOfRefusal(lineOf(event))
-  if (isOrphan(r.window, event.id)) return ORPHAN
-  const service = r.app.folds.get(log)
-  if (service?.apply === undefined) return foldWatched(r, log, r.position + 1, rank, event)
+  if (isOrphan(engine.window, event.id)) return ORPHAN
+  const service = engine.app.folds.get(log)
+  if (service?.apply === undefined) return foldWatched(engine, log, engine.position + 1, rank, event)
   const line =
     (service.skipsPayload && parseLine(textBeforePayload(event.blob, event.start, event.end), log)) || lineOf(event)
-  line.n = r.position + 1
-  return service.apply(line, r.state) ?? null
+  line.n = engine.position + 1
+  return service.apply(line, engine.state) ?? null
 }
 
 /** Applies a line that has had an effect before. */
@@ -36,15 +43,17 @@ export function replayLine({ app, state }: Stateful, line: ParsedLine): void {
   if (code != null) app.onRefusedLine?.({ log: line.log, n: line.n, code })
 }
 
-/** The same for a line whose log may be watched. */
-export function replayWatched(r: Stateful, log: string, n: number, rank: number, line: Span): void {
-  const code = foldWatched(r, log, n, rank, line)
-  if (code !== null) r.app.onRefusedLine?.({ log, n, code })
+/** Applies a line that has had an effect before, if its log is being watched. */
+export function replayWatched(engine: Stateful, log: string, n: number, rank: number, line: Span): void {
+  const code = foldWatched(engine, log, n, rank, line)
+  if (code !== null) engine.app.onRefusedLine?.({ log, n, code })
 }
 
 /** Applies a line if its log is being watched. */
-export function foldWatched(r: Stateful, log: string, n: number, rank: number, line: Span): ErrorCode | null {
-  return isWatched(r, log) ? r.app.watch!.apply(readHead(n, rank, line.blob, line.start, line.end), r.state) : null
+export function foldWatched(engine: Stateful, log: string, n: number, rank: number, line: Span): ErrorCode | null {
+  return isWatched(engine, log)
+    ? engine.app.watch!.apply(readHead(n, rank, line.blob, line.start, line.end), engine.state)
+    : null
 }
 
 export const isWatched = ({ app: { watch }, state }: Stateful, log: string): boolean =>

@@ -1,11 +1,13 @@
 /**
- * Chains: an event with follow-ups, which are events of their own and have an effect if and only if the first one has.
+ * A *chain* is an event with *follow-ups*: further events that have an effect if and only if the first one has, such as
+ * a finished job and the messages that it publishes. This file makes and recognises the ids of follow-ups. It looks up
+ * outcomes in the *id window*, which remembers for the last million request ids whether they succeeded.
  *
- * - C1. A server makes all events of a chain in one step, so they have consecutive seqs.
+ * - C1. A server makes all events of a chain in one step, so they have consecutive sequence numbers.
  * - C2. The id of a follow-up consists of the hash of the first event's id and an index. So if two servers make the
  *   same chain, each follow-up counts once. It has an effect only if the id window has success for that hash.
  * - C3. No message, journal record or batch of a log ends inside a chain. So whoever has its first event on disk has
- *   all of them, and no seal (R6) cuts it.
+ *   all of them, and a change of membership keeps or drops the chain as a whole.
  */
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { type Hash, hashText, showDigest } from '../../protocol/hash.ts'
@@ -34,20 +36,23 @@ export function chainOf(
   return followUps.map(({ log, body, service = cause.service }, index) => ({ id: prefix + index, service, log, body }))
 }
 
-/** @param id null stands for the id of a plain line, which is never a follow-up */
+/** @param id null if only the hash of the id was kept, which is never so for a follow-up */
 export const isFollowUp = (id: string | null): id is string => id !== null && id[0] === '~' && FOLLOW_UP.test(id)
 
-/** Eight hexadecimal digits of an id. Unlike `readDigest`, it makes no strings. */
+const LETTER_A = 0x61
+const DIGIT_0 = 0x30
+
+/** The number that eight hexadecimal digits of an id stand for. This makes no strings. */
 function wordAt(id: string, start: number): number {
   let word = 0
   for (let at = start; at < start + 8; at++) {
     const code = id.charCodeAt(at)
-    word = (word << 4) | (code < 0x61 ? code - 0x30 : code - 0x57)
+    word = (word << 4) | (code < LETTER_A ? code - DIGIT_0 : code - LETTER_A + 10)
   }
   return word
 }
 
-/** C2: whether this is a follow-up of an event that had no effect. The window's `scratch` stays as it is. */
+/** Whether this is a follow-up of an event that had no effect. The hash in the window's `scratch` is preserved. */
 export function isOrphan(window: Window, id: string | null): boolean {
   if (!isFollowUp(id)) return false
   const { hi, lo } = window.scratch
@@ -58,8 +63,10 @@ export function isOrphan(window: Window, id: string | null): boolean {
 }
 
 /**
- * The positions of an event's follow-ups, with null for each that had no effect. Other origins' events may come between
- * them. @param last the newest position  @returns null until all are ordered
+ * The positions of an event's follow-ups, with null for each that had no effect. Other servers' events may come between
+ * them.
+ * @param last the newest position
+ * @returns null until all are ordered
  */
 export function positionsOfChain(window: Window, last: number, id: string, length: number): (number | null)[] | null {
   const prefix = followUpPrefix(id)

@@ -1,10 +1,12 @@
 /**
- * Chooses the id of a write that came with a key (protocol/id-scope.ts). Below `LEVELS.workflows` all keys share their
- * ids. An id that was used then stays shared until it leaves the window, because nothing says whose it was.
+ * Chooses the id under which a write is deduplicated, if it came with a client key. From the feature level
+ * `LEVELS.workflows` on, the id is prefixed with the key's *scope*, so that two keys can use the same id. Below that
+ * level all keys share their ids. An id that was used then stays shared until it leaves the *window* of the last
+ * million ids, because nothing says whose it was. The *rise* is the event that raises the cluster to that level.
  *
- * U6: no event that was made for a key below that level is ordered after the rise. So whichever server has seen the rise
- * knows all shared ids, and chooses the same id for a further copy. `isPaused` ensures this on the built-in engine, and
- * log-engine/stale.ts on a log. A write that waits for the state gets its id afterwards.
+ * No event that was made for a key below that level is ordered after the rise (U6). So every server that has seen the
+ * rise knows all shared ids, and chooses the same id for a retry. `isPaused` ensures this on the built-in engine, and
+ * log-engine/stale.ts on an external log. A write that waits for the state gets its id afterwards.
  */
 import { scopedId } from '../../protocol/id-scope.ts'
 import { firstLevelOf, LEVELS, levelOf } from '../../protocol/levels.ts'
@@ -12,7 +14,7 @@ import { isStampId } from '../../protocol/stamp.ts'
 import type { Replica, WriteItem } from '../state.ts'
 import { findId, NO_OUTCOME, positionOfId, SUCCESS } from './window.ts'
 
-/** The id of the event that raises the rules to that level, by which the window finds its position. */
+/** The fixed id of the rise, by which the window finds its position. */
 export const SCOPES_BEGIN = '~0000000000000000-Scopes'
 
 type Engine = Pick<Replica, 'cluster' | 'window' | 'position' | 'state'>
@@ -24,10 +26,10 @@ export const hasScopes = ({ state }: Engine): boolean => levelOf(state) >= LEVEL
 export const isKeyed = ({ id, scope }: Write): boolean => scope !== undefined && !isStampId(id)
 
 /**
- * A server makes no event for a key from its pledge until it sees the rise. Its earlier events come before the rise,
- * whose maker has waited for an ack that each member sent after its pledge (views/levels.ts).
+ * Whether this server has agreed to the level, but has not seen the rise yet. Meanwhile it makes no event for a key.
+ * Its earlier events come before the rise, whose maker has waited for an ack that each member sent after agreeing.
  */
-export const isPaused = (r: Replica): boolean => r.requiredLevel >= LEVELS.workflows && !hasScopes(r)
+export const isPaused = (replica: Replica): boolean => replica.requiredLevel >= LEVELS.workflows && !hasScopes(replica)
 
 /** The position of the rise; 0 unless the window has it. */
 export const positionOfRise = ({ window, position }: Engine): number =>

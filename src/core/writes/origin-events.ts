@@ -1,6 +1,8 @@
 /**
- * The events of one origin that this server holds in memory: events that are not ordered yet, and ordered events that
- * another member may still have to fetch.
+ * The in-memory buffer of one *origin's* events. An origin is a server as the maker of events (writes), from the time
+ * it joins the cluster until it restarts or is expelled. It numbers its events 1, 2, 3 … (*seq*). The buffer contains
+ * the events that have no position in the common order yet, and ordered ones that another member may still have to
+ * fetch. Its counters say how far the events have come: received, on this disk, on a quorum's disks, and ordered.
  */
 import { type Origin, type Rank, type Runs, readOrigin } from '../../protocol/replica.ts'
 import { type BufferedEvent, idOf } from '../records/event.ts'
@@ -10,19 +12,21 @@ import { isFollowUp } from './chains.ts'
 
 export type OriginEvents = {
   origin: Origin
+  /** The number of the server. */
   rank: Rank
+  /** The number of the view (list of members) in which it joined. */
   incarnation: number
-  /** `events[i]` has seq `first + i`. The first `skip` events are released. */
+  /** `events[i]` has the seq `firstSeq + i`. The first `releasedCount` events are no longer needed. */
   events: BufferedEvent[]
   firstSeq: number
   releasedCount: number
   /** The approximate memory that the events take, bytes. */
   bytes: number
-  /** The clock of the last event that was held; 0 if there was none. */
+  /** The Lamport clock of the last event that was received; 0 if there was none. */
   clock: number
-  /** R10: ids of refusals that are not ordered yet, with their seq. */
+  /** The request ids of unordered events that record a refusal, with their seq. */
   refusals: Map<string, number>
-  /** This server holds all events up to this seq. */
+  /** This server has received or made all events up to this seq. */
   receivedSeq: number
   /** All events up to this seq are on this server's disk. */
   committedSeq: number
@@ -30,7 +34,7 @@ export type OriginEvents = {
   durableSeq: number
   /** All events up to this seq have their positions here. */
   orderedSeq: number
-  /** The last seq of a closed origin; Infinity while it is open. */
+  /** The last seq that counts, if the origin has left the cluster; Infinity while it is a member. */
   seal: number
   /** The largest seq that exists according to other servers. */
   wantedSeq: number
@@ -68,7 +72,9 @@ export function createOriginEvents(origin: Origin, ordered: number): OriginEvent
 export function eventAt(events: OriginEvents, seq: number): BufferedEvent {
   const event = events.events[seq - events.firstSeq]
   if (event === undefined)
-    throw new Error(`${events.origin} ${seq} is not held (first ${events.firstSeq}, held ${events.receivedSeq})`)
+    throw new Error(
+      `${events.origin} ${seq} is not in memory (first ${events.firstSeq}, received ${events.receivedSeq})`,
+    )
   return event
 }
 
@@ -96,29 +102,31 @@ export function appendEvent(events: OriginEvents, event: BufferedEvent): void {
   if (event.log === REFUSALS) events.refusals.set(idOf(event), events.receivedSeq)
 }
 
+/** This is low because even a few large events take much memory. */
+const MIN_EVENTS_TO_SPLICE = 16
+
 /** Releases all events up to a seq. */
 export function releaseUpTo(events: OriginEvents, seq: number): void {
-  const skip = Math.min(seq + 1 - events.firstSeq, events.events.length)
-  if (skip <= events.releasedCount) return
-  for (let i = events.releasedCount; i < skip; i++) events.bytes -= sizeOf(events.events[i]!)
-  events.releasedCount = skip
-  // Cutting the array takes time in proportion to its length, so it is done only when half of the events are released.
-  // The minimum of 16 is low because even a few large events take much memory.
-  if (skip < 16 || skip * 2 < events.events.length) return
-  events.events.splice(0, skip)
-  events.firstSeq += skip
+  const releasedCount = Math.min(seq + 1 - events.firstSeq, events.events.length)
+  if (releasedCount <= events.releasedCount) return
+  for (let i = events.releasedCount; i < releasedCount; i++) events.bytes -= sizeOf(events.events[i]!)
+  events.releasedCount = releasedCount
+  // Splicing takes time in proportion to the array's length, so it is done only when half of the events are released.
+  if (releasedCount < MIN_EVENTS_TO_SPLICE || releasedCount * 2 < events.events.length) return
+  events.events.splice(0, releasedCount)
+  events.firstSeq += releasedCount
   events.releasedCount = 0
 }
 
-/** Drops everything beyond a seal, for ever. */
+/** Ends the origin at the seq `seal`, and drops all later events for ever. */
 export function truncateAt(events: OriginEvents, seal: number): void {
   events.seal = seal
   events.wantedSeq = Math.min(events.wantedSeq, seal)
   if (events.receivedSeq <= seal) return
-  const kept = Math.max(0, seal + 1 - events.firstSeq)
-  for (let i = Math.max(kept, events.releasedCount); i < events.events.length; i++)
+  const keptCount = Math.max(0, seal + 1 - events.firstSeq)
+  for (let i = Math.max(keptCount, events.releasedCount); i < events.events.length; i++)
     events.bytes -= sizeOf(events.events[i]!)
-  events.events.length = kept
+  events.events.length = keptCount
   for (const [id, seq] of events.refusals) if (seq > seal) events.refusals.delete(id)
   events.releasedCount = Math.min(events.releasedCount, events.events.length)
   events.receivedSeq = seal
@@ -127,11 +135,13 @@ export function truncateAt(events: OriginEvents, seal: number): void {
   events.durableSeq = Math.min(events.durableSeq, seal)
 }
 
-/** Roughly how many bytes the events `from` to `to` take: one in 256 is measured and stands for its neighbours. */
+const SAMPLE_EVERY = 256
+
+/** Roughly how many bytes the events `from` to `to` take. Only a sample is measured, and stands for its neighbours. */
 export function roughBytes(events: OriginEvents, from: number, to: number): number {
   let bytes = 0
-  for (let seq = from; seq <= to; seq += 256) {
-    bytes += sizeOf(eventAt(events, seq)) * Math.min(256, to + 1 - seq)
+  for (let seq = from; seq <= to; seq += SAMPLE_EVERY) {
+    bytes += sizeOf(eventAt(events, seq)) * Math.min(SAMPLE_EVERY, to + 1 - seq)
   }
   return bytes
 }
@@ -142,20 +152,24 @@ export function roughBytes(events: OriginEvents, from: number, to: number): numb
  */
 export type Batch = { next: number; logs: Runs; lines: Uint8Array }
 
-/** The last seq of a batch. C3: it ends before a chain that does not fit, or after the chain with which it begins. */
+/**
+ * The last seq of a batch. A batch never splits a *chain*, the events that one request has made (C3). It ends before a
+ * chain that does not fit, or after the chain with which it begins.
+ */
 function endOfBatch(events: OriginEvents, from: number, to: number, maxBytes: number): number {
-  const goesOn = (seq: number): boolean => seq < events.receivedSeq && isFollowUp(eventAt(events, seq + 1).id)
-  let last = from
+  const chainContinuesAfter = (seq: number): boolean =>
+    seq < events.receivedSeq && isFollowUp(eventAt(events, seq + 1).id)
+  let lastSeq = from
   let bytes = 0
   for (let seq = from; seq <= to; seq++) {
     const { start, end } = eventAt(events, seq)
     bytes += end - start
     if (bytes > maxBytes) break
-    last = seq
+    lastSeq = seq
   }
-  while (last > from && goesOn(last)) last--
-  while (goesOn(last)) last++
-  return last
+  while (lastSeq > from && chainContinuesAfter(lastSeq)) lastSeq--
+  while (chainContinuesAfter(lastSeq)) lastSeq++
+  return lastSeq
 }
 
 /** The events from `from` to `to`: at least one with its chain, and more while their lines fit into `maxBytes`. */
@@ -176,12 +190,19 @@ export function sliceBatch(events: OriginEvents, from: number, to: number, maxBy
     end = event.end
     addRun(logs, event.log)
   }
-  const last = blob.subarray(start, end)
-  return { next, logs, lines: parts.length === 0 ? last : Buffer.concat([...parts, last]) }
+  const lastPart = blob.subarray(start, end)
+  return { next, logs, lines: parts.length === 0 ? lastPart : Buffer.concat([...parts, lastPart]) }
 }
 
 /** The total order: by clock, then rank, then incarnation. */
-export function isBefore(a: BufferedEvent, of: OriginEvents, b: BufferedEvent, from: OriginEvents): boolean {
+export function isBefore(
+  a: BufferedEvent,
+  originOfA: OriginEvents,
+  b: BufferedEvent,
+  originOfB: OriginEvents,
+): boolean {
   if (a.clock !== b.clock) return a.clock < b.clock
-  return of.rank !== from.rank ? of.rank < from.rank : of.incarnation < from.incarnation
+  return originOfA.rank !== originOfB.rank
+    ? originOfA.rank < originOfB.rank
+    : originOfA.incarnation < originOfB.incarnation
 }

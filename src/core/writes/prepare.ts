@@ -1,4 +1,7 @@
-/** Both engines call a service's `prepare` through this file. */
+/**
+ * Calls a write service's `prepare`, which turns a request into the body of an event, or refuses it. Both engines go
+ * through this file, so that a service that throws, such as a faulty plug-in, cannot end the server.
+ */
 import type { Data } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { firstLine, type Occasion, type Prepared, type WriteService } from '../../protocol/service.ts'

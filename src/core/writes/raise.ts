@@ -1,4 +1,8 @@
-/** The write with which an engine raises the level of rules by one. */
+/**
+ * Makes the internal write request that raises the cluster's *feature level* by one. That level is the version of the
+ * behaviour on which all servers agree. The rise is an event like any other write, so all servers switch at the same
+ * position. The rise to the level `workflows` has a fixed id, because servers must later look up where it happened.
+ */
 import { LEVELS, levelOf, RULES_LOG } from '../../protocol/levels.ts'
 import type { Replica, WriteItem } from '../state.ts'
 import { SCOPES_BEGIN } from './key-ids.ts'

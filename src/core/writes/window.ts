@@ -1,13 +1,17 @@
 /**
- * The id window (R9): the ids of the last million positions, with their outcomes. A ring of hashes, with a hash table
- * to find them.
+ * The *id window* remembers the request ids of the last million events, each with its outcome, so that a repeated
+ * request gets the first answer and has no second effect (R9).
+ *
+ * It is a ring of 64-bit hashes (`hi`, `lo`), in which the event at position n has the slot n modulo the capacity. A
+ * hash table with linear probing finds the slot of a hash. To avoid allocations, a look-up leaves its hash in
+ * `scratch`, and the functions that change the window work on that hash.
  */
 import { ERROR_CODES, type ErrorCode } from '../../protocol/errors.ts'
 import { type Hash, hashText } from '../../protocol/hash.ts'
 import { DUPLICATE, type ParsedLine, REFUSALS } from '../records/lines.ts'
 
 /**
- * Must be raised when the output of `showWindow` changes: how ids are hashed, how outcomes are numbered, or how many
+ * Must be raised when the output of `encodeWindow` changes: how ids are hashed, how outcomes are numbered, or how many
  * slots there are. The state file of a snapshot (compaction/state-file.ts) then needs a reader for the old format.
  */
 export const WINDOW_FORMAT = 1
@@ -37,7 +41,7 @@ export type Window = {
   outcome: Uint8Array
   /**
    * Ring slot + 1, or 0. The table has at least twice as many places as the ring, so the bits above `mask` are free.
-   * They hold a part of the id's hash, which tells most other ids apart without reading the ring, which is too large
+   * They contain a part of the id's hash, which tells most other ids apart without reading the ring, which is too large
    * for the CPU's caches.
    */
   table: Int32Array
@@ -58,7 +62,7 @@ export function createWindow(capacity: number = WINDOW_POSITIONS): Window {
   }
 }
 
-/** Bytes per slot in the output of `showWindow`. */
+/** Bytes per slot in the output of `encodeWindow`. */
 const SLOT_BYTES = 4 + 4 + 1
 
 /** Everything that a window remembers, for `readWindow`: the slots up to the last one with an id. */
@@ -72,36 +76,36 @@ const partsOf = ({ hi, lo, outcome }: Window, slots: number): Uint8Array[] =>
   [hi, lo, outcome].map(({ buffer, BYTES_PER_ELEMENT }) => new Uint8Array(buffer, 0, slots * BYTES_PER_ELEMENT))
 
 /**
- * Makes a window from the output of `showWindow`, with its parts joined. The capacity must be the same as before.
+ * Makes a window from the output of `encodeWindow`, with its parts joined. The capacity must be the same as before.
  * @returns null if the length is impossible
  */
-export function readWindow(capacity: number, shown: Uint8Array): Window | null {
-  const window = readRing(capacity, shown)
+export function readWindow(capacity: number, encoded: Uint8Array): Window | null {
+  const window = readRing(capacity, encoded)
   if (window === null) return null
-  for (let slot = 0; slot < capacity; slot++) if (window.outcome[slot] !== NO_OUTCOME) enter(window, slot)
+  for (let slot = 0; slot < capacity; slot++) if (window.outcome[slot] !== NO_OUTCOME) addToTable(window, slot)
   return window
 }
 
-/** The same without the costly hash table. Such a window can be shown again, but must not be searched or moved on. */
-export function readRing(capacity: number, shown: Uint8Array): Window | null {
-  if (shown.length % SLOT_BYTES !== 0 || shown.length > capacity * SLOT_BYTES) return null
+/** Like `readWindow`, without the costly hash table. The result can be encoded again, but not searched or advanced. */
+export function readRing(capacity: number, encoded: Uint8Array): Window | null {
+  if (encoded.length % SLOT_BYTES !== 0 || encoded.length > capacity * SLOT_BYTES) return null
   const window = createWindow(capacity)
   let at = 0
-  for (const part of partsOf(window, shown.length / SLOT_BYTES)) {
-    part.set(shown.subarray(at, at + part.length))
+  for (const part of partsOf(window, encoded.length / SLOT_BYTES)) {
+    part.set(encoded.subarray(at, at + part.length))
     at += part.length
   }
   return window
 }
 
 /**
- * A slot without an id keeps an old hash, which depends on the server's restarts, and which `showWindow` shows too.
- * This gives each such slot the hash that it has in an earlier output of `showWindow`.
+ * A slot without an id keeps an old hash, which depends on the server's restarts, and which `encodeWindow` includes.
+ * This gives each such slot the hash that it has in an earlier output of `encodeWindow`.
  */
-export function copyUnusedSlots({ capacity, hi, lo, outcome }: Window, shown: Uint8Array): void {
-  const slots = shown.length / SLOT_BYTES
+export function copyUnusedSlots({ capacity, hi, lo, outcome }: Window, encoded: Uint8Array): void {
+  const slots = encoded.length / SLOT_BYTES
   const hashes = new Uint32Array(2 * slots)
-  new Uint8Array(hashes.buffer).set(shown.subarray(0, hashes.byteLength))
+  new Uint8Array(hashes.buffer).set(encoded.subarray(0, hashes.byteLength))
   for (let slot = 0; slot < capacity; slot++) {
     if (outcome[slot] !== NO_OUTCOME) continue
     hi[slot] = slot < slots ? hashes[slot]! : 0
@@ -115,7 +119,7 @@ export function findId(window: Window, id: string): number {
   return findHash(window, window.scratch.hi, window.scratch.lo)
 }
 
-/** The same for the hash of an id, with or without sign. */
+/** Like `findId`, for the hash of an id, with or without sign. */
 export function findHash(window: Window, hi: number, lo: number): number {
   window.scratch.hi = hi >>> 0
   window.scratch.lo = lo >>> 0
@@ -123,9 +127,9 @@ export function findHash(window: Window, hi: number, lo: number): number {
   return slot < 0 ? NO_OUTCOME : window.outcome[slot]!
 }
 
-/** The position of the id of the last `findId`, which must have found it. @param last the newest position */
-export function positionOfId(window: Window, last: number): number {
-  return last - ((last - slotOf(window)) % window.capacity)
+/** The position of the id of the last `findId`, which must have found it. */
+export function positionOfId(window: Window, newestPosition: number): number {
+  return newestPosition - ((newestPosition - slotOf(window)) % window.capacity)
 }
 
 /** The ring slot of the hash in `scratch`, or -1. */
@@ -141,10 +145,10 @@ function slotOf(window: Window): number {
   }
 }
 
-/** Forgets the id of the last `findId`, which must have found it. This makes room for another outcome. */
+/** Forgets the id of the last `findId`, which must have found it, so that the id can get another outcome. */
 export function forgetId(window: Window): void {
   const slot = slotOf(window)
-  remove(window, slot)
+  removeFromTable(window, slot)
   window.outcome[slot] = NO_OUTCOME
 }
 
@@ -156,11 +160,11 @@ export function rememberId(window: Window, id: string, position: number, outcome
   remember(window, findId(window, id), position, outcome)
 }
 
-/** The same for the id that was looked up last. @param known its outcome so far */
-export function remember(window: Window, known: number, position: number, outcome: number): void {
-  const isLess = isRecorded(outcome) && known !== NO_OUTCOME
-  if (isRecorded(known) && outcome !== NO_OUTCOME && !isLess) forgetId(window)
-  advance(window, position, isLess ? NO_OUTCOME : outcome)
+/** Like `rememberId`, for the id that was looked up last and has `knownOutcome` so far. */
+export function remember(window: Window, knownOutcome: number, position: number, outcome: number): void {
+  const isOutweighed = isRecorded(outcome) && knownOutcome !== NO_OUTCOME
+  if (isRecorded(knownOutcome) && outcome !== NO_OUTCOME && !isOutweighed) forgetId(window)
+  advance(window, position, isOutweighed ? NO_OUTCOME : outcome)
 }
 
 /**
@@ -169,22 +173,22 @@ export function remember(window: Window, known: number, position: number, outcom
  */
 export function advance(window: Window, position: number, outcome: number): void {
   const slot = position % window.capacity
-  if (window.outcome[slot] !== NO_OUTCOME) remove(window, slot)
+  if (window.outcome[slot] !== NO_OUTCOME) removeFromTable(window, slot)
   window.outcome[slot] = outcome
   if (outcome === NO_OUTCOME) return
   const { hi, lo } = window.scratch
   window.hi[slot] = hi
   window.lo[slot] = lo
-  enter(window, slot)
+  addToTable(window, slot)
 }
 
-function enter({ table, mask, hi, lo }: Window, slot: number): void {
+function addToTable({ table, mask, hi, lo }: Window, slot: number): void {
   let at = lo[slot]! & mask
   while (table[at] !== 0) at = (at + 1) & mask
   table[at] = (slot + 1) | (hi[slot]! & ~mask)
 }
 
-function remove(window: Window, slot: number): void {
+function removeFromTable(window: Window, slot: number): void {
   const { table, mask, lo } = window
   let hole = lo[slot]! & mask
   while ((table[hole]! & mask) !== slot + 1) hole = (hole + 1) & mask

@@ -44,7 +44,7 @@ export type PeersOptions = Receivers & {
   onRequest(body: Buffer): Promise<Uint8Array>
 }
 
-/** With `soon`, all other servers get the message a few milliseconds later (core/writes/late.ts). */
+/** With `soon`, all other servers get the message a few milliseconds later (core/writes/delayed-broadcasts.ts). */
 type Urgency = { soon: readonly Instance[] | null; isAck: boolean }
 
 export type Peers = {

@@ -134,7 +134,7 @@ test('nothing overlaps a label of the score, and the safe moment is visible, eve
   ]
   const others = page.getByLabel('Show other messages')
   const titleHeights = new Set<number>()
-  // A single event may have no other messages, because newer acks replace those that wait (core/writes/late.ts).
+  // A single event may have no other messages, because newer acks replace those that wait.
   const arrows = { all: 0, main: 0 }
   for (const [log, n] of events) {
     await page.evaluate(`location.hash = 'now/${log}/${n}'`)

@@ -8,6 +8,10 @@ const create = (channel: string) => requestOf(channel, 'channel', { channel })
 const isAnswered = (effects: readonly Effect[], id: string) =>
   effects.some((effect) => effect.type === 'reply' && effect.replyTo === id)
 
+/** Servers promise ahead after `aheadAfter` (32) writes in a row on another server. */
+const LONG_STREAM = 40
+const SHORT_STREAM = 10
+
 function startStream(length: number) {
   const replicas = startReplicas(3)
   for (let i = 0; i < length; i++) {
@@ -18,7 +22,7 @@ function startStream(length: number) {
 }
 
 test('after a stream, an ordered write is sent to one other server at once, and needs no more', () => {
-  const { servers, ask, settle } = startStream(40)
+  const { servers, ask, settle } = startStream(LONG_STREAM)
   const [sent] = ask(1, create('next')).filter((effect) => effect.type === 'broadcast')
   assert.deepEqual(sent!.soon, [instanceOf(2)])
   settle(1)
@@ -28,7 +32,7 @@ test('after a stream, an ordered write is sent to one other server at once, and 
 })
 
 test('a few writes make no clock jump, and each needs all members', () => {
-  const { servers, ask, settle } = startStream(10)
+  const { servers, ask, settle } = startStream(SHORT_STREAM)
   ask(1, create('next'))
   settle(1, 2)
   assert.equal(isAnswered(servers[0]!.effects, 'next'), false)
@@ -38,7 +42,7 @@ test('a few writes make no clock jump, and each needs all members', () => {
 
 for (const late of [create('late'), requestOf('late', 'publish', { user: 'ana', channel: 'samba', message: 'olá' })])
   test(`a ${late.service} on a server that has promised ahead is ordered after what it has not heard of`, () => {
-    const { servers, ask, settle } = startStream(40)
+    const { servers, ask, settle } = startStream(LONG_STREAM)
     for (let i = 0; i < 5; i++) {
       ask(1, create(`unheard${i}`))
       settle(1, 2)
@@ -51,7 +55,7 @@ for (const late of [create('late'), requestOf('late', 'publish', { user: 'ana', 
   })
 
 test('a read waits for every member, whatever they have promised ahead', () => {
-  const { servers, ask, settle } = startStream(40)
+  const { servers, ask, settle } = startStream(LONG_STREAM)
   ask(1, { ...requestOf('read', 'channels', {}), stamp: servers[0]!.replica.clock + 1 })
   settle(1, 2)
   assert.equal(isAnswered(servers[0]!.effects, 'read'), false)
@@ -60,7 +64,7 @@ test('a read waits for every member, whatever they have promised ahead', () => {
 })
 
 test('a read on a server that has promised ahead sees a write that was answered without it', () => {
-  const { servers, ask, settle } = startStream(40)
+  const { servers, ask, settle } = startStream(LONG_STREAM)
   ask(1, create('unheard'))
   settle(1, 2)
   ask(3, requestOf('read', 'channels', {}))
@@ -70,7 +74,7 @@ test('a read on a server that has promised ahead sees a write that was answered 
 })
 
 /** Whether a take on an empty queue is answered before any other server has heard of it. */
-function skipsBarrier({ stream = 40, wait_ms = 1000, mayPark = true, hasJobOn = 0 }): boolean {
+function skipsBarrier({ stream = LONG_STREAM, wait_ms = 1000, mayPark = true, hasJobOn = 0 }): boolean {
   const { servers, ask, settle } = startStream(stream)
   ask(1, requestOf('set', 'queue.set', { queue: 'samba' }))
   settle()
@@ -82,6 +86,6 @@ function skipsBarrier({ stream = 40, wait_ms = 1000, mayPark = true, hasJobOn = 
 
 test('only a take that will be parked, and whose clock the promises ahead cover, needs no barrier', () => {
   assert.equal(skipsBarrier({}), true)
-  for (const other of [{ stream: 10 }, { wait_ms: 0 }, { mayPark: false }, { hasJobOn: 3 }])
+  for (const other of [{ stream: SHORT_STREAM }, { wait_ms: 0 }, { mayPark: false }, { hasJobOn: 3 }])
     assert.equal(skipsBarrier(other), false, JSON.stringify(other))
 })

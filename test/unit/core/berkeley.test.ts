@@ -1,3 +1,4 @@
+/** The Berkeley algorithm. `clocksOf` takes each server's offset in ms, and gives the servers the ranks 1, 2, 3 … */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -11,6 +12,9 @@ import {
   TOLERANCE_MS,
 } from '../../../src/core/time/berkeley.ts'
 import type { Rank } from '../../../src/protocol/replica.ts'
+
+const HOUR_MS = 3_600_000
+const TOO_FAR_MS = 2 * TOLERANCE_MS
 
 const clock = (rank: number, shows: number, more: Partial<SeenClock> = {}): SeenClock => ({
   rank: rank as Rank,
@@ -27,8 +31,8 @@ test('clocks that disagree by seconds agree on their average', () => {
 })
 
 test('an outlier is excluded and does not move the other clocks', () => {
-  assert.deepEqual(agree(clocksOf(0, 3_600_000, 10), 3), { at: 5, voters: [1, 3], thrownOut: [2] })
-  assert.deepEqual(agree(clocksOf(-3_600_000, 3_600_000, 10, 20, 30), 5), {
+  assert.deepEqual(agree(clocksOf(0, HOUR_MS, 10), 3), { at: 5, voters: [1, 3], thrownOut: [2] })
+  assert.deepEqual(agree(clocksOf(-HOUR_MS, HOUR_MS, 10, 20, 30), 5), {
     at: 20,
     voters: [3, 4, 5],
     thrownOut: [1, 2],
@@ -36,8 +40,8 @@ test('an outlier is excluded and does not move the other clocks', () => {
 })
 
 test('agreement needs a majority within the tolerance, and servers that did not answer count against it', () => {
-  assert.equal(agree(clocksOf(0, 20_000), 2), null)
-  assert.equal(agree(clocksOf(0, 0, 20_000, 20_000), 4), null)
+  assert.equal(agree(clocksOf(0, TOO_FAR_MS), 2), null)
+  assert.equal(agree(clocksOf(0, 0, TOO_FAR_MS, TOO_FAR_MS), 4), null)
   assert.equal(agree(clocksOf(0, 1), 4), null)
   assert.notEqual(agree(clocksOf(0, 1, 2), 4), null)
 })
@@ -48,8 +52,8 @@ test('a pending correction counts as applied, so it is not applied twice', () =>
 })
 
 test('a clock is excluded if either its current time or its target is far off', () => {
-  assert.deepEqual(agree([clock(1, 0), clock(2, 0, { wants: 3_600_000 }), clock(3, 0)], 3)?.thrownOut, [2])
-  assert.deepEqual(agree([clock(1, 0), clock(2, 3_600_000, { wants: 0 }), clock(3, 0)], 3)?.thrownOut, [2])
+  assert.deepEqual(agree([clock(1, 0), clock(2, 0, { wants: HOUR_MS }), clock(3, 0)], 3)?.thrownOut, [2])
+  assert.deepEqual(agree([clock(1, 0), clock(2, HOUR_MS, { wants: 0 }), clock(3, 0)], 3)?.thrownOut, [2])
 })
 
 test('a new server gets the time of the servers that agreed before, if they are a majority', () => {

@@ -1,17 +1,22 @@
-/** Which server `ref` excludes when other servers report that they are waiting for it. */
+/**
+ * Which server `ref` excludes when other servers report that they are waiting for it. Times are in ms. A report without
+ * a majority counts once it has lasted for 3000 ms, so one that begins at 500 has no effect before 3500.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instance } from '../../../src/protocol/replica.ts'
 import { beat, fresh, members, rank, type Server, settled } from './ref-harness.ts'
 
-/** All members say for a while whom they do not hear. @param silent ranks that each rank reports  @returns when, ms */
+const BEAT_MS = 500
+
+/** All members send heartbeats from `from` until before `until`. @param silent the ranks that each rank reports */
 function beatWhile(
   { ref, servers }: ReturnType<typeof settled>,
   from: number,
   until: number,
   silent: Record<number, number[]>,
 ): void {
-  for (let now = from; now < until; now += 500) {
+  for (let now = from; now < until; now += BEAT_MS) {
     for (const server of servers) {
       if (!ref.view?.members.some((member) => member.instance === server.instance)) continue
       const known = ref.view.number
@@ -84,7 +89,7 @@ test('two servers that cannot reach each other both stay if the quorum needs bot
   assert.deepEqual(members(cluster.ref.view), [1, 2])
 })
 
-test('two servers that wait for each other to install a view make room for a joining server', () => {
+test('two servers that wait for each other to install a view give way to a joining server', () => {
   const { ref, servers } = settled()
   const again: Server = { ...fresh(3, 'b'), fresh: false, known: 1 }
   const beatAll = (now: number, silent: Record<number, number>): void => {
@@ -94,12 +99,12 @@ test('two servers that wait for each other to install a view make room for a joi
       beat(ref, now, { ...server, known: ref.view.number }, { silent: [silent[server.rank] ?? []].flat().map(rank) })
     }
   }
-  for (let now = 500; now < 1500; now += 500) beatAll(now, {})
-  for (let now = 1500; now < 4500; now += 500) {
+  for (let now = 500; now < 1500; now += BEAT_MS) beatAll(now, {})
+  for (let now = 1500; now < 4500; now += BEAT_MS) {
     beatAll(now, { 1: 2, 2: 1 })
     assert.deepEqual(members(ref.view), [1, 2], 'the third has started again; it may pass')
   }
-  for (let now = 4500; now < 6000; now += 500) beatAll(now, { 1: 2, 2: 1 })
+  for (let now = 4500; now < 6000; now += BEAT_MS) beatAll(now, { 1: 2, 2: 1 })
   assert.deepEqual(members(ref.view), [1, 3])
   assert.equal(ref.view?.members[1]?.instance, '3b')
 })

@@ -1,4 +1,4 @@
-/** The level of rules on the log engine, and what it adds there. */
+/** The feature level on the log engine, and what it adds there. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { rulesOf } from '../../../src/core/log-engine/levels.ts'

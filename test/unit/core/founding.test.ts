@@ -1,3 +1,4 @@
+/** When `ref` founds a cluster from empty servers, and what it logs while it waits. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRefState, persistedOf, type RefState } from '../../../src/core/ref/state.ts'

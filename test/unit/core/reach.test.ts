@@ -65,7 +65,7 @@ test('a server is left out without any wait when the connections of both others 
   assert.deepEqual(members(ref.view), [1, 2])
 })
 
-test('one link that breaks and is mended leaves nobody out', () => {
+test('one link that breaks and is repaired leaves nobody out', () => {
   const { ref, reach, report } = startThree()
   const setLink = (isReached: boolean): boolean[] => [reach(1, 2, isReached), reach(2, 1, isReached)]
   assert.deepEqual(setLink(false), [true, true])

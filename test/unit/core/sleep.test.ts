@@ -7,6 +7,8 @@ import type { Instance, Member, Rank, View } from '../../../src/protocol/replica
 
 const EPOCH = 1.7e12
 const NIGHT_MS = 8 * 3_600_000
+/** The speed of a clock that is far ahead. */
+const FALL_BACK_SPEED = 0.55
 const createClock = () => createPhysical(0, EPOCH, { skewMs: 0, driftPpm: 0 })
 
 /** Timekeepers in one view, whose messages take no time. */
@@ -93,6 +95,6 @@ test('a server without rounds follows its wall clock: forward in a step, and bac
   followWall(clock, 1000, EPOCH + 1000 + NIGHT_MS)
   assert.equal(syncedAt(clock, 1000), EPOCH + 1000 + NIGHT_MS)
   followWall(clock, 1000, EPOCH + NIGHT_MS)
-  assert.equal(syncedAt(clock, 2000), EPOCH + 1550 + NIGHT_MS)
+  assert.equal(syncedAt(clock, 2000), EPOCH + 1000 + 1000 * FALL_BACK_SPEED + NIGHT_MS)
   assert.equal(syncedAt(clock, 5000), EPOCH + 4000 + NIGHT_MS)
 })

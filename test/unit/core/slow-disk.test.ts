@@ -5,6 +5,19 @@ import { reportOf } from '../../../src/core/views/report.ts'
 import { hasSlowDisk } from '../../../src/core/writes/slow-disk.ts'
 import { requestOf, startReplicas } from './replicas.ts'
 
+// slow-disk.ts calls a disk slow once its commits have lagged for 300 ms in a row, and for at most 15 s.
+const LONG_LAG_MS = 800
+const SHORT_LAG_MS = 100
+/** Ten of these in a row are enough. */
+const SERIES_LAG_MS = 40
+const MAX_SLOW_MS = 15_000
+/** An expelled server whose commits take over 400 ms asks to join only every ten minutes. */
+const TOO_SLOW_COMMIT_MS = 1200
+const HEALTHY_COMMIT_MS = 50
+const COMMITS_TO_NOTICE = 40
+/** With those before them, these commits take a little over ten minutes. */
+const COMMITS_UNTIL_RETRY = 470
+
 function start() {
   const replicas = startReplicas(3)
   const { servers, ask, settle, pass, heldDisks } = replicas
@@ -28,9 +41,9 @@ function start() {
   return { ...replicas, write, writeSlowly, slowRanks }
 }
 
-test('a server whose disk is outrun promises at once, but counts for no quorum', () => {
+test('a server whose disk lags behind a quorum promises at once, but counts for no quorum', () => {
   const { write, writeSlowly, heldDisks } = start()
-  writeSlowly(800, 3)
+  writeSlowly(LONG_LAG_MS, 3)
   heldDisks.add(3)
   assert.deepEqual([1, 2, 1, 2].map(write), [true, true, true, true])
   heldDisks.add(2)
@@ -40,22 +53,22 @@ test('a server whose disk is outrun promises at once, but counts for no quorum',
 test('a disk counts as slow only after a series of late commits, and only for a while', () => {
   const { write, writeSlowly, slowRanks, pass } = start()
   for (let i = 0; i < 10; i++) {
-    writeSlowly(100, 3)
+    writeSlowly(SHORT_LAG_MS, 3)
     write()
   }
-  writeSlowly(800, 1, 2, 3)
+  writeSlowly(LONG_LAG_MS, 1, 2, 3)
   assert.deepEqual(slowRanks(), [])
-  for (let i = 0; i < 10; i++) writeSlowly(40, 3)
+  for (let i = 0; i < 10; i++) writeSlowly(SERIES_LAG_MS, 3)
   assert.deepEqual(slowRanks(), [3])
-  pass(15_000)
+  pass(MAX_SLOW_MS)
   assert.deepEqual(slowRanks(), [])
 })
 
 for (const [when, commitMs, rounds] of [
-  ['after ten minutes', 1200, 470],
-  ['when its disk is well', 50, 20],
+  ['after ten minutes', TOO_SLOW_COMMIT_MS, COMMITS_UNTIL_RETRY],
+  ['when its disk is well', HEALTHY_COMMIT_MS, 20],
 ] as const)
-  test(`a server that was left out with a slow disk asks to join again ${when}`, () => {
+  test(`a server that was expelled with a slow disk asks to join again ${when}`, () => {
     const { servers, feed, write, pass, heldDisks } = start()
     const { replica } = servers[2]!
     const view = { ...replica.known!, number: 2, members: replica.known!.members.slice(0, 2) }
@@ -67,7 +80,7 @@ for (const [when, commitMs, rounds] of [
       const { commit } = replica.journal
       if (commit !== null) feed(3, { type: 'committed', commitId: commit.commitId })
     }
-    for (let i = 0; i < 40; i++) commitAfter(1200)
+    for (let i = 0; i < COMMITS_TO_NOTICE; i++) commitAfter(TOO_SLOW_COMMIT_MS)
     assert.equal(reportOf(replica).isCaughtUp, false)
     for (let i = 0; i < rounds; i++) commitAfter(commitMs)
     assert.equal(reportOf(replica).isCaughtUp, true)

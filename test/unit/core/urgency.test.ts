@@ -12,6 +12,11 @@ const broadcasts = (effects: readonly Effect[]): [string, unknown][] =>
   effects.flatMap((one): [string, unknown][] => (one.type === 'broadcast' ? [[one.message.type, one.soon ?? ALL]] : []))
 
 const ALL = 'all'
+// What acks.ts and urgency.ts are expected to use.
+const IDLE_ACK_MS = 500
+const URGENT_MS = 100
+const LONG_EVENT_BYTES = 16 * 1024
+
 const only = (...ranks: number[]): string[] => ranks.map(instanceOf)
 const eventsTo = (effects: readonly Effect[]): unknown => broadcasts(effects).find(([type]) => type === 'events')![1]
 
@@ -41,9 +46,9 @@ test('an ack goes at once only to the server whose events it confirms, and that 
 
 test('long events go to all at once, and so does an ack that is sent because time has passed', () => {
   const { servers, ask, pass } = startReplicas(3)
-  pass(500)
+  pass(IDLE_ACK_MS)
   assert.deepEqual(broadcasts(servers[0]!.effects), [['ack', ALL]])
-  assert.equal(eventsTo(ask(1, publish('a', 'x'.repeat(16_384)))), ALL)
+  assert.equal(eventsTo(ask(1, publish('a', 'x'.repeat(LONG_EVENT_BYTES)))), ALL)
 })
 
 for (const [what, request] of [
@@ -57,7 +62,7 @@ for (const [what, request] of [
     assert.ok(servers[2]!.effects.some(({ type }) => type === 'reply'))
     assert.deepEqual(broadcasts(servers[2]!.effects)[0]![1], ALL)
     for (const { rank, effects } of servers.slice(0, 2)) {
-      // An ack takes along what its sender has held back.
+      // An ack takes along what its sender has delayed.
       assert.ok(broadcasts(effects).length > 0)
       for (const sent of broadcasts(effects)) assert.deepEqual(sent, ['ack', only(3)], `server ${rank}`)
       // One other server is for the quorum.
@@ -65,7 +70,7 @@ for (const [what, request] of [
     }
     assert.equal(eventsTo(ask(3, publish('c3'))), ALL)
     settle()
-    pass(100)
+    pass(URGENT_MS)
     assert.deepEqual(eventsTo(ask(1, publish('d'))), only(2))
   })
 
@@ -78,7 +83,7 @@ test('a partner that has stalled is replaced, and the new one stays while it is 
   }
 })
 
-test('a server that is stopping holds nothing back', () => {
+test('a server that is stopping delays nothing', () => {
   const { servers, ask, feed, settle } = startBusy()
   feed(2, { type: 'drain' })
   ask(1, publish('a'))
@@ -86,16 +91,16 @@ test('a server that is stopping holds nothing back', () => {
   assert.deepEqual(broadcasts(servers[1]!.effects), [['ack', ALL]])
 })
 
-test('a server whose clock is beyond what brokers pass on holds nothing back', () => {
+test('a server whose clock is beyond what brokers pass on delays nothing', () => {
   const { servers, ask } = startBusy()
   servers[0]!.replica.clock = 2 ** 51
   assert.equal(eventsTo(ask(1, publish('a'))), ALL)
 })
 
 test('only files without an ordered service may wait', () => {
-  const patient = nonUrgentLogsOf(app)
+  const nonUrgent = nonUrgentLogsOf(app)
   assert.deepEqual(
-    ['publications', 'channels', 'refusals'].map((log) => patient.has(log)),
+    ['publications', 'channels', 'refusals'].map((log) => nonUrgent.has(log)),
     [true, false, false],
   )
 })
