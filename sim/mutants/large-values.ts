@@ -3,13 +3,13 @@ import type { Mutant } from './mutant.ts'
 
 type Row = [name: string, file: string, find: string, replace: string]
 
-const IDLE = 'server/queues/idle-uploads.js'
+const IDLE = 'server/queues/uploads/idle-uploads.js'
 const COMMIT = 'client/large/commit.js'
 
 const ROWS: readonly Row[] = [
   ["H3, a dead sender's upload stays", IDLE, '++last.checks >= CHECKS', 'false'],
   ["H3, a slow sender's upload is ended", IDLE, 'last?.stored !== upload.stored', 'last === undefined'],
-  ['H4, an erased result is read', 'server/queues/pieces.js', "message === 'hidden' ||", ''],
+  ['H4, an erased result is read', 'server/queues/uploads/pieces.js', "message === 'hidden' ||", ''],
   [
     'H5, pieces are joined in another order',
     'client/large/transfer.js',

@@ -13,7 +13,7 @@ const SENDER = `${QUEUES}/dead-letters/job-sender.js`
 const ROUTER = `${QUEUES}/dead-letters/router.js`
 const STOCK = `${QUEUES}/prefetch-buffer.js`
 const AHEAD = 'client/queues/lease/prefetch.js'
-const LINEUP = 'services/queues/listeners/lineup.js'
+const LINEUP = 'services/queues/listeners/delivery-order.js'
 const FENCES = 'services/queues/listeners/fences.js'
 
 const ROWS: readonly Row[] = [

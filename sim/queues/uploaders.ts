@@ -49,7 +49,7 @@ export function withUploads({ world, servers }: Cluster, callers: Callers, group
   }
   let count = 0
 
-  /** Stands in for server/queues/idle-uploads.ts. */
+  /** Stands in for server/queues/uploads/idle-uploads.ts. */
   const endIdle = (earlier: readonly string[]): void => {
     const open = openUploads()
     for (const upload of open) if (earlier.includes(upload)) sendAside(['upload:end', { upload }])

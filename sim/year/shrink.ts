@@ -12,7 +12,7 @@ const SHRUNKEN: Readonly<Record<string, Record<string, number>>> = {
   'protocol/calendar.js': { SHARE: 1 / 3 },
   'protocol/storage.js': { keep_bytes: 1024 * KIB },
   // A timer fires only once while days are skipped.
-  'server/queues/idle-uploads.js': { CHECKS: 2 },
+  'server/queues/uploads/idle-uploads.js': { CHECKS: 2 },
   'core/state.js': { checkpointBytes: SEGMENT_BYTES },
   'core/writes/window.js': { WINDOW_POSITIONS: 2000 },
   'store/journal/segments.js': { SEGMENT_BYTES },

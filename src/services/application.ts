@@ -17,7 +17,7 @@ import { fromItsLevel, sinceOf } from './levels.ts'
 import { CATALOG } from './logs.ts'
 import { checkingOutsiders } from './outsiders.ts'
 import { type Plugin, readPlugins } from './plugins.ts'
-import { holdsOf } from './queues/holds.ts'
+import { pinnedLinesOf } from './queues/pinned-lines.ts'
 import { withoutPolicies } from './queues/set.ts'
 import { raiseLevel } from './raise-level.ts'
 import { captureState, countEntries, type OwnState, restoreState, SNAPSHOT_FORMAT } from './snapshot.ts'
@@ -105,7 +105,7 @@ export function assembleApplication<State extends StateWithPlugins>(
     compactable: hasStorage
       ? {
           storage: ({ storage }) => storage,
-          holds: holdsOf,
+          holds: pinnedLinesOf,
           channels: channelFactsOf,
           barrier: ({ barrier }) => barrier,
           abandonedAt: ({ queues }) => queues.uploads.abandonedAt,

@@ -16,7 +16,7 @@ import { countReady, fullAt } from './queues/room.ts'
 import { countBlocked, countUnparkedTimers, mostDelayed, mostIdle } from './queues/shares.ts'
 import type { Queue, Route } from './queues/types.ts'
 import { senderOf } from './queues/uploads/shares.ts'
-import { mostRows, rowsOf } from './queues/wait-shares.ts'
+import { maxWaitRows, rowsOf } from './queues/waits/shares.ts'
 import { countLinks, linksOf } from './queues/workflows/links.ts'
 
 const byQueue =
@@ -88,7 +88,7 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     name: 'waits',
     what: 'records of waiting workflows',
     used: ({ queues }) => queues.waiting.rows,
-    limit: ({ queues }) => mostRows(queues),
+    limit: ({ queues }) => maxWaitRows(queues),
     users: byQueue(rowsOf),
     remedy: 'signal or drop parked and dead jobs with compasso queue, or raise JOBS_IN_MEMORY',
   },

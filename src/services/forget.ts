@@ -13,26 +13,19 @@ import type { MusicState } from './course/music/state.ts'
 import { forgetDeclared } from './declared.ts'
 import { forgetEnd } from './ends.ts'
 import { trimTail } from './queues/feed.ts'
-import { forgetChannel, forgetKey, forgetMessage } from './queues/forget.ts'
-import { forgetRoutes } from './queues/listeners/state.ts'
-import { forgetSchedule } from './queues/schedules/state.ts'
+import { forgetInQueues } from './queues/index.ts'
 import type { QueueState, RouteState } from './queues/types.ts'
-import { wakeParents } from './queues/waits/parking.ts'
-import { dropOrphans } from './queues/workflows/cascade.ts'
-
-export { forgetUploads } from './queues/uploads/state.ts'
 
 export type ErasableState = AccountState & ChannelState & MusicState & QueueState & RouteState
 
 /**
  * This is deterministic, and a repetition changes nothing. Sets of names are replaced and not changed, so a snapshot
  * that is being written keeps the old ones.
+ * @param byUser whether a program has asked for the erasure, rather than an operator
  */
-export function forget(state: ErasableState, subject: Subject, now: number): void {
-  if (subject.kind === 'message') forgetMessage(state, subject.message, now)
-  else if (subject.kind === 'key') forgetKey(state, subject.channel, subject.key, now)
-  else if (subject.kind === 'schedule') forgetSchedule(state.queues.schedules, subject.schedule, subject.channel)
-  else if (subject.kind === 'user') {
+export function forget(state: ErasableState, subject: Subject, now: number, byUser = false): void {
+  forgetInQueues(state, subject, now, byUser)
+  if (subject.kind === 'user') {
     const { user, own } = subject
     // Users who erase themselves (`own`) leave what others made under the name before it had a password (K13). The
     // claim says whether the user created the name, and what the user has changed since.
@@ -40,25 +33,20 @@ export function forget(state: ErasableState, subject: Subject, now: number): voi
     forgetAccount(state, user, claim?.isNew === false)
     forgetMusic(state, user, claim?.changed ?? BELONGINGS)
     if (own === undefined) state.claims.delete(user)
-  } else {
-    forgetChannel(state, subject.channel)
+  } else if (subject.kind === 'channel') {
     forgetEnd(state, subject.channel)
     forgetDeclared(state, subject.channel)
-    forgetRoutes(state, subject.channel)
     state.channels = state.channels.without(subject.channel)
     state.storage.policies.channels.delete(subject.channel)
   }
-  // The erased jobs may have been the parents or the steps of workflows.
-  dropOrphans(state, now)
-  wakeParents(state, now)
 }
 
 /**
  * Call this when a compaction includes an erasure. A server that did not know of the erasure yet may have accepted a
  * write that brought its subject back.
  */
-export function forgetAgain(state: ErasableState, subject: Subject, now: number): void {
-  forget(state, subject, now)
+export function forgetAgain(state: ErasableState, subject: Subject, now: number, byUser: boolean): void {
+  forget(state, subject, now, byUser)
   if (subject.kind === 'user') state.claims.delete(subject.user)
 }
 

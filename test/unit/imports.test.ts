@@ -158,6 +158,30 @@ test('only the lists of modules and the entry points import the course', () => {
   ])
 })
 
+test('the heart of the queues reaches its features only through their entries and the hooks', () => {
+  const folders = ['src/services/queues', 'src/server/queues']
+  const features = ['keys', 'reports', 'waits', 'workflows', 'schedules', 'uploads', 'listeners']
+  const isOfFeature = (path: string): boolean =>
+    folders.some((heart) => features.some((feature) => isBelow(path, `${heart}/${feature}`)))
+  const mayImport = (file: string, target: string): boolean =>
+    /queues\/(job-|feed-|request-)?hooks\.ts$/.test(file) ||
+    (file.endsWith('queues/features.ts') && target.endsWith('/index.ts'))
+  // Types cost nothing at run time, and the type of a queue has to name the state of each feature.
+  const valuesOf = (file: string): string[] =>
+    [...textOf(file).matchAll(/^(?:import|export) (?!type )[^'"`;]*? from '(\.[^']+)'/gm)].map(([, name]) =>
+      join(dirname(file), name!),
+    )
+  const heart = files.filter((file) => folders.some((folder) => isBelow(file, folder)) && !isOfFeature(file))
+  const wrong = heart.flatMap((file) =>
+    valuesOf(file).flatMap((target) =>
+      isOfFeature(target) && !mayImport(file, target) ? `${file} imports ${target}` : [],
+    ),
+  )
+  assert.deepEqual(wrong, [])
+  const listed = valuesOf('src/services/queues/features.ts').map((entry) => entry.split('/').at(-2))
+  assert.deepEqual(listed.sort(), features.toSorted(), 'this test knows all features')
+})
+
 test('the table of allowed imports has no cycle', () => assertNoCycle(new Map(Object.entries(MAY))))
 
 test('no file is part of an import cycle, even through types', () => {

@@ -2,7 +2,7 @@
 import { ownLogs } from '../../compaction/build.ts'
 import { agesAtMost } from '../../protocol/calendar.ts'
 import { createStorage, type Erasure, type RetentionPolicies, type Storage } from '../../protocol/storage.ts'
-import { holdsOf } from '../../services/queues/holds.ts'
+import { pinnedLinesOf } from '../../services/queues/pinned-lines.ts'
 import { Refused } from '../own-request.ts'
 import { LOADING } from '../peers/tools.ts'
 import type { StorageHost } from './host.ts'
@@ -39,7 +39,7 @@ export function surveyFiles(host: StorageHost, question: SurveyQuestion, signal?
       policies,
       erasures,
       level: state.level,
-      holds: holdsOf(state),
+      holds: pinnedLinesOf(state),
       ...agesAtMost(state.level, { ...storage, ...question.dates }, host.context.time.agreed()),
     }
     const named = new Set([...storage.policies.channels.keys(), ...queues.channels.keys()])

@@ -4,8 +4,8 @@
  */
 import type { MemoryState } from './room.ts'
 import type { Queue } from './types.ts'
-import { recountWaits } from './wait-shares.ts'
 import { forgetSkippedSignals, wakeParents } from './waits/parking.ts'
+import { recountWaits } from './waits/shares.ts'
 import { closeSkippedSteps } from './workflows/links.ts'
 
 // The jobs that run out of their key's order after a change of `per_key` or `serial`.
@@ -13,7 +13,7 @@ export { findOvertakers, freeOvertaken } from './keys/overtakers.ts'
 // A message that a schedule has added.
 export { noteRun, scheduleOfJob, settleOwed } from './schedules/runs.ts'
 // Whether a queue's waits leave memory for a new job or step.
-export { isWithinShare, mayShelveMore, TOO_MANY_WAITS } from './wait-shares.ts'
+export { isWithinShare, mayShelveMore, TOO_MANY_WAITS } from './waits/shares.ts'
 // A message that is a step of another job.
 export { linkLine } from './workflows/line.ts'
 

@@ -7,9 +7,8 @@
  * request-hooks.ts may also refill a queue.
  */
 
-export { KeySlots } from './key-slots.ts'
 // Which jobs of its key a job waits for.
-export { findHoldUp } from './keys/dead-blocker.ts'
+export { findDeadBlocker } from './keys/dead-blocker.ts'
 export { isKeyHeld, keyHeldUntil } from './keys/held-keys.ts'
 export {
   firstOfKey,
@@ -22,8 +21,9 @@ export {
   unlinkFromKey,
   wakeKey,
 } from './keys/order.ts'
+export { KeySlots } from './keys/slots.ts'
 // The delivery order that a listener has asked for, and the dead jobs that no limit counts.
-export { countExhausted, LINEUP_KINDS, Lineup } from './listeners/lineup.ts'
+export { countExhausted, DELIVERY_ORDER_KINDS, DeliveryOrder } from './listeners/delivery-order.ts'
 // The fields of a stored event that say who has set a schedule.
 export { authorSchema } from './schedules/owners.ts'
 // Whether a job sleeps or waits for a signal, and what a take or a retry does to those waits.

@@ -3,14 +3,24 @@
 import { noteCreation } from './activity.ts'
 import { Heap } from './heap.ts'
 import { jobOfMessage } from './job.ts'
-import { KeySlots } from './key-slots.ts'
-import { isKeyHeld } from './keys/held-keys.ts'
-import { firstOfKey, firstPackedBlocked, isBehindKey, linkToKey, unlinkFromKey, wakeKey } from './keys/order.ts'
-import { Lineup, type StoredLineup } from './listeners/lineup.ts'
+import {
+  DeliveryOrder,
+  firstOfKey,
+  firstPackedBlocked,
+  isBehindKey,
+  isKeyHeld,
+  KeySlots,
+  linkToKey,
+  noteClosed,
+  noteRestart,
+  unlinkFromKey,
+  wakeKey,
+} from './job-hooks.ts'
+import type { StoredDeliveryOrder } from './listeners/delivery-order.ts'
 import type { Message } from './message.ts'
 import { OpenJobs } from './open-jobs.ts'
 import { isPacked, PackedJobs } from './packing/packed-jobs.ts'
-import { hasRoomToUnpack } from './room.ts'
+import { hasCapacityToUnpack } from './room.ts'
 import { adoptCopy, move, needsKeySlot, passKeySlots, transition } from './transitions.ts'
 import {
   BLOCKED,
@@ -30,8 +40,6 @@ import {
   type Settings,
   TIMED,
 } from './types.ts'
-import { noteRestart } from './waits/ending.ts'
-import { noteClosed } from './workflows/links.ts'
 
 const MAX_WORKERS = 32
 
@@ -199,8 +207,8 @@ export function rearrange(queue: Queue, now: number): void {
   for (const job of waiting) letWait(queue, job, job.due, now)
 }
 
-export function addLineup(queue: Queue, stored: StoredLineup): void {
-  const lineup = new Lineup(stored)
+export function addDeliveryOrder(queue: Queue, stored: StoredDeliveryOrder): void {
+  const lineup = new DeliveryOrder(stored)
   queue.lineup = lineup
   if (queue.keySlots !== undefined) return
   queue.ready.visitAll((job) => lineup.add(job))
@@ -221,7 +229,7 @@ export function releaseJob(all: Queues, queue: Queue, job: Job, now: number): vo
 
 /** A packed job stays packed while its queue has no room for it. */
 export function makeDue(all: Queues, queue: Queue, found: Job, due: number, now: number, changes?: Partial<Job>): void {
-  const staysPacked = isPacked(found) && !hasRoomToUnpack(all, queue, found)
+  const staysPacked = isPacked(found) && !hasCapacityToUnpack(all, queue, found)
   const job = unpack(all, queue, found.n, now)
   letWait(queue, job, due, now)
   Object.assign(job, changes)

@@ -17,7 +17,7 @@ import { PUBLICATIONS } from '../publication.ts'
 import { admit, isBehind, setLoaded } from './feed.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { LARGE_BYTES, loadRowTailOf, messageOfLoadRow } from './message.ts'
-import { countReady, hasManyQueues, hasRoom, type MemoryState, mostReady, roomFor } from './room.ts'
+import { countReady, hasManyQueues, hasRoom, type MemoryState, maxReady, roomFor } from './room.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
 /** A message in a `load`. Position and time are differences from the row before; message.ts has the other numbers. */
@@ -33,16 +33,15 @@ export type LoadRequest = { queue: string; since: number; from: number; to: numb
  */
 export function wantsLoad(state: MemoryState, queue: Queue, rank: number): boolean {
   if (!isBehind(queue) || !hasRoom(state, queue)) return false
-  const maxReady = mostReady(state, queue.leased > 0)
-  const threshold = queue.loadedBy === rank ? Math.max(maxReady - state.queues.sizes.load, maxReady / 2) : maxReady / 4
+  const readyLimit = maxReady(state, queue.leased > 0)
+  const threshold =
+    queue.loadedBy === rank ? Math.max(readyLimit - state.queues.sizes.load, readyLimit / 2) : readyLimit / 4
   return countReady(queue) <= threshold
 }
 
 /** The query that reads the queue's next messages from the files. `loadOf` takes its result. */
 export function queryOf(state: MemoryState, queue: Queue): Query {
-  const wanted = hasManyQueues(state)
-    ? mostReady(state, queue.leased > 0) - countReady(queue)
-    : Number.POSITIVE_INFINITY
+  const wanted = hasManyQueues(state) ? maxReady(state, queue.leased > 0) - countReady(queue) : Number.POSITIVE_INFINITY
   const limit = Math.max(1, Math.min(state.queues.sizes.load, roomFor(state, queue), wanted))
   return { log: PUBLICATIONS, anyOf: [{ channel: queue.channel.name }], limit, before: null, after: queue.loaded }
 }

@@ -2,13 +2,15 @@
  * The hooks of requests: what the heart's services, such as `queue.take` and `queue.finish`, call in the features. Most
  * belong to a field that a feature adds to such a request. job-hooks.ts explains the three files of hooks.
  */
-import { endKeyHold } from './postpone.ts'
+import { endKeyHold } from './keys/postpone.ts'
 import type { MemoryState } from './room.ts'
 import type { Job, Queue, QueueEvent, Queues } from './types.ts'
 import { wakeParents } from './waits/parking.ts'
 import { dropOrphans } from './workflows/cascade.ts'
 import { reviveAncestors } from './workflows/revival.ts'
 
+// A worker postpones jobs, and may hold their keys.
+export { endExpiredKeyHolds, postpone, postponedField, postponementsIn } from './keys/postpone.ts'
 // A listener's fields, and its fences: the conditions that make a late request of a listener harmless.
 export { allowsByDue, jobsByDue } from './listeners/by-due.ts'
 export { applyExhausted, chooseExhausted, EXHAUSTED } from './listeners/exhausted.ts'
@@ -30,8 +32,6 @@ export {
   viewForListener,
   withFences,
 } from './listeners/fences.ts'
-// A worker postpones jobs, and may hold their keys.
-export { endExpiredKeyHolds, postpone, postponedField, postponementsIn } from './postpone.ts'
 // The expiry of dead jobs counts time with the schedules' event.
 export { readClock } from './schedules/fire.ts'
 // A write names uploads in place of its payloads or results.

@@ -1,4 +1,9 @@
-/** Q10: how many jobs and messages the queues keep in memory. Tests in `e2e/overload` measure what that costs. */
+/**
+ * The limits on how many jobs and messages the queues keep in memory, whatever their backlog (Q10). A queue without
+ * capacity leaves further messages in its channel's *tail*, a short buffer, or only in the files, and loads them later.
+ * Idle jobs are *packed* into compact rows, which have a budget of their own. Events depend on most of these limits, so
+ * they differ by feature level. Tests in `e2e/overload` measure what they cost.
+ */
 
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
@@ -9,25 +14,25 @@ import type { Job, Queue, QueueState, Queues } from './types.ts'
 export type MemoryState = Pick<QueueState, 'queues' | 'level'>
 
 const FULL = FROZEN.jobsInMemory
-/** The queues load so many more, so that jobs which can run still pass. */
+/** The queues load this many jobs beyond FULL, so that jobs which can run still pass. */
 const HEADROOM = 20_000
-/** Short queues may exceed the limit by so many jobs together, and then share as many again, up to SHORTEST each. */
+/** Short queues may together exceed the limit by this many jobs, and then share as many again, up to SHORTEST each. */
 const SPARE = 20_000
 const SHORTEST = 20
-/** Near the limit, the queues share room for so many ready jobs. */
+/** Near the limit, the queues together have at most this many ready jobs. */
 const SHARED_READY = 40_000
 /** The messages in the tails of all channels. */
 const TAILS = 20_000
 
 const PACKED = 3_000_000
-/** A queue or key may have so many times the room for packed jobs that is still free. */
+/** A queue or key may have this many times the capacity for packed jobs that is still free. */
 export const SHARE_OF_FREE = 4
-/** Jobs that nothing refuses may fill so many times the budget for packed jobs. */
+/** Jobs that nothing refuses may fill this multiple of the budget for packed jobs. */
 export const OVERDRAFT = 1.05
 
 const hasSmallLimits = ({ level }: MemoryState): boolean => level >= LEVELS.fairAttempts
 
-/** This is never so below level 15, so the events of earlier levels keep their effects. */
+/** This is never true below level 15, so the events of earlier levels keep their effects. */
 export const hasManyQueues = ({ queues }: MemoryState): boolean => queues.byName.size > EARLIER_CAPACITY.queues
 
 /** A higher limit, as earlier levels have it, follows the jobs down. So a cluster with more of them works on. */
@@ -44,7 +49,7 @@ export function raiseLimit(state: MemoryState): void {
     state.queues.sizes = { ...sizes, entries: sizes.entries + 1 }
 }
 
-/** From so many jobs on, this server refuses delayed ones. No event may depend on it. */
+/** The number of jobs from which this server refuses delayed ones. No event may depend on it. */
 function delayedFullAt(state: MemoryState): number {
   const { sizes, accepted } = state.queues
   return hasSmallLimits(state) && sizes.entries >= FULL ? accepted : sizes.entries
@@ -70,7 +75,7 @@ export const countReady = (queue: Queue): number => (queue.settings.serial ? que
  * Ready jobs can as well wait in the files. So a queue keeps fewer as memory fills, and they alone never fill it. Among
  * very many queues, a share of SHARED_READY is too small for a busy one. Then the third quarter is kept for busy ones.
  */
-export function mostReady(state: MemoryState, isBusy: boolean): number {
+export function maxReady(state: MemoryState, isBusy: boolean): number {
   const { sizes, entries, byName } = state.queues
   const used = entries / Math.min(FULL, sizes.entries)
   if (!hasSmallLimits(state) || used <= 1 / 2) return sizes.ready
@@ -97,7 +102,7 @@ export function roomFor(state: MemoryState, queue: Queue): number {
 export const packedBudget = ({ sizes }: Queues): number => sizes.packed ?? PACKED
 
 /** Nothing refuses follow-ups and publications. So a queue leaves them in the files once it is far beyond its share. */
-export function hasRoomToPack(all: Queues, queue: Queue): boolean {
+export function hasCapacityToPack(all: Queues, queue: Queue): boolean {
   const { packed } = queue.jobs
   if (packed === undefined) return true
   const budget = packedBudget(all)
@@ -105,23 +110,23 @@ export function hasRoomToPack(all: Queues, queue: Queue): boolean {
   return packed.size - countExhausted(queue) < share
 }
 
-/** Loads fill only half of this room, so they do not keep older jobs packed. */
-export function hasRoomToUnpack(all: Queues, queue: Queue, { priority }: Job): boolean {
+/** Loads fill only half of this capacity, so they do not keep older jobs packed. */
+export function hasCapacityToUnpack(all: Queues, queue: Queue, { priority }: Job): boolean {
   const state = { queues: all, level: LEVELS.ageing }
   if (priority > 0 && all.entries < Math.min(FULL, all.sizes.entries)) return true
-  return queue.ready.size < 2 * mostReady(state, true) && roomFor(state, queue) > 0
+  return queue.ready.size < 2 * maxReady(state, true) && roomFor(state, queue) > 0
 }
 
 export const hasRoom = (state: MemoryState, queue: Queue, isBusy = queue.leased > 0): boolean =>
-  countReady(queue) < mostReady(state, isBusy) && roomFor(state, queue) > 0 && hasRoomToPack(state.queues, queue)
+  countReady(queue) < maxReady(state, isBusy) && roomFor(state, queue) > 0 && hasCapacityToPack(state.queues, queue)
 
-export function mostTail(state: MemoryState): number {
+export function maxTail(state: MemoryState): number {
   const { sizes, channels } = state.queues
   return hasSmallLimits(state) ? Math.min(sizes.tail, Math.ceil(TAILS / channels.size)) : sizes.tail
 }
 
 /** For levels below 17. @returns which kind of job cannot be added to these queues now, or null if this one can */
-export function lackOfRoom(
+export function lackOfCapacity(
   state: MemoryState,
   queues: readonly Queue[],
   isDelayed: boolean,

@@ -8,9 +8,9 @@ import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { SETTINGS } from '../../protocol/queue-settings.ts'
+import { findOvertakers } from './feed-hooks.ts'
+import { wakeKey } from './job-hooks.ts'
 import { isWaiting, letWait, rearrange } from './jobs.ts'
-import { wakeKey } from './keys/order.ts'
-import { findOvertakers } from './keys/overtakers.ts'
 import type { Queue, QueueState, Queues, Settings } from './types.ts'
 
 /** The settings of a new queue. */

@@ -6,13 +6,13 @@
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
+import { isWithinShare, TOO_MANY_WAITS } from './feed-hooks.ts'
+import { countExhausted, hasJobOfKey } from './job-hooks.ts'
 import type { LineFields } from './job-request.ts'
-import { hasJobOfKey } from './keys/order.ts'
-import { countExhausted } from './listeners/lineup.ts'
 import { isUrgentLine, keyOf } from './message.ts'
 import {
-  hasRoomToPack,
-  lackOfRoom,
+  hasCapacityToPack,
+  lackOfCapacity,
   type MemoryState,
   OVERDRAFT,
   othersFullAt,
@@ -20,7 +20,6 @@ import {
   SHARE_OF_FREE,
 } from './room.ts'
 import { BLOCKED, type JobState, type Queue, type Queues, TIMED } from './types.ts'
-import { isWithinShare, TOO_MANY_WAITS } from './wait-shares.ts'
 
 /** So much more is kept for the small queues or keys, when a large one has reached a limit. */
 const RESERVE = 1 / 8
@@ -113,7 +112,7 @@ function excessOf(
     return `another job in ${own()}: it has ${queue.dead} dead jobs; retry or drop them, or set dead_keep_ms`
   // Q72: the jobs that fill this share may need their steps to finish.
   if (!isStep && !isWithinShare(all, queue)) return `another job in ${own()}: ${TOO_MANY_WAITS}`
-  if (!hasRoomToPack(all, queue))
+  if (!hasCapacityToPack(all, queue))
     return `another job in ${own()}: too many of its jobs are delayed, dead or behind a key; run or drop some`
   if (key !== 0 && isFullFor(all, queue, key, BLOCKED, countBlocked(queue)) && hasJobOfKey(queue, key))
     return `a job behind others with its key: ${own()} has ${countBlocked(queue)} such jobs; run or drop some`
@@ -134,7 +133,7 @@ function lackInCommon(
   if (earlier > 0) memory.queues = { ...state.queues, entries: state.queues.entries + earlier * queues.length }
   if (line.priority !== undefined && memory.queues.entries >= othersFullAt(state))
     return 'a job with a priority: too many jobs have one, or are delayed, dead or behind a key'
-  const lack = lackOfRoom(memory, queues, isDelayed, keyOf(line.key))
+  const lack = lackOfCapacity(memory, queues, isDelayed, keyOf(line.key))
   return lack && `${lack}: too many jobs are delayed, dead or behind a key${isDelayed ? ' (see JOBS_IN_MEMORY)' : ''}`
 }
 

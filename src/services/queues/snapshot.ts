@@ -1,32 +1,29 @@
 /**
  * The state of all queues as bytes. Equal states have equal bytes, however their heaps are arranged. What later levels
- * have added takes no bytes until it is used, so a state without it has those of earlier releases (Q17).
+ * have added takes no bytes until it is used, so a state without it has those of earlier releases (Q17). This file
+ * encodes the heart of the queues, and asks each feature for its own part (feature.ts).
  */
 
 import { FROZEN } from '../../protocol/frozen.ts'
 import { createActivity } from './activity.ts'
 import { createMarks } from './backlog.ts'
 import { Dedupe } from './dedupe.ts'
-import { addLease, addLineup, addQueue } from './jobs.ts'
-import { KeyHolds } from './keys/held-keys.ts'
-import type { StoredLineup } from './listeners/lineup.ts'
+import { leasesWith } from './feature.ts'
+import { FEATURE_LIST, FEATURES } from './features.ts'
+import { addLease, addQueue } from './jobs.ts'
 import { createUptime } from './outages.ts'
 import { PackedJobs } from './packing/packed-jobs.ts'
 import type { Reader } from './packing/page.ts'
 import type { Table } from './packing/table.ts'
-import { createSchedules, restoreSchedules, type StoredSchedules, storeSchedules } from './schedules/state.ts'
 import { countExtensionColumns, encodeJobs, restoreJob } from './stored-jobs.ts'
 import { type Channel, type Counts, DEAD, type Queue, type Queues, type Settings, type Sizes } from './types.ts'
-import { restoreUploads, type StoredUploads, storeUploads } from './uploads/state.ts'
-import { recountWaits } from './wait-shares.ts'
-import type { Target } from './waits/shelf.ts'
-import { Waits } from './waits/tables.ts'
-import { createWorkflows } from './workflows/links.ts'
-import { restoreWorkflows, type StoredWorkflows, storeWorkflows } from './workflows/stored.ts'
 
 export const SIZES: Sizes = { ready: 10_000, tail: 2000, load: 1000, entries: 2_000_000, dedupe: 1_000_000 }
 
-/** The first part is JSON. Jobs, links and dedupe names follow as 64-bit floats, with the tables before the names. */
+/**
+ * The JSON with which a snapshot begins, without the features' fields. The jobs, the features' numbers and the dedupe
+ * names follow as 64-bit floats, with the tables before the names.
+ */
 type Head = {
   sizes: Sizes
   channels: Pick<Channel, 'name' | 'tail' | 'tailAfter'>[]
@@ -39,30 +36,19 @@ type Head = {
     leases: [n: number, until: number, worker: string, deadline?: number][]
     jobs: number
     handed?: Queue['recentTakes']
-    /** The leases that belong to the term. */
+    /** The leases that belong to a listener's term. */
     ofTerm?: number[] | undefined
-    purged?: number[] | undefined
-    withWaits?: number[] | undefined
-    lastTake?: Queue['lastTake']
-    watch?: Queue['watch']
-    deaths?: Queue['deaths']
     /** With `per_key`: the `readyOrder` of each ready job, and then the last one that was given. */
     turns?: number[] | undefined
     isPacked?: true | undefined
-    holdsKeys?: true | undefined
     isMarked?: true | undefined
-    /** Set if the queue has tables of waits. */
-    shelved?: Target[] | undefined
-    lineup?: StoredLineup | undefined
-    overtakers?: [key: number, jobs: number[]][] | undefined
   }[]
-  schedules?: StoredSchedules | undefined
-  workflows?: StoredWorkflows | undefined
-  uploads?: StoredUploads | undefined
   ages?: Queues['ages']
   /** How many more columns the row of each job has (stored-jobs.ts). */
   extensionColumns?: number | undefined
 }
+
+const FEATURE_PARTS = FEATURE_LIST.flatMap(({ snapshot }) => snapshot ?? [])
 
 export function createQueues(sizes: Sizes = SIZES): Queues {
   const all: Queues = {
@@ -72,11 +58,11 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     entries: 0,
     packed: 0,
     ages: [],
-    workflows: createWorkflows(),
+    workflows: FEATURES.workflows.createState(),
     waiting: { queues: new Set(), rows: 0 },
-    schedules: createSchedules(),
+    schedules: FEATURES.schedules.createState(),
     dedupe: null,
-    uploads: restoreUploads(),
+    uploads: FEATURES.uploads.createState(),
     swept: 0,
     accepted: FROZEN.jobsInMemory,
     extraDelayed: 0,
@@ -87,62 +73,74 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
   }
   // Jobs refer to each other, so states are compared by this.
   const toJSON = (): unknown => {
-    const { head, numbers } = storeWorkflows(all)
+    const { fields, numbers } = encodeFeatures(all)
     const tables = tablesOf(all).map((table) => Buffer.concat(table.encode()).toString('base64'))
-    return [headOf(all, head), [...encodeJobs(all), ...numbers], [...(all.dedupe?.show() ?? [])], ...tables]
+    return [
+      headOf(all, fields),
+      [...encodeJobs(all), ...numbers.flatMap((part) => [...part])],
+      [...(all.dedupe?.show() ?? [])],
+      ...tables,
+    ]
   }
   return Object.defineProperty(all, 'toJSON', { value: toJSON })
 }
 
-function headOf(
-  { sizes, channels, byName, schedules, uploads, ages }: Queues,
-  workflows: StoredWorkflows | undefined,
-): Head {
+/** What the features store once for all queues. */
+function encodeFeatures(all: Queues): { fields: object; numbers: Float64Array[] } {
+  const parts = FEATURE_PARTS.flatMap((part) => part.encodeShared?.(all) ?? [])
+  return {
+    fields: Object.assign({}, ...parts.map(({ fields }) => fields)),
+    numbers: parts.flatMap(({ numbers }) => numbers ?? []),
+  }
+}
+
+function headOf({ sizes, channels, byName, ages }: Queues, fieldsOfFeatures: object): Head {
   return {
     sizes,
     channels: [...channels.values()]
       .map(({ name, tail, skip, tailAfter }) => ({ name, tail: tail.slice(skip), tailAfter }))
       .sort((a, b) => (a.name < b.name ? -1 : 1)),
-    queues: [...byName.values()].map((queue) => ({
-      name: queue.name,
-      channel: queue.channel.name,
-      settings: queue.settings,
-      counts: countsOf(queue),
-      workers: [...queue.workers],
-      leases: [...queue.leases.values()].map(({ n, until, worker, deadline }) =>
-        Number.isFinite(deadline) ? [n, until, worker, deadline] : [n, until, worker],
-      ),
-      jobs: queue.jobs.sizeInMemory,
-      ...(queue.recentTakes.length > 0 && { handed: queue.recentTakes }),
-      ofTerm: leasesWith(queue, 'isOfTerm'),
-      purged: leasesWith(queue, 'isPurged'),
-      withWaits: leasesWith(queue, 'hasWaits'),
-      lastTake: queue.lastTake,
-      watch: queue.watch,
-      deaths: queue.deaths,
-      turns: readyOrdersOf(queue),
-      isPacked: queue.jobs.packed && true,
-      holdsKeys: queue.keyHolds && true,
-      isMarked: queue.marks && true,
-      shelved: queue.waits?.shelf.targets,
-      overtakers: queue.overtakers && [...queue.overtakers],
-      lineup: queue.lineup?.store(),
-    })),
-    schedules: storeSchedules(schedules),
-    workflows,
-    uploads: storeUploads(uploads),
+    queues: [...byName.values()].map(encodeQueue),
+    ...fieldsOfFeatures,
     ...(ages.length > 0 && { ages }),
     extensionColumns: countExtensionColumns(byName) || undefined,
   }
 }
 
+function encodeQueue(queue: Queue): Head['queues'][number] {
+  const stored = {
+    name: queue.name,
+    channel: queue.channel.name,
+    settings: queue.settings,
+    counts: countsOf(queue),
+    workers: [...queue.workers],
+    leases: [...queue.leases.values()].map(({ n, until, worker, deadline }) =>
+      Number.isFinite(deadline) ? [n, until, worker, deadline] : [n, until, worker],
+    ),
+    jobs: queue.jobs.sizeInMemory,
+    ...(queue.recentTakes.length > 0 && { handed: queue.recentTakes }),
+    // The order of keys is part of the stored bytes, so the undefined ones keep the places that earlier releases have
+    // given to the features' fields. The fields of a new feature need no such place: they follow at the end.
+    ofTerm: leasesWith(queue, 'isOfTerm'),
+    purged: undefined,
+    withWaits: undefined,
+    lastTake: undefined,
+    watch: undefined,
+    deaths: undefined,
+    turns: readyOrdersOf(queue),
+    isPacked: queue.jobs.packed && true,
+    holdsKeys: undefined,
+    isMarked: queue.marks && true,
+    shelved: undefined,
+    overtakers: undefined,
+    lineup: undefined,
+  } satisfies Head['queues'][number] & Record<string, unknown>
+  for (const part of FEATURE_PARTS) Object.assign(stored, part.encodeQueue?.(queue))
+  return stored
+}
+
 const readyOrdersOf = ({ keySlots, jobs }: Queue): number[] | undefined =>
   keySlots && [...Array.from(jobs.inMemory(), ({ readyOrder }) => readyOrder).filter(Boolean), keySlots.lastReadyOrder]
-
-function leasesWith({ leases }: Queue, flag: 'isOfTerm' | 'isPurged' | 'hasWaits'): number[] | undefined {
-  const numbers = [...leases.values()].flatMap((lease) => (lease[flag] ? lease.n : []))
-  return numbers.length === 0 ? undefined : numbers
-}
 
 /** A snapshot has other names for `lastTakeMax`, `lastEventAt` and `lastEventBy`. */
 type StoredCounts = Omit<Counts, 'lastTakeMax' | 'lastEventAt' | 'lastEventBy'> & {
@@ -165,11 +163,10 @@ function countsOf(queue: Queue): StoredCounts {
 }
 
 const tablesOf = ({ byName }: Queues): Table[] =>
-  [...byName.values()].flatMap(({ jobs, marks, keyHolds, waits }) => [
-    ...(jobs.packed?.tables ?? []),
-    ...Object.values(marks ?? {}),
-    ...(keyHolds?.tables ?? []),
-    ...(waits?.tables ?? []),
+  [...byName.values()].flatMap((queue) => [
+    ...(queue.jobs.packed?.tables ?? []),
+    ...Object.values(queue.marks ?? {}),
+    ...FEATURE_PARTS.flatMap((part) => part.tablesOf?.(queue) ?? []),
   ])
 
 /** @returns a copy, in parts that are to be joined */
@@ -177,12 +174,12 @@ export const showQueues = (all: Queues): Uint8Array[] => showQueueParts(all).fla
 
 /** The same, with the many small parts of the tables in a list. */
 export function showQueueParts(all: Queues): (Uint8Array | Uint8Array[])[] {
-  const links = storeWorkflows(all)
+  const { fields, numbers } = encodeFeatures(all)
   const bytesOf = ({ buffer }: Float64Array): Uint8Array => new Uint8Array(buffer)
   return [
-    Buffer.from(`${JSON.stringify(headOf(all, links.head))}\n`),
+    Buffer.from(`${JSON.stringify(headOf(all, fields))}\n`),
     bytesOf(encodeJobs(all)),
-    bytesOf(links.numbers),
+    ...numbers.map(bytesOf),
     tablesOf(all).flatMap((table) => table.encode()),
     bytesOf(all.dedupe?.show() ?? new Float64Array()),
   ]
@@ -213,8 +210,6 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
   }
   const all = createQueues(head.sizes)
   all.ages = head.ages ?? []
-  all.uploads = restoreUploads(head.uploads)
-  if (head.schedules !== undefined) all.schedules = restoreSchedules(head.schedules)
   const channels = new Map(
     head.channels.map(({ name, tail, tailAfter }): [string, Channel] => [
       name,
@@ -222,28 +217,20 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     ]),
   )
   for (const stored of head.queues) {
-    const { name, channel, settings, counts, workers, leases, jobs, handed = [], ofTerm = [] } = stored
+    const { name, channel, settings, counts, workers, leases, jobs, handed = [] } = stored
     const queue = addQueue(all, name, channels.get(channel)!, settings, readCounts(counts))
     queue.workers = new Map(workers)
     queue.recentTakes = handed
-    queue.lastTake = stored.lastTake
-    queue.watch = stored.watch
-    queue.deaths = stored.deaths
-    if (stored.lineup !== undefined) addLineup(queue, stored.lineup)
     for (const lease of leases) addLease(queue, ...lease)
-    for (const n of ofTerm) queue.leases.get(n)!.isOfTerm = true
-    for (const n of stored.purged ?? []) queue.leases.get(n)!.isPurged = true
-    for (const n of stored.withWaits ?? []) queue.leases.get(n)!.hasWaits = true
+    for (const n of stored.ofTerm ?? []) queue.leases.get(n)!.isOfTerm = true
+    for (const part of FEATURE_PARTS) part.restoreQueue?.(queue, stored)
     const readyOrders = stored.turns?.reverse() ?? []
     for (let left = jobs; left > 0; left--) restoreJob(all, queue, next, head.extensionColumns ?? 0, readyOrders)
     if (queue.keySlots !== undefined) queue.keySlots.lastReadyOrder = readyOrders.pop()!
     if (stored.isPacked) queue.jobs.packed = new PackedJobs()
-    queue.overtakers = stored.overtakers && new Map(stored.overtakers)
-    if (stored.holdsKeys) queue.keyHolds = new KeyHolds()
-    queue.waits = stored.shelved && new Waits(stored.shelved)
     if (stored.isMarked) queue.marks = createMarks()
   }
-  if (head.workflows !== undefined) restoreWorkflows(all, head.workflows, next)
+  for (const part of FEATURE_PARTS) part.restoreShared?.(all, head, next)
   readTables(all, { number: next, bytes })
   if (hasMore()) all.dedupe = new Dedupe(head.sizes.dedupe)
   while (hasMore()) all.dedupe!.add(next(), next())
@@ -255,6 +242,6 @@ function readTables(all: Queues, reader: Reader): void {
   for (const queue of all.byName.values()) {
     all.packed += queue.jobs.packed?.size ?? 0
     queue.dead += queue.jobs.packed?.count(DEAD) ?? 0
-    recountWaits(all, queue)
+    for (const part of FEATURE_PARTS) part.afterRestore?.(all, queue)
   }
 }

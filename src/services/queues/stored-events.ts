@@ -9,7 +9,7 @@ import { parseJson } from '../../protocol/envelope.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import type { SettingName, SettingValues } from '../../protocol/queue-settings.ts'
 import { storedName, storedText, storedWhole } from '../stored-fields.ts'
-import { authorSchema } from './schedules/owners.ts'
+import { authorSchema } from './job-hooks.ts'
 
 /**
  * The fields that a request may have if this schema reads its event. Any other field would be stored without having an

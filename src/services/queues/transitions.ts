@@ -6,7 +6,7 @@
  */
 
 import { inMemoryOfKey, isKeyHeld, updateLinks, wakeKey } from './job-hooks.ts'
-import type { KeySlots } from './key-slots.ts'
+import type { KeySlots } from './keys/slots.ts'
 import { isUrgent } from './message.ts'
 import { isPacked } from './packing/packed-jobs.ts'
 import {

@@ -9,9 +9,9 @@ import type { Ages } from './ages.ts'
 import type { Dedupe } from './dedupe.ts'
 import type { Heap, Ranking } from './heap.ts'
 import type { Job } from './job.ts'
-import type { KeySlots } from './key-slots.ts'
 import type { KeyHolds } from './keys/held-keys.ts'
-import type { Lineup } from './listeners/lineup.ts'
+import type { KeySlots } from './keys/slots.ts'
+import type { DeliveryOrder } from './listeners/delivery-order.ts'
 import type { Message } from './message.ts'
 import type { OpenJobs } from './open-jobs.ts'
 import type { Table } from './packing/table.ts'
@@ -89,7 +89,7 @@ export type Queue = Counts & {
   /** @internal */
   ready: Ranking<Job>
   /** @internal It is also `ready`, unless the queue has `per_key`. */
-  lineup: Lineup | undefined
+  lineup: DeliveryOrder | undefined
   /** @internal */
   timers: Heap<Job>
   /** How many of the timers' jobs are urgent. */
@@ -128,7 +128,7 @@ export type Queue = Counts & {
   endedSteps: Step[]
   /** @internal See backlog.ts. */
   marks: Marks | undefined
-  /** @internal By key; see overtakers.ts. */
+  /** @internal By key; see keys/overtakers.ts. */
   overtakers: Map<number, number[]> | undefined
 }
 
@@ -196,7 +196,7 @@ export type Sizes = {
   tail: number
   /** The most messages in one `load`. A queue with fewer jobs may always load. */
   load: number
-  /** The jobs of all queues together. room.ts moves it. */
+  /** The jobs of all queues together. room.ts changes it. */
   entries: number
   dedupe: number
   /** The packed jobs of all queues, if not the usual number. */

@@ -4,13 +4,10 @@ import { type ExtensionsInReply, SENDER_EXTENSIONS } from '../../protocol/job-fi
 import { backoffOf, isDead } from './attempts.ts'
 import { openJobs } from './feed.ts'
 import { NEVER } from './job.ts'
+import { findDeadBlocker, firstOfKey, keyHeldUntil, parkingAt, previousOfKey } from './job-hooks.ts'
 import { countDelayed, heldBy, isWaiting } from './jobs.ts'
-import { findHoldUp } from './keys/dead-blocker.ts'
-import { keyHeldUntil } from './keys/held-keys.ts'
-import { firstOfKey, previousOfKey } from './keys/order.ts'
 import { hasRunOut } from './outages.ts'
 import { BLOCKED, EXPIRED, type Job, LEASED, type Queue, READY, type Settings, TIMED } from './types.ts'
-import { parkingAt } from './waits/ending.ts'
 
 export const OPEN_STATES = ['waiting', 'delayed', 'leased', 'dead'] as const
 export type OpenState = (typeof OPEN_STATES)[number]
@@ -176,7 +173,7 @@ function makeView(queue: Queue, now: number): QueueView {
   counts.waiting = openJobs(queue) - counts.delayed - counts.leased - counts.dead
   const recent = Math.max(WORKER_MS, queue.settings.lease_ms)
   const { name, channel, settings, done, failed, dropped } = queue
-  const [holder, held] = (counts.dead > 0 && findHoldUp(queue, (job) => isDead(queue, job, now, 'server'))) || []
+  const [holder, held] = (counts.dead > 0 && findDeadBlocker(queue, (job) => isDead(queue, job, now, 'server'))) || []
   const since = Math.min(freeSince(queue), held === undefined ? now : Math.max(held.time, held.due))
   const heldKeys = queue.keyHolds?.countAfter(now) ?? 0
   const parked = Math.min(counts.delayed, queue.waits?.countParked(now) ?? 0)

@@ -14,7 +14,7 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { CUTS_LOG, type Storage, type StorageState } from '../../protocol/storage.ts'
 import { orderedService } from '../define.ts'
 import { endChannels, settleEnds } from '../ends.ts'
-import { beginCompaction, type ErasableState, forgetAgain, forgetUploads } from '../forget.ts'
+import { beginCompaction, type ErasableState, forgetAgain } from '../forget.ts'
 import { giveReceipts } from './receipts.ts'
 
 /**
@@ -80,8 +80,7 @@ export function applyProposal(n: number, body: Data, state: ErasableState): Erro
     if (erasure.upTo !== 0 || erasure.n > data.known) continue
     erasure.upTo = n
     if (state.level >= LEVELS.safeDeletion) state.barrier = Math.max(state.barrier, erasure.n)
-    forgetAgain(state, erasure.subject!, data.now)
-    forgetUploads(state.queues.uploads, erasure.subject!, erasure.byUser === true)
+    forgetAgain(state, erasure.subject!, data.now, erasure.byUser === true)
   }
   return null
 }

@@ -23,7 +23,7 @@ import {
 } from '../../protocol/storage.ts'
 import { ownLinesOf } from '../claims.ts'
 import { NOTHING, orderedService, readService } from '../define.ts'
-import { type ErasableState, forget, forgetUploads } from '../forget.ts'
+import { type ErasableState, forget } from '../forget.ts'
 import { untilLevel } from '../levels.ts'
 import { whole } from '../schema.ts'
 import { storedWhole } from '../stored-fields.ts'
@@ -111,8 +111,7 @@ export function applyErase(n: number, now: number, body: Data, state: ErasableSt
     return 'unauthorised'
   if (!canOpenErasure(state.storage, byUser)) return 'full'
   state.storage.open.push({ n, time: now, kind: data.kind, subject: data, upTo: 0, ...(byUser && { byUser }) })
-  forget(state, data, now)
-  forgetUploads(state.queues.uploads, data, byUser)
+  forget(state, data, now, byUser)
   return null
 }
 

@@ -6,8 +6,8 @@ import { hiddenBy } from '../../../src/protocol/erasure.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { stepPrefix } from '../../../src/protocol/steps.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
-import { reportOf } from '../../../src/services/queues/deaths.ts'
-import { holdsOf } from '../../../src/services/queues/holds.ts'
+import { pinnedLinesOf } from '../../../src/services/queues/pinned-lines.ts'
+import { reportOf } from '../../../src/services/queues/reports/report.ts'
 import { setQueue } from '../../../src/services/queues/set.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
 import { findDeadlock } from '../../../src/services/queues/workflows/deadlock.ts'
@@ -172,7 +172,7 @@ test('the end of a term is a death to report, and a drop leaves its lines until 
   call('listener.hold', { term, release: true })
   call('queue.drop', { queue: 'q', jobs: [n] })
   assert.deepEqual(queue.deaths!.unreported, [[n, -1]])
-  assert.deepEqual([...holdsOf(state).pinned.get('publications')!], [n])
+  assert.deepEqual([...pinnedLinesOf(state).pinned.get('publications')!], [n])
 })
 
 test('the erasure of a job, its user, key or channel hides its report, and stops one that was read before', () => {

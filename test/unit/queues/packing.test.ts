@@ -4,9 +4,10 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
-import { forgetKey, forgetMessage } from '../../../src/services/queues/forget.ts'
-import { holdsOf } from '../../../src/services/queues/holds.ts'
+import { forgetMessage } from '../../../src/services/queues/forget.ts'
+import { forgetKey } from '../../../src/services/queues/keys/erasure.ts'
 import { Table } from '../../../src/services/queues/packing/table.ts'
+import { pinnedLinesOf } from '../../../src/services/queues/pinned-lines.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 import { createPackedBench } from './packed-state.ts'
@@ -98,7 +99,7 @@ for (let seed = 1; seed <= 4; seed++)
       crowd()
       both('queue.jobs', { queue, state: random.pick([null, 'waiting', 'delayed', 'dead']) })
       both('queues', {})
-      assert.deepEqual(holdsOf(packing.state), holdsOf(plain.state))
+      assert.deepEqual(pinnedLinesOf(packing.state), pinnedLinesOf(plain.state))
     }
     assert.ok(mostPacked > 10)
   })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PIECES_LOG } from '../../../src/protocol/large.ts'
 import { Refused } from '../../../src/server/own-request.ts'
-import { createPieceReader } from '../../../src/server/queues/pieces.ts'
+import { createPieceReader } from '../../../src/server/queues/uploads/pieces.ts'
 import { MovedError } from '../../../src/store/files/moved.ts'
 import { createUploadBench } from './uploading.ts'
 

@@ -6,7 +6,7 @@ import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import type { EndedSteps } from '../../../src/protocol/steps.ts'
 import { forget } from '../../../src/services/forget.ts'
-import { holdsOf } from '../../../src/services/queues/holds.ts'
+import { pinnedLinesOf } from '../../../src/services/queues/pinned-lines.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
 import { createWatch, LOOK_MS } from '../../../src/services/queues/troubles/watch.ts'
 import { signal as signalService } from '../../../src/services/queues/waits/signal.ts'
@@ -164,7 +164,7 @@ test('shelved steps are no links, keep their lines, and follow erasures and retr
   park(job, waitFor('a'), waitFor('b'))
   signal(job.n, 'a')
   assert.equal(state.queues.workflows.steps.size, 0)
-  const { pinned } = holdsOf(state)
+  const { pinned } = pinnedLinesOf(state)
   assert.deepEqual([...pinned.get('publications')!], [job.n, ...steps])
   const ops = [...new Set(pinned.get('queues'))].map((n) => JSON.parse(bench.lines[n - 1]!).op)
   assert.deepEqual(ops, ['finish', 'finish', 'wait', 'finish', 'signal'])

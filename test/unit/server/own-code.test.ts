@@ -10,7 +10,7 @@ import { createStorage } from '../../../src/protocol/storage.ts'
 import { FOLDERS, OTHER_CODE } from '../../../src/server/storage/own-code.ts'
 import type { SurveyTask } from '../../../src/server/storage/threads.ts'
 import { createApplication } from '../../../src/services/index.ts'
-import { holdsOf } from '../../../src/services/queues/holds.ts'
+import { pinnedLinesOf } from '../../../src/services/queues/pinned-lines.ts'
 import type { SnapshotStore } from '../../../src/store/directory/snapshot-store.ts'
 import { DIST, importsOf, ROOT } from '../../runner/files.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
@@ -31,7 +31,7 @@ const surveyOf = (directory: string): SurveyTask => ({
     now: 0,
     undatedNow: 0,
     policies: createStorage().policies,
-    holds: holdsOf(createApplication().create()),
+    holds: pinnedLinesOf(createApplication().create()),
   },
 })
 

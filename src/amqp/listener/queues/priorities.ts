@@ -3,7 +3,7 @@
  * priorities that programs give to all their messages, which are none and 0, never have one.
  */
 import type { Data } from '../../../protocol/envelope.ts'
-import type { LineupKind } from '../../../services/queues/listeners/lineup.ts'
+import type { DeliveryOrderKind } from '../../../services/queues/listeners/delivery-order.ts'
 import type { Message } from '../message.ts'
 import type { QueueSettings } from './settings.ts'
 import { priorityOf } from './store.ts'
@@ -13,7 +13,7 @@ const NORMAL = 4
 const HIGHEST = { '4.0': NORMAL + 1, '4.3': 31 }
 
 /** The delivery order that the servers keep for a quorum queue of RabbitMQ 4. */
-export function deliveryOrderOf({ rules: mode, arguments: given }: QueueSettings): LineupKind | undefined {
+export function deliveryOrderOf({ rules: mode, arguments: given }: QueueSettings): DeliveryOrderKind | undefined {
   if (mode === undefined) return undefined
   return mode === '4.0' && !given['x-max-priority'] ? 'fair' : 'strict'
 }

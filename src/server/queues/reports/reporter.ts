@@ -3,8 +3,9 @@
  * errors of those jobs from the files, and makes a request that publishes one message for each. All servers run the
  * task, and services/queues/reports/report.ts ensures that only one of their requests counts.
  */
-import { fatalLeases, type Report, reportDeaths, reportOf } from '../../../services/queues/deaths.ts'
+
 import { errorIn } from '../../../services/queues/reads/job-history.ts'
+import { fatalLeases, type Report, reportDeaths, reportOf } from '../../../services/queues/reports/report.ts'
 import { type Death, EXPIRED, type Queue } from '../../../services/queues/types.ts'
 import { LEASE_RAN_OUT } from '../../../services/queues/view.ts'
 import { Refused } from '../../own-request.ts'

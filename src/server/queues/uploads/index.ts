@@ -3,8 +3,8 @@ import type { UPLOADS } from '../../../services/queues/uploads/index.ts'
 import { readPiece } from '../../../services/queues/uploads/read.ts'
 import { completing, fieldsOf } from '../answering.ts'
 import type { FeatureHost, ServerHalf } from '../feature.ts'
-import { watchIdleUploads } from '../idle-uploads.ts'
-import { createPieceReader } from '../pieces.ts'
+import { watchIdleUploads } from './idle-uploads.ts'
+import { createPieceReader } from './pieces.ts'
 
 export function serveUploads(host: FeatureHost): ServerHalf<typeof UPLOADS> {
   const pieceOf = createPieceReader(host.files, host.state, host.completion)

@@ -11,7 +11,7 @@ import { firstOfKey, firstPackedBlocked } from './order.ts'
 const MAX_JOBS_VISITED = 10_000
 
 /** The oldest dead job for which another job waits, and that waiting job. */
-export function findHoldUp(queue: Queue, isDead: (job: Job) => boolean): [dead: Job, next: Job] | null {
+export function findDeadBlocker(queue: Queue, isDead: (job: Job) => boolean): [dead: Job, next: Job] | null {
   const { settings, jobs, ready, timers, leased, dead } = queue
   if (settings.serial) {
     const [first, second] = jobs.loaded.values()

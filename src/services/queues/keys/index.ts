@@ -4,7 +4,7 @@
  * job may also *hold* its key, so that no job of that key runs for a while (postpone.ts, held-keys.ts).
  */
 import type { Feature } from '../feature.ts'
-import { forgetKey } from '../forget.ts'
+import { forgetKey } from './erasure.ts'
 import { KeyHolds } from './held-keys.ts'
 
 type StoredKeys = { holdsKeys?: true | undefined; overtakers?: [key: number, jobs: number[]][] | undefined }

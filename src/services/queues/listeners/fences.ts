@@ -19,7 +19,7 @@ import { isKeyHeld, keyHeldUntil } from '../keys/held-keys.ts'
 import { hasRunOut } from '../outages.ts'
 import type { Job, Lease, Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 import type { ListenerView } from '../view.ts'
-import { countExhausted, LINEUP_KINDS } from './lineup.ts'
+import { countExhausted, DELIVERY_ORDER_KINDS } from './delivery-order.ts'
 
 const count = (description: string) => optional(0, Number.MAX_SAFE_INTEGER, `with term: ${description}`)
 
@@ -27,7 +27,9 @@ export const madeField = count("the queue's `n`; a later queue with its name cou
 const knownField = count("the newest of the queue's leases that the listener has received")
 
 export const lineupField = omissible(
-  z.enum(LINEUP_KINDS, 'must be fair or strict').describe('with term: whether priorities are `fair` or `strict`'),
+  z
+    .enum(DELIVERY_ORDER_KINDS, 'must be fair or strict')
+    .describe('with term: whether priorities are `fair` or `strict`'),
 )
 
 export const TAKE_FENCES = {

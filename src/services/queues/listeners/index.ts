@@ -9,21 +9,20 @@ import { isCount, readOrigin } from '../../../protocol/replica.ts'
 import type { AppliedEvent } from '../../../protocol/service.ts'
 import { isOfOldTerm } from '../../terms.ts'
 import { type Feature, leasesWith } from '../feature.ts'
-import { addLineup } from '../jobs.ts'
+import { addDeliveryOrder } from '../jobs.ts'
 import { strict } from '../strict.ts'
 import type { Queue, QueueEvent } from '../types.ts'
+import type { StoredDeliveryOrder } from './delivery-order.ts'
 import { applyHold, applyRelease, applyRenew, hold, readListener } from './hold.ts'
-import type { StoredLineup } from './lineup.ts'
 import { readOverview } from './overview.ts'
 import { readRise } from './rises.ts'
 import { applyRoutes, listRoutes, setRoutes } from './routes.ts'
 import { forgetRoutes, type ListenerState } from './state.ts'
 
-/** `ofTerm` and `purged` list the leases with the flags `isOfTerm` and `isPurged`. `lineup` is the delivery order. */
+/** `purged` lists the leases with the flag `isPurged`. `lineup` is the delivery order. */
 type StoredForListeners = Pick<Queue, 'lastTake' | 'watch'> & {
-  ofTerm?: number[] | undefined
   purged?: number[] | undefined
-  lineup?: StoredLineup | undefined
+  lineup?: StoredDeliveryOrder | undefined
 }
 
 /** @internal */
@@ -32,18 +31,16 @@ export const LISTENER_QUEUES = {
   // The term and the routes are not part of the queues' state, so services/snapshot.ts stores them.
   snapshot: {
     encodeQueue: (queue) => ({
-      ofTerm: leasesWith(queue, 'isOfTerm'),
       purged: leasesWith(queue, 'isPurged'),
       lastTake: queue.lastTake,
       watch: queue.watch,
       lineup: queue.lineup?.store(),
     }),
-    restoreQueue(queue, { ofTerm = [], purged = [], lastTake, watch, lineup }) {
-      for (const n of ofTerm) queue.leases.get(n)!.isOfTerm = true
+    restoreQueue(queue, { purged = [], lastTake, watch, lineup }) {
       for (const n of purged) queue.leases.get(n)!.isPurged = true
       queue.lastTake = lastTake
       queue.watch = watch
-      if (lineup !== undefined) addLineup(queue, lineup)
+      if (lineup !== undefined) addDeliveryOrder(queue, lineup)
     },
   },
   erase(state, subject) {

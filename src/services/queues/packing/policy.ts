@@ -9,7 +9,7 @@
 import { LEVELS } from '../../../protocol/levels.ts'
 import { pack, unpack } from '../jobs.ts'
 import { isUrgent } from '../message.ts'
-import { hasRoomToUnpack, idleInMemory, type MemoryState, mostReady, roomFor } from '../room.ts'
+import { hasCapacityToUnpack, idleInMemory, type MemoryState, maxReady, roomFor } from '../room.ts'
 import { BLOCKED, DEAD, type Job, type Queue, type Queues, TIMED } from '../types.ts'
 import { NO_JOB } from './packed-jobs.ts'
 
@@ -51,7 +51,7 @@ export function unpackTimer(queues: Queues, queue: Queue): boolean {
  * @returns the function to call with each job that the take has moved away from the timers
  */
 export function createTimerUnpacker(state: MemoryState, queue: Queue, maxJobs: number): (moved: Job) => void {
-  let readyLeft = Math.min(Math.max(maxJobs, mostReady(state, true) - queue.ready.size), roomFor(state, queue))
+  let readyLeft = Math.min(Math.max(maxJobs, maxReady(state, true) - queue.ready.size), roomFor(state, queue))
   let blockedLeft = state.queues.sizes.ready
   return (moved) => {
     if (readyLeft <= 0 || blockedLeft <= 0 || !unpackTimer(state.queues, queue)) return
@@ -62,7 +62,7 @@ export function createTimerUnpacker(state: MemoryState, queue: Queue, maxJobs: n
 
 function unpackWoken(queues: Queues, queue: Queue, now: number): boolean {
   const job = queue.jobs.packed?.firstWoken
-  if (job === undefined || !hasRoomToUnpack(queues, queue, job)) return false
+  if (job === undefined || !hasCapacityToUnpack(queues, queue, job)) return false
   unpack(queues, queue, job.n, now)
   return true
 }

@@ -3,10 +3,10 @@
  * report, to that channel for each of its jobs that dies. report.ts says how that happens exactly once.
  */
 
-import { applyReport, reportDeaths } from '../deaths.ts'
 import type { Feature } from '../feature.ts'
 import { changeSettings, mergeSettings } from '../settings.ts'
 import type { Queue } from '../types.ts'
+import { applyReport, reportDeaths } from './report.ts'
 
 /** @internal */
 export const REPORTS = {

@@ -15,7 +15,7 @@ import { uploadField } from './services.ts'
  * two need `--read` instead. The reply has the bytes `data`, or is `not_found` if the value was erased or has expired.
  */
 export const readPiece = readService({
-  // `createPieceReader` in server/queues/pieces.ts adds the bytes.
+  // `createPieceReader` in server/queues/uploads/pieces.ts adds the bytes.
   name: 'upload:read',
   summary: 'A piece of a large payload or result.',
   since: LEVELS.largeValues,

@@ -14,11 +14,11 @@ import { delayField } from '../job-request.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { waitEvent } from '../stored-events.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
-import { mayWait, refuseForShare } from '../wait-shares.ts'
 import { describeLostParent } from '../workflows/add.ts'
 import { holdsParent } from '../workflows/line.ts'
 import { countEnds } from '../workflows/links.ts'
 import { endDueWaits, endWait, openWaitsOf } from './ending.ts'
+import { mayWait, refuseForShare } from './shares.ts'
 import { type Wait, Waits } from './tables.ts'
 
 export const waitNameField = (description: string) =>

@@ -4,9 +4,9 @@
  */
 import type { Feature } from '../feature.ts'
 import { strict } from '../strict.ts'
-import { recountWaits } from '../wait-shares.ts'
 import { addWaits, applyWait } from './add.ts'
 import { applyExpire, expireLeases } from './expiry.ts'
+import { recountWaits } from './shares.ts'
 import type { Target } from './shelf.ts'
 import { eraseStepResult } from './shelving.ts'
 import { applySignal, signal } from './signal.ts'

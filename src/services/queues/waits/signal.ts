@@ -16,12 +16,12 @@ import { findQueue, jobField, lacksQueue, queueField } from '../fields.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { signalEvent } from '../stored-events.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
-import { isWithinShare, refuseForShare } from '../wait-shares.ts'
 import { countEnds } from '../workflows/links.ts'
 import { waitNameField } from './add.ts'
 import { isNotedDuplicate, noteDuplicate } from './duplicates.ts'
 import { endDueWaits, endWait, openWaitsOf } from './ending.ts'
 import { wake } from './parking.ts'
+import { isWithinShare, refuseForShare } from './shares.ts'
 import { type Wait, Waits } from './tables.ts'
 
 const schema = z.object({

@@ -1,9 +1,13 @@
-/** Which waits and signals a server refuses for lack of memory. No event depends on these limits. */
-import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
-import { LIMITS } from '../../protocol/limits.ts'
-import { SHARE_OF_FREE } from './room.ts'
-import type { Queue, Queues } from './types.ts'
-import { withAncestors } from './workflows/links.ts'
+/**
+ * The sleeps and signals of jobs are rows in tables, and all queues have one budget of memory for those rows. This file
+ * divides that budget, and says which new waits and signals a server refuses, so that no queue uses up what the others
+ * need. Each server decides this for the requests that it gets, so no event depends on these limits.
+ */
+import { quote, type Refusal, refuse } from '../../../protocol/errors.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { SHARE_OF_FREE } from '../room.ts'
+import type { Queue, Queues } from '../types.ts'
+import { withAncestors } from '../workflows/links.ts'
 
 /** For each job of JOBS_IN_MEMORY. A row takes about 30 bytes. */
 const ROWS_PER_JOB = 6
@@ -17,7 +21,7 @@ const budgetOf = ({ accepted }: Queues): number => ROWS_PER_JOB * accepted
 export const rowsOf = ({ waits }: Queue): number => waits?.size ?? 0
 
 /** What a single queue can have, apart from the overdraft. */
-export const mostRows = (all: Queues): number => Math.floor((budgetOf(all) * SHARE_OF_FREE) / (SHARE_OF_FREE + 1))
+export const maxWaitRows = (all: Queues): number => Math.floor((budgetOf(all) * SHARE_OF_FREE) / (SHARE_OF_FREE + 1))
 
 /** Call this after an event has changed a queue's rows. A queue without any has no tables. */
 export function recountWaits({ waiting }: Queues, queue: Queue): void {
@@ -30,7 +34,7 @@ export function recountWaits({ waiting }: Queues, queue: Queue): void {
   queue.waits = undefined
 }
 
-/** Whether further jobs of a queue may begin to wait. The largest queue is refused first, and leaves some room. */
+/** Whether further jobs of a queue may begin to wait. The largest queue is refused first, and leaves some capacity. */
 export function isWithinShare(all: Queues, queue: Queue): boolean {
   if (queue.waits === undefined) return true
   const budget = budgetOf(all)
@@ -39,9 +43,9 @@ export function isWithinShare(all: Queues, queue: Queue): boolean {
 }
 
 /**
- * Q72: only jobs that finish free any room, and each may need more on its way. So the limit rises with each wait that a
- * job has, and the jobs that fill the room up to one limit are then below the next. Only waits count for these limits,
- * because awaited signals and shelved steps could pass them all. A step has come as far as its ancestors.
+ * Q72: only jobs that finish free any memory, and each may need more on its way. So the limit rises with each wait that
+ * a job has, and the jobs that fill the budget up to one limit are then below the next. Only waits count for these
+ * limits, because awaited signals and shelved steps could pass them all. A step has come as far as its ancestors.
  */
 export function mayWait(all: Queues, queue: Queue, n: number): boolean {
   if (isWithinShare(all, queue)) return true

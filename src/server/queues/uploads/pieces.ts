@@ -1,16 +1,20 @@
-/** Completes `upload:read` from the files. */
-import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
-import { readHead } from '../../core/records/head.ts'
-import type { Data } from '../../protocol/envelope.ts'
-import { refuse } from '../../protocol/errors.ts'
-import { type Large, PIECES_LOG } from '../../protocol/large.ts'
-import { pieceIn } from '../../protocol/piece.ts'
-import { findQueue } from '../../services/queues/fields.ts'
-import type { QueueState } from '../../services/queues/types.ts'
-import { lineAt } from '../../store/files/lines.ts'
-import { readAgainIfMoved } from '../../store/files/moved.ts'
-import { Refused } from '../own-request.ts'
-import { type Completion, type Files, MissingLines, snapshotOf } from './completion.ts'
+/**
+ * Completes `upload:read`, which returns one piece of a payload or result that was too large for a single line. It
+ * reads the piece from the files, and checks that the piece belongs to the named message or result, and that neither
+ * was erased or has expired.
+ */
+import { archivedOf, type Manifest } from '../../../compaction/manifest.ts'
+import { readHead } from '../../../core/records/head.ts'
+import type { Data } from '../../../protocol/envelope.ts'
+import { refuse } from '../../../protocol/errors.ts'
+import { type Large, PIECES_LOG } from '../../../protocol/large.ts'
+import { pieceIn } from '../../../protocol/piece.ts'
+import { findQueue } from '../../../services/queues/fields.ts'
+import type { QueueState } from '../../../services/queues/types.ts'
+import { lineAt } from '../../../store/files/lines.ts'
+import { readAgainIfMoved } from '../../../store/files/moved.ts'
+import { Refused } from '../../own-request.ts'
+import { type Completion, type Files, MissingLines, snapshotOf } from '../completion.ts'
 
 const GONE = refuse('not_found', 'there is no such piece: its message may have been erased, or may have expired')
 
@@ -50,7 +54,9 @@ export function createPieceReader(files: Files, state: QueueState, completion: C
   }
 }
 
-/** H4: with little room, a compaction may remove an erased message, and leave its result's pieces to the next one. */
+/**
+ * H4: with little free space, a compaction may remove an erased message, and leave its result's pieces to the next one.
+ */
 function isLeftOver(manifest: Manifest | null, piece: number, began: unknown): boolean {
   const { pieces: segments, head } = archivedOf(manifest, PIECES_LOG)
   const part = [...segments, head].find(({ last }) => piece <= last)

@@ -1,18 +1,19 @@
 /**
- * A *lineup* orders the ready jobs of a queue as a quorum queue of RabbitMQ 4 does, and counts their failed deliveries.
- * A queue has one from the first take that asks for it.
+ * The *delivery order* of a queue that serves AMQP consumers. It orders the ready jobs as a quorum queue of RabbitMQ 4
+ * does, and counts their failed deliveries. A queue has one from the first take that asks for it. In requests, in
+ * snapshots and in the type `Queue`, its name is `lineup`.
  *
  * Jobs that have come back from a listener's consumers are first, in the order of their return. The others follow by
- * priority. If the lineup is `fair`, every third of those is the oldest, whatever its priority (Q91).
+ * priority. If the order is `fair`, every third of those is the oldest, whatever its priority (Q91).
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { Heap, type Ranking } from '../heap.ts'
 import type { Job } from '../job.ts'
 
-export const LINEUP_KINDS = ['fair', 'strict'] as const
-export type LineupKind = (typeof LINEUP_KINDS)[number]
+export const DELIVERY_ORDER_KINDS = ['fair', 'strict'] as const
+export type DeliveryOrderKind = (typeof DELIVERY_ORDER_KINDS)[number]
 
-/** Events depend on this. */
+/** In a fair order, one in this many deliveries goes to the oldest job. Events depend on this. */
 const TURNS = 3
 
 /**
@@ -22,10 +23,10 @@ const TURNS = 3
 type Return = { place: number; isAtBack: boolean; failures: number; refunded: number }
 
 /** The fields of a take's reply. `order` is missing if the lease has chosen its jobs by number. */
-export type LineupReply = { order?: number[]; returns?: [n: number, failures: number, refunded: number][] }
+export type DeliveryOrderReply = { order?: number[]; returns?: [n: number, failures: number, refunded: number][] }
 
-export type StoredLineup = {
-  kind: LineupKind
+export type StoredDeliveryOrder = {
+  kind: DeliveryOrderKind
   turn?: number
   returns?: [n: number, Return][]
   lastLease?: { n: number; order: number[] } | undefined
@@ -53,26 +54,26 @@ class ExhaustedJobs {
   }
 }
 
-/** Q94: no limit of a queue counts these jobs. */
-export const countExhausted = ({ lineup }: { lineup: Lineup | undefined }): number => lineup?.exhausted.size ?? 0
+/** The dead jobs that have passed the delivery limit of an AMQP queue. No limit of their queue counts them (Q94). */
+export const countExhausted = ({ lineup }: { lineup: DeliveryOrder | undefined }): number => lineup?.exhausted.size ?? 0
 
 const byPriority = (job: Job): number => 0 - job.priority
 
-export class Lineup implements Ranking<Job> {
+export class DeliveryOrder implements Ranking<Job> {
   exhausted = new ExhaustedJobs()
-  readonly #kind: LineupKind
+  readonly #kind: DeliveryOrderKind
   /** An entry changes only while its job is not ready, because it decides the job's heap and key. */
   readonly #returns: Map<number, Return>
   readonly #placeOf = (job: Job): number => this.#returns.get(job.n)?.place ?? job.n
   readonly #returned = new Heap(this.#placeOf)
   readonly #prioritised = new Heap(byPriority)
-  /** Empty unless the lineup is fair. */
+  /** Empty unless the order is fair. */
   readonly #ordinary = new Heap(this.#placeOf)
   #turn: number
   /** A listener makes one take at a time, so it asks for no earlier lease again. */
-  #lastLease: StoredLineup['lastLease']
+  #lastLease: StoredDeliveryOrder['lastLease']
 
-  constructor({ kind, turn = 0, returns, lastLease, exhausted = [] }: StoredLineup) {
+  constructor({ kind, turn = 0, returns, lastLease, exhausted = [] }: StoredDeliveryOrder) {
     this.#kind = kind
     this.#turn = turn
     this.#returns = new Map(returns)
@@ -80,7 +81,7 @@ export class Lineup implements Ranking<Job> {
     for (const [n, bytes] of exhausted) this.exhausted.add(n, bytes)
   }
 
-  store(): StoredLineup {
+  store(): StoredDeliveryOrder {
     const stored = { kind: this.#kind, turn: this.#turn, returns: [...this.#returns], lastLease: this.#lastLease }
     return this.exhausted.size === 0 ? stored : { ...stored, exhausted: [...this.exhausted.sizes] }
   }
@@ -163,9 +164,9 @@ export class Lineup implements Ranking<Job> {
     this.#returns.delete(n)
   }
 
-  replyFor(lease: number, held: readonly Job[]): LineupReply {
-    const returns: LineupReply['returns'] = []
-    for (const { n } of held) {
+  replyFor(lease: number, leased: readonly Job[]): DeliveryOrderReply {
+    const returns: DeliveryOrderReply['returns'] = []
+    for (const { n } of leased) {
       const known = this.#returns.get(n)
       if (known !== undefined) returns.push([n, known.failures, known.refunded])
     }

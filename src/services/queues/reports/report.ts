@@ -1,29 +1,30 @@
 /**
- * Q46: how a queue with `dead_to` reports its dead jobs. Several kinds of events can kill a job, and only their `apply`
- * knows whether they do. So that notes the death in the state. A server then reads the error from its files, and orders
- * `report` with the messages as follow-ups. A `report` names the one before it, so only one counts, whichever servers
+ * A queue with the setting `dead_to` publishes exactly one message, a *report*, to that channel for each death of a job
+ * (Q46). Several kinds of events can kill a job, and only their `apply` knows whether they do. So `apply` notes the
+ * death in `queue.deaths`. A server then reads the job's error from its files, and orders an event `report` that
+ * carries the messages as follow-ups. That event names the `report` before it, so only one counts if several servers
  * try.
  */
 
 import { z } from 'zod'
-import { type Data, isMap } from '../../protocol/envelope.ts'
-import type { ErrorCode } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
-import { type Inherited, lineageBelow } from '../../protocol/lineage.ts'
-import { Payload } from '../../protocol/payload/payload.ts'
-import { isCount } from '../../protocol/replica.ts'
-import type { FollowUp } from '../../protocol/service.ts'
-import { orderedService } from '../define.ts'
-import { PUBLICATIONS } from '../publication.ts'
-import { isDead } from './attempts.ts'
-import { checkChain } from './chain.ts'
-import { enqueue } from './enqueue.ts'
-import { heldBy } from './jobs.ts'
-import { QUEUES_LOG } from './logs.ts'
-import { keyOf } from './message.ts'
-import { metaInLine } from './meta.ts'
-import { endLeases, leasesToEnd } from './take.ts'
-import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
+import { type Data, isMap } from '../../../protocol/envelope.ts'
+import type { ErrorCode } from '../../../protocol/errors.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import { type Inherited, lineageBelow } from '../../../protocol/lineage.ts'
+import { Payload } from '../../../protocol/payload/payload.ts'
+import { isCount } from '../../../protocol/replica.ts'
+import type { FollowUp } from '../../../protocol/service.ts'
+import { orderedService } from '../../define.ts'
+import { PUBLICATIONS } from '../../publication.ts'
+import { isDead } from '../attempts.ts'
+import { checkChain } from '../chain.ts'
+import { enqueue } from '../enqueue.ts'
+import { heldBy } from '../jobs.ts'
+import { QUEUES_LOG } from '../logs.ts'
+import { keyOf } from '../message.ts'
+import { metaInLine } from '../meta.ts'
+import { endLeases, leasesToEnd } from '../take.ts'
+import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 
 /** An error may quote its job. So a report has a lineage, by which the job's erasure finds it. */
 export type Report = { n: number; error: string; lineage: string; trace?: Data | undefined }
@@ -40,14 +41,17 @@ function traceIn(meta: unknown): Data | undefined {
   return { traceparent: meta.traceparent, ...(isField(meta.tracestate) && { tracestate: meta.tracestate }) }
 }
 
-/** @param line that of the job */
+/** @param line the job's line in `publications.jsonl` */
 export function reportOf({ channel }: Queue, n: number, line: Data, error: string): Report {
   const { user, schedule, lineage } = line as Inherited
   const ancestor = { n, channel: channel.name, key: keyOf(line.key), user, schedule, lineage }
   return { n, error, lineage: lineageBelow(ancestor), trace: traceIn(line.meta) }
 }
 
-/** Usually a take ends a lease, but the last worker may have crashed. */
+/**
+ * The leases that have run out with a job's last attempt. Usually a take ends them, but the last worker may have
+ * crashed.
+ */
 export function fatalLeases(queue: Queue, now: number): number[] {
   const isFatal = (n: number): boolean => heldBy(queue.leases.get(n)!).some((job) => isDead(queue, job, now, 'server'))
   return leasesToEnd(queue, now)?.filter(isFatal) ?? []

@@ -1,9 +1,11 @@
 /**
- * Q47: in a queue with `per_key`, a job needs one of its key's slots to be ready or leased. Q48: ready jobs are handed
- * out in the order in which they became ready. By age, an old backlog would keep all workers busy unless they had more
- * slots than its key has.
+ * Counts the slots of each key in a queue with the setting `per_key`. A key has that many slots, and a job needs one of
+ * them to be ready or leased; the key's other due jobs wait here for one (Q47).
+ *
+ * Such a queue hands out its ready jobs in the order in which they became ready, which `lastReadyOrder` numbers (Q48).
+ * If it went by age, the old backlog of one key would keep all workers busy, unless they had more slots than that key.
  */
-import { Heap } from './heap.ts'
+import { Heap } from '../heap.ts'
 
 type Keyed = { n: number; heapIndex: number; key: number; priority: number }
 type Slots<Job extends Keyed> = { used: number; waiting: Heap<Job> | null }
@@ -13,10 +15,10 @@ const byPriority = ({ priority }: Keyed): number => 0 - priority
 export class KeySlots<Job extends Keyed> {
   lastReadyOrder = 0
   readonly #byKey = new Map<number, Slots<Job>>()
-  readonly #most: number
+  readonly #perKey: number
 
-  constructor(most: number) {
-    this.#most = most
+  constructor(perKey: number) {
+    this.#perKey = perKey
   }
 
   /** Enters a job that has a slot, or that waits for one. */
@@ -38,7 +40,7 @@ export class KeySlots<Job extends Keyed> {
   }
 
   hasFree(key: number): boolean {
-    return (this.#byKey.get(key)?.used ?? 0) < this.#most
+    return (this.#byKey.get(key)?.used ?? 0) < this.#perKey
   }
 
   /** The job that gets the next slot: the oldest of those with the highest priority. */

@@ -1,10 +1,14 @@
-/** H3: ends the uploads that get no more pieces. Each server measures the time itself, so no wall clock matters. */
-import { LIMITS } from '../../protocol/limits.ts'
-import type { Upload } from '../../services/queues/types.ts'
-import { endUpload } from '../../services/queues/uploads/services.ts'
-import type { QueueHost } from './loader.ts'
+/**
+ * An upload stores a large value in pieces, and stays open until its sender commits it. This background task ends the
+ * uploads that get no more pieces, as when the sender has died, so that a compaction can remove their pieces (H3). Each
+ * server measures the time itself, so no wall clock matters.
+ */
+import { LIMITS } from '../../../protocol/limits.ts'
+import type { Upload } from '../../../services/queues/types.ts'
+import { endUpload } from '../../../services/queues/uploads/services.ts'
+import type { QueueHost } from '../loader.ts'
 
-/** An upload is idle after so many checks without a new piece. A pause of the process counts as one. */
+/** An upload is idle after this many checks without a new piece. A pause of the process counts as one. */
 const CHECKS = 10
 
 export type IdleUploads = { stepDone(): void; stop(): void }

@@ -1,4 +1,9 @@
-/** Q8: the lines that no policy may remove. */
+/**
+ * Lists the lines that the queues still need, so that no retention policy removes them in a compaction (Q8). Such a
+ * line is *pinned*: the message of an open job, the lines with its last error and outcome, and what the features need.
+ * For each channel, the result also says up to where all its queues have loaded it, because later messages must stay
+ * too.
+ */
 
 import { PIECES_LOG } from '../../protocol/large.ts'
 import type { Holds } from '../../protocol/storage.ts'
@@ -8,7 +13,7 @@ import { QUEUES_LOG } from './logs.ts'
 import { PACKED_STATES } from './packing/packed-jobs.ts'
 import type { Queue, QueueState } from './types.ts'
 
-/** In no particular order, which is quicker. */
+/** Visits the jobs in memory and the packed ones in no particular order, which is quicker. */
 function visitJobs({ jobs }: Queue, visit: (n: number, failedAt: number, lastLine: number) => void): void {
   for (const { n, failedAt, lastLine } of jobs.inMemory()) visit(n, failedAt, lastLine)
   const { packed } = jobs
@@ -21,7 +26,7 @@ function visitJobs({ jobs }: Queue, visit: (n: number, failedAt: number, lastLin
   }
 }
 
-export function holdsOf({ queues }: QueueState): Holds {
+export function pinnedLinesOf({ queues }: QueueState): Holds {
   const loaded = new Map<string, number>()
   const entries = queues.entries + queues.packed
   const waits = Array.from(queues.waiting.queues, (queue) => queue.waits!)
@@ -41,14 +46,15 @@ export function holdsOf({ queues }: QueueState): Holds {
       if (lastLine > 0 && lastLine !== failedAt) histories[lines++] = lastLine
     })
   }
-  // Q32: the next attempt of their parent needs the results.
+  // The next attempt of an open job needs the results of its steps (Q32).
   visitLinks(queues, (n, line) => {
     messages[jobs++] = n
     if (line > 0) histories[lines++] = line
   })
-  // Q69: a replay needs the names of its waits, and the values of its signals.
-  for (const positions of waits.flatMap((one) => one.lines)) for (const line of positions) histories[lines++] = line
-  // Q46: a job may be dropped before its report.
+  // The next attempt of a job needs the names of its waits, and the values of its signals (Q69).
+  for (const positions of waits.flatMap((ofQueue) => ofQueue.lines))
+    for (const line of positions) histories[lines++] = line
+  // A dead job may be dropped before its death is reported, and the report needs its message and error (Q46).
   for (const [n, failedAt] of deaths) {
     messages[jobs++] = n
     if (failedAt > 0) histories[lines++] = failedAt

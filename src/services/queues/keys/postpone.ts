@@ -1,21 +1,22 @@
 /**
- * Q75: a postponement is a release with a due time. Its line lists the job in `released` too, so all rules and readers
- * of releases apply.
+ * A worker *postpones* a job when it releases the job for a later time, without using up an attempt (Q75). The line of
+ * its `finish` lists the job in `released` too, so all code that handles releases applies.
  *
- * Q76: no take gets a job of a held key. Outside a serial queue, no such job is ready, and no packed one is woken. So a
- * hold visits only the key's jobs in memory, and the others cost the other keys nothing.
+ * With `whole_key`, the postponement also *holds* the job's key: no take gets any job of that key until the hold ends
+ * (Q76). Outside a serial queue, no job of a held key is ready, and none that is packed (stored as a compact row) is
+ * woken. So a hold visits only the key's jobs in memory, and its other jobs cost the other keys nothing.
  */
-import { type Data, isMap } from '../../protocol/envelope.ts'
-import { LIMITS } from '../../protocol/limits.ts'
-import { isCount } from '../../protocol/replica.ts'
-import { omissible, whole } from '../schema.ts'
-import { flag, jobField, listOf, mapOf } from './fields.ts'
-import { isWaiting, letWait, resumeKey } from './jobs.ts'
-import { isKeyHeld, KeyHolds } from './keys/held-keys.ts'
-import { inMemoryOfKey } from './keys/order.ts'
-import { repack } from './packing/policy.ts'
-import type { MemoryState } from './room.ts'
-import { type Job, type Queue, READY, TIMED } from './types.ts'
+import { type Data, isMap } from '../../../protocol/envelope.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { isCount } from '../../../protocol/replica.ts'
+import { omissible, whole } from '../../schema.ts'
+import { flag, jobField, listOf, mapOf } from '../fields.ts'
+import { isWaiting, letWait, resumeKey } from '../jobs.ts'
+import { repack } from '../packing/policy.ts'
+import type { MemoryState } from '../room.ts'
+import { type Job, type Queue, READY, TIMED } from '../types.ts'
+import { isKeyHeld, KeyHolds } from './held-keys.ts'
+import { inMemoryOfKey } from './order.ts'
 
 export const postponedField = omissible(
   listOf(
