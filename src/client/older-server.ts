@@ -6,8 +6,8 @@
 import { CallError } from './error.ts'
 import { levelNeededBy } from './features.ts'
 
-export const needsLevel = (what: string, level: number): string =>
-  `${what} needs level ${level} of the rules; compasso status says whether a server is too old`
+export const needsLevel = (feature: string, level: number): string =>
+  `${feature} needs level ${level} of the rules; compasso status says whether a server is too old`
 
 /**
  * Adds the needed level to a refusal of an unknown service or field, and returns any other error unchanged. The code

@@ -1,6 +1,6 @@
 /** The commands of one worker of `work` or `serve`, and how that worker stops. */
 
-import { GIVE_BACK } from '../../client/queues/job.ts'
+import { RELEASE_JOB } from '../../client/queues/job.ts'
 import { aborted, onAbort } from '../../platform/base/waiting.ts'
 import { EXIT, Failure, misuse } from '../failure.ts'
 import { say } from '../terminal/output.ts'
@@ -52,7 +52,7 @@ export class Runner {
       try {
         return await running
       } catch (error) {
-        if (ending.signal.reason === GIVE_BACK) throw GIVE_BACK
+        if (ending.signal.reason === RELEASE_JOB) throw RELEASE_JOB
         if (error instanceof CannotStart) this.#fail(error)
         else if (ending.signal.reason !== BROKEN_OFF) throw error
       } finally {
@@ -96,7 +96,7 @@ export class Runner {
       void stepPhasesIn(pid).then((phases) => {
         if (ending.signal.aborted || !this.#pids.has(ending) || phases.every((phase) => phase === 'starting')) return
         say('giving back a job that waits for a step')
-        ending.abort(GIVE_BACK)
+        ending.abort(RELEASE_JOB)
       })
   }
 

@@ -19,6 +19,7 @@ import { fromLarge, InvalidValue } from './value.ts'
 const MAX_MISSES = 6
 const FIRST_PAUSE_MS = 100
 
+/** A transfer, with the function that decodes the values that it fetches. */
 export type Reading = Transfer & { readPayload: ReadPayload }
 
 /** Whether `large` is a real reference. A plug-in or another publisher may have its own field of this name. */

@@ -18,7 +18,7 @@ export type Contact = {
    * worker must ask for jobs without a long poll.
    */
   readonly isInDoubt: boolean
-  failed(why: string): void
+  failed(problem: string): void
   answered(): void
   /**
    * @param onDoubt called once when the cluster has been unreachable for two seconds
@@ -30,27 +30,28 @@ export type Contact = {
 export function createContact(isConnected: () => boolean, warn: Warn): Contact {
   const workers = new Set<() => void>()
   /** Why the cluster seems unreachable, or null if it does not. */
-  let why: string | null = null
+  let problem: string | null = null
   let secondsInDoubt = 0
   let stopChecking = (): void => {}
 
   const checkContact = (): void => {
-    if (!isConnected()) why = NO_CONNECTION
+    if (!isConnected()) problem = NO_CONNECTION
     // The time after a reconnection does not count, because a busy worker may have no request to make.
-    else if (why === null || why === NO_CONNECTION) return
+    else if (problem === null || problem === NO_CONNECTION) return
     if (++secondsInDoubt === END_POLLS_AFTER_SECONDS) for (const onDoubt of workers) onDoubt()
-    if (secondsInDoubt === WARN_AFTER_SECONDS) warn('the cluster does not answer, and the workers keep trying', { why })
+    if (secondsInDoubt === WARN_AFTER_SECONDS)
+      warn('the cluster does not answer, and the workers keep trying', { why: problem })
   }
   return {
     get isInDoubt() {
-      return why !== null
+      return problem !== null
     },
     failed(cause) {
-      why = cause
+      problem = cause
     },
     answered() {
       if (secondsInDoubt >= WARN_AFTER_SECONDS) warn('the cluster answers again', { after: `${secondsInDoubt} s` })
-      why = null
+      problem = null
       secondsInDoubt = 0
     },
     addWorker(onDoubt) {

@@ -10,7 +10,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { CallError } from '../error.ts'
-import { type Attempt, type Outcome, Unstorable, withSparePriority } from './job.ts'
+import { type Attempt, type Outcome, Unstorable, withOptionalPriority } from './job.ts'
 import { hasAddedTrace, withoutTrace } from './tracing/carrier.ts'
 
 /** The servers' limit applies to JSON, which is longer than the MessagePack that is measured here. */
@@ -85,7 +85,7 @@ export async function finishAll(outcomes: readonly Outcome[], finishing: Finishi
     if (
       refusal.code === 'bad_request' &&
       only.kind === 'done' &&
-      only.send.some((followUp) => withSparePriority.has(followUp))
+      only.send.some((followUp) => withOptionalPriority.has(followUp))
     )
       return finishAll([{ ...only, send: only.send.map(withoutOptionalPriority) }], finishing)
     await failAlone(only, refusal, finishing)
@@ -107,7 +107,7 @@ export async function finishAll(outcomes: readonly Outcome[], finishing: Finishi
 }
 
 const withoutOptionalPriority = (followUp: Data): Data =>
-  withSparePriority.has(followUp) ? { ...followUp, priority: undefined } : followUp
+  withOptionalPriority.has(followUp) ? { ...followUp, priority: undefined } : followUp
 
 /** Handles the refusal of a single outcome. If a result was refused and the lease still exists, the job fails. */
 async function failAlone(outcome: Outcome, refusal: CallError, finishing: Finishing): Promise<void> {

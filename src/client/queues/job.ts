@@ -68,10 +68,10 @@ recogniseInCopies(JobError, 'JobError', ['final', 'delayMs'])
 export class Unstorable extends CallError {
   readonly final = this.code !== 'unknown_channel' && this.code !== 'expired'
 
-  constructor(what: string, why: Error) {
+  constructor(subject: string, why: Error) {
     const code = why instanceof CallError ? why.code : 'bad_request'
     const text = why instanceof CallError ? why.description : why.message
-    super(code, `the handler has run, but ${what} cannot be stored: ${text}`, false)
+    super(code, `the handler has run, but ${subject} cannot be stored: ${text}`, false)
   }
 }
 
@@ -79,7 +79,7 @@ export class Unstorable extends CallError {
  * A handler throws this to release its job, which returns to the queue without using up an attempt.
  * @internal
  */
-export const GIVE_BACK = new Error('the job is given back')
+export const RELEASE_JOB = new Error('the job is given back')
 
 /**
  * How an attempt has ended. `bytes` estimates how much the outcome adds to a stored `queue.finish` request.
@@ -115,7 +115,7 @@ const NONE: readonly never[] = []
  * refusal they are sent again without the priority.
  * @internal
  */
-export const withSparePriority = new WeakSet<Data>()
+export const withOptionalPriority = new WeakSet<Data>()
 
 /**
  * What an attempt needs from its lease, and what it must know about the cluster's features.
@@ -233,7 +233,7 @@ export class Attempt implements WorkflowJob {
     return (channel, payload, options) =>
       this.#addFollowUp(() => {
         const followUp = followUpOf(channel, payload, usableOptions(options ?? {}, this.#host.hasWaits))
-        if (followUp.key != null && followUp.priority !== undefined) withSparePriority.add(followUp)
+        if (followUp.key != null && followUp.priority !== undefined) withOptionalPriority.add(followUp)
         return followUp
       })
   }
@@ -273,14 +273,16 @@ export class Attempt implements WorkflowJob {
   }
 
   /** Begins a step or wait, unless the job is postponed or its handler has ended. */
-  #begin(what: 'step' | 'sleep' | 'wait', name: string, begin: (steps: Steps) => Promise<unknown>): Promise<never> {
-    if (what !== 'step' && !this.#host.hasWaits) {
-      const error = new JobError(needsLevel(`a ${what}`, LEVELS.waits), { delayMs: UPGRADE_DELAY_MS })
+  #begin(subject: 'step' | 'sleep' | 'wait', name: string, begin: (steps: Steps) => Promise<unknown>): Promise<never> {
+    if (subject !== 'step' && !this.#host.hasWaits) {
+      const error = new JobError(needsLevel(`a ${subject}`, LEVELS.waits), { delayMs: UPGRADE_DELAY_MS })
       this.#postponement ??= { delayMs: UPGRADE_DELAY_MS, wholeKey: false, error }
     }
     if (this.#postponement !== null) return rejected(this.#unwind())
     if (this.#hasEnded && this.#aborted === null) {
-      const error = new TypeError(`job ${this.n} cannot begin the ${what} ${quote(name)} after its handler has ended`)
+      const error = new TypeError(
+        `job ${this.n} cannot begin the ${subject} ${quote(name)} after its handler has ended`,
+      )
       this.#host.onLateStep(error)
       return rejected(error)
     }

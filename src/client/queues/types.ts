@@ -204,6 +204,7 @@ export type QueueSettings = SettingOptions & {
   keepMs?: number | undefined
 }
 
+/** One entry of the list for `addMany`. */
 export type NewJob<Payload> = SendOptions & { payload: Payload }
 
 /** A cron expression, in UTC or in an IANA time zone; or a period, whose times are its multiples since 1970. */

@@ -32,7 +32,7 @@ export async function exists(client: Caller, kind: NameKind, name: string, optio
  * @returns null at once if the name is normal already. Otherwise it returns a promise, which never rejects: for the
  *   normal form if only that exists, and else for null.
  */
-export function findUsual(
+export function findStoredSpelling(
   client: Caller,
   kind: NameKind,
   name: string,

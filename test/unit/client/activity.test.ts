@@ -54,7 +54,7 @@ async function seesWork(shape: string[], innermost: 'wait' | 'work'): Promise<bo
   const handler = shape.reduceRight<Begin>((inner, name) => () => LAYERS[name]!(inner, wait), { wait, work }[innermost])
   activity.noteReturned(run.start(handler))
   await nextTurn()
-  const isSeen = activity.isWorking || (innermost === 'wait' && activity.hasLooseWork)
+  const isSeen = activity.isWorking || (innermost === 'wait' && activity.hasUnawaitedWork)
   activity.stop()
   return isSeen
 }

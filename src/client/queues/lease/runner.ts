@@ -5,7 +5,7 @@
  * job is still leased if it has waited. To *release* a job is to return it to its queue without using up an attempt.
  */
 import { pause } from '../../../platform/base/waiting.ts'
-import { type Attempt, GIVE_BACK, JobError, type Outcome } from '../job.ts'
+import { type Attempt, JobError, type Outcome, RELEASE_JOB } from '../job.ts'
 import type { Failure } from '../steps/steps.ts'
 import { betweenHandlers, processState, watchPromises } from '../yielding.ts'
 import { fetchPayload } from './fetching.ts'
@@ -140,7 +140,7 @@ export class Runner {
       this.#worker.warn('a handler has returned after close() interrupted it, so its job will run again', logFields)
     }
     const conclude = (failure: Failure | null): void => {
-      if (job.handlerRun.isCutShort) return this.#fail(job, GIVE_BACK)
+      if (job.handlerRun.isCutShort) return this.#fail(job, RELEASE_JOB)
       if (job.awaitsUpgrade) return void this.#releaseLater(job)
       if (job.postponedWith !== undefined) return this.#fail(job, job.postponedWith)
       if (failure !== null) return this.#fail(job, failure.error)
@@ -159,7 +159,7 @@ export class Runner {
   async #releaseLater(job: Attempt): Promise<void> {
     this.#worker.onError(job.postponedWith, job)
     await pause(UPGRADE_PAUSE_MS, this.#worker.givenUp)
-    this.#fail(job, GIVE_BACK)
+    this.#fail(job, RELEASE_JOB)
   }
 
   #succeed(job: Attempt, result: unknown): void {
@@ -174,7 +174,7 @@ export class Runner {
 
   #fail(job: Attempt, error: unknown): void {
     if (this.#hasEnded(job)) return
-    const outcome = error === GIVE_BACK ? job.released() : job.failed(error)
+    const outcome = error === RELEASE_JOB ? job.released() : job.failed(error)
     // The loss of the lease has probably caused this error. Nothing is sent, so the job's history shows that loss.
     const isCausedByLoss = this.#states.of(job) === 'lost' && !(error instanceof JobError)
     this.#host.end(job, isCausedByLoss ? null : outcome)

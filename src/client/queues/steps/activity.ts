@@ -84,7 +84,7 @@ export class Activity implements RunWatcher {
   }
 
   /** Whether the handler has begun work that it does not await, or not yet. */
-  get hasLooseWork(): boolean {
+  get hasUnawaitedWork(): boolean {
     this.#linkAwait()
     return this.#leadsToWork(this.#unawaited)
   }

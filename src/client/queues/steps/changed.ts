@@ -29,10 +29,10 @@ export type StoredStep = { payload: unknown; lease: unknown; field: string }
  * Reads stored step `n`, and compares it with `step`.
  * @returns null if it cannot be read, as without the right
  */
-export async function readStored(ask: Ask, step: Step, n: number): Promise<StoredStep | null> {
+export async function readStored(ask: Ask, step: Step, stepNumber: number): Promise<StoredStep | null> {
   try {
-    const [item] = (await ask('history', { channel: step.queue, before: n + 1, limit: 1 })).items as Data[]
-    if (item?.n !== n) return null
+    const [item] = (await ask('history', { channel: step.queue, before: stepNumber + 1, limit: 1 })).items as Data[]
+    if (item?.n !== stepNumber) return null
     const payload = captureValue(item.payload ?? null, 'payload')
     return { payload, lease: item.parent_lease, field: changedField(decoded(payload), decoded(step.fields.payload)) }
   } catch {

@@ -150,11 +150,11 @@ export class Parking {
     // This is checked first, because an attempt never comes to rest if a wrapper passes only one callback to `then`.
     const wrapper = this.#activity?.hidingWrapper ?? null
     if (wrapper !== null) this.#host.onObstacle(wrapper)
-    const rest = this.#attempt.rest()
-    if (rest === null) return
+    const restState = this.#attempt.rest()
+    if (restState === null) return
     const { parksForSteps, isSuspect, linger, onWaiting } = this.#host
-    const waitCount = rest.awaited.filter((awaitable) => awaitable instanceof Wait).length
-    const mayPark = rest.canBeWoken && (waitCount > 0 || parksForSteps)
+    const waitCount = restState.awaited.filter((awaitable) => awaitable instanceof Wait).length
+    const mayPark = restState.canBeWoken && (waitCount > 0 || parksForSteps)
     if (!mayPark) return onWaiting()
     if (this.#activity === null && canWatchPromises()) return this.#host.onUnwatched()
     const obstacle = wrapper ?? this.#obstacleOfRuntime()
@@ -170,9 +170,9 @@ export class Parking {
     }
     // A job that awaits a step first lingers, in case the step ends soon. A suspect does not, since it blocks its whole
     // worker.
-    const lingers = waitCount < rest.awaited.length && !hasLingered && !isSuspect
+    const lingers = waitCount < restState.awaited.length && !hasLingered && !isSuspect
     if (hasLingered) linger.noteParked()
-    if (lingers) this.#timer = setTimeout(() => this.#decide(true), linger.msFor(rest.steps))
+    if (lingers) this.#timer = setTimeout(() => this.#decide(true), linger.msFor(restState.steps))
     else this.#attempt.park()
   }
 
@@ -184,7 +184,7 @@ export class Parking {
   }
 
   #msForUnawaitedWork(): number {
-    if (!this.#activity?.hasLooseWork) return 0
+    if (!this.#activity?.hasUnawaitedWork) return 0
     this.#unawaitedWorkUntil ??= performance.now() + MAX_UNAWAITED_WORK_MS
     return Math.ceil(this.#unawaitedWorkUntil - performance.now())
   }

@@ -70,7 +70,7 @@ async function seemsToWork(handler: Handler): Promise<boolean> {
   try {
     activity.noteReturned(run.start(() => handler(wait)))
     for (let round = 0; round < MICROTASK_ROUNDS; round++) await null
-    return activity.isWorking || activity.hasLooseWork
+    return activity.isWorking || activity.hasUnawaitedWork
   } finally {
     activity.stop()
   }
