@@ -24,8 +24,8 @@ export const ERROR_CODES = [
   'not_found',
   /**
    * The cluster cannot answer now. Besides the causes that have a reason: no majority of the servers is reachable, the
-   * server is stopping, a name is being erased, the request needs a higher [level of
-   * rules](../operate/upgrades.md#levels-of-rules), or `ref` has just started.
+   * server is stopping, a name is being erased, the request needs a higher [feature
+   * level](../operate/upgrades.md#feature-levels), or `ref` has just started.
    */
   'unavailable',
   /** A library or gateway has received no reply in time. */

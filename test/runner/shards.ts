@@ -15,7 +15,7 @@ export type Table = ReadonlyMap<string, { part: Part; cost: number }>
 export const BUDGETS = { core: 1000, shard: 900, run: 2200 }
 
 const FILE = join(ROOT, 'test', 'shards.txt')
-const HEAD = '# The part, the cost in CPU seconds, and the file. See docs/internals/running-tests.md.\n'
+const HEAD = '# The part, the cost in CPU seconds, and the file. See test/README.md.\n'
 
 export function parseTable(text: string): Table {
   const table = new Map<string, { part: Part; cost: number }>()
