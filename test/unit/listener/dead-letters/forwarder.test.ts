@@ -224,7 +224,7 @@ test('deferred messages stop publishers before deliveries, until a waiting queue
   assert.deepEqual(brakes(), [])
 })
 
-test("messages without a route leave a target's waiting queue after they have blocked it for ten seconds", async (t) => {
+test("messages without a route leave a target's waiting queue after blocking it for ten seconds", async (t) => {
   limitDeferred(t, 1)
   let now = 0
   t.mock.method(performance, 'now', () => now)

@@ -29,7 +29,7 @@ type Situation = {
   prepare?(scene: Scene): void
 }
 
-/** `to` has the queues that get a copy now. `deferredFor` has the targets in the route, and is absent if it has none. */
+/** `to` has the queues that get a copy now. `deferredFor` has the targets in the route, if there is one. */
 type Expected = { to: string[] } | { why: string; deferredFor?: string[] }
 
 const labelOf = ({ name, role: { waits } }: Target): string =>
