@@ -148,8 +148,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a load forgets the jobs that it has no room for',
     file: 'services/queues/load.js',
-    find: 'if (!hasRoom(state, queue, true))',
-    replace: 'if (!hasRoom(state, queue, true)) break; else if (false)',
+    find: 'if (!mayLoadMore(state, queue, true))',
+    replace: 'if (!mayLoadMore(state, queue, true)) break; else if (false)',
     ...CALM,
   },
   {
@@ -170,7 +170,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: no limit on their entries',
     file: 'services/queues/room.js',
-    find: 'roomFor(state, queue) > 0 &&',
+    find: 'freeCapacityFor(state, queue) > 0 &&',
     replace: '',
     ...CALM,
     seeds: 100,

@@ -16,8 +16,8 @@ const ROWS: readonly Row[] = [
     'dead jobs stop other queues',
     'defaults caps dead-jobs',
     'services/queues/shares.js',
-    'queue.dead - countExhausted(queue) >= mostIdle(all)',
-    '[...all.byName.values()].some(({ dead }) => dead >= mostIdle(all))',
+    'queue.dead - countExhausted(queue) >= maxIdle(all)',
+    '[...all.byName.values()].some(({ dead }) => dead >= maxIdle(all))',
   ],
   [
     'a deleted queue leaves its channel',

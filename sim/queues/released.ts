@@ -2,7 +2,7 @@
  * Q17: events that earlier releases know give a state that those releases can read, and would write alike. The ledgers
  * check what such events do. This checks that the state's bytes have nothing that a later level has added.
  */
-import { showQueues } from '../../src/services/queues/snapshot.ts'
+import { encodeQueues } from '../../src/services/queues/snapshot.ts'
 import type { Queues } from '../../src/services/queues/types.ts'
 
 /** The head of the state at level 8. The fields have their order, and a list shows the form of its items. */
@@ -50,7 +50,7 @@ function differenceOf(value: unknown, form: unknown, path: string): string | nul
 
 /** @returns the part of the state that an earlier release would write otherwise, or null */
 export function findUnreleased(queues: Queues): string | null {
-  const [head, jobs] = showQueues(queues)
+  const [head, jobs] = encodeQueues(queues)
   const numbers = new Float64Array(jobs!.buffer)
   if (numbers.length !== queues.entries * JOB_NUMBERS) return 'the numbers of the jobs'
   if (numbers.some((number, at) => at % JOB_NUMBERS === PLACE_AT && number >= PLACES)) return "a job's place"

@@ -13,7 +13,7 @@ import type { State } from './index.ts'
 import { nonEmptyQueues } from './queues/activity.ts'
 import { bytesOf } from './queues/listeners/state.ts'
 import { countReady, fullAt } from './queues/room.ts'
-import { countBlocked, countUnparkedTimers, mostDelayed, mostIdle } from './queues/shares.ts'
+import { countBlocked, countUnparkedTimers, maxDelayed, maxIdle } from './queues/shares.ts'
 import type { Queue, Route } from './queues/types.ts'
 import { senderOf } from './queues/uploads/shares.ts'
 import { maxWaitRows, rowsOf } from './queues/waits/shares.ts'
@@ -59,21 +59,21 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     name: 'dead_jobs',
     what: 'dead jobs of one queue',
     ...ofLargestQueue(({ dead }) => dead),
-    limit: ({ queues }) => mostIdle(queues),
+    limit: ({ queues }) => maxIdle(queues),
     remedy: 'use compasso queue retry or drop with --dead, or let them expire with queue set --dead-keep',
   },
   {
     name: 'blocked_jobs',
     what: 'jobs behind the keys of one queue',
     ...ofLargestQueue(countBlocked),
-    limit: ({ queues }) => mostIdle(queues),
+    limit: ({ queues }) => maxIdle(queues),
     remedy: 'start workers, raise --per-key, or retry or drop the dead jobs that block them',
   },
   {
     name: 'delayed_jobs',
     what: 'delayed jobs of one queue',
     ...ofLargestQueue(countUnparkedTimers),
-    limit: ({ queues }) => mostDelayed(queues),
+    limit: ({ queues }) => maxDelayed(queues),
     remedy: 'use compasso queue drop, or raise JOBS_IN_MEMORY',
   },
   {

@@ -13,7 +13,7 @@ import type { AccountState } from './accounts/state.ts'
 import type { ChannelState } from './channels/state.ts'
 import { playlists, profiles } from './course/music/snapshot.ts'
 import type { MusicState } from './course/music/state.ts'
-import { readQueues, showQueueParts } from './queues/snapshot.ts'
+import { encodeQueueParts, readQueues } from './queues/snapshot.ts'
 import type { Queues, RouteState, Term } from './queues/types.ts'
 import type { ServedState } from './served/state.ts'
 import { type Codec, encoded, list, map, names, small, speltNames } from './snapshot-codecs.ts'
@@ -53,7 +53,7 @@ const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   plays: map(),
   writers: speltNames,
   checksPlaylists: small(),
-  queues: encoded(showQueueParts, readQueues),
+  queues: encoded(encodeQueueParts, readQueues),
   served: list(),
   storage: encoded(encodeStorage, (pieces) => readStorage(Buffer.concat(pieces))),
   level: small(),

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { ask, NO_CAUSE, Refused } from '../../../src/server/own-request.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import type { Server } from './server.ts'
 
 const EVERY_MS = 1000
@@ -30,6 +30,6 @@ export async function compactRegularly(server: Server): Promise<never> {
 
 export function installSnapshot({ process, state }: Server): void {
   process.after(0, () => {
-    state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
+    state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
   })
 }

@@ -2,7 +2,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { STOCK_VALID_MS } from '../../protocol/stock.ts'
 import type { Keeps } from '../../protocol/storage.ts'
-import { mayHaveStock } from '../../services/queues/ahead.ts'
+import { mayHavePrefetched } from '../../services/queues/ahead.ts'
 import { findQueue } from '../../services/queues/fields.ts'
 import { drop, retry } from '../../services/queues/manage.ts'
 import { purge } from '../../services/queues/purge.ts'
@@ -97,7 +97,7 @@ export function createWriteReplies(
     const fields = fieldsOf(replyTo)
     // A write that reuses the id of another request is answered without a check of its fields.
     if (fields.term != null || ownRequests.has(fields) || typeof fields.queue !== 'string') return false
-    if (!mayHaveStock(findQueue(state, fields.queue), state.level)) return false
+    if (!mayHavePrefetched(findQueue(state, fields.queue), state.level)) return false
     replyTo.batch.handBack = null
     setTimeout(answer, STOCK_VALID_MS, replyTo, { data, stale })
     return true

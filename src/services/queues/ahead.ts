@@ -37,5 +37,5 @@ export function allowsStock({ storage }: StorageState, { channel, urgentAt }: Qu
 }
 
 /** Whether the active listener has ever taken from the queue. Leases cannot tell, because a drop may have ended one. */
-export const mayHaveStock = (queue: Queue | undefined, level: number): boolean =>
+export const mayHavePrefetched = (queue: Queue | undefined, level: number): boolean =>
   level >= LEVELS.fewerCommits && queue?.lastTake !== undefined

@@ -49,7 +49,7 @@ export class Dedupe {
   }
 
   /** A copy of all pairs of hash and job, oldest first. */
-  show(): Float64Array {
+  encode(): Float64Array {
     const next = 2 * (this.#count % this.#capacity)
     if (this.#count < this.#capacity) return this.#pairs.slice(0, next)
     const pairs = new Float64Array(this.#pairs.length)

@@ -188,7 +188,7 @@ export function resumeKey(queue: Queue, key: number, now: number): void {
 }
 
 /** Whether a due job waits for this one because of their key. */
-export function holdsBack(queue: Queue, { key, after }: Job, now: number): boolean {
+export function blocksDueJob(queue: Queue, { key, after }: Job, now: number): boolean {
   const { jobs, keySlots } = queue
   const next =
     jobs.packed?.get(firstPackedBlocked(queue, key)) ?? (keySlots === undefined ? after : keySlots.nextOf(key))

@@ -17,7 +17,7 @@ import { PUBLICATIONS } from '../publication.ts'
 import { admit, isBehind, setLoaded } from './feed.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { LARGE_BYTES, loadRowTailOf, messageOfLoadRow } from './message.ts'
-import { countReady, hasManyQueues, hasRoom, type MemoryState, maxReady, roomFor } from './room.ts'
+import { countReady, freeCapacityFor, hasManyQueues, type MemoryState, maxReady, mayLoadMore } from './room.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
 /** A message in a `load`. Position and time are differences from the row before; message.ts has the other numbers. */
@@ -32,7 +32,7 @@ export type LoadRequest = { queue: string; since: number; from: number; to: numb
  * @param rank the number of this server
  */
 export function wantsLoad(state: MemoryState, queue: Queue, rank: number): boolean {
-  if (!isBehind(queue) || !hasRoom(state, queue)) return false
+  if (!isBehind(queue) || !mayLoadMore(state, queue)) return false
   const readyLimit = maxReady(state, queue.leased > 0)
   const threshold =
     queue.loadedBy === rank ? Math.max(readyLimit - state.queues.sizes.load, readyLimit / 2) : readyLimit / 4
@@ -42,7 +42,7 @@ export function wantsLoad(state: MemoryState, queue: Queue, rank: number): boole
 /** The query that reads the queue's next messages from the files. `loadOf` takes its result. */
 export function queryOf(state: MemoryState, queue: Queue): Query {
   const wanted = hasManyQueues(state) ? maxReady(state, queue.leased > 0) - countReady(queue) : Number.POSITIVE_INFINITY
-  const limit = Math.max(1, Math.min(state.queues.sizes.load, roomFor(state, queue), wanted))
+  const limit = Math.max(1, Math.min(state.queues.sizes.load, freeCapacityFor(state, queue), wanted))
   return { log: PUBLICATIONS, anyOf: [{ channel: queue.channel.name }], limit, before: null, after: queue.loaded }
 }
 
@@ -115,7 +115,7 @@ export function applyLoad(event: QueueEvent, queue: Queue, queues: Queues, level
     if (n <= queue.loaded) continue
     // The limit for a busy queue applies, because the queue may just be between two leases. If it was idle, the
     // loading server has read fewer messages anyway.
-    if (!hasRoom(state, queue, true)) return null
+    if (!mayLoadMore(state, queue, true)) return null
     admit(queues, queue, messageOfLoadRow(n, time, row, level), now)
   }
   setLoaded(queue, to)

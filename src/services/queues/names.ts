@@ -38,7 +38,7 @@ export function addName({ queues: all, level }: QueueState, n: number, fields: D
 }
 
 /** @returns the job that keeps a new one from having this name, or 0 */
-export function holderOfName(state: Pick<QueueState, 'queues' | 'storage'>, channel: string, name: string): number {
+export function jobUsingName(state: Pick<QueueState, 'queues' | 'storage'>, channel: string, name: string): number {
   const entry = entryOf(state.queues, channel, name)
   const n = Math.floor(entry)
   const flags = (entry % 1) * EIGHTHS

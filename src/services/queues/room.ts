@@ -88,7 +88,7 @@ export const idleInMemory = ({ jobs, ready, leased, urgentTimers }: Queue): numb
   jobs.sizeInMemory - ready.size - leased - urgentTimers
 
 /** How many more jobs the limit of all queues allows this one. */
-export function roomFor(state: MemoryState, queue: Queue): number {
+export function freeCapacityFor(state: MemoryState, queue: Queue): number {
   const { sizes, entries, byName } = state.queues
   const isSpent = hasSmallLimits(state) && entries >= sizes.entries + SPARE
   const short = isSpent ? Math.min(SHORTEST, Math.floor(SPARE / byName.size)) : sizes.load
@@ -114,11 +114,13 @@ export function hasCapacityToPack(all: Queues, queue: Queue): boolean {
 export function hasCapacityToUnpack(all: Queues, queue: Queue, { priority }: Job): boolean {
   const state = { queues: all, level: LEVELS.ageing }
   if (priority > 0 && all.entries < Math.min(FULL, all.sizes.entries)) return true
-  return queue.ready.size < 2 * maxReady(state, true) && roomFor(state, queue) > 0
+  return queue.ready.size < 2 * maxReady(state, true) && freeCapacityFor(state, queue) > 0
 }
 
-export const hasRoom = (state: MemoryState, queue: Queue, isBusy = queue.leased > 0): boolean =>
-  countReady(queue) < maxReady(state, isBusy) && roomFor(state, queue) > 0 && hasCapacityToPack(state.queues, queue)
+export const mayLoadMore = (state: MemoryState, queue: Queue, isBusy = queue.leased > 0): boolean =>
+  countReady(queue) < maxReady(state, isBusy) &&
+  freeCapacityFor(state, queue) > 0 &&
+  hasCapacityToPack(state.queues, queue)
 
 export function maxTail(state: MemoryState): number {
   const { sizes, channels } = state.queues
@@ -138,7 +140,7 @@ export function lackOfCapacity(
   for (const queue of queues) {
     const notReady = queue.jobs.size - countReady(queue)
     if (notReady >= state.queues.sizes.load && queue.lastOfKey.has(key)) return 'a job behind others with its key'
-    if (countReady(queue) + queue.leased === 0 && !hasRoom(state, queue)) return 'another job in this queue'
+    if (countReady(queue) + queue.leased === 0 && !mayLoadMore(state, queue)) return 'another job in this queue'
   }
   return null
 }

@@ -8,7 +8,7 @@ import type { Occasion } from '../../protocol/service.ts'
 import { PUBLICATIONS } from '../publication.ts'
 import { isBehind } from './feed.ts'
 import { hasJobOfKey, isKeyHeld } from './job-hooks.ts'
-import { holdsBack, isWaiting } from './jobs.ts'
+import { blocksDueJob, isWaiting } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { keyOf } from './message.ts'
 import { allowance } from './pace.ts'
@@ -40,7 +40,7 @@ function makesWay(done: readonly { n: number }[], queue: Queue, now: number): bo
   if (done.length === 0 || settings.paused || allowance({ ...queue, leased: leased - done.length }, now) <= 0)
     return false
   if (!settings.serial)
-    return ready.size > 0 || done.some(({ n }) => jobs.has(n) && holdsBack(queue, jobs.get(n)!, now))
+    return ready.size > 0 || done.some(({ n }) => jobs.has(n) && blocksDueJob(queue, jobs.get(n)!, now))
   let passed = 0
   for (const job of jobs.loaded.values())
     if (passed++ === done.length) return leased === done.length && isWaiting(job) && job.due <= now

@@ -58,7 +58,7 @@ function shareOf(all: Queues, most: number, ofFree = SHARE_OF_FREE): number {
 }
 
 /** The most dead jobs of a queue, and the most jobs behind its keys. */
-export const mostIdle = (all: Queues): number => shareOf(all, budgetOf(all) / 2)
+export const maxIdle = (all: Queues): number => shareOf(all, budgetOf(all) / 2)
 
 function delayedLimit(all: Queues): number {
   const { accepted, extraDelayed } = all
@@ -68,7 +68,7 @@ function delayedLimit(all: Queues): number {
   return Math.max(accepted, Math.min(accepted + extraDelayed, share))
 }
 
-export const mostDelayed = (all: Queues): number => shareOf(all, delayedLimit(all))
+export const maxDelayed = (all: Queues): number => shareOf(all, delayedLimit(all))
 
 const countTimed = ({ timers, jobs }: Queue): number => timers.size + (jobs.packed?.count(TIMED) ?? 0)
 
@@ -80,7 +80,7 @@ export const countBlocked = (queue: Queue): number =>
   queue.jobs.size - queue.ready.size - queue.leased - queue.dead - countTimed(queue)
 
 /** Whether a job with a priority fits. It stays in memory, however long the backlog before it is. */
-export function hasRoomForUrgent(state: MemoryState, channel: string, earlier = 0): boolean {
+export function hasCapacityForUrgent(state: MemoryState, channel: string, earlier = 0): boolean {
   const all = state.queues
   const queues = all.channels.get(channel)?.queues ?? []
   const limit = othersFullAt(state)
@@ -108,7 +108,7 @@ function excessOf(
   isStep: boolean,
 ): string | null {
   const own = (): string => `queue ${quote(queue.name)}`
-  if (queue.dead - countExhausted(queue) >= mostIdle(all))
+  if (queue.dead - countExhausted(queue) >= maxIdle(all))
     return `another job in ${own()}: it has ${queue.dead} dead jobs; retry or drop them, or set dead_keep_ms`
   // Q72: the jobs that fill this share may need their steps to finish.
   if (!isStep && !isWithinShare(all, queue)) return `another job in ${own()}: ${TOO_MANY_WAITS}`
@@ -117,7 +117,7 @@ function excessOf(
   if (key !== 0 && isFullFor(all, queue, key, BLOCKED, countBlocked(queue)) && hasJobOfKey(queue, key))
     return `a job behind others with its key: ${own()} has ${countBlocked(queue)} such jobs; run or drop some`
   if (delayedBefore !== null && isFullFor(all, queue, key, TIMED, countUnparkedTimers(queue) + delayedBefore))
-    return `a delayed job: ${own()} may have ${mostDelayed(all)} (see JOBS_IN_MEMORY)`
+    return `a delayed job: ${own()} may have ${maxDelayed(all)} (see JOBS_IN_MEMORY)`
   return null
 }
 
@@ -138,7 +138,7 @@ function lackInCommon(
 }
 
 /** @param earlier counts the job if it fits */
-export function refuseForRoom(
+export function refuseForMemory(
   state: MemoryState,
   channel: string,
   line: LineFields,
@@ -151,7 +151,7 @@ export function refuseForRoom(
   const isUrgent = isUrgentLine(line)
   let lack: string | null = null
   if (state.level < LEVELS.ageing) lack = lackInCommon(state, queues, line, isDelayed, earlier.either)
-  else if (isUrgent && !hasRoomForUrgent(state, channel, earlier.urgent))
+  else if (isUrgent && !hasCapacityForUrgent(state, channel, earlier.urgent))
     lack = `a job with a priority: too many jobs of channel ${quote(channel)} have one; run or drop some`
   else
     for (const queue of queues)

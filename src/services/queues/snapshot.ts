@@ -78,7 +78,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     return [
       headOf(all, fields),
       [...encodeJobs(all), ...numbers.flatMap((part) => [...part])],
-      [...(all.dedupe?.show() ?? [])],
+      [...(all.dedupe?.encode() ?? [])],
       ...tables,
     ]
   }
@@ -170,10 +170,10 @@ const tablesOf = ({ byName }: Queues): Table[] =>
   ])
 
 /** @returns a copy, in parts that are to be joined */
-export const showQueues = (all: Queues): Uint8Array[] => showQueueParts(all).flat()
+export const encodeQueues = (all: Queues): Uint8Array[] => encodeQueueParts(all).flat()
 
 /** The same, with the many small parts of the tables in a list. */
-export function showQueueParts(all: Queues): (Uint8Array | Uint8Array[])[] {
+export function encodeQueueParts(all: Queues): (Uint8Array | Uint8Array[])[] {
   const { fields, numbers } = encodeFeatures(all)
   const bytesOf = ({ buffer }: Float64Array): Uint8Array => new Uint8Array(buffer)
   return [
@@ -181,11 +181,11 @@ export function showQueueParts(all: Queues): (Uint8Array | Uint8Array[])[] {
     bytesOf(encodeJobs(all)),
     ...numbers.map(bytesOf),
     tablesOf(all).flatMap((table) => table.encode()),
-    bytesOf(all.dedupe?.show() ?? new Float64Array()),
+    bytesOf(all.dedupe?.encode() ?? new Float64Array()),
   ]
 }
 
-/** @param pieces the bytes of `showQueues`, split anywhere but inside a number; no piece may be empty */
+/** @param pieces the bytes of `encodeQueues`, split anywhere but inside a number; no piece may be empty */
 export function readQueues(pieces: readonly Buffer[]): Queues {
   let index = pieces.findIndex((piece) => piece.includes('\n'))
   let at = pieces[index]!.indexOf('\n') + 1

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
-import { showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues } from '../../../src/services/queues/snapshot.ts'
 import { createAheadBench } from './ahead-state.ts'
 import { createBench } from './harness.ts'
 
@@ -71,7 +71,7 @@ test('the stored lines of level 13 give the stored state', () => {
   if (process.env.UPDATE) {
     const { lines, state } = createAheadBench(LEVELS.fewerCommits)
     writeFileSync(pathOf('jsonl'), lines.map((line) => `${line.trimEnd()}\n`).join(''))
-    writeFileSync(pathOf('bin'), Buffer.concat(showQueues(state.queues)))
+    writeFileSync(pathOf('bin'), Buffer.concat(encodeQueues(state.queues)))
   }
   const { apply, state } = createBench({}, LEVELS.fewerCommits)
   for (const line of readFileSync(pathOf('jsonl'), 'utf8').trimEnd().split('\n')) {
@@ -79,5 +79,5 @@ test('the stored lines of level 13 give the stored state', () => {
     const log = 'queue' in body ? 'queues' : 'op' in body ? 'routes' : 'payload' in body ? 'publications' : 'channels'
     apply(log, body)
   }
-  assert.deepEqual(Buffer.concat(showQueues(state.queues)), readFileSync(pathOf('bin')))
+  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), readFileSync(pathOf('bin')))
 })

@@ -1,7 +1,7 @@
 /** Waiting workflows at the caps, and events that come late. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createWaitingBench, sleep, waitFor } from './waiting-state.ts'
 
 test('at its share of waits, a workflow can come back to its own queue with a step that sleeps', () => {
@@ -65,7 +65,7 @@ test('a parent that is done inherits nothing from a dead step that the same fini
   bench.now = until + 1
   call('queue.take', { queue })
   assert.equal(call('queue.finish', { queue, lease, done: [{ n: parent }, { n: step }] }).status, 'OK')
-  const restored = readQueues([Buffer.concat(showQueues(state.queues))])
+  const restored = readQueues([Buffer.concat(encodeQueues(state.queues))])
   assert.deepEqual([state.queues.workflows.steps.size, restored.workflows.steps.size], [0, 0])
 })
 

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
 import { createBench } from './harness.ts'
 
@@ -37,7 +37,7 @@ test('the stored line and state have the exhausted jobs with their sizes', () =>
   exhaust('q', 7)
   const stored = readFileSync(new URL('exhausted-level-18.bin', VECTORS))
   assert.equal(lines.at(-1)!.trimEnd(), readFileSync(new URL('exhausted-level-18.jsonl', VECTORS), 'utf8').trimEnd())
-  assert.deepEqual(Buffer.concat(showQueues(state.queues)), stored)
+  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), stored)
   state.queues = readQueues([stored])
   assert.deepEqual([queueOf('q').dead, queueOf('q').lineup!.exhausted.bytes], [2, 12])
 })

@@ -9,7 +9,7 @@ import { CATALOG } from '../../../src/services/logs.ts'
 import { pinnedLinesOf } from '../../../src/services/queues/pinned-lines.ts'
 import { reportOf } from '../../../src/services/queues/reports/report.ts'
 import { setQueue } from '../../../src/services/queues/set.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { findDeadlock } from '../../../src/services/queues/workflows/deadlock.ts'
 import { stateBytes } from '../../../src/services/snapshot.ts'
 import { createFairBench } from './fair-state.ts'
@@ -254,14 +254,14 @@ for (const [name, make] of Object.entries({ 'fair-level-16': createFairBench, 'm
     if (process.env.UPDATE) {
       const { lines, state } = make(LEVELS.fairJobs)
       writeFileSync(pathOf('jsonl'), lines.map((line) => `${line.trimEnd()}\n`).join(''))
-      writeFileSync(pathOf('bin'), Buffer.concat(showQueues(state.queues)))
+      writeFileSync(pathOf('bin'), Buffer.concat(encodeQueues(state.queues)))
     }
     const bench = createBench({}, LEVELS.fairJobs)
     for (const line of readFileSync(pathOf('jsonl'), 'utf8').trimEnd().split('\n')) {
       const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
       bench.now = time
       bench.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
-      bench.state.queues = readQueues([Buffer.concat(showQueues(bench.state.queues))])
+      bench.state.queues = readQueues([Buffer.concat(encodeQueues(bench.state.queues))])
     }
-    assert.deepEqual(Buffer.concat(showQueues(bench.state.queues)), readFileSync(pathOf('bin')))
+    assert.deepEqual(Buffer.concat(encodeQueues(bench.state.queues)), readFileSync(pathOf('bin')))
   })

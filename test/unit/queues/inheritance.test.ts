@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { encodeStorage, readStorage } from '../../../src/services/storage/snapshot.ts'
 import { createBench } from './harness.ts'
 import { createReceivedBench } from './received-state.ts'
@@ -123,7 +123,7 @@ test('a worker that names no steps drops all if it takes with waits, and otherwi
     [true, { received: [] }, 1],
   ] as const) {
     const { state, finish, left } = withDeadSteps([{}], undefined, waits)
-    state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
+    state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
     assert.deepEqual([finish(more).status, left().length], ['OK', kept])
   }
 })
@@ -151,7 +151,7 @@ test('a dead step that stays passes to the heir, goes with its drop, and outlive
     const finish = ({ queue, lease, n }: Running, received: number[]) =>
       call('queue.finish', { queue, lease, done: [{ n }], received })
     finish(middle, [first.n])
-    state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
+    state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
     assert.deepEqual(call('step:wait', top).ended, [{ n: middle.n, state: 'done' }])
     if (isDropped) drop(top)
     else finish(top, [])
@@ -194,7 +194,7 @@ test('the stored lines of level 18 give the stored state, which still knows its 
   const { state, lines, call, top } = createReceivedBench()
   const files = {
     'received-level-18.jsonl': Buffer.from(lines.join('')),
-    'received-level-18.bin': Buffer.concat(showQueues(state.queues)),
+    'received-level-18.bin': Buffer.concat(encodeQueues(state.queues)),
     'policies-level-18.bin': Buffer.concat(encodeStorage(state.storage)),
   }
   if (process.env.UPDATE) for (const [name, bytes] of Object.entries(files)) writeFileSync(fixture(name), bytes)
@@ -207,7 +207,7 @@ test('the stored lines of level 18 give the stored state, which still knows its 
   const storage = readFileSync(fixture('policies-level-18.bin'))
   Object.assign(state, { queues: readQueues([queues]), storage: readStorage(storage) })
   for (const one of [state, replay.state])
-    assert.deepEqual([Buffer.concat(showQueues(one.queues)), ...encodeStorage(one.storage)], [queues, storage])
+    assert.deepEqual([Buffer.concat(encodeQueues(one.queues)), ...encodeStorage(one.storage)], [queues, storage])
   const { lease } = state.queues.byName.get('top')!.jobs.get(top.n)!
   call('queue.retry', { queue: 'top', jobs: [top.n] })
   assert.equal(state.queues.byName.get('leaves')!.dead, 1)

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 
 const FIXTURE = new URL('../../../../test/vectors/lineup-level-17.bin', import.meta.url)
@@ -41,9 +41,9 @@ test('a stored lineup keeps its turn, its returns and its jobs that yield', () =
   requeue(3, 'uncounted')
   requeue(4, 'to_back')
   requeue(0)
-  assert.deepEqual(Buffer.concat(showQueues(state.queues)), readFileSync(FIXTURE))
+  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), readFileSync(FIXTURE))
   state.queues = readQueues([readFileSync(FIXTURE)])
-  assert.deepEqual(Buffer.concat(showQueues(state.queues)), readFileSync(FIXTURE))
+  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), readFileSync(FIXTURE))
   assert.deepEqual(take(9), [3, 0, 1, 6, 4])
 })
 

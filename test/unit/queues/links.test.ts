@@ -7,7 +7,7 @@ import { lineageBelow } from '../../../src/protocol/lineage.ts'
 import { Payload } from '../../../src/protocol/payload/payload.ts'
 import type { Subject } from '../../../src/protocol/storage.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { digestOf } from '../../../src/services/queues/workflows/digest.ts'
 import { createBench } from './harness.ts'
 import { createLinkedBench } from './linked-state.ts'
@@ -21,13 +21,13 @@ test('the stored lines of level 12 give the stored state', () => {
     const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
     apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
   }
-  assert.deepEqual(Buffer.concat(showQueues(state.queues)), fixture('bin'))
+  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), fixture('bin'))
 })
 
 test('a workflow goes on from the stored state of level 12', () => {
   const { state, call, parent, steps, add } = createLinkedBench()
   state.queues = readQueues([fixture('bin')])
-  assert.deepEqual(Buffer.concat(showQueues(state.queues)), fixture('bin'))
+  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), fixture('bin'))
   const ended = ['done', 'dead', 'dropped', 'erased'].map((state, i) => ({ n: steps[i + 1], state }))
   assert.deepEqual(call('step:wait', parent).ended, ended)
   assert.deepEqual(add(parent, 'adopted', 'done').ns, steps.slice(0, 2))
@@ -47,7 +47,7 @@ test("a step's line has no effect if its parent is dropped while it is under way
 test('the state forgets the name of an erased channel of steps', () => {
   const { call, state } = createLinkedBench()
   call('(erase)', { kind: 'channel', channel: 'steps' })
-  assert.doesNotMatch(`${Buffer.concat(showQueues(state.queues))}`, /"steps"/)
+  assert.doesNotMatch(`${Buffer.concat(encodeQueues(state.queues))}`, /"steps"/)
 })
 
 test('digests tell values apart, but not spellings', () => {

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { leasingQueues, nonEmptyQueues, takeChanged } from '../../../src/services/queues/activity.ts'
 import { queryOf } from '../../../src/services/queues/load.ts'
-import { roomFor } from '../../../src/services/queues/room.ts'
+import { freeCapacityFor } from '../../../src/services/queues/room.ts'
 import { createBench } from './harness.ts'
 
 function withQueues(count: number, level: number = LEVELS.manyQueues) {
@@ -55,7 +55,7 @@ test('Q10: among many queues, only a busy one gets more than its share of memory
   call('queue.take', { queue: 'q0' })
   assert.deepEqual([queue.jobs.size, queryOf(state, queue).limit], [25, 976])
   state.queues.entries = 240_000
-  assert.equal(roomFor(state, state.queues.byName.get('q1')!), 10)
+  assert.equal(freeCapacityFor(state, state.queues.byName.get('q1')!), 10)
 })
 
 test('a listener gets larger pages, unless the workers would not fit', () => {

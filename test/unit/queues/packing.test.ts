@@ -8,7 +8,7 @@ import { forgetMessage } from '../../../src/services/queues/forget.ts'
 import { forgetKey } from '../../../src/services/queues/keys/erasure.ts'
 import { Table } from '../../../src/services/queues/packing/table.ts'
 import { pinnedLinesOf } from '../../../src/services/queues/pinned-lines.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 import { createPackedBench } from './packed-state.ts'
 
@@ -16,10 +16,10 @@ const queue = 'q'
 type Bench = ReturnType<typeof createBench>
 
 function reload({ state }: Bench): void {
-  const bytes = Buffer.concat(showQueues(state.queues))
+  const bytes = Buffer.concat(encodeQueues(state.queues))
   state.queues = readQueues([bytes])
   state.queues.uptime.provenAt = Number.POSITIVE_INFINITY
-  assert.ok(bytes.equals(Buffer.concat(showQueues(state.queues))))
+  assert.ok(bytes.equals(Buffer.concat(encodeQueues(state.queues))))
 }
 
 test('a table has the rows of a sorted list, and a snapshot does not change with it', () => {
@@ -177,7 +177,7 @@ for (const every of [1, 2, 20])
     drain(bench, true)
     const delayed = add((i) => ({ key: key(i), delay_ms: 1000 }))
     bench.call('queue.retry', { queue, jobs: dead.slice(20) })
-    const shown = showQueues(bench.state.queues)
+    const shown = encodeQueues(bench.state.queues)
     const bytes = Buffer.concat(shown)
     forgetKey(bench.state, queue, 'erased', bench.now)
     assert.ok(bytes.equals(Buffer.concat(shown)))
@@ -214,8 +214,8 @@ test('a late result counts for a job that was packed when its lease ran out', ()
 test('the same events give the stored state of level 17, with its packed jobs and its marks in a backlog', () => {
   const fixture = new URL('../../../../test/vectors/packed-level-17.bin', import.meta.url)
   const { bench, backlog } = createPackedBench()
-  if (process.env.UPDATE) writeFileSync(fixture, Buffer.concat(showQueues(bench.state.queues)))
-  assert.ok(readFileSync(fixture).equals(Buffer.concat(showQueues(bench.state.queues))))
+  if (process.env.UPDATE) writeFileSync(fixture, Buffer.concat(encodeQueues(bench.state.queues)))
+  assert.ok(readFileSync(fixture).equals(Buffer.concat(encodeQueues(bench.state.queues))))
   bench.state.queues = readQueues([readFileSync(fixture)])
   const counts = bench
     .call('queues', {})

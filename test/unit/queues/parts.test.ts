@@ -31,8 +31,8 @@ test('exactly the last dedupe names are remembered, also if they share a bucket'
     dedupe.add(hashOf(n), n)
     for (let other = 1; other < 42; other++)
       assert.equal(dedupe.find(hashOf(other)), other <= n && other > n - 7 ? other : 0)
-    assert.equal(dedupe.show().at(-1), n)
-    assert.equal(dedupe.show()[1], Math.max(1, n - 6))
+    assert.equal(dedupe.encode().at(-1), n)
+    assert.equal(dedupe.encode()[1], Math.max(1, n - 6))
   }
 })
 

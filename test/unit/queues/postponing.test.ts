@@ -6,7 +6,7 @@ import { createRandom } from '../../../sim/random.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { forgetKey } from '../../../src/services/queues/keys/erasure.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 import { createHeldBench } from './held-state.ts'
 
@@ -31,7 +31,7 @@ function setUp(settings: Data = {}, level?: number) {
     return numbers
   }
   const reload = (): void => {
-    bench.state.queues = readQueues([Buffer.concat(showQueues(bench.state.queues))])
+    bench.state.queues = readQueues([Buffer.concat(encodeQueues(bench.state.queues))])
     bench.state.queues.uptime.provenAt = Number.POSITIVE_INFINITY
   }
   call('queue.set', { attempts: 1, ...settings })
@@ -160,10 +160,10 @@ for (let seed = 1; seed <= 6; seed++)
 test('the stored state of level 17 has its hold, its priorities and its inherited step', () => {
   const fixture = new URL('../../../../test/vectors/held-level-17.bin', import.meta.url)
   const { state, call, take, retry, top } = createHeldBench()
-  const bytes = Buffer.concat(showQueues(state.queues))
+  const bytes = Buffer.concat(encodeQueues(state.queues))
   if (process.env.UPDATE) writeFileSync(fixture, bytes)
   state.queues = readQueues([readFileSync(fixture)])
-  assert.deepEqual(Buffer.concat(showQueues(state.queues)), bytes)
+  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), bytes)
   assert.deepEqual(call('queue.take', { queue: 'calls' }).jobs, [])
   retry({ ...call('queue.jobs', { queue: 'calls' }).jobs[0], queue: 'calls' })
   assert.equal(call('queue.job', take('calls')).priority, 2)

@@ -7,7 +7,7 @@ import { readHead } from '../../../src/core/records/head.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { nextChange } from '../../../src/services/queues/take.ts'
 import { readItem } from '../../../src/store/files/item.ts'
 import { createBench, START } from './harness.ts'
@@ -34,7 +34,7 @@ function withQueue(settings = {}, sizes = {}) {
   }
   const view = () => bench.call('queues', {}).queues[0]
   const reload = () => {
-    bench.state.queues = readQueues([Buffer.concat(showQueues(bench.state.queues))])
+    bench.state.queues = readQueues([Buffer.concat(encodeQueues(bench.state.queues))])
     bench.state.queues.uptime.provenAt = Number.POSITIVE_INFINITY
   }
   return { bench, add, addSome, take, done, drain, view, reload, state: () => bench.state.queues.byName.get(queue)! }
@@ -251,7 +251,7 @@ test('a stored state with priorities, a rate and a time limit is read, and writt
   const backlog = addSome(4)
   const urgent = [add({ priority: 200 }), add({ priority: 3 }), add({ priority: 1, delay_ms: 500 })]
   const first = take(1)
-  const bytes = Buffer.concat(showQueues(bench.state.queues))
+  const bytes = Buffer.concat(encodeQueues(bench.state.queues))
   if (process.env.UPDATE === '1') writeFileSync(FIXTURE, bytes, { flag: 'wx' })
   assert.deepEqual(bytes, readFileSync(FIXTURE))
   bench.state.queues = readQueues([readFileSync(FIXTURE)])

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 
 const queue = 'q'
@@ -51,7 +51,7 @@ test('a requeued job stays, also if its next lease releases it', () => {
 test('the stored state of level 13 is written alike, and its purged lease drops what it releases', () => {
   const path = new URL('../../../../test/vectors/purged-level-13.bin', import.meta.url)
   const { state, held, release, isOpen } = purged()
-  const bytes = Buffer.concat(showQueues(state.queues))
+  const bytes = Buffer.concat(encodeQueues(state.queues))
   if (process.env.UPDATE === '1') writeFileSync(path, bytes, { flag: 'wx' })
   assert.deepEqual(bytes, readFileSync(path))
   state.queues = readQueues([readFileSync(path)])

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import type { QueueState } from '../../../src/services/queues/types.ts'
 import { noteRevival } from '../../../src/services/queues/workflows/first-retry.ts'
 import { deadStepsIn } from '../../../src/services/queues/workflows/revival.ts'
@@ -57,7 +57,7 @@ test('a dropped parent stays dropped, and its own parent dead', () => {
   const { state, call, first, middle, killParents, retry } = createRevivalBench()
   killParents()
   call('queue.drop', { queue: 'middle', jobs: [middle.n] })
-  state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
+  state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
   retry(first)
   assert.deepEqual([dead(state), state.queues.byName.get('middle')!.jobs.size], [[1, 0, 0], 0])
 })
@@ -105,7 +105,7 @@ test('the stored lines of level 17 give the stored state, in which a retry reviv
   killParents(`${deathOf(first)}; ${deathOf(second)}`)
   if (process.env.UPDATE) {
     writeFileSync(fixture('jsonl'), lines.join(''))
-    writeFileSync(fixture('bin'), Buffer.concat(showQueues(state.queues)))
+    writeFileSync(fixture('bin'), Buffer.concat(encodeQueues(state.queues)))
   }
   const [replay, stored] = [createBench({}, LEVELS.revivals), readFileSync(fixture('bin'))]
   for (const line of readFileSync(fixture('jsonl'), 'utf8').trimEnd().split('\n')) {
@@ -113,7 +113,7 @@ test('the stored lines of level 17 give the stored state, in which a retry reviv
     replay.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
   }
   state.queues = readQueues([stored])
-  for (const { queues } of [replay.state, state]) assert.deepEqual(Buffer.concat(showQueues(queues)), stored)
+  for (const { queues } of [replay.state, state]) assert.deepEqual(Buffer.concat(encodeQueues(queues)), stored)
   retry(second)
   assert.deepEqual(dead(state), [0, 0, 1])
 })
@@ -135,7 +135,7 @@ test('from level 18 on, the first retry of a revived parent that is done is answ
   for (const level of [LEVELS.revivals, LEVELS.revivedParents]) {
     const { state, take, finish, retry, middle, top } = withRevivedParents(level)
     for (const queue of ['leaves', 'middle', 'top']) finish(take(queue))
-    state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
+    state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
     const first = level < LEVELS.revivedParents ? 'not_found' : 'OK'
     assert.equal(retry(top, { dead_since: Number.MAX_SAFE_INTEGER }), 'not_found')
     assert.deepEqual([retry(top), retry(middle), retry(top)], [first, first, 'not_found'])

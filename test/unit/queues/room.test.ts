@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { fullAt } from '../../../src/services/queues/room.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 
 function setUp(others: number, level: number = LEVELS.fairJobs) {
@@ -56,7 +56,7 @@ test('a cluster with more jobs from an earlier level works on, and its limit fol
   assert.equal(bench.state.queues.sizes.entries, 1_521_500)
   bench.state.queues.entries -= 1_500_000
   add()
-  assert.equal(readQueues([Buffer.concat(showQueues(bench.state.queues))]).sizes.entries, 220_000)
+  assert.equal(readQueues([Buffer.concat(encodeQueues(bench.state.queues))]).sizes.entries, 220_000)
 })
 
 test('a thousand queues share the room for jobs and for tails', () => {

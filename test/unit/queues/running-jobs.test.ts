@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 
 const queue = 'q'
@@ -28,7 +28,7 @@ for (const settings of [{ per_key: 2 }, { serial: true }])
       const { bench, jobs, finish, take } = begin(settings, count)
       finish({ released: [jobs[0]] })
       bench.call('queue.set', { queue, per_key: 0, serial: false })
-      bench.state.queues = readQueues([Buffer.concat(showQueues(bench.state.queues))])
+      bench.state.queues = readQueues([Buffer.concat(encodeQueues(bench.state.queues))])
       assert.deepEqual(take(), [])
       finish({ done: [{ n: jobs[1] }] })
       assert.deepEqual(take(), [jobs[0]])

@@ -11,7 +11,7 @@ import { type Caller, NO_RIGHTS } from '../../../src/protocol/rights.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
 import { createFiring } from '../../../src/services/queues/schedules/firing.ts'
 import type { Standing } from '../../../src/services/queues/schedules/state.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
 import { checkRights } from '../../../src/services/rights.ts'
 import { app, createBench, START } from './harness.ts'
@@ -332,7 +332,7 @@ test('a stored schedule with an owner, a last job and a place that it has left i
   const { set, at, state } = setUp(LEVELS.workflows)
   set({ ...DAILY, timezone: 'Asia/Tokyo', overlap: false }, keyOf('aa'))
   at(0, 400 * DAY, 0)
-  const bytes = Buffer.concat(showQueues(state.queues))
+  const bytes = Buffer.concat(encodeQueues(state.queues))
   if (process.env.UPDATE === '1') writeFileSync(FIXTURE, bytes, { flag: 'wx' })
   assert.deepEqual(bytes, readFileSync(FIXTURE))
   assert.deepEqual(readQueues([readFileSync(FIXTURE)]).schedules.byId, state.queues.schedules.byId)
@@ -443,7 +443,7 @@ test('if another job takes the name just after a fire, the next job counts its t
   assert.equal(apply('publications', { channel: 'q', ...naming, schedule: 's', payload: 1 }), 'already_exists')
   assert.equal(fire(0, 4000), 'full')
   work('done')
-  const [bytes, file] = [Buffer.concat(showQueues(state.queues)), FIXTURE.replace('12.bin', '16.bin')]
+  const [bytes, file] = [Buffer.concat(encodeQueues(state.queues)), FIXTURE.replace('12.bin', '16.bin')]
   if (process.env.UPDATE === '1') writeFileSync(file, bytes, { flag: 'wx' })
   assert.deepEqual(bytes, readFileSync(file))
   state.queues.schedules = readQueues([readFileSync(file)]).schedules

@@ -9,7 +9,7 @@ import type { Kit } from '../../../src/services/kit.ts'
 import { applyClock } from '../../../src/services/queues/schedules/fire.ts'
 import { createFiring } from '../../../src/services/queues/schedules/firing.ts'
 import { nextTime, type Timing, timesAfter, whyNoTimes } from '../../../src/services/queues/schedules/times.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench, START } from './harness.ts'
 
 const FIXTURE = join(import.meta.dirname, '../../../../test/vectors/schedules-level-9.bin')
@@ -207,7 +207,7 @@ test('a stored state with schedules is read, and written alike', () => {
   const { bench, set, fire } = withSchedule(LEVELS.fullJobs)
   set({ schedule: 'night', every_ms: null, cron: '0 7 * * *', timezone: 'Europe/Berlin', key: 'k', paused: true })
   fire(1000, 1000)
-  const [bytes, listed] = [Buffer.concat(showQueues(bench.state.queues)), bench.call('schedules', {})]
+  const [bytes, listed] = [Buffer.concat(encodeQueues(bench.state.queues)), bench.call('schedules', {})]
   if (process.env.UPDATE === '1') writeFileSync(FIXTURE, bytes, { flag: 'wx' })
   assert.deepEqual(bytes, readFileSync(FIXTURE))
   bench.state.queues = readQueues([readFileSync(FIXTURE)])

@@ -4,7 +4,7 @@ import { MAX_LINE_BYTES } from '../../../src/core/writes/repair.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { createApplication, NO_HOST } from '../../../src/services/index.ts'
 import type { Kit } from '../../../src/services/kit.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench, START } from './harness.ts'
 
 const queue = 'q'
@@ -258,7 +258,7 @@ test('an event with any body neither throws nor spoils the state', () => {
         const code = bench.apply('queues', { op, queue, ...usual, [field]: value })
         const after = JSON.stringify(bench.state.queues)
         if (code !== null) assert.equal(after, before)
-        assert.equal(JSON.stringify(readQueues([Buffer.concat(showQueues(bench.state.queues))])), after)
+        assert.equal(JSON.stringify(readQueues([Buffer.concat(encodeQueues(bench.state.queues))])), after)
       }
 })
 

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { fillingCaps } from '../../../src/protocol/caps.ts'
 import { createMemoryFitter, createRingFitter } from '../../../src/server/queues/memory.ts'
 import { STATE_CAPS } from '../../../src/services/caps.ts'
-import { mostDelayed, mostIdle } from '../../../src/services/queues/shares.ts'
+import { maxDelayed, maxIdle } from '../../../src/services/queues/shares.ts'
 import { LastLines } from '../../../src/store/files/last-lines.ts'
 import { createBench } from './harness.ts'
 
@@ -96,7 +96,7 @@ test("wide entries fill a container's room for packed jobs sooner", () => {
     apply('publications', { channel: 'q', key: `${i}`, due: now + 1 + i * 1e6, payload: 0 })
   const hasRoomIn = (mib: number): boolean => {
     createMemoryFitter(200_000, mib * 2 ** 20)(state.queues)
-    return mostIdle({ ...state.queues, packed: 2_500_000 }) > 1_000_000
+    return maxIdle({ ...state.queues, packed: 2_500_000 }) > 1_000_000
   }
   assert.deepEqual([512, 1024, Number.POSITIVE_INFINITY].map(hasRoomIn), [false, true, true])
 })
@@ -124,7 +124,7 @@ test('in a small container, the bytes of all packed jobs limit the delayed jobs 
   const { queues } = createBench().state
   createMemoryFitter(22_222, 256 * 2 ** 20, 200_000 - 22_222)(queues)
   const fits = (packed: number, bytes: number): boolean =>
-    packed < mostDelayed({ ...queues, packed, sharePerPackedJob: bytes / ((60 * 2 ** 20) / 9) })
+    packed < maxDelayed({ ...queues, packed, sharePerPackedJob: bytes / ((60 * 2 ** 20) / 9) })
   assert.deepEqual(
     [fits(40_000, 30), fits(60_000, 15), fits(60_000, 30), fits(120_000, 15)],
     [true, true, false, false],

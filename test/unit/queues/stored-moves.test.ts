@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
-import { showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 
 const read = (name: string) => readFileSync(join(import.meta.dirname, '../../../../test/vectors', name))
@@ -23,5 +23,5 @@ test('the stored lines of a schedule that has gone back with the clocks, and ret
     bench.now = time
     assert.equal(bench.apply('op' in body ? 'queues' : 'publications', body), null)
   }
-  assert.deepEqual(Buffer.concat(showQueues(bench.state.queues)), read('moves-level-16.bin'))
+  assert.deepEqual(Buffer.concat(encodeQueues(bench.state.queues)), read('moves-level-16.bin'))
 })

@@ -5,7 +5,7 @@ import type { Manifest } from '../../../src/compaction/manifest.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { createCompletion, type Files, MissingLines } from '../../../src/server/queues/completion.ts'
 import { createSweeper } from '../../../src/server/queues/sweeper.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { waitFor } from '../../support/wait.ts'
 import { createBench } from './harness.ts'
 
@@ -58,7 +58,7 @@ test("an erased user's jobs are dropped wherever they are, and no result is writ
   call('(erase)', { kind: 'user', user: 'eva' })
   assert.deepEqual([finish(leased).code, finish(other).code], ['unavailable', 'unavailable'])
   await until(() => open().length === 1)
-  state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
+  state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
   assert.equal(finish(other).code, 'unavailable', 'a rebase may have brought other jobs')
   await until(() => state.queues.swept > 0)
   assert.deepEqual([finish(leased).code, finish(other).status], ['lease_lost', 'OK'])

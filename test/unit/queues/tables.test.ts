@@ -14,7 +14,7 @@ import { pack } from '../../../src/services/queues/jobs.ts'
 import { loadOf, queryOf } from '../../../src/services/queues/load.ts'
 import { isPacked } from '../../../src/services/queues/packing/packed-jobs.ts'
 import { Table } from '../../../src/services/queues/packing/table.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import type { Queue } from '../../../src/services/queues/types.ts'
 import { CHECKOUT } from '../../support/clients/python-package.ts'
 import { createBench } from './harness.ts'
@@ -35,9 +35,9 @@ const queueOf = (bench: Bench): Queue => bench.state.queues.byName.get(QUEUE)!
 
 /** Replaces the queues by what a server would read from their state file. */
 function restart({ state }: Bench): void {
-  const bytes = Buffer.concat(showQueues(state.queues))
+  const bytes = Buffer.concat(encodeQueues(state.queues))
   state.queues = readQueues([bytes])
-  assert.ok(bytes.equals(Buffer.concat(showQueues(state.queues))), 'the restored state has the same bytes')
+  assert.ok(bytes.equals(Buffer.concat(encodeQueues(state.queues))), 'the restored state has the same bytes')
 }
 
 /** Values that a request may give, among them the lowest and the highest. None is empty. */

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { restorePiece, storePiece } from '../../../src/protocol/piece.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createFilledUploadBench, createUploadBench } from './uploading.ts'
 
 const [channel, queue] = ['q', 'q']
@@ -98,7 +98,7 @@ test('uploads wait for level 14', () => {
 test('the lines and the state of level 14 are written alike, and a stored upload can be completed', () => {
   const { call, lines, state } = createFilledUploadBench()
   const pathOf = (ending: string) => new URL(`../../../../test/vectors/uploads-level-14.${ending}`, import.meta.url)
-  const files = { jsonl: Buffer.from(lines.join('')), bin: Buffer.concat(showQueues(state.queues)) }
+  const files = { jsonl: Buffer.from(lines.join('')), bin: Buffer.concat(encodeQueues(state.queues)) }
   for (const [ending, bytes] of Object.entries(files)) {
     if (process.env.UPDATE === '1') writeFileSync(pathOf(ending), bytes, { flag: 'wx' })
     assert.deepEqual(bytes, readFileSync(pathOf(ending)))

@@ -7,7 +7,7 @@ import { LIMITS } from '../../../src/protocol/limits.ts'
 import type { EndedSteps } from '../../../src/protocol/steps.ts'
 import { forget } from '../../../src/services/forget.ts'
 import { pinnedLinesOf } from '../../../src/services/queues/pinned-lines.ts'
-import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createWatch, LOOK_MS } from '../../../src/services/queues/troubles/watch.ts'
 import { signal as signalService } from '../../../src/services/queues/waits/signal.ts'
 import { createWaking } from '../../../src/services/queues/waking.ts'
@@ -174,7 +174,7 @@ test('shelved steps are no links, keep their lines, and follow erasures and retr
   assert.deepEqual(inOrder(read(woken)), ['step done', 'signal done'])
   park(woken)
   forget(state, { kind: 'channel', channel: 'steps' }, START)
-  assert.equal(Buffer.concat(showQueues(state.queues)).includes('"steps"'), false)
+  assert.equal(Buffer.concat(encodeQueues(state.queues)).includes('"steps"'), false)
   signal(job.n, 'b')
   assert.equal(read(take()).ended[0].state, 'erased')
 })
@@ -320,7 +320,7 @@ test('the stored lines of level 17 give the stored state, in which a signal wake
   const { bench, state, approved, take, read, signal } = createFilledWaitingBench(LEVELS.waits)
   if (process.env.UPDATE) {
     writeFileSync(fixture('jsonl'), bench.lines.join(''))
-    writeFileSync(fixture('bin'), Buffer.concat(showQueues(state.queues)))
+    writeFileSync(fixture('bin'), Buffer.concat(encodeQueues(state.queues)))
   }
   const replay = createBench(SMALL, LEVELS.waits)
   const stored = readFileSync(fixture('bin'))
@@ -330,7 +330,7 @@ test('the stored lines of level 17 give the stored state, in which a signal wake
     replay.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
   }
   state.queues = readQueues([stored])
-  for (const { queues } of [replay.state, state]) assert.deepEqual(Buffer.concat(showQueues(queues)), stored)
+  for (const { queues } of [replay.state, state]) assert.deepEqual(Buffer.concat(encodeQueues(queues)), stored)
   assert.ok(state.queues.byName.get('orders')!.waits!.tables.every(({ size }) => size > 0))
   signal(approved.n, 'approval')
   assert.deepEqual(inOrder(read(take())), ['step done', 'signal done', 'signal done'])

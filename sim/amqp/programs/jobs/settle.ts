@@ -1,5 +1,5 @@
 /** Brings all jobs to their end, and checks that nothing is left of them. */
-import { showQueues } from '../../../../src/services/queues/snapshot.ts'
+import { encodeQueues } from '../../../../src/services/queues/snapshot.ts'
 import type { Queues } from '../../../../src/services/queues/types.ts'
 import { countLinks } from '../../../../src/services/queues/workflows/links.ts'
 import type { JobRecord } from '../../ledger/jobs/records.ts'
@@ -10,7 +10,7 @@ import { type Client, type Scene, unless, waitForNone } from './scene.ts'
 /** Servers that have applied the same lines have the same state, whether or not it has been through a snapshot. */
 export function compareServers({ stage: { cluster } }: Scene): void {
   const current = cluster.servers.filter(({ position }) => position() === cluster.servers[0]!.position())
-  const [first, ...others] = current.map(({ state }) => Buffer.concat(showQueues(state.queues)))
+  const [first, ...others] = current.map(({ state }) => Buffer.concat(encodeQueues(state.queues)))
   if (others.some((bytes) => !bytes.equals(first!))) fail('wrong', 'the servers have different states')
 }
 

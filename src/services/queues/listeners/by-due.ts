@@ -4,7 +4,7 @@
  */
 import { isBehind } from '../feed.ts'
 import { hasEarlierPackedTimer, unpackTimer } from '../packing/policy.ts'
-import { hasCapacityToPack, hasRoom, type MemoryState } from '../room.ts'
+import { hasCapacityToPack, type MemoryState, mayLoadMore } from '../room.ts'
 import { move } from '../transitions.ts'
 import { type Job, type Queue, TIMED } from '../types.ts'
 
@@ -14,7 +14,7 @@ export const allowsByDue = ({ keySlots, keyHolds, waits }: Queue): boolean =>
 
 /** The end of its leases gives a queue room in memory. Only further takes give it room to pack. */
 const willLoad = (state: MemoryState, queue: Queue): boolean =>
-  queue.leased > 0 ? hasCapacityToPack(state.queues, queue) : hasRoom(state, queue, false)
+  queue.leased > 0 ? hasCapacityToPack(state.queues, queue) : mayLoadMore(state, queue, false)
 
 /** The caller moves each job away before it asks for the next. */
 export function* jobsByDue(state: MemoryState, queue: Queue, now: number): Generator<Job> {

@@ -6,7 +6,7 @@
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { isCount } from '../../../protocol/replica.ts'
-import { mostIdle } from '../shares.ts'
+import { maxIdle } from '../shares.ts'
 import { DEAD, type Queue, type Queues } from '../types.ts'
 
 export const EXHAUSTED = 'the message has passed the default delivery limit of its AMQP queue'
@@ -21,7 +21,7 @@ export function chooseExhausted(all: Queues, queue: Queue, offered: readonly Exh
   if (queue.lineup === undefined || queue.settings.serial) return []
   const { inQueue, inCluster } = LIMITS.exhausted
   const own = queue.lineup.exhausted
-  let jobsLeft = Math.min(inCluster.jobs, mostIdle(all) * SHARE_OF_IDLE)
+  let jobsLeft = Math.min(inCluster.jobs, maxIdle(all) * SHARE_OF_IDLE)
   let bytesLeft: number = inCluster.bytes
   for (const { lineup } of all.byName.values()) {
     jobsLeft -= lineup?.exhausted.size ?? 0

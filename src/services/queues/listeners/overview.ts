@@ -5,7 +5,7 @@ import { readService } from '../../define.ts'
 import { nonEmptyQueues } from '../activity.ts'
 import { isBehind } from '../feed.ts'
 import { flag } from '../fields.ts'
-import { countReady, hasRoom } from '../room.ts'
+import { countReady, mayLoadMore } from '../room.ts'
 import { nextChange } from '../take.ts'
 import type { QueueState, Queues } from '../types.ts'
 import { countWaiting, viewForListener } from './fences.ts'
@@ -37,7 +37,7 @@ function listDue(state: QueueState, now: number): Pick<Overview, 'queues'> {
   const queues: number[] = []
   for (const queue of nonEmptyQueues(state.queues)) {
     // A take begins its queue's load at once, however many other queues are loading.
-    const needsLoad = countReady(queue) === 0 && isBehind(queue) && hasRoom(state, queue)
+    const needsLoad = countReady(queue) === 0 && isBehind(queue) && mayLoadMore(state, queue)
     if (needsLoad || nextChange(queue, now) < now + LEAD_MS) queues.push(queue.since)
   }
   return { queues: queues.sort((a, b) => a - b) }

@@ -9,7 +9,7 @@
 import { LEVELS } from '../../../protocol/levels.ts'
 import { pack, unpack } from '../jobs.ts'
 import { isUrgent } from '../message.ts'
-import { hasCapacityToUnpack, idleInMemory, type MemoryState, maxReady, roomFor } from '../room.ts'
+import { freeCapacityFor, hasCapacityToUnpack, idleInMemory, type MemoryState, maxReady } from '../room.ts'
 import { BLOCKED, DEAD, type Job, type Queue, type Queues, TIMED } from '../types.ts'
 import { NO_JOB } from './packed-jobs.ts'
 
@@ -39,7 +39,7 @@ export function unpackTimer(queues: Queues, queue: Queue): boolean {
   if (!hasEarlierPackedTimer(queue)) return false
   // A queue above its memory limit unpacks nothing, or each take would add one more job to memory (Q10). Such a queue
   // has ready or leased jobs, so later events will try again.
-  if (roomFor({ queues, level: LEVELS.ageing }, queue) < 0) return false
+  if (freeCapacityFor({ queues, level: LEVELS.ageing }, queue) < 0) return false
   // Only a take makes a timer ready, so the job is unpacked as if its time had not come.
   unpack(queues, queue, queue.jobs.packed!.firstTimer!.n, Number.NEGATIVE_INFINITY)
   return true
@@ -51,7 +51,7 @@ export function unpackTimer(queues: Queues, queue: Queue): boolean {
  * @returns the function to call with each job that the take has moved away from the timers
  */
 export function createTimerUnpacker(state: MemoryState, queue: Queue, maxJobs: number): (moved: Job) => void {
-  let readyLeft = Math.min(Math.max(maxJobs, maxReady(state, true) - queue.ready.size), roomFor(state, queue))
+  let readyLeft = Math.min(Math.max(maxJobs, maxReady(state, true) - queue.ready.size), freeCapacityFor(state, queue))
   let blockedLeft = state.queues.sizes.ready
   return (moved) => {
     if (readyLeft <= 0 || blockedLeft <= 0 || !unpackTimer(state.queues, queue)) return

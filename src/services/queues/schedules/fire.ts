@@ -15,8 +15,8 @@ import { PUBLICATIONS } from '../../publication.ts'
 import { lastCountOf, withCount } from '../ages.ts'
 import { enqueue } from '../enqueue.ts'
 import { QUEUES_LOG } from '../logs.ts'
-import { holderOfName } from '../names.ts'
-import { hasRoomForUrgent } from '../shares.ts'
+import { jobUsingName } from '../names.ts'
+import { hasCapacityForUrgent } from '../shares.ts'
 import type { QueueEvent, QueueState } from '../types.ts'
 import { mayFire, standingOf } from './owners.ts'
 import { cursorAt, cursorToReturnTo, JUMP_MS } from './rewind.ts'
@@ -78,7 +78,7 @@ export function applyClock({ n, rank, now, body }: QueueEvent, { queues, level }
 function awaitsName(state: QueueState, schedule: Schedule): boolean {
   const dedupe = dedupeOf(schedule)
   if (dedupe === undefined) return false
-  return queuesOf(state.queues, schedule).length === 0 || holderOfName(state, schedule.channel, dedupe) !== 0
+  return queuesOf(state.queues, schedule).length === 0 || jobUsingName(state, schedule.channel, dedupe) !== 0
 }
 
 const awaitsJobs = (state: QueueState, schedule: Schedule): boolean =>
@@ -119,7 +119,7 @@ export const fire = orderedService({
     if (left !== undefined) return { body: { ...head, op: 'move', ...left } }
     const { missed, next } = timesAfter(timing, { time: due, local }, time)
     const since = missed > 0 && time - due > JUMP_MS ? time : (schedule.since ?? due)
-    const priority = schedule.priority && hasRoomForUrgent(state, channel) ? schedule.priority : undefined
+    const priority = schedule.priority && hasCapacityForUrgent(state, channel) ? schedule.priority : undefined
     const meta = { schedule: name, ...spanOf(schedule, due, missed) }
     const naming = until && { dedupe: dedupeOf(schedule), dedupe_until: until }
     const job = { channel, key, ...naming, priority, with: id, schedule: name, meta, payload: new Payload(json) }

@@ -2,7 +2,7 @@
 import { quote } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
 import { firstOfKey } from '../keys/order.ts'
-import { holderOfName } from '../names.ts'
+import { jobUsingName } from '../names.ts'
 import { DEAD, type Job, type Queue, type QueueState } from '../types.ts'
 import { whyAmbiguous } from './dialects.ts'
 import { mayFire, standingOf } from './owners.ts'
@@ -93,7 +93,7 @@ function problemOfJobs(state: QueueState, schedule: Schedule, now: number): Prob
 /** A dead job is reported before the schedule is due, because it keeps its name until somebody acts. */
 function problemOfName(state: QueueState, schedule: Schedule, now: number): Problem | undefined {
   const dedupe = dedupeOf(schedule)
-  const n = dedupe === undefined ? 0 : holderOfName(state, schedule.channel, dedupe)
+  const n = dedupe === undefined ? 0 : jobUsingName(state, schedule.channel, dedupe)
   if (n === 0) return undefined
   const holds = `holds the name ${quote(dedupe)}`
   const queue = queuesOf(state.queues, schedule).find(({ jobs }) => jobs.get(n)?.state === DEAD)

@@ -5,7 +5,7 @@
 
 import { nonEmptyQueues } from '../activity.ts'
 import { inMemoryOfKey } from '../job-hooks.ts'
-import { heldBy, holdsBack } from '../jobs.ts'
+import { blocksDueJob, heldBy } from '../jobs.ts'
 import { nextAllowed } from '../pace.ts'
 import { countWaiting } from '../request-hooks.ts'
 import { nextJobOf } from '../take.ts'
@@ -198,7 +198,7 @@ export function createWatch(
 
 /** Whether due jobs wait for leased ones of their key. They stay in memory, so their growth ends in `full`. */
 const hasBusyKey = (queue: Queue, now: number): boolean =>
-  [...queue.leases.values()].some((lease) => heldBy(lease).some((job) => holdsBack(queue, job, now)))
+  [...queue.leases.values()].some((lease) => heldBy(lease).some((job) => blocksDueJob(queue, job, now)))
 
 function leasesOnlyWaitingParents({ leases, workflows }: Queue, now: number): boolean {
   if (workflows.size === 0) return false

@@ -22,7 +22,7 @@ import { jobFields, type SentJob } from '../job-request.ts'
 import { checkKeyPriority } from '../key-priority.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { findDedupe } from '../names.ts'
-import { hasRoomForUrgent } from '../shares.ts'
+import { hasCapacityForUrgent } from '../shares.ts'
 import { DEAD, type Queue, type QueueEvent, type QueueState, type Step } from '../types.ts'
 import { digestOf } from './digest.ts'
 import { holdsParent, queueOfSteps } from './line.ts'
@@ -134,7 +134,8 @@ const NO_LINKS = refuse('full', 'open jobs have too many steps to link more (see
 
 /** Q81: a step without a priority gets its parent's, unless it would be refused for that. */
 function withPriority(steps: SentJob[], priority: number, channel: string, state: QueueState): SentJob[] {
-  if (priority <= 0 || state.level < LEVELS.inheritance || !hasRoomForUrgent(state, channel, steps.length)) return steps
+  if (priority <= 0 || state.level < LEVELS.inheritance || !hasCapacityForUrgent(state, channel, steps.length))
+    return steps
   const allowsKeys = checkKeyPriority(state, channel) === null
   const inherits = (step: SentJob): boolean => step.priority == null && (step.key == null || allowsKeys)
   return steps.map((step) => (inherits(step) ? { ...step, priority } : step))
