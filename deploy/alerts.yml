@@ -114,7 +114,7 @@ groups:
         expr: queue_kind:compasso_jobs_trouble:majority{kind="old_lease"}
         for: 1m
         annotations:
-          summary: A worker or AMQP consumer has held a job for unusually long, and may hang.
+          summary: A worker or AMQP consumer has leased a job for unusually long, and may hang.
       - alert: CompassoHiddenNamesake
         expr: queue_kind:compasso_jobs_trouble:majority{kind="hidden_namesake"}
         for: 1m
@@ -129,7 +129,7 @@ groups:
         expr: queue_state:compasso_jobs:median{state="dead"} > 0
         for: 1m
         annotations:
-          summary: Jobs have failed for good, and hold back their keys. Retry or drop them.
+          summary: Jobs have failed for good, and block their keys. Retry or drop them.
       - alert: CompassoOldJob
         expr: queue:compasso_job_oldest_seconds:median > 15 * 60
         for: 1m

@@ -4,7 +4,7 @@
  */
 import {
   areApart,
-  areStrangers,
+  areDifferentClusters,
   type Clues,
   clusterOfProcess,
   type Folder,
@@ -70,10 +70,13 @@ const emptyOrRestoredNode: Scene = (random, check) => {
 const connections: Scene = (random, check) => {
   const ours = random.pick([OURS, AT_OUR_REF])
   const theirs = random.pick([THEIRS, AT_THEIR_REF])
-  check(!mayConnect(ours, theirs) && areStrangers(OURS, THEIRS), 'J1: requests or files pass between two clusters')
+  check(
+    !mayConnect(ours, theirs) && areDifferentClusters(OURS, THEIRS),
+    'J1: requests or files pass between two clusters',
+  )
   check(!mayPublish(THEIRS, ours, random.pick([AT_THEIR_REF, null])), 'J1: a stranger publishes')
   check(mayConnect(ours, '') && mayConnect('', ours) && mayPublish(OURS, '', null), 'an older release is refused')
-  check(!areStrangers(OURS, ours) && mayPublish(OURS, ours, AT_OUR_REF), 'a process that starts is refused')
+  check(!areDifferentClusters(OURS, ours) && mayPublish(OURS, ours, AT_OUR_REF), 'a process that starts is refused')
 }
 
 /** Our broker restarts, while a stranger calls it. */

@@ -21,7 +21,7 @@ const CHANGES: readonly [name: string, find: string, replace: string, file?: str
   ['an undecided process counts as a cluster', ' && !name.startsWith(UNDECIDED)', ''],
   ['a backup counts as a cluster', ' && !isUnfounded(name)', ''],
   ['nobody is a stranger', 'isFounded(b) && a !== b', 'false'],
-  ['an undecided broker takes anybody', '|| a === b', '|| !areStrangers(a, b)'],
+  ['an undecided broker takes anybody', '|| a === b', '|| !areDifferentClusters(a, b)'],
   ['an older release is refused', "b === '' || ", ''],
   ['an undecided proxy takes anybody', 'proxy === atOwnRef', '!isFounded(proxy)'],
   ['a proxy that starts gets nothing', ' || proxy === atOwnRef', ''],

@@ -185,7 +185,7 @@ async function awaitErasures(run: Run, source: Source, after: number): Promise<I
 async function copyFrom(run: Run, source: Source, { marks = [], ...inventory }: Inventory): Promise<Copy | null> {
   const { folder, old, complete } = run
   if (inventory.level > NEWEST_LEVEL)
-    throw new StartError(`the cluster is at level ${inventory.level} of the rules — upgrade Compasso on this host`)
+    throw new StartError(`the cluster is at feature level ${inventory.level} — upgrade Compasso on this host`)
   const stored = inventory.base && (await fetchManifest(inventory.base, { source }))
   if (stored === null) return null
   const files = listFiles(inventory, stored ?? null)

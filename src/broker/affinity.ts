@@ -19,18 +19,18 @@ import type { Request } from './dispatch.ts'
 
 /** A publication belongs to a stream if it comes this soon after the last one or after a reply, ms. */
 const FOLLOWS_MS = 5
-/** So many publications of a stream take turns one by one, as those of a short script do. */
+/** This many publications of a stream take turns one by one, as those of a short script do. */
 const STREAM_FROM = 64
 const TURN_REQUESTS = 1024
 /** Each change costs the new server some seconds of compiling. Without any, a slow server could keep the turn. */
 const JOB_TURN_MS = 60_000
-/** A turn ends early if its server owes so many replies, or has owed one for this long. */
+/** A turn ends early if its server owes this many replies, or has owed one for this long. */
 const MAX_OWED = 256
 const MAX_OWED_MS = 50
 
 /** After a refusal or a stale read, the own server counts as any other for this long. */
 const OWN_PAUSE_MS = 5000
-/** The own server gets no long message while it owes so many replies, so that other hosts share a heavy load. */
+/** The own server gets no long message while it owes this many replies, so that other hosts share a heavy load. */
 const OWN_MAX_LONG = 8
 
 const PUBLISH = Buffer.from('\xa7service\xa7publish', 'latin1')

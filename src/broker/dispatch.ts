@@ -64,7 +64,7 @@ export const MAX_ATTEMPTS = 5
 /** More than a server's time limit (5 s), less than a client's (15 s), so that the client still receives the reason. */
 export const GIVE_UP_MS = 10_000
 export const OVERTAKEN_MS = 100
-/** `redispatchMs` grows by so many times the broker's slack (protocol/slack.ts). */
+/** `redispatchMs` grows by this many times the broker's slack (protocol/slack.ts). */
 export const SLACKS = 4
 /** How often a request may be handed back. After that many times, probably every worker is busy. */
 export const MAX_RETURNS = 4

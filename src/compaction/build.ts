@@ -64,7 +64,7 @@ export function build(app: Application, access: FileAccess, options: BuildOption
   const { pending, policies } = storage
   const level = levelOf(folded.state)
   if (pending?.cut !== cut || pending.n !== position || pending.after !== (previous?.cut ?? 0))
-    throw new Error(`position ${position} is not that of a cut ${cut} after this server's base`)
+    throw new Error(`position ${position} is not that of a compaction ${cut} after this server's snapshot`)
 
   // `room` is the number of bytes that this compaction may write, and `piece` the usual size of a segment.
   const { room, piece } = pending

@@ -36,7 +36,7 @@ export const HTTP_LIMITS = {
   large: {
     /** Longer bodies, and the large values of replies and events, together. Such a value counts twice. */
     bytes: 64 << 20,
-    /** Time for which a request waits for that room. It then gets 503 or -32010. */
+    /** Time for which a request waits for that capacity. It then gets 503 or -32010. */
     waitMs: 10_000,
     /** The interval in which the sender or reader of a large value must make progress. */
     paceMs: 10_000,

@@ -1,4 +1,4 @@
-/** Lets calls wait for jobs: each while its HTTP request is open, and not so many that they shut others out. */
+/** Lets calls wait for jobs: each while its HTTP request is open, and few enough to shut no other calls out. */
 import type { ServerResponse } from 'node:http'
 import { CallError } from '../client/client.ts'
 import type { BeginWait } from '../rpc/calls.ts'

@@ -83,8 +83,9 @@ function requireSnapshot(disk: Disk, { donor, position }: End): void {
   if (cutOf(disk) === cutOf(donor) || (cutOf(disk) < cutOf(donor) && !hasLater)) return
   const [older, newer] = cutOf(disk) < cutOf(donor) ? [disk, donor] : [donor, disk]
   throw new StartError(
-    `${older.name} has later lines than ${newer.name}, but has not applied cut ${cutOf(newer)}. Start the cluster, and ` +
-      `stop it when compasso storage shows one base; or give up those lines, and move ${older.name} away. ${KEEP_IT}`,
+    `${older.name} has later lines than ${newer.name}, but has not applied compaction ${cutOf(newer)}. ` +
+      'Start the cluster, and stop it when compasso storage shows the same compaction on all servers; ' +
+      `or give up those lines, and move ${older.name} away. ${KEEP_IT}`,
   )
 }
 
@@ -120,7 +121,7 @@ async function requirePrefix(disk: Disk, log: string, { donor }: End, from: numb
   if (file.hasDamagedEnd && file.size > from + lines.length)
     throw new StartError(
       `${name} is damaged at byte ${file.whole}, and no directory has all that follows. Start the cluster, which ` +
-        `repairs it; or give up those lines: keep a copy of the file, and cut it to ${file.whole} bytes`,
+        `repairs it; or give up those lines: keep a copy of the file, and truncate it to ${file.whole} bytes`,
     )
   for (let at = disk === donor ? from : 0; at < file.whole; ) {
     const to = Math.min(at + PART_BYTES, file.whole, at < from ? from : Number.POSITIVE_INFINITY)

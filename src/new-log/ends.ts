@@ -115,7 +115,7 @@ export async function endOfLog(disks: readonly LogDisk[]): Promise<End> {
     if (line.n > ++position)
       throw new StartError(
         `no directory has position ${position}, but ${where} goes on with position ${line.n}. Bring a directory that ` +
-          `has it; or give up the later lines: keep a copy of that file, and cut it to ${at} bytes`,
+          `has it; or give up the later lines: keep a copy of that file, and truncate it to ${at} bytes`,
       )
     const { rank, incarnation } = readOrigin(line.origin)!
     hashText(line.id, hash)

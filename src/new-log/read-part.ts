@@ -12,6 +12,6 @@ export async function readPart(path: string, start: number, end: number): Promis
   const file = await open(path)
   const bytes = await readRange(file.fd, start, end).finally(() => file.close())
   if (bytes.length < end - start)
-    throw new StartError(`${path} was cut before byte ${end}. Put the file back, and run the command again`)
+    throw new StartError(`${path} was truncated before byte ${end}. Put the file back, and run the command again`)
   return bytes
 }

@@ -17,10 +17,10 @@ import {
   noteFormerPeers,
 } from '../platform/process/former-peers.ts'
 import { notedPeers } from '../platform/process/peers-note.ts'
-import { areApart, areStrangers, isFounded, readClusterName } from '../protocol/belonging.ts'
+import { areApart, areDifferentClusters, isFounded, readClusterName } from '../protocol/belonging.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
+import { clusterOfNode } from './foreign-peers.ts'
 import { advertisedEntry, lastLoneEntry, storedEntries } from './stored-addresses.ts'
-import { clusterOfNode } from './strangers.ts'
 import { askNode, type Identity, othersOf } from './waiting.ts'
 
 const AGAIN_MS = 1000
@@ -120,7 +120,7 @@ const isAlike = (node: Node, its: Data | null): its is Data =>
   its?.peers === node.identity.peers && mayShareData(node, its)
 
 const mayShareData = ({ identity }: Node, its: Data): boolean =>
-  its.key === identity.key && !areStrangers(ownCluster(), readClusterName(its.cluster))
+  its.key === identity.key && !areDifferentClusters(ownCluster(), readClusterName(its.cluster))
 
 async function ask({ config }: Node, peer: Peer): Promise<Data | null> {
   const its = await askNode(peer, config).catch(() => null)

@@ -15,7 +15,7 @@ export const readClusterName = (text: unknown): string =>
 /** Whether a name is that of a cluster which exists. */
 export const isFounded = (name: Cluster): boolean => name !== '' && !name.startsWith(UNDECIDED) && !isUnfounded(name)
 
-export const areStrangers = (a: Cluster, b: Cluster): boolean => isFounded(a) && isFounded(b) && a !== b
+export const areDifferentClusters = (a: Cluster, b: Cluster): boolean => isFounded(a) && isFounded(b) && a !== b
 
 /** Whether requests and keys may pass. An undecided process talks only to those that wait for the same ref. */
 export const mayConnect = (a: Cluster, b: Cluster): boolean => a === '' || b === '' || a === b
@@ -61,7 +61,7 @@ export function judgeNode(folder: Folder, answers: readonly (Cluster | null)[]):
   // Silence may mean that the cluster grows, but this folder has nothing that clients would miss meanwhile.
   if (lone === 'unused' && 2 * names.length <= total) return 'wait'
   // A restored folder may go on, because it serves nobody until its cluster is founded.
-  return (isNewcomer || lone !== null) && names.some((theirs) => areStrangers(theirs, cluster)) ? 'wait' : 'go'
+  return (isNewcomer || lone !== null) && names.some((theirs) => areDifferentClusters(theirs, cluster)) ? 'wait' : 'go'
 }
 
 /** What a separate process other than a server knows of its cluster. */
@@ -98,7 +98,7 @@ export function guessCluster(heard: readonly Cluster[]): Cluster | null {
   return more.length === 0 ? first : null
 }
 
-export const describeStranger = (who: string, theirs: Cluster, own: Cluster): string =>
+export const describeForeignProcess = (who: string, theirs: Cluster, own: Cluster): string =>
   `${who} belongs to cluster ${theirs}, not to this cluster, ${own}`
 
 /** Whether lists of peers differ by more than added or removed nodes, or new addresses for a minority or one of two. */

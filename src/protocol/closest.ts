@@ -2,7 +2,7 @@
 
 /** The name that was probably meant: the one that is at most two typing errors away. */
 export function closest(name: string, names: readonly string[]): string | undefined {
-  // The lengths alone rule out most names, so a long word from a stranger costs nothing.
+  // The lengths alone rule out most names, so a long word from an untrusted client costs nothing.
   const near = names
     .filter((one) => Math.abs(one.length - name.length) <= 2)
     .map((one) => ({ one, errors: distance(name, one) }))

@@ -24,7 +24,7 @@ export const SERVED_LIMITS = {
   waitMs: 30_000,
   /** The description of a worker's error, in UTF-16 code units. A longer text is truncated. */
   errorLength: 1024,
-  /** Calls that one connection holds or asks for, for one name. */
+  /** Calls that one connection has or asks for, for one name. */
   callsOfWorker: 1000,
 } as const
 

@@ -12,12 +12,12 @@
  */
 
 export const MAX_SLACK_MS = 2000
-/** A lateness counts if so many of the last timers had it. */
+/** A lateness counts if this many of the last timers had it. */
 const LATE_TIMERS = 3
 const LAST_TIMERS = 12
 /** The timers of a process that is merely busy are late by less than this, ms. */
 const HARMLESS_MS = 40
-/** A question and its answer wait for the CPU about so many times. */
+/** A question and its answer wait for the CPU about this many times. */
 const WAITS = 8
 /** The slack must outlast the calm that it brings. */
 const HALF_LIFE_MS = 10_000

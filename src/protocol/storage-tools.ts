@@ -17,7 +17,7 @@ export const streamKeeps = (option: string): string =>
 /** The server is still reading its files. Send the same request again, with the same `id`. */
 export type Pending = { pending: true }
 
-/** A report has so many channels: those that a queue holds back or with an operator's policy, then the largest. */
+/** The limit of channels in a report: those pinned by a queue or with an operator's policy, then the largest. */
 export const REPORT_CHANNELS = 1000
 
 export type Amount = { lines: number; bytes: number }
@@ -125,7 +125,7 @@ export function describeJump({ direction, ms }: Jump): string {
   const hours = Math.round(ms / 3_600_000)
   const length = hours < 48 ? `${hours} h` : `${Math.round(hours / 24)} days`
   return direction === 'ahead'
-    ? `the clocks have jumped ${length} ahead, or the cluster was stopped for so long; the cut of lines that are too old only by this time waits`
+    ? `the clocks have jumped ${length} ahead, or the cluster was stopped for that long; lines that are too old only because of this are not removed yet`
     : `the clocks have jumped back: the last cut is dated ${length} in the future; no line goes early because of this`
 }
 

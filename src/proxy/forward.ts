@@ -95,7 +95,7 @@ export class Forward {
     const sent = lastClock(body, 'sent')
     // The two servers trace a sealed message as their own, and not a byte of it may change.
     if (isRouted) this.#clock = tick(mergeClient(this.#clock, firstClock(body)))
-    else if (sent === null) this.#hearStranger(body)
+    else if (sent === null) this.#hearForeignPublisher(body)
     else {
       this.#clock = mergeTrusted(this.#clock, sent)
       this.#messages?.received('server>proxy', body, sent, this.#clock)
@@ -108,7 +108,7 @@ export class Forward {
   }
 
   /** Merges the clock of a foreign publisher. Its message is forwarded unchanged. */
-  #hearStranger(body: Buffer): void {
+  #hearForeignPublisher(body: Buffer): void {
     const carried = firstClock(body)
     this.#clock = tick(mergeClient(this.#clock, carried))
     this.#messages?.received('publisher>proxy', body, carried, this.#clock)

@@ -1,6 +1,6 @@
 /**
  * Names the proxy's cluster to the servers, in a subscription. Each server publishes its own cluster's name on that
- * topic, and a stranger publishes nothing else.
+ * topic, and a foreign server publishes nothing else.
  */
 import { randomBytes } from 'node:crypto'
 import { meet, ownCluster } from '../platform/net/own-cluster.ts'

@@ -10,7 +10,7 @@ import type { WholeLog } from '../store/files/whole.ts'
 /** For a line that is not found while its file is behind. */
 export const LINES_WAIT = refuse(
   'unavailable',
-  'lines are waiting for room on the disk of this server; try again',
+  'lines are waiting for free space on the disk of this server; try again',
   'disk_full',
 )
 

@@ -14,7 +14,7 @@ import type { QueueState, RouteState } from './queues/types.ts'
 /** A second event for the same level changes nothing. */
 export const raiseLevel = orderedService({
   name: RAISE_LEVEL,
-  summary: 'Raises the level of rules by one.',
+  summary: 'Raises the feature level by one.',
   schema: z.object({ level: z.int() }),
   log: RULES_LOG,
   prepare: (body, _: QueueState & RouteState) => ({ body }),

@@ -23,7 +23,7 @@ export class Budget {
   }
 
   /**
-   * Whether a holder of so many bytes may take more. Each leaves as much as it has, so none can shut the others out.
+   * Whether a holder of this many bytes may take more. Each leaves as much as it has, so none can shut the others out.
    */
   allows(held: number): boolean {
     return held < this.limit - this.#used

@@ -36,7 +36,7 @@ import { Outlet } from './wire/outlet.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
 
 /**
- * With so many unsent bytes, a client gets no deliveries, and its frames are not read. The second leaves room for the
+ * With this many unsent bytes, a client gets no deliveries, and its frames are not read. The second leaves room for the
  * largest delivery, because a client may write on before it reads.
  */
 const UNSENT = { deliveries: 512 * 1024, reading: LISTENER_LIMITS.bodyBytes + (4 << 20) }
@@ -47,7 +47,7 @@ const BLOCKED_MS = 1000
 const LOW_ON_DISK = 'low on disk'
 /** How long a client has to answer `connection.close`, and to close its socket after `close-ok`. */
 const CLOSING_MS = 3000
-/** So many steps of routing take some tens of ms. */
+/** This many steps of routing take some tens of ms. */
 const STEPS_PER_TICK = 20_000
 
 export class Connection implements Link, Holder {

@@ -70,12 +70,12 @@ export const LISTENER_LIMITS = {
   fetchedBytes: 32 * MIB,
   /**
    * Open transactions, incomplete messages and unread deliveries of all connections. Beyond that, publishers and
-   * deliveries wait. After 5 s, or at twice the limit, the connections that hold the most are closed with 506.
+   * deliveries wait. After 5 s, or at twice the limit, the connections that buffer the most are closed with 506.
    */
   bufferBytes: 128 * MIB,
   /**
    * Messages in memory or on their way to the cluster. Beyond that, publishers are blocked. An eighth more is reserved
-   * for messages to replicated queues, and to queues that hold less than is left of that reserve.
+   * for messages to replicated queues, and to queues that contain less than is left of that reserve.
    */
   memoryBytes: 256 * MIB,
   /**
@@ -90,7 +90,7 @@ export const LISTENER_LIMITS = {
    */
   lostKeyCopies: 10_000,
   /**
-   * Unacked messages of replicated queues with a dead-letter exchange. One channel may hold half of what the others
+   * Unacked messages of replicated queues with a dead-letter exchange. One channel may take half of what the others
    * leave free. Its further deliveries wait, which is logged.
    */
   unackedBytes: 512 * MIB,

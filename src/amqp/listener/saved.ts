@@ -73,7 +73,7 @@ export async function readRoutes(readPage: (after: unknown) => Promise<Data>): P
   return all
 }
 
-/** So many removals fit into a request. */
+/** The number of removals that fit into a request. */
 const MOST_REMOVED = 1000
 
 /** A hash, so that the line which removes a route names nothing that may have to be erased. */

@@ -90,7 +90,7 @@ export class Following {
         const port = /\nhealth (\d+)\n/.exec(first)?.[1]
         if (port !== undefined) active.health = active.address.replace(/\d+$/, port)
         if (first.length < proof.length) return
-        if (!isSameSecret(first.slice(0, proof.length), proof) || isStranger(active, first)) this.close()
+        if (!isSameSecret(first.slice(0, proof.length), proof) || isForeign(active, first)) this.close()
       }
       if (this.socket.destroyed) return
       this.heardAt = performance.now()
@@ -123,7 +123,7 @@ export class Following {
 }
 
 /** A restored cluster remembers the listener of its origin, which has the same secret and may still have that term. */
-function isStranger({ term, address }: Active, said: string): boolean {
+function isForeign({ term, address }: Active, said: string): boolean {
   const cluster = /\ncluster ([\w-]+)\n/.exec(said)?.[1] ?? ''
   if (isFounded(cluster)) return meet({ cluster, port: 'clients', address }) !== null
   // An older listener names no cluster. But a term is a position, so it shows whether it came with the backup.

@@ -37,7 +37,7 @@ import { isRefused, type Term } from './term.ts'
 import type { Traffic } from './traffic.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
 
-/** Matching a name against so many policies takes about as long as indexing one binding. */
+/** Matching a name against this many policies takes about as long as indexing one binding. */
 const POLICIES_PER_BINDING = 100
 
 export class Vhost {

@@ -15,7 +15,7 @@ import type { Term } from './term.ts'
 import { Vhost } from './vhost.ts'
 import { refuse } from './wire/refusal.ts'
 
-/** A line of the log names at most so many queues. */
+/** A line of the log names at most this many queues. */
 const MOST_NAMED = 20
 
 function byVhost<Route extends Saved>(routes: readonly Route[]): Map<string, Route[]> {

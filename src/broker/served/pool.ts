@@ -169,7 +169,7 @@ export class Pool<Connection> {
     worker.isLeaving = false
     if (poll.id !== null && this.#repeat(worker, poll)) return null
     if (worker.held.size + worker.polls.length >= SERVED_LIMITS.callsOfWorker)
-      return refuse('too_large', `a connection may hold or ask for ${SERVED_LIMITS.callsOfWorker} calls; answer some`)
+      return refuse('too_large', `a connection may have or ask for ${SERVED_LIMITS.callsOfWorker} calls; answer some`)
     if (this.#shared.polls >= MAX_POLLS)
       return refuse('unavailable', 'too many workers are waiting at this broker', 'overloaded')
     worker.polls.push(poll)

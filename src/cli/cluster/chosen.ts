@@ -1,4 +1,4 @@
-/** Finds out which cluster a command is meant for, so that a stranger among its addresses gets nothing from it. */
+/** Finds out which cluster a command is meant for, so that a foreign process at one of its addresses gets nothing. */
 import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { Config } from '../../platform/config/config.ts'
@@ -23,7 +23,7 @@ export async function chooseCluster(config: Config, mayBeUnclear: boolean): Prom
   else if (!mayBeUnclear) requireNoFormerPeer(config)
   const names = ofOwnFolder(config) === undefined && config.brokerUrls.length > 1 ? await askBrokers(config, true) : []
   const founded = [...new Set(names.filter(isFounded))]
-  // The folder of an empty node must not give its keys to the only stranger that answers.
+  // The folder of an empty node must not give its keys to the only foreign cluster that answers.
   const ofBrokers = isOwnNode(config)
     ? (majorityOf(names, names.length) ?? undecidedAt(config.refUrl))
     : majorityOf(names, names.filter((one) => one !== '').length)

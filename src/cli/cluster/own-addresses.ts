@@ -1,7 +1,7 @@
-/** Users' programs name no cluster, so they must not be given a stranger's address. */
+/** Users' programs name no cluster, so they must not be given the address of a foreign cluster. */
 import type { Config } from '../../platform/config/config.ts'
 import { meet, ownCluster } from '../../platform/net/own-cluster.ts'
-import { areStrangers, isFounded } from '../../protocol/belonging.ts'
+import { areDifferentClusters, isFounded } from '../../protocol/belonging.ts'
 import { Failure } from '../failure.ts'
 import { askBrokers, describeBrokers } from './chosen.ts'
 import { clientCredentials } from './keys.ts'
@@ -9,10 +9,10 @@ import { clientCredentials } from './keys.ts'
 const LIMIT_MS = 1500
 
 /** Leaves out the brokers and proxies that name another cluster. @throws {Failure} if no broker remains */
-export async function withoutStrangers(config: Config): Promise<Config> {
+export async function withoutForeignAddresses(config: Config): Promise<Config> {
   if (!isFounded(ownCluster())) return config
   const [brokers, proxyOutUrls] = await Promise.all([askBrokers(config), ownProxies(config)])
-  const brokerUrls = config.brokerUrls.filter((_, index) => !areStrangers(ownCluster(), brokers[index]!))
+  const brokerUrls = config.brokerUrls.filter((_, index) => !areDifferentClusters(ownCluster(), brokers[index]!))
   if (brokerUrls.length === 0)
     throw new Failure(`${describeBrokers(config, brokers)}, not to ${ownCluster()} — correct PEERS or BROKER_URL`)
   return { ...config, brokerUrls, proxyOutUrls }

@@ -45,7 +45,7 @@ export async function readRoster(
   if (config.keyFile !== null)
     throw new Failure("this needs the cluster's own key — run it on the cluster's machine, without KEY_FILE")
   const presence = await presenceOf('ref', config)
-  let stranger: unknown
+  let foreignRefError: unknown
   if (presence === 'there') {
     const { credentials } = await keyOfRef(config)
     try {
@@ -56,7 +56,7 @@ export async function readRoster(
       }
     } catch (error) {
       if ((error as AskError).code !== OTHER_CLUSTER) throw error
-      stranger = error
+      foreignRefError = error
     }
   }
   const found = await (await import('./servers.ts')).findServers(config)
@@ -65,7 +65,7 @@ export async function readRoster(
     const ref = await askRoster(found, (url) => ({ url, port: 'peers', credentials }))
     if (ref !== null) return { ref, credentials, isRefAway: true }
   }
-  if (presence === 'there') throw stranger
+  if (presence === 'there') throw foreignRefError
   throw new Failure(inOneLine(await whyAbsent('ref', presence, config)), EXIT.unreachable)
 }
 

@@ -40,7 +40,11 @@ async function compare(config: Config, here: readonly string[]): Promise<HostsRe
   if (servers.length === 0) throw new Error('no server has opened its files')
   const { ranks, bytes, differences } = await compareChecksums(servers, [...all], at)
   const whyNot = (row: Row): string =>
-    open.includes(row) ? 'is at an older cut' : row.status === null ? 'does not answer' : `is ${row.status.state}`
+    open.includes(row)
+      ? 'is at an older compaction'
+      : row.status === null
+        ? 'does not answer'
+        : `is ${row.status.state}`
   return {
     compared: ranks,
     bytes,

@@ -92,7 +92,7 @@ function advice(changed: readonly ChangedFile[], isOtherwiseWrong: boolean): str
   const lines = changed
     .filter((one) => !one.isStray && !lost.has(fileOf(one)))
     .map((one) =>
-      one.isMissing ? `MISSING: ${pathOf(one)}` : `CHANGED: ${pathOf(one)} does not hold what its server wrote`,
+      one.isMissing ? `MISSING: ${pathOf(one)}` : `CHANGED: ${pathOf(one)} does not contain what its server wrote`,
     )
   if (lines.length > 0 || (isOtherwiseWrong && lost.size === 0))
     lines.push('a server repairs its files within seconds, or when it starts; then verify again')
@@ -138,7 +138,7 @@ function show(
   const behind = servers.filter((name) => reports.some(({ server, result }) => server === name && result === 'behind'))
   const isPrefix = reports.some(({ result }) => result === 'prefix')
   const alike = isPrefix ? 'every file is a prefix of the longest' : 'all files are identical'
-  const same = behind.length === 0 ? alike : `no file differs; behind, at an older cut: ${behind.join(', ')}`
+  const same = behind.length === 0 ? alike : `no file differs; behind, at an older compaction: ${behind.join(', ')}`
   const sum = differing > 0 ? `FILES DIFFER: ${differing} of ${reports.length}` : same
   const archived = logs.filter(({ file }) => file.startsWith(`${ARCHIVE}/`))
   const listed = logs.filter((log) => !archived.includes(log) || log.servers.some(({ result }) => result === 'differs'))
@@ -197,7 +197,7 @@ const row = (file: string, server: string, report: FileReport): (string | number
 function describeResult({ result, bytes, linesBehind, differsAt }: FileReport): string {
   if (differsAt !== null) return `DIFFERS at byte ${differsAt.byte}, line ${differsAt.line}`
   if (result === 'identical') return 'identical'
-  if (result === 'behind') return 'behind, at an older cut'
+  if (result === 'behind') return 'behind, at an older compaction'
   const lines = linesBehind === 1 ? '1 line behind' : `${linesBehind} lines behind`
   return bytes === null ? `missing, ${lines}` : `prefix, ${lines}`
 }

@@ -12,7 +12,7 @@ const HEAD_BYTES = 24
 const ROW_BYTES = 8 + 4 * WIDTH
 /** A longer frame is taken for damage. */
 const MOST_ROWS = 100_000
-/** After so many appended frames, the file is replaced by the merged ones. */
+/** After this many appended frames, the file is replaced by the merged ones. */
 const MOST_APPENDED = 60
 
 export type HistoryFile = {

@@ -12,7 +12,7 @@ import { rosterFromRef, rosterFromServers } from './roster.ts'
 const LIMIT_MS = 6000
 /** A cluster that has never answered may be starting for this long, ms. */
 const START_MS = 15_000
-/** Each look for the cause costs handshakes, so the next one waits for so many times the slack. */
+/** Each look for the cause costs handshakes, so the next one waits for this many times the slack. */
 const SLACKS = 20
 
 type Addresses = Pick<Config, 'brokerUrls' | 'refUrl'>

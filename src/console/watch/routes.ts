@@ -24,7 +24,7 @@ export function addLiveRoute(app: FastifyInstance, watched: Watched): void {
   let watching: AbortController | null = null
   let lastStatus = ''
   const sendAll = (event: string, readers: ReadonlySet<ServerResponse> = pages): void => {
-    // All pages share these bytes, so many slow pages take no more memory than one.
+    // All pages share these bytes, so that many slow pages take no more memory than one.
     const bytes = Buffer.from(event)
     for (const page of readers) {
       if (page.writableLength > HTTP_LIMITS.unreadLiveBytes) page.destroy()

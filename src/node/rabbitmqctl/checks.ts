@@ -14,7 +14,7 @@ const PROTOCOL_ALIASES: readonly [RegExp, string][] = [
   [/^(ui|management(_ui)?|http_api)$/, 'http'],
 ]
 
-/** A listener serves only once it has loaded all virtual hosts, so many checks have nothing left to find out. */
+/** A listener serves only once it has loaded all virtual hosts, which leaves many checks nothing to find out. */
 export const CHECKS: Readonly<Record<string, Subcommand>> = {
   ping: { run: (call) => passed(call, 'Ping succeeded') },
   check_running: { run: showRunning },

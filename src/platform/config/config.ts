@@ -160,7 +160,7 @@ export function loadConfig(env: Environment = readEnvironment()): Config {
   return assemble(withDefaultsOfNodes(Object.fromEntries(values) as Given, (name) => name in given))
 }
 
-/** With peers, other defaults hold: a node can be reached by them, lets no stranger in, and has a listener if it can. */
+/** With peers, other defaults apply: a node is reachable, admits no anonymous client, and has a listener if it can. */
 function withDefaultsOfNodes(values: Given, isSet: (name: keyof Given) => boolean): Given {
   const { PEERS: peers } = values
   if (peers.length === 0) return values

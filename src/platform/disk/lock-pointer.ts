@@ -36,7 +36,7 @@ export async function publishPointer(directory: string, name: string): Promise<L
   try {
     await writeFile(unseen, `${JSON.stringify(pointer)}\n`, { mode: 0o644, flag: 'wx' })
     listener = await listen(folder, socketName(name)).catch(({ code }: NodeJS.ErrnoException) => {
-      const cause = `neither it nor ${folder} can hold a Unix socket (${code})`
+      const cause = `neither it nor ${folder} can contain a Unix socket (${code})`
       throw new StartError(`${directory} cannot be locked: ${cause}; set TMPDIR to a folder on a local disk`)
     })
     await rename(unseen, join(directory, `${name}${POINTER_ENDING}`))

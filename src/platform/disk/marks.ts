@@ -39,6 +39,6 @@ export const clustersIn = (dataDir: string): Cluster[] =>
 export const unfoundedIn = (dataDir: string): Cluster[] =>
   [clusterOfRestored(dataDir), ...clustersIn(dataDir)].filter(isUnfounded)
 
-/** Whether there is a restored backup whose cluster has not begun. It is a stranger to every cluster that runs. */
+/** Whether there is a restored backup whose cluster has not begun. It is foreign to every cluster that runs. */
 export const awaitsFounding = (dataDir: string): boolean =>
   existsSync(join(dataDir, 'restored')) || clustersIn(dataDir).some(isUnfounded)

@@ -11,7 +11,7 @@ import type { KeyList } from './list.ts'
 /** The service, and the identity of the side that asks. Behind an older broker, nobody else can have this name. */
 export const EXCHANGE_KEYS = '(keys)'
 
-/** A page ends when it has so many bytes of JSON. */
+/** A page ends when it has this many bytes of JSON. */
 const PAGE_BYTES = 128 * 1024
 
 type Page = { entries: Data[]; upTo: number; hasMore: boolean }

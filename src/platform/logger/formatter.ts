@@ -33,7 +33,7 @@ const NOTABLE_CLOCK_MS = 50
 /** A longer message is cut, even if the terminal has room for it. Its clock comes on top, up to MAX_COLUMNS. */
 const CHAT_COLUMNS = 72
 const MAX_COLUMNS = 80
-/** In one second, at most so many records with the same message are logged for a process. */
+/** In one second, at most this many records with the same message are logged for a process. */
 const MAX_ALIKE = 10
 const MAX_SAID = 100
 
@@ -181,11 +181,12 @@ export class LogFormatter {
     'switched to a cut': ({ cut, position, bytes }) => {
       if (cut <= this.#cut) return []
       this.#cut = cut
-      return `cut ${cut} is agreed: the files keep ${megabytes(bytes)} up to position ${position}`
+      return `compaction ${cut} is agreed: the files keep ${megabytes(bytes)} up to position ${position}`
     },
     'rebased on a cut': ({ rank, cut, position }) =>
-      `server ${rank} was too far behind, and goes on from cut ${cut} at position ${position}`,
-    'clean after an erasure': ({ rank, cut }) => `server ${rank} has no trace left of what cut ${cut} has erased`,
+      `server ${rank} was too far behind, and has installed the snapshot of compaction ${cut} at position ${position}`,
+    'clean after an erasure': ({ rank, cut }) =>
+      `server ${rank} has no trace left of what compaction ${cut} has erased`,
     heartbeats: formatHeartbeats,
     round: formatClocks,
     'round: clocks that are more than 10 s away are thrown out': formatClocks,

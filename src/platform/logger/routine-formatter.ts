@@ -20,7 +20,7 @@ import {
 const SUM_MS = 15_000
 /** Counts that come after a pause of this length are logged at once, ms. */
 const PAUSE_MS = 7000
-/** So many origins fit into one line. */
+/** The number of origins that fit into one line. */
 const ORIGINS_A_LINE = 3
 
 type Counts = Map<string, number>
@@ -62,8 +62,9 @@ export class RoutineFormatter {
     'waiting for ref': ({ ref }) => `waiting for an answer from ref at ${ref}`,
     'installed view': ({ view, members, origin }) => `view ${view} has ${servers(members)}${as(origin)}`,
     'view without this server': ({ view }) => `view ${view} does not have this server, which catches up to join`,
-    'built a cut': ({ cut, position, ms }) => `built cut ${cut} at position ${position} in ${seconds(ms)}`,
-    'fetched a cut': ({ cut, bytes, ms }) => `fetched ${megabytes(bytes)} of cut ${cut} in ${seconds(ms)}`,
+    'built a cut': ({ cut, position, ms }) =>
+      `built the snapshot of compaction ${cut} at position ${position} in ${seconds(ms)}`,
+    'fetched a cut': ({ cut, bytes, ms }) => `fetched ${megabytes(bytes)} of compaction ${cut} in ${seconds(ms)}`,
     'new coordinator': ({ coordinator }) => {
       if (coordinator === this.#coordinator) return []
       this.#coordinator = coordinator

@@ -7,7 +7,7 @@ import type { Readings } from './measure.ts'
 type Labels = Record<string, string | number>
 type Sample = { metricName?: string; labels: Labels; value: number }
 
-/** Thousands of queues have so many samples that the process must do other work between their parts. */
+/** Samples are written in parts of this size, so that thousands of queues do not keep the process from other work. */
 const PART_SAMPLES = 1000
 
 /** @param processes the readings of each process, with the labels that tell it from the others */

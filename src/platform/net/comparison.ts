@@ -30,7 +30,7 @@ export async function compareChecksums(all: readonly Server[], logs: readonly st
   const servers = all.filter((_, index) => cuts[index] === newest)
   const comparison = await compareFiles(servers, logs, at)
   if (comparison.differences.length > 0 && (await Promise.all(servers.map(cutOf))).some((cut) => cut !== newest))
-    throw new Error('a server has changed its base')
+    throw new Error('a server has switched to another snapshot')
   return comparison
 }
 

@@ -3,7 +3,7 @@
  * forget that. The rules are in protocol/belonging.ts. In a user's program nothing is set, and nothing is refused.
  */
 import { createHash } from 'node:crypto'
-import { areStrangers, describeStranger, mayConnect, UNDECIDED } from '../../protocol/belonging.ts'
+import { areDifferentClusters, describeForeignProcess, mayConnect, UNDECIDED } from '../../protocol/belonging.ts'
 import type { Cluster } from '../../protocol/replica.ts'
 import type { ThrottledWarn } from '../logger/throttled-warnings.ts'
 import type { Port } from './ports.ts'
@@ -24,15 +24,15 @@ export type Belonging = {
 export const CLUSTER_HEADER = 'compasso-cluster'
 const REFUSED = 'refused a process of another cluster; check the peers and addresses on both sides'
 
-const STRANGER_MS = 10_000
-const MAX_STRANGERS = 20
+const REMEMBER_FOREIGN_MS = 10_000
+const MAX_FOREIGN_PROCESSES = 20
 
 let own: Belonging | null = null
 const refusedAt = new Map<string, number>()
 
-/** Describes the strangers of the last seconds, for `doctor`. */
-export function recentStrangers(): string[] {
-  for (const [why, at] of refusedAt) if (performance.now() - at > STRANGER_MS) refusedAt.delete(why)
+/** Describes the foreign processes of the last seconds, for `doctor`. */
+export function recentForeignProcesses(): string[] {
+  for (const [why, at] of refusedAt) if (performance.now() - at > REMEMBER_FOREIGN_MS) refusedAt.delete(why)
   return [...refusedAt.keys()]
 }
 
@@ -48,7 +48,8 @@ export const undecidedAt = (refUrl: string): Cluster =>
   UNDECIDED + createHash('sha256').update(refUrl).digest('hex').slice(0, 12)
 
 /**
- * Logs a stranger. Only a broker's ports refuse the undecided too: an empty server needs the other ports to join.
+ * Logs a foreign process. Only a broker's ports also refuse a process whose cluster is undecided, because an empty
+ * server needs the other ports to join.
  * @param named what this side has told the other, so that both decide alike
  * @returns why this process must not talk to the other; null if it may
  */
@@ -57,10 +58,10 @@ export function meet(other: Meeting, named?: Cluster): string | null {
   const { cluster, port, address } = other
   own.onMeeting?.(other)
   const name = own.name()
-  if (areStrangers(name, cluster)) {
-    const why = describeStranger(address, cluster, name)
+  if (areDifferentClusters(name, cluster)) {
+    const why = describeForeignProcess(address, cluster, name)
     own.warn(REFUSED, { why })
-    if (recentStrangers().length < MAX_STRANGERS) refusedAt.set(why, performance.now())
+    if (recentForeignProcesses().length < MAX_FOREIGN_PROCESSES) refusedAt.set(why, performance.now())
     return why
   }
   const isAllowed = port === 'clients' || port === 'servers' ? mayConnect(named ?? name, cluster) : true

@@ -51,7 +51,7 @@ export async function findCluster(
   const askRef = async (): Promise<void> => {
     const status = await ask({ url: refUrl, port: 'ref', credentials, limitMs: ANSWER_MS }, 'status').catch(() => null)
     isRefSilent = (status === null || status.deserted === true) && !awaitsFounding(dataDir)
-    // A ref that has turned into a stranger must not take this process from a cluster that runs (J2).
+    // A ref that has become foreign must not take this process from a cluster that runs (J2).
     const isHeld = clues.ref !== undefined && heardAt.has(clues.ref)
     if (status?.deserted === true) {
       if (status.cluster === clues.ref) clues.ref = undefined

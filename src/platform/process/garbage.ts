@@ -144,7 +144,7 @@ export function fitGarbageToContainer(): void {
   }).observe({ type: 'gc' })
 }
 
-/** So many bytes of new buffers cause a small collection. A thread looks that often while its buffers change. */
+/** This many bytes of new buffers cause a small collection. A thread looks that often while its buffers change. */
 const YOUNG_BUFFERS = { bytes: 8 << 20, everyMs: 25, busyBytes: 1 << 20 }
 
 /** V8 begins a small collection by the size of the objects alone, and the object of a long buffer is tiny. */

@@ -13,7 +13,7 @@ import { isSameSecret } from '../keys/tokens.ts'
 import type { Trace } from '../logger/trace.ts'
 import type { Readings } from '../metrics/measure.ts'
 import { toPrometheus } from '../metrics/prometheus.ts'
-import { CLUSTER_HEADER, meet, recentStrangers } from '../net/own-cluster.ts'
+import { CLUSTER_HEADER, meet, recentForeignProcesses } from '../net/own-cluster.ts'
 import { isOwnHost } from './http-guard.ts'
 import { type Instruments, MAIN_INSTRUMENTS } from './instruments.ts'
 import { isLoopback } from './open-ports.ts'
@@ -99,7 +99,7 @@ export async function startHealth(
   const routes = new Map<string, (response: ServerResponse) => Promise<void> | void>([
     [
       '/healthz',
-      (response) => sendJson(response, ready ? 200 : 503, { role, ready, ...detail, ...strangers(), clock: clock() }),
+      (response) => sendJson(response, ready ? 200 : 503, { role, ready, ...detail, ...foreign(), clock: clock() }),
     ],
     ['/trace', (response) => sendTrace(response, trace)],
     ['/logs', (response) => sendJson(response, 200, recentLog.read())],
@@ -123,7 +123,7 @@ export async function startHealth(
     const route = (request.method === 'POST' ? posts : routes).get(path)
     if (route === undefined || !['GET', 'HEAD', 'POST'].includes(request.method!))
       return sendJson(response, 404, { error: `this port answers only GET ${[...routes.keys()].join(', ')}` })
-    // A node's own port tells a stranger that it is one.
+    // A node's own port answers a foreign node too, so that it can compare the clusters.
     const cluster = role === 'node' ? '' : readClusterName(request.headers[CLUSTER_HEADER])
     const refusal = meet({ cluster, port: 'health', address: `a process on ${request.socket.remoteAddress}` })
     if (refusal !== null) return sendJson(response, 421, { error: refusal })
@@ -169,8 +169,9 @@ export async function startHealth(
   }
 }
 
-function strangers(): { strangers?: string[] } {
-  const found = recentStrangers()
+/** The field `strangers` describes the processes of other clusters that this process has refused lately. */
+function foreign(): { strangers?: string[] } {
+  const found = recentForeignProcesses()
   return found.length === 0 ? {} : { strangers: found }
 }
 

@@ -196,7 +196,7 @@ const UNESCAPED = Uint8Array.from({ length: 256 }, (_, byte) => {
   return index === -1 ? byte : '\b\f\n\r\t'.charCodeAt(index)
 })
 
-/** With so many digits, a double holds a whole number exactly, and a division by a power of ten rounds correctly. */
+/** Up to this many digits, a double represents an integer exactly, and division by a power of ten rounds correctly. */
 const EXACT_DIGITS = 15
 const TENS = Array.from({ length: EXACT_DIGITS + 1 }, (_, power) => Number(`1e${power}`))
 

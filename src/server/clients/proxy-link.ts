@@ -1,6 +1,6 @@
 /**
  * A server's connection to one proxy. ZeroMQ's library cannot name a cluster in its handshake, so the proxy names its
- * own in a subscription (proxy/naming.ts). Each proxy has its own socket, so that a stranger can be left out.
+ * own in a subscription (proxy/naming.ts). Each proxy has its own socket, so that a foreign one can be left out.
  */
 import { everySecond } from '../../platform/base/every-second.ts'
 import { keepConnected } from '../../platform/net/libzmq/retry.ts'
@@ -25,7 +25,7 @@ const REFUSED =
   'a connection for publications was refused: it did not reach the port for publishers, or the keys differ'
 
 export type ProxyLink = {
-  /** Whether the proxy has a subscriber for a topic, and is no stranger. */
+  /** Whether the proxy has a subscriber for a topic, and is not foreign. */
   wants(topic: string): boolean
   send(topic: string, body: Uint8Array, isOnlyLocal: boolean): void
   close(): void
@@ -35,8 +35,8 @@ type Events = {
   /** As for `mayPublish`. */
   atOwnRef(): string | null
   onSignal(topic: string): void
-  /** The link must be replaced: it keeps the stranger's name, and an older proxy at this address would give none. */
-  onStrangerGone(): void
+  /** The link must be replaced: it keeps the foreign name, and an older proxy at this address would give none. */
+  onForeignProxyGone(): void
 }
 
 export function connectProxy({ warn, clusterKey }: ServerContext, url: string, events: Events): ProxyLink {
@@ -45,7 +45,7 @@ export function connectProxy({ warn, clusterKey }: ServerContext, url: string, e
   let naming = { topic: '', cluster: '' }
   /** Saves the comparison for each publication. A server never changes its cluster. */
   let isOwn = false
-  const isStranger = (): boolean =>
+  const isForeign = (): boolean =>
     !isOwn && naming.cluster !== '' && !mayPublish(ownCluster(), naming.cluster, events.atOwnRef())
   const send = (topic: string, body: Uint8Array, isOnlyLocal = false): void => {
     if (!writer.send(isOnlyLocal ? [topic, body, ONLY_LOCAL] : [topic, body]))
@@ -56,7 +56,7 @@ export function connectProxy({ warn, clusterKey }: ServerContext, url: string, e
     isOwn = isFounded(cluster) && cluster === ownCluster()
     if (topic === '') return
     meet({ cluster, port: 'publishers', address: url })
-    // So the proxy can log a stranger, and knows whether its own cluster still runs.
+    // So the proxy can log a foreign server, and knows whether its own cluster still runs.
     send(topic, encode({ cluster: ownCluster() }))
   }
   const { take, wanted } = createSubscriptions((topic) => {
@@ -66,7 +66,7 @@ export function connectProxy({ warn, clusterKey }: ServerContext, url: string, e
     compare()
   }, events.onSignal)
   const onProxies = (count: number): void => {
-    if (count === 0 && isStranger()) events.onStrangerGone()
+    if (count === 0 && isForeign()) events.onForeignProxyGone()
   }
   // The pauses between attempts do not grow, so a proxy that starts has its servers before it confirms subscriptions.
   socket.reconnectMaxInterval = 0
@@ -74,7 +74,7 @@ export function connectProxy({ warn, clusterKey }: ServerContext, url: string, e
   void readLoop(socket, (frames) => take(frames[0]!))
   const stopComparing = everySecond(compare)
   return {
-    wants: (topic) => wanted(topic) && !isStranger(),
+    wants: (topic) => wanted(topic) && !isForeign(),
     send,
     close() {
       stopComparing()

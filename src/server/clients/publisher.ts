@@ -21,7 +21,7 @@ import { connectProxy, type ProxyLink } from './proxy-link.ts'
 const ARRAY_FROM = 8
 /** The maximum size of an array. ZeroMQ's queues count messages, so this limits their memory. */
 const ARRAY_BYTES = 64 << 10
-/** The maximum length of an array. So many short messages fit into ARRAY_BYTES, and are encoded only once. */
+/** The maximum length of an array. This many short messages fit into ARRAY_BYTES, and are encoded only once. */
 const ARRAY_MAPS = 200
 
 export type Publisher = {
@@ -71,7 +71,7 @@ export function createPublisher(
       connectProxy(context, url, {
         atOwnRef,
         onSignal: (topic) => onSignal(topic),
-        onStrangerGone: () => connect(url),
+        onForeignProxyGone: () => connect(url),
       }),
     )
   }

@@ -32,7 +32,7 @@ export function checkServe(app: Application, requests: readonly Request[], route
   }
 }
 
-/** So many recorded names are mentioned when a service is unknown. */
+/** At most this many recorded names are mentioned when a service is unknown. */
 const MENTIONED = 50
 
 /** The refusal of a service that the servers do not have. The broker has no worker for it, or it would not be here. */

@@ -69,7 +69,7 @@ export async function watchDisks(context: ServerContext, host: DiskHost): Promis
     )
     if (verdict.state === before) return
     const servers = notes.filter(({ state }) => state !== 'room').map((one) => one.rank)
-    if (before === 'room' && !space.isFull) logger.warn({ servers }, 'producers wait for room on another server')
+    if (before === 'room' && !space.isFull) logger.warn({ servers }, 'producers wait for disk space on another server')
     host.engine()?.onDisk(verdict.state)
   }
   const isCompacting = (): boolean => {

@@ -120,7 +120,7 @@ async function prepare(copier: Copier, saved: Saved, connect: () => PeerLink): P
   } catch (error) {
     if (signal.aborted) return false
     if (error instanceof StartError || snapshot === undefined) throw error
-    context.warn(`the files of cut ${snapshot.cut} cannot be fetched yet: ${firstLine(error)}`)
+    context.warn(`the files of compaction ${snapshot.cut} cannot be fetched yet: ${firstLine(error)}`)
     return false
   } finally {
     source.close()

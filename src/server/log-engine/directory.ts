@@ -163,7 +163,7 @@ export async function openDirectory(
     const lines = wholeLines(log, tail)
     if (lines.length > 0) held.set(log, lines)
     if (lines.length < tail.length) {
-      logger.warn(`${log}.jsonl is cut at byte ${bytes + lines.length}: the bytes after it are not a whole line`)
+      logger.warn(`${log}.jsonl is truncated at byte ${bytes + lines.length}: the bytes after it are not a whole line`)
       await truncate(publicPath(disk.directory, log), bytes + lines.length)
     }
     files.open(log, sums, unread)

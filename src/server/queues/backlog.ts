@@ -9,7 +9,7 @@ import type { Queue } from '../../services/queues/types.ts'
 import type { OpenJob } from '../../services/queues/view.ts'
 import { type Files, MissingLines } from './completion.ts'
 
-/** Few jobs of a backlog may be delayed, so a page of those takes so many queries. */
+/** Few jobs of a backlog may be delayed, so a page of those takes at most this many queries. */
 const MOST_QUERIES = 10
 
 /** Below level 17, a program could not drop the jobs that such a page lists. */

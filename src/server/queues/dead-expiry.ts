@@ -9,7 +9,7 @@ import { Refused } from '../own-request.ts'
 import type { QueueHost } from './loader.ts'
 
 const TICK_MS = 500
-/** A queue is visited so many times within its `dead_keep_ms`, and at least once in the longest pause. */
+/** A queue is visited this many times within its `dead_keep_ms`, and at least once in the longest pause. */
 const VISITS = 20
 const LONGEST_PAUSE_MS = 3_600_000
 /** A stop of all servers loses the time since the last count. So after a start, the pauses begin short and double. */

@@ -11,7 +11,7 @@ const AGAIN_MS = 500
 const AT_ONCE = 4
 /** The same for the loads that takes wait for, which is one for each queue of earlier levels. */
 const MOST_AWAITED = 1000
-/** A review looks at so many queues, and the next one goes on from there. */
+/** A review looks at this many queues, and the next one goes on from there. */
 const REVIEWED = 200
 
 /** What the loader and the sweeper need of their server. */

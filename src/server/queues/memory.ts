@@ -6,7 +6,7 @@ import type { LastLines } from '../../store/files/last-lines.ts'
 
 /** In a container of 512 MiB. A compaction holds two more copies. */
 const PACKED_BYTES = 60 << 20
-/** The tables are measured again when the number of packed jobs has changed by this part, and by so many. */
+/** The tables are measured again when the number of packed jobs has changed by both this fraction and this count. */
 const CHANGE = 1 / 200
 const LEAST_CHANGE = 1000
 
@@ -37,7 +37,7 @@ export function createMemoryFitter(
 
 /** With more jobs than this, a server saves memory at the cost of speed. */
 const MANY_JOBS = 100_000
-/** An empty queue takes about as much memory as so many jobs. */
+/** An empty queue takes about as much memory as this many jobs. */
 const JOBS_PER_QUEUE = 8
 const PACKED_PER_JOB = 5
 

@@ -9,7 +9,7 @@ import type { QueueHost } from './loader.ts'
 
 /** The pause after a failure, ms. */
 const AGAIN_MS = 500
-/** A sweep reads about so many bytes at a time, and looks at so many jobs before it lets the server do other work. */
+/** A sweep reads about this many bytes at a time, and lets the server do other work after this many jobs. */
 const PART_BYTES = 1 << 20
 const PART_LOOKS = 20_000
 

@@ -24,10 +24,10 @@ const LOOK_MS = 40
 
 const FAILED: Readonly<Record<CompactionTask['type'], string>> = {
   build: 'a cut could not be built',
-  fetch: 'the files of a cut could not be fetched',
+  fetch: 'the files of a snapshot could not be fetched',
   switch: 'the files could not be switched to a cut',
   purge: 'the traces of an erasure could not be removed',
-  event: 'an event about a cut could not be made',
+  event: 'an event about a compaction could not be made',
 }
 
 export type Compactor = {

@@ -28,7 +28,7 @@ import { jumpOf } from './time.ts'
 
 /** How many complete erasures a report has. */
 const COMPLETE = 20
-/** So many of the largest channels come even before those with an operator's policy. */
+/** This many of the largest channels come even before those with an operator's policy. */
 const LARGEST = 100
 
 export const engineOf = ({ logAddress }: Config): EngineName =>

@@ -18,14 +18,14 @@ import { checkFields, type ToolCall } from './requests.ts'
 import { requireOpen, surveyFiles } from './surveys.ts'
 import { answerTime } from './time.ts'
 
-/** A survey for `storage` is repeated after this time, or after so many times as long as it took. */
+/** A survey for `storage` is repeated after this time, or after this many times as long as it took. */
 const SURVEY_AGAIN_MS = 3000
 const SURVEY_AGAIN_TIMES = 20
 const ID_LENGTH = 32
 
 const SWITCHED_OFF = refuse(
   'bad_request',
-  'rules and erasures are switched off, because a plug-in has one of their names',
+  'retention policies and erasures are switched off, because a plug-in has one of their names',
 )
 
 type StorageService = keyof StorageTools

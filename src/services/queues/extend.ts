@@ -39,7 +39,7 @@ function closedAmong(queue: Queue, lease: number, asked: number[] | null | undef
 
 /**
  * @contract queue.extend
- * `until` is the time at which the lease now expires, and `jobs` has the numbers of the jobs that it still holds. A
+ * `until` is the time at which the lease now expires, and `jobs` has the numbers of the jobs that it still has. A
  * request with `check` writes nothing to the files.
  *
  * A job in `closed` was dropped, erased or done, and never runs again. So a worker can leave it out and finish the
@@ -52,7 +52,7 @@ export const extend = orderedService({
     queue: queueField,
     lease: leaseField,
     progress: omissible(progress),
-    check: flag('whether only to ask which jobs the lease holds, without extending it'),
+    check: flag('whether only to ask which jobs the lease has, without extending it'),
     ask_closed: omissible(listOf(jobField, 'with check: jobs of the take, of which `closed` lists the closed ones')),
   }),
   log: QUEUES_LOG,

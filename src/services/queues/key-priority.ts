@@ -11,7 +11,7 @@ export function checkKeyPriority({ level, queues }: KeyPriorityState, channel: s
   const hasPerKey = queues.channels.get(channel)?.queues.some(({ settings }) => settings.per_key !== undefined)
   if (hasPerKey && level >= LEVELS.postponing) return null
   const why = hasPerKey
-    ? `a job with a key can have a priority only from level ${LEVELS.postponing} of the rules on`
+    ? `a job with a key can have a priority only from feature level ${LEVELS.postponing} on`
     : 'a job with a key keeps its place, so it cannot have a priority unless its queue has per_key'
   return refuse('bad_request', `${path}priority: ${why}`)
 }

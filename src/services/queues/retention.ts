@@ -54,7 +54,7 @@ export function describePolicyRefusal({ storage }: QueueState, channel: string, 
   const command = keepCommand(channel, requested.ms, requested.bytes)
   if (current === undefined || !areBothOfPrograms(current, requested)) return `${ONLY_OPERATOR}, with ${command}`
   if (isLonger(current, requested, storage.policies.default))
-    return `${ONLY_OPERATOR} until level ${LEVELS.longerRetention} of the rules is in force, with ${command}`
+    return `${ONLY_OPERATOR} until feature level ${LEVELS.longerRetention} is in force, with ${command}`
   const limits = `${current.ms} ms${current.bytes > 0 ? ` and ${current.bytes} bytes` : ''}`
   return `keep_ms: the channel exists already with a retention of ${limits}, and only an operator can shorten that, with ${command}`
 }

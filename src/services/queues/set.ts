@@ -187,7 +187,10 @@ function keepsOf(state: QueueState, queue: string): Keeps | null {
   }
 }
 
-const NO_POLICIES = refuse('bad_request', 'keep_ms: rules are switched off, because a plug-in has one of their names')
+const NO_POLICIES = refuse(
+  'bad_request',
+  'keep_ms: retention policies are switched off, because a plug-in has one of their names',
+)
 
 /** For a cluster without retention policies: makes `queue.set` refuse `keep_ms`, and leaves other services alone. */
 export function withoutPolicies<State>(service: Service<State>): Service<State> {

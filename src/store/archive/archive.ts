@@ -159,7 +159,7 @@ export class Archive implements ArchivedSegments {
         handle = await reading(displayName(name), () => open(archivePath(this.directory, name)))
         return await checkedFile(sums, displayName(name), handle.fd).read(start, end, buffer)
       } catch (thrown) {
-        if (!this.#checksums.has(name)) throw new MovedError(`${displayName(name)} was replaced by a cut`)
+        if (!this.#checksums.has(name)) throw new MovedError(`${displayName(name)} was replaced by a compaction`)
         const error = asDamage(name, thrown)
         if (error instanceof DamageError) this.suspects.add(name)
         throw error

@@ -176,7 +176,8 @@ class DiskAccess implements FileAccess {
 
   #lengthOf(path: string): number {
     const checksums = this.#checksums.get(path)
-    if (checksums === undefined && path.includes('/')) throw new Error(`${path} is not a file of this server's base`)
+    if (checksums === undefined && path.includes('/'))
+      throw new Error(`${path} is not a file of this server's snapshot`)
     return checksums?.bytes ?? 0
   }
 

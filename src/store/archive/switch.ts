@@ -62,7 +62,7 @@ export class Switch {
     signal?: AbortSignal,
   ): Promise<Switch> {
     const stored = await stagedManifest(archive.directory, snapshot)
-    if (stored === null) throw new Error(`the manifest of cut ${snapshot.cut} is not staged`)
+    if (stored === null) throw new Error(`the manifest of compaction ${snapshot.cut} is not staged`)
     const prepared = new Switch(archive, files, stored)
     try {
       await prepared.#copyLiveFiles(signal)

@@ -138,7 +138,7 @@ async function moveOldAside(from: string, to: string): Promise<void> {
 async function setStraysAside({ directory, logger }: LayoutOptions, paths: readonly string[]): Promise<void> {
   if (paths.length === 0) return
   const aside = await moveAside(directory, paths)
-  logger.warn({ aside }, `${directory} holds files of two formats; those that do not count were moved to ${aside}`)
+  logger.warn({ aside }, `${directory} contains files of two formats; those that do not count were moved to ${aside}`)
 }
 
 const privateDataPaths = async (directory: string): Promise<string[]> =>

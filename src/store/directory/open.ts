@@ -156,7 +156,7 @@ async function truncateTail({ directory, logger }: StoreOptions, log: string, le
   if (size === length) return
   logger.warn(
     { bytes: size - length },
-    `${log}.jsonl is cut at byte ${length}: the bytes after it do not match the journal`,
+    `${log}.jsonl is truncated at byte ${length}: the bytes after it do not match the journal`,
   )
   await truncate(path, length)
 }

@@ -141,8 +141,8 @@ export class SnapshotStore {
    */
   planSurvey(): FileAccessPlan {
     const files = this.#files
-    if (this.archive.isSwitching) throw new Error('the files are being switched to a new base')
-    if (files.logs.some((log) => files.isBehind(log))) throw new Error('lines are waiting for room on the disk')
+    if (this.archive.isSwitching) throw new Error('the files are being switched to a new snapshot')
+    if (files.logs.some((log) => files.isBehind(log))) throw new Error('lines are waiting for free space on the disk')
     return { directory: this.archive.directory, cut: null, previous: this.archive.manifest, live: files.checksums() }
   }
 
@@ -261,7 +261,7 @@ export class SnapshotStore {
     // The staging folder of the server's own snapshot would count at the next start.
     const ownCompaction = this.archive.snapshotId?.cut ?? 0
     if (compaction <= ownCompaction)
-      throw new Error(`cut ${compaction} is not after this server's base, cut ${ownCompaction}`)
+      throw new Error(`compaction ${compaction} is not after that of this server's snapshot, ${ownCompaction}`)
     try {
       return await work()
     } catch (error) {

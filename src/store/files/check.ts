@@ -94,7 +94,7 @@ async function checkFile(
   const { bytes } = state
   try {
     const { size } = await handle.stat()
-    if (size < bytes) throw new DamageError(`${log}.jsonl was cut at byte ${size}; it had ${bytes} bytes`)
+    if (size < bytes) throw new DamageError(`${log}.jsonl was truncated at byte ${size}; it had ${bytes} bytes`)
     if ('sha256' in state) return { handle, bytes, sums: await checkDigest(handle, log, state), uncheckedBytes: 0 }
     const sums = BlockSums.from(state)
     const uncheckedBytes = Math.max(0, bytes - bytesToCheck)

@@ -418,13 +418,13 @@ export class PublicFiles {
 
 /** Keeps a file's descriptor open during a read. */
 async function whileOpen<T>(log: string, file: PublicFile, read: () => Promise<T>): Promise<T> {
-  if (file.isReplaced) throw new MovedError(`${log}.jsonl was replaced by a cut`)
+  if (file.isReplaced) throw new MovedError(`${log}.jsonl was replaced by a compaction`)
   file.activeReads++
   try {
     return await read()
   } catch (error) {
     // The old file may be a segment now, and shorter.
-    throw file.isReplaced ? new MovedError(`${log}.jsonl was replaced by a cut`) : error
+    throw file.isReplaced ? new MovedError(`${log}.jsonl was replaced by a compaction`) : error
   } finally {
     if (--file.activeReads === 0 && file.isReplaced) closeSync(file.descriptor)
   }

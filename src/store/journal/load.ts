@@ -104,7 +104,7 @@ function checkSegment(
   const { corrupt, groups, end } = segment
   if (corrupt !== null) throw new DamageError(`${name}, ${corrupt}`)
   if (size < expectation.bytes)
-    throw new DamageError(`${name} was cut at byte ${size}; it had ${expectation.bytes} bytes`)
+    throw new DamageError(`${name} was truncated at byte ${size}; it had ${expectation.bytes} bytes`)
   if (groups < expectation.groups)
     throw new DamageError(`${name}, byte ${end}: damaged; there were ${expectation.groups} groups, ${groups} are left`)
 }

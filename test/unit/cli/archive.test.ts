@@ -71,9 +71,9 @@ test('a server at an older snapshot is behind, and the export takes only the new
   put(join(data, 'server-2', 'publications.jsonl'), old + history.all[late! - 1]!.text)
   const { code, out } = await compasso(['verify', '--data', data])
   assert.equal(code, 0, out)
-  assert.match(out, /^publications\.jsonl +server-2 .* behind, at an older cut$/m)
+  assert.match(out, /^publications\.jsonl +server-2 .* behind, at an older compaction$/m)
   assert.match(out, /^archive\/ +server-1 .* identical$/m)
-  assert.match(out, /no file differs; behind, at an older cut: server-2 /)
+  assert.match(out, /no file differs; behind, at an older compaction: server-2 /)
   assert.deepEqual(published(await exported(data)), history.stored('publications'))
 })
 

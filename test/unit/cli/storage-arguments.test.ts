@@ -159,9 +159,9 @@ test('doctor names a full disk, a queue that holds back, an open erasure, and an
     findings.map(({ state, found }) => `${state}: ${found}`),
     [
       'wrong: the disk of server 2 is full',
-      'warning: queue archive holds back channel sensors beyond its rule',
+      'warning: queue archive pins messages of channel sensors beyond its retention policy',
       'warning: erasure 90 is not complete: waits for servers 1, 3',
-      'warning: cut 3 is not agreed after 10 min: not built on server 2, 3',
+      'warning: compaction 3 is not agreed after 10 min: not built on server 2, 3',
     ],
   )
   assert.match(findings[0]!.next, /compasso keep/)

@@ -165,7 +165,7 @@ test('lines that differ, share a position, leave a gap or follow damage are refu
   const gapped = unpack('format-4-etcd')
   const { size } = statSync(gapped.path('server-2/publications.jsonl'))
   addLine(gapped, 2, 'publications', 2)
-  await assertRefused(gapped, new RegExp(`no directory has position .* cut it to ${size} bytes`), true)
+  await assertRefused(gapped, new RegExp(`no directory has position .* truncate it to ${size} bytes`), true)
 
   const damaged = unpack('format-4-etcd')
   appendFileSync(damaged.path('server-2/publications.jsonl'), '\0\0\0\n')

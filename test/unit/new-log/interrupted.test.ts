@@ -90,7 +90,7 @@ test('a directory with an older snapshot gets the newest, also after a kill or a
 
 test('a directory with an older snapshot and later lines than all others is refused (M7)', async () => {
   const { dataDir } = unpackWithoutSnapshot(POSITION_AFTER_ALL_OTHERS)
-  await assert.rejects(decide(dataDir, OLD_LOG_IS_LOST), /server-3 has later lines .* has not applied cut/)
+  await assert.rejects(decide(dataDir, OLD_LOG_IS_LOST), /server-3 has later lines .* has not applied compaction/)
 })
 
 test('until the plan is stored, the directories are as they were', async () => {

@@ -158,5 +158,5 @@ test('a plug-in with the name account.erase wins, and then keep_ms is refused, b
   const set = (more: Data) =>
     Object(app.services.get('queue.set')).prepare({ queue: 'q', ...more }, app.create(), { id: 'a', now: 1 })
   assert.ok('body' in set({}))
-  assert.match(JSON.stringify(set({ keep_ms: HOUR })), /rules are switched off/)
+  assert.match(JSON.stringify(set({ keep_ms: HOUR })), /retention policies are switched off/)
 })

@@ -146,9 +146,9 @@ test('the common log tells of a compaction once, and of each server that has ins
       .map(({ text }) => text),
     [
       'erasure 90412 has begun: no read returns the lines of that user',
-      'cut 7 is agreed: the files keep 61.3 MB up to position 90415',
-      'server 2 has no trace left of what cut 7 has erased',
-      'server 3 was too far behind, and goes on from cut 7 at position 90415',
+      'compaction 7 is agreed: the files keep 61.3 MB up to position 90415',
+      'server 2 has no trace left of what compaction 7 has erased',
+      'server 3 was too far behind, and has installed the snapshot of compaction 7 at position 90415',
     ],
   )
 })

@@ -188,8 +188,8 @@ const journalIn = (directory: string): string => readdirSync(directory).find((na
 const DAMAGES: Record<string, (directory: string) => void> = {
   'server.json is damaged': (directory) => truncateSync(join(directory, 'server.json'), 50),
   'server.json is missing': (directory) => rmSync(join(directory, 'server.json')),
-  'jsonl was cut at byte 100': (directory) => truncateSync(join(directory, journalIn(directory)), 100),
-  'logins.jsonl was cut at byte 9': (directory) => truncateSync(join(directory, 'logins.jsonl'), 9),
+  'jsonl was truncated at byte 100': (directory) => truncateSync(join(directory, journalIn(directory)), 100),
+  'logins.jsonl was truncated at byte 9': (directory) => truncateSync(join(directory, 'logins.jsonl'), 9),
 }
 
 for (const [text, damage] of Object.entries(DAMAGES))

@@ -70,7 +70,7 @@ const DAMAGES: Record<string, { kind: Kind; place: RegExp; damage(directory: str
   },
   'a public file that was cut': {
     kind: 'file',
-    place: /publications\.jsonl was cut at byte 10; it had \d+ bytes/,
+    place: /publications\.jsonl was truncated at byte 10; it had \d+ bytes/,
     damage: (directory) => truncateSync(join(directory, 'publications.jsonl'), 10),
   },
   'a public file that is missing': {
@@ -110,7 +110,7 @@ const DAMAGES: Record<string, { kind: Kind; place: RegExp; damage(directory: str
   },
   'a journal that was cut': {
     kind: 'journal',
-    place: /private\/journal-\d+\.wal was cut at byte 500; it had \d+ bytes/,
+    place: /private\/journal-\d+\.wal was truncated at byte 500; it had \d+ bytes/,
     damage: (directory) => truncateSync(join(directory, newestSegment(directory)), 500),
   },
   'a journal that is missing': {
@@ -180,7 +180,7 @@ test('with a damaged journal, the public files are kept up to the checkpoint, an
     assert.equal(readFileSync(join(directory, name)).length, files[name.slice(0, -6)]?.bytes ?? 0, name)
   assert.ok(
     logged.some(({ msg }) =>
-      /^publications\.jsonl is cut at byte \d+: the bytes after it do not match the journal/.test(String(msg)),
+      /^publications\.jsonl is truncated at byte \d+: the bytes after it do not match the journal/.test(String(msg)),
     ),
   )
   const other = await start(donor)

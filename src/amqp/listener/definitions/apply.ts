@@ -13,7 +13,7 @@ import { conditionOf } from '../routing/headers.ts'
 import type { Saved } from '../saved.ts'
 import type { Vhost } from '../vhost.ts'
 
-/** So many entries share their commits. */
+/** The number of entries that are applied at once, so that they share their commits. */
 const AT_ONCE = 250
 const DIFFERS = 'it exists with other settings, and keeps them until it is deleted'
 

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { perProcess } from '../../../platform/base/per-process.ts'
 
-/** After each piece of work, the next one waits so many times as long. */
+/** After each piece of work, the next one waits this many times as long. */
 const REST = 3
 
 const own = perProcess(() => ({ last: Promise.resolve() }))

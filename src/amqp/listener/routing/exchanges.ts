@@ -175,7 +175,7 @@ export class Exchanges {
     return this.#remove([], known.includes(binding) ? [binding] : known)
   }
 
-  /** @param most it removes only so many of the queue's bindings */
+  /** @param most it removes at most this many of the queue's bindings */
   unbindQueue(name: string, most = Number.POSITIVE_INFINITY): Removed {
     return this.#remove([], firstOf(this.#incoming.queue.get(name) ?? [], most))
   }

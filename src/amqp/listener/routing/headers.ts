@@ -28,7 +28,7 @@ type Pair = [name: string, value: string]
 
 /** In a binding, a value of void asks only for the header. */
 const VOID = 'V'
-/** Pairs are at most so many times as long as the JSON, unless names are repeated. */
+/** Pairs are at most this many times as long as the JSON, unless names are repeated. */
 const GROWTH = 5
 const { bytes: MOST_BYTES, depth: MOST_DEPTH } = LISTENER_LIMITS.bindingArguments
 const TOO_LARGE = `the arguments of a binding may have ${MOST_BYTES} bytes as JSON, and be nested ${MOST_DEPTH} deep`

@@ -54,6 +54,6 @@ export const judgeConsumers = (oldestFirst: readonly AmqpConsumer[]): Finding[] 
     .filter(({ hung }) => hung)
     .map(({ connection, vhost, queue, native, oldest }) => {
       const place = `${quote(queue)}${vhost === '/' ? '' : ` in ${quote(vhost)}`}${native === null ? ' (in memory)' : ''}`
-      const found = `${describeClient(connection)} has held a message of ${place} for ${spanOf(oldest!.ms)} without an ack`
+      const found = `${describeClient(connection)} has had a message of ${place} for ${spanOf(oldest!.ms)} without an ack`
       return warning('consumers', found, `if it hangs, run ${commandName()} amqp close ${connection.id}`)
     })

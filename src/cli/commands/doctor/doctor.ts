@@ -13,7 +13,7 @@ const HELP = `
 Checks the version of Node, the environment variables, the data directory (permissions, free space), whether broker,
 proxy, ref and gateway answer, and the state, version and clock of every server. If no cluster is running, checks that
 its ports are free, and names the programs that use them. Names the public files that somebody has changed, the queues
-that hold back a channel, the dead jobs that hold back others, a compaction that is not agreed, and open erasures.
+that pin old messages of a channel, the dead jobs that block others, a compaction that is not agreed, and open erasures.
 Names the queues in trouble, and the processes of other clusters. Checks the schedules, and each AMQP listener with its
 certificate.
 Warns 14 days before a certificate expires, and when a cap, such as that of queues or schedules, is half full.
@@ -48,7 +48,7 @@ async function examine(): Promise<Finding[]> {
   const { checkFiles } = await import('./files.ts')
   const { checkStorage } = await import('./storage.ts')
   const { checkListeners } = await import('./listeners.ts')
-  const { checkStrangers } = await import('./strangers.ts')
+  const { checkForeignProcesses } = await import('./strangers.ts')
   const { exceptRetryQueues } = await import('./policies.ts')
   const { config, findings } = checkConfig()
   const first = [checkNode(), ...findings]
@@ -57,7 +57,7 @@ async function examine(): Promise<Finding[]> {
   first.push(...(await checkData(config, present)), ...reachability)
   const checks = {
     ports: checkPorts,
-    strangers: checkStrangers,
+    strangers: checkForeignProcesses,
     cluster: checkCluster,
     listener: checkListeners,
     files: checkFiles,

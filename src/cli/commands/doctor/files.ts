@@ -28,7 +28,7 @@ export async function checkFiles(config: Config, present: ReadonlySet<string>): 
     .filter(({ isStray }) => !isStray)
     .map((one): Answer => {
       const { server, log, file, isLost, isMissing } = one
-      const text = `${fileOf(one)} ${isMissing ? 'is missing' : 'does not hold what the server wrote'}`
+      const text = `${fileOf(one)} ${isMissing ? 'is missing' : 'does not contain what the server wrote'}`
       return {
         rank: Number(server.slice('server-'.length)),
         changes: [{ log: file ?? log, state: isLost ? 'lost' : 'repairing', text }],

@@ -62,7 +62,7 @@ export async function checkData(config: Config, present: ReadonlySet<string>): P
   const holder = await holderOf(dataDir)
   const servers = (await readdir(dataDir)).filter((name) => /^server-\d+$/.test(name))
   const use = holder === null ? '' : `, in use by ${startCommand()} (${holder})`
-  const about = `${dataDir} holds ${servers.length} ${servers.length === 1 ? "server's" : "servers'"} files${use}`
+  const about = `${dataDir} contains ${servers.length} ${servers.length === 1 ? "server's" : "servers'"} files${use}`
   const elsewhere = holder !== null && present.size === 0
   const finding = elsewhere
     ? warning('data', about, `that cluster uses other ports: set PORT_OFFSET to the value that ${startCommand()} had`)

@@ -16,7 +16,7 @@ function adviceFor({ schedule, channel }: ScheduleView): Record<Problem['reason'
     clock: `check ${compasso} clocks; if they are right, pausing and resuming the schedule takes it back to their time`,
     no_queue: `${compasso} queue set ${shellWord(channel)}, or ${compasso} schedule delete ${name}`,
     dead_job:
-      'retry or drop that job; with --no-overlap in place of --key or --dedupe-until, a dead job holds back nothing',
+      'retry or drop that job; with --no-overlap in place of --key or --dedupe-until, a dead job blocks nothing',
     overlap: `${compasso} queues shows whether a worker has that job`,
     dedupe: `${compasso} queues shows whether a worker runs; if that job has no dedupe_until, give the schedule another --dedupe`,
     backlog: 'start a worker; with --no-overlap, only one job waits',

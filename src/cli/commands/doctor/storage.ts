@@ -44,7 +44,7 @@ export function storageFindings(reports: readonly StorageReport[], now: number):
     const next = `run a worker for it, or delete it: ${command} queue delete ${typedName(heldBy)}`
     return warning(
       'storage',
-      `queue ${shownName(heldBy)} holds back channel ${shownName(channel)} beyond its rule`,
+      `queue ${shownName(heldBy)} pins messages of channel ${shownName(channel)} beyond its retention policy`,
       next,
     )
   })
@@ -68,5 +68,5 @@ export function storageFindings(reports: readonly StorageReport[], now: number):
   const lacking = cut.ranks.filter((rank) => !cut.built.includes(rank))
   const why = lacking.length === 0 ? 'the results differ' : `not built on server ${lacking.join(', ')}`
   const next = "nothing is removed until a majority agrees; check the servers' log output, disks and clocks"
-  return [...findings, warning('storage', `cut ${cut.cut} is not agreed after ${minutes} min: ${why}`, next)]
+  return [...findings, warning('storage', `compaction ${cut.cut} is not agreed after ${minutes} min: ${why}`, next)]
 }

@@ -3,7 +3,7 @@ import type { Config } from '../../../platform/config/config.ts'
 import { clusterOfRestored, clustersIn } from '../../../platform/disk/marks.ts'
 import { getJson } from '../../../platform/net/http.ts'
 import { ownCluster } from '../../../platform/net/own-cluster.ts'
-import { areStrangers, contradicts } from '../../../protocol/belonging.ts'
+import { areDifferentClusters, contradicts } from '../../../protocol/belonging.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { isUnfounded } from '../../../protocol/restored.ts'
 import { askBrokers, describeBrokers } from '../../cluster/chosen.ts'
@@ -11,15 +11,15 @@ import { findHealthUrls } from '../../cluster/servers.ts'
 import { type Finding, warning, wrong } from './finding.ts'
 
 const LIMIT_MS = 1500
-const REMEDY = "check PEERS or BROKER_URL on this host, and the stranger's peers and DATA_DIR; keep all folders"
+const REMEDY = "check PEERS or BROKER_URL on this host, and the foreign node's peers and DATA_DIR; keep all folders"
 
-export async function checkStrangers(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
+export async function checkForeignProcesses(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   if (!present.has('broker')) return []
   const [names, refused] = await Promise.all([askBrokers(config), config.keyFile === null ? askRefused(config) : []])
   const restored = clustersIn(config.dataDir).find(isUnfounded) ?? clusterOfRestored(config.dataDir)
   const isMixed =
     names.some((name) => contradicts(name, restored)) ||
-    [ownCluster(), ...names].some((one) => names.some((other) => areStrangers(one, other)))
+    [ownCluster(), ...names].some((one) => names.some((other) => areDifferentClusters(one, other)))
   return [
     ...(isMixed ? [wrong('strangers', describeBrokers(config, names), REMEDY)] : []),
     ...refused.map((why) => warning('strangers', why, 'it is refused; check the peers and addresses on both sides')),

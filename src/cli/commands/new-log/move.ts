@@ -94,7 +94,7 @@ function describe({ start, base, files, servers, ref }: Plan): void {
   const total = Object.values(files).reduce((sum, { bytes }) => sum + bytes, 0)
   for (const { rank, has, moved } of servers) {
     if (moved !== undefined) {
-      tell(`  server-${rank}  gets the files of cut ${base!.cut}, without the lines that this has removed`)
+      tell(`  server-${rank}  gets the files of compaction ${base!.cut}, without the lines that it has removed`)
       continue
     }
     const lacking = Object.values(has).reduce((rest, bytes) => rest - bytes, total)
@@ -103,5 +103,5 @@ function describe({ start, base, files, servers, ref }: Plan): void {
   for (const rank of ref.ranks.filter((one) => !servers.some((server) => server.rank === one)))
     tell(`  server-${rank}  is not here; start it with an empty directory, and it copies the files`)
   tell('  ref       will accept only the new log')
-  tell(`The files will hold ${start.position} events in ${total} bytes.`)
+  tell(`The files will contain ${start.position} events in ${total} bytes.`)
 }

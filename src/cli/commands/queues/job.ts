@@ -85,7 +85,8 @@ function printHistory(job: JobHistory, item: Data | undefined, isSerial: boolean
   for (const wait of job.waits_for ?? []) print(`waits for: ${escapeControls(describeWait(wait))}`)
   if (job.key_held_until !== undefined) print(`its key is held until ${timeOf(job.key_held_until)}, by a postponement`)
   if (item !== undefined) print(`payload: ${escapeControls(showPayload(item) ?? stringify(item.message))}`)
-  else print('payload: it has left the history by a rule; a worker still gets it while the job is open')
+  else
+    print('payload: a retention policy has removed it from the history; a worker still gets it while the job is open')
   if (item?.key !== undefined) print(`key: ${escapeControls(item.key as string)}`)
   if (item?.parent !== undefined)
     print(`parent: job ${item.parent} of ${escapeControls(shownName(item.parent_queue as string))}`)

@@ -72,7 +72,7 @@ export function addSchedules(program: Command): void {
       ]),
     )
     .option('--dedupe <name>', "with --dedupe-until: its jobs' name (default: the schedule's name)")
-    .option('--key <key>', "its jobs' key: they run in order, and a dead one holds back the rest")
+    .option('--key <key>', "its jobs' key: they run in order, and a dead one blocks the rest")
     .option('--priority <0-255>', "its jobs' priority", wholeBetween(0, LIMITS.priority))
     .option('--paused', 'add no jobs')
     .option('--no-paused', 'add jobs again')

@@ -45,7 +45,7 @@ States:
 Lines below the table report the following (with the field in JSON):
   ref is away       ref is down, so the servers were found at their health ports (refAway)
   no majority       too few servers are running
-  rules             the level of rules in force, and what an upgrade waits for (rules)
+  rules             the feature level in force, and what an upgrade waits for (rules)
   route             servers that have no direct link, and use the proxy (throughProxy)
   listener          each AMQP listener, except a standby that has died (listeners)
 Further lines count the RPC workers of each service, and security events such as refused keys and failed logins. See

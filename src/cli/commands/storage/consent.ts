@@ -23,7 +23,7 @@ export const describeRoom = ({ roomBytes, freeBytes }: Preview): string[] =>
   roomBytes <= freeBytes / 2
     ? []
     : [
-        `Rewriting the files at once needs ${showBytes(roomBytes)} of room, and ${showBytes(freeBytes)} are free, ` +
+        `Rewriting the files at once needs ${showBytes(roomBytes)} of disk space, and ${showBytes(freeBytes)} are free, ` +
           'so it may take several steps.',
       ]
 

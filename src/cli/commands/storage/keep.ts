@@ -60,7 +60,7 @@ export function addKeep(program: Command): void {
     .description('Limit how long, or how much, a channel keeps.')
     .argument('[channel]', 'leave it out with --fallback, --default or --file')
     .argument('[age]', 'such as 12h, 7d or 1y; or forever')
-    .option('--size <size>', 'keep only so much of the newest messages, such as 100MB', once(readSize))
+    .option('--size <size>', 'keep only the newest messages, up to this size, such as 100MB', once(readSize))
     .option('--fallback', 'set the policy of everything for which nobody has chosen one')
     .option('--default', "set a policy for channels that also overrides a program's shorter one")
     .addOption(new Option('--file <name>', 'set the policy of a file').choices(POLICY_FILES).argParser(once(readFile)))
@@ -75,7 +75,7 @@ export function addKeep(program: Command): void {
     .addHelpText('after', HELP)
     .action(async (_channel: unknown, _age: unknown, options: KeepOptions, { args }: Command) => {
       if (options.confirmTime && args.length > 0)
-        throw misuse('--confirm-time is for all rules, so it takes no channel and no age')
+        throw misuse('--confirm-time is for all retention policies, so it takes no channel and no age')
       if (options.confirmTime) return confirmTime(options)
       const request = readKeep(args, options)
       await (request === null ? list(options) : keep(request, options))
@@ -85,7 +85,7 @@ export function addKeep(program: Command): void {
 function readFile(text: string): PolicyFile {
   const file = POLICY_FILES.find((one) => text === one || text === `${one}.jsonl`)
   if (file !== undefined) return file
-  throw new InvalidArgumentError(`Allowed choices are ${POLICY_FILES.join(', ')}. Channels have rules of their own.`)
+  throw new InvalidArgumentError(`Allowed choices are ${POLICY_FILES.join(', ')}. Channels have their own policies.`)
 }
 
 /** @returns null if the policies are to be listed @throws {Failure} */
@@ -107,7 +107,7 @@ export function readKeep(words: readonly string[], options: KeepOptions): KeepRe
   }
   if (age === undefined && size === undefined) {
     const example = `${commandName()} keep ${file ? `--file ${file}` : (flag ?? 'CHANNEL')} 7d`
-    throw misuse(`give an age, --size or --unset, as in ${example} — ${commandName()} keep lists the rules`)
+    throw misuse(`give an age, --size or --unset, as in ${example} — ${commandName()} keep lists the policies`)
   }
   if (age === 'forever' && size !== undefined) throw misuse('give forever or --size, not both')
   return { ...target, ms: age === undefined || age === 'forever' ? 0 : readAge(age), bytes: size ?? 0 }
@@ -117,20 +117,25 @@ async function keep(request: KeepRequest, options: Consent): Promise<void> {
   const servers = await reachServers()
   const asked = servers.ask((to, asking) => askPreview(to, 'keep', request, asking))
   const preview = await ('channel' in request ? asked.catch(ifUnknown('channel', request.channel)) : asked)
-  await requireConsent(options, describe(preview), preview, 'unset' in request ? 'Remove the rule?' : 'Set this rule?')
+  await requireConsent(
+    options,
+    describe(preview),
+    preview,
+    'unset' in request ? 'Remove the retention policy?' : 'Set this retention policy?',
+  )
   const reply = await servers.ask(
     (to, asking) => askStorage(to, 'keep', { ...request, ...preview.target }, asking),
     true,
   )
   if (options.json === true) return printJson({ changed: true, ...reply, preview })
-  const done = reply.rule === null ? 'The rule is removed.' : 'The rule is set.'
+  const done = reply.rule === null ? 'The retention policy is removed.' : 'The rule is set.'
   print(preview.lines === 0 ? done : `${done} The lines go in the background; see ${commandName()} storage.`)
 }
 
 function nameOf(target: KeepTarget): string {
   if ('channel' in target) return `Channel ${shownName(target.channel)}`
   if ('fallback' in target) return 'Each channel and file for which nobody has chosen a rule'
-  return 'file' in target ? `The file ${target.file}.jsonl` : 'Each channel without a rule of its own'
+  return 'file' in target ? `The file ${target.file}.jsonl` : 'Each channel without a policy of its own'
 }
 
 function describe(preview: KeepPreview): string[] {
@@ -150,7 +155,7 @@ function describe(preview: KeepPreview): string[] {
     ...(openJobs > 0 ? [`${count(openJobs, 'open job')} would leave the history, but stay for the workers.`] : []),
     ...heldBy.map(
       ({ channel, queue }) =>
-        `Queue ${shownName(queue)} holds back more of ${shownName(channel)}, until it has done those jobs.`,
+        `Queue ${shownName(queue)} pins more messages of ${shownName(channel)}, until it has done those jobs.`,
     ),
     ...describeRoom(preview),
   ]
@@ -200,7 +205,8 @@ async function list({ json }: Consent): Promise<void> {
     ...(report.fallbackRule === undefined ? [] : [{ fallback: true as const, ...report.fallbackRule }]),
   ]
   if (json === true) return printJson({ rules, more: report.moreChannels })
-  if (rules.length === 0) return print(`There are no rules, so everything is kept; see ${commandName()} keep --help.`)
+  if (rules.length === 0)
+    return print(`There are no retention policies, so everything is kept; see ${commandName()} keep --help.`)
   await learnAmqpNames(report.channels.map(({ channel }) => channel))
   const label = (rule: KeepTarget): string => {
     if ('fallback' in rule) return 'all else (fallback)'
@@ -208,7 +214,7 @@ async function list({ json }: Consent): Promise<void> {
     return 'file' in rule ? `file ${rule.file}` : 'other channels'
   }
   printTable(
-    ['rule for', 'keeps'],
+    ['policy for', 'keeps'],
     rules.map((rule) => [label(rule), showPolicy(rule)]),
   )
   if (report.moreChannels > 0) print(`and ${count(report.moreChannels, 'more channel')}`)

@@ -19,7 +19,7 @@ export function showProgress({ state, waiting, forgotten }: ErasureReport): stri
 export function describeReceipt(receipt: ErasureReply, servers: ReadonlyMap<number, boolean>): string[] {
   const { erasure, kind, time, state, lines, clean, waiting, forgotten, notCovered } = receipt
   const stands = new Map<number, string>()
-  const atWork = state === 'hidden' ? 'hides the lines; the next cut removes them' : 'is cleaning its files'
+  const atWork = state === 'hidden' ? 'hides the lines; the next compaction removes them' : 'is cleaning its files'
   for (const rank of state === 'hidden' ? [...servers.keys(), ...waiting] : waiting)
     stands.set(rank, servers.get(rank) === true ? atWork : 'down; it cleans itself when it comes back')
   for (const rank of forgotten) stands.set(rank, 'forgotten before it was clean; delete its folder')

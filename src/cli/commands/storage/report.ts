@@ -36,7 +36,7 @@ Examples:
 export function addStorageReport(program: Command): void {
   program
     .command('storage')
-    .description('Show what the files and channels hold, their retention policies, and the erasures.')
+    .description('Show what the files and channels contain, their retention policies, and the erasures.')
     .option('--all', `show up to 1,000 channels instead of the ${SHOWN_CHANNELS} largest, and older erasures`)
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)
@@ -53,11 +53,14 @@ export function addStorageReport(program: Command): void {
 function summary({ rank, files, freeBytes, diskFull, base, agreed, cut }: StorageReport): string[] {
   const stored = showBytes(files.reduce((sum, { bytes }) => sum + bytes, 0))
   const lines = [`server ${rank}: ${stored} stored, ${showBytes(freeBytes)} free`]
-  if (diskFull) lines.push(`the disk is full but for its reserve, so producers wait; ${commandName()} keep makes room`)
-  if (base !== null) lines.push(`last cut: ${base.cut}, at position ${base.position}`)
-  if (agreed > (base?.cut ?? 0)) lines.push(`cut ${agreed} is agreed, and this server has not switched to it yet`)
+  if (diskFull) lines.push(`the disk is full but for its reserve, so producers wait; ${commandName()} keep frees space`)
+  if (base !== null) lines.push(`last compaction: ${base.cut}, at position ${base.position}`)
+  if (agreed > (base?.cut ?? 0))
+    lines.push(`compaction ${agreed} is agreed, and this server has not switched to its snapshot yet`)
   if (cut !== null)
-    lines.push(`cut ${cut.cut} of ${timeOf(cut.time)}: built by ${cut.built.length} of ${cut.ranks.length} servers`)
+    lines.push(
+      `compaction ${cut.cut} of ${timeOf(cut.time)}: built by ${cut.built.length} of ${cut.ranks.length} servers`,
+    )
   return lines
 }
 
@@ -93,7 +96,7 @@ function channels({ channels: all, moreChannels, defaultRule, fallbackRule }: St
     showBytes(bytes),
     lines,
     showOldest(oldest),
-    `${showPolicy(policy)}${isDefault && policy !== null ? ' (default)' : isFallback ? ' (fallback)' : ''}${heldBy === null ? '' : `; queue ${shownName(heldBy)} holds it back`}`,
+    `${showPolicy(policy)}${isDefault && policy !== null ? ' (default)' : isFallback ? ' (fallback)' : ''}${heldBy === null ? '' : `; queue ${shownName(heldBy)} pins older messages`}`,
   ]
   const shown = all.filter(({ heldBy }, index) => isAll || index < SHOWN_CHANNELS || heldBy !== null)
   const more = all.length - shown.length + moreChannels

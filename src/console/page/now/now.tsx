@@ -55,8 +55,8 @@ export function Now({ Strip, hasLab }: NowProps) {
       <h1 class="unseen">{t('Now', 'Agora')}</h1>
       <p class="introduction">
         {t(
-          'Compasso is a replicated cluster for messages, jobs and RPC. The broker brings it requests, and the proxy takes news to the listeners. ',
-          'O Compasso é um cluster replicado para mensagens, tarefas e RPC. O broker traz os pedidos, e o proxy leva as novidades a quem ouve. ',
+          'Compasso is a replicated cluster for messages, jobs and RPC. The broker brings it requests, and the proxy delivers publications to the subscribers. ',
+          'O Compasso é um cluster replicado para mensagens, tarefas e RPC. O broker traz os pedidos, e o proxy entrega as publicações aos assinantes. ',
         )}
         {hasLab && (
           <a href={linkTo('lab', 1)}>{t('New here? Take the first lesson.', 'Primeira vez? Faça a primeira lição.')}</a>

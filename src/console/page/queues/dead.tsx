@@ -10,7 +10,7 @@ import type { SeenQueue } from './list.ts'
 
 const MOST_PAGES = 200
 const MOST_SHOWN = 20
-/** While jobs keep dying, the page rests so many times as long as it has counted. */
+/** While jobs keep dying, the page rests this many times as long as it has counted. */
 const REST = 4
 
 type Group = Omit<DeadGroup, 'jobs'> & { count: number; parts: { jobs: number[]; dead_since: number }[] }

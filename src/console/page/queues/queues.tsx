@@ -142,7 +142,7 @@ function Name({ queue, now }: { queue: SeenQueue; now: number }) {
 /** Why no job of a queue moves. */
 function remarkOn(queue: SeenQueue): [tone: string, text: string] | null {
   if (queue.paused) return ['warn', t('paused', 'pausada')]
-  if (queue.held_by !== undefined) return ['warn', t('held by a dead job', 'presa por uma tarefa morta')]
+  if (queue.held_by !== undefined) return ['warn', t('blocked by a dead job', 'bloqueada por uma tarefa morta')]
   if (queue.limited_by === 'rate') return ['faint', t('at its rate', 'no limite da taxa')]
   if (queue.limited_by === 'concurrency') return ['faint', t('at its concurrency', 'no limite da concorrência')]
   if (queue.failing && queue.troubles.length === 0) return ['warn', t('failing', 'falhando')]

@@ -6,7 +6,7 @@ import { param, setParams } from '../route.ts'
 import { capitalised, number, t } from '../words.ts'
 import { JobTable } from './job-table.tsx'
 
-/** The search pauses after so many further jobs. */
+/** The search pauses after this many further jobs. */
 const STEP = 25
 const MOST_FOUND = 1000
 

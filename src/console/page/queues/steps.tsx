@@ -12,7 +12,7 @@ import { State } from './state.tsx'
 import { isClosed } from './words.ts'
 
 const PAGE = 10
-/** The search ends when it has found so many. */
+/** The search ends when it has found this many steps. */
 export const MAX_STEPS = 1000
 
 export function Steps({ found, more }: { found: FoundStep[]; more: boolean }) {

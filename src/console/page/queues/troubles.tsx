@@ -58,7 +58,7 @@ function explain({ kind }: Trouble, { dead }: SeenQueue): string {
     untaken_job: t('Idle workers leave a ready job untaken.', 'Workers ociosos deixam de pegar uma tarefa pronta.'),
     no_progress: t('Workers take jobs, but finish none.', 'Os workers pegam tarefas, mas não concluem nenhuma.'),
     deadlock: t('A job waits for a step that waits behind it.', 'Uma tarefa espera uma etapa que está atrás dela.'),
-    old_lease: t('A worker holds a job for unusually long.', 'Um worker retém uma tarefa por tempo incomum.'),
+    old_lease: t('A worker has leased a job for unusually long.', 'Um worker retém uma tarefa por tempo incomum.'),
     growing_backlog: t(
       'Jobs arrive faster than they are done.',
       'As tarefas chegam mais rápido do que são concluídas.',

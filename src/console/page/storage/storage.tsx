@@ -41,7 +41,7 @@ const isUnused = ({ base, defaultRule, fallbackRule, channels, files, erasures }
 function headlineOf({ report, servers }: StorageOverview): string {
   if (servers.some(({ stored }) => stored?.diskFull)) return t('A disk is full', 'Um disco está cheio')
   if (report.channels.some(({ heldBy }) => heldBy !== null))
-    return t('A queue holds back its channel', 'Uma fila retém seu canal')
+    return t('A queue pins old messages of its channel', 'Uma fila retém seu canal')
   if (report.erasures.some(({ state }) => state !== 'complete'))
     return t('An erasure is under way', 'Uma exclusão está em andamento')
   return isUnused(report) ? t('Everything is kept', 'Tudo é guardado') : t('Storage', 'Armazenamento')

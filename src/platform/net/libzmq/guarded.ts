@@ -60,7 +60,7 @@ export async function bindGuarded<K extends SocketKind>(
   { url, gate, log, onPeers, ...options }: BindOptions,
 ): Promise<Bound<K>> {
   if (gate === undefined) {
-    // A stranger that passes for a subscriber gets only what everybody may read.
+    // An unknown peer that passes for a subscriber gets only what everybody may read.
     const socket = createSocket(kind, { ...options, takesOldVersions: kind === 'xpub' })
     watchPeers(socket, onPeers, ({ error }) => {
       const code = 'code' in error ? String(error.code) : ''

@@ -7,7 +7,7 @@ import type { Side } from './handshake.ts'
 export class ClusterCheck {
   /** What this side names in the handshake. */
   readonly named: string
-  /** Null if nothing is compared. ref must hear strangers too, and its messages name the cluster. */
+  /** Null if nothing is compared. ref must hear foreign processes too, and its messages name the cluster. */
   readonly #other: Omit<Meeting, 'cluster'> | null
   #stop: (() => void) | null = null
 

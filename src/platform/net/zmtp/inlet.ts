@@ -126,7 +126,7 @@ export class Inlet {
     if (this.#later.length > MAX_PIECES) this.#later = [Buffer.concat(this.#later)]
   }
 
-  /** Whether so many bytes have arrived. They are then in `#bytes`. */
+  /** Whether this many bytes have arrived. They are then in `#bytes`. */
   #has(size: number): boolean {
     if (this.#bytes.length - this.#at >= size) return true
     if (this.length < size) return false

@@ -21,7 +21,7 @@ const QUIET_MS = 100
 /** The time for a ping's answer, and for a new connection to open. */
 const PING_MS = 150
 const OPENING_MS = 500
-/** Unless the connection has closed, so many calls must be answered, with a pause after each (T2). */
+/** Unless the connection has closed, this many calls must be answered, with a pause after each (T2). */
 const ANSWERS = 3
 const ANSWERS_PAUSE_MS = 50
 const CALL_EVERY_MS = 250
@@ -29,8 +29,8 @@ const LEASE_MS = 1000
 /** A link must be out of doubt for this long before the proxy is given up. */
 const CALM_MS = 1000
 /**
- * So many calls may go unanswered after a connection has closed. Calls are counted instead of time, because this server
- * may be the one that stood still.
+ * This many calls may go unanswered after a connection has closed. Calls are counted instead of time, because this
+ * server may be the one that stood still.
  */
 const MAX_UNANSWERED = 4
 /**

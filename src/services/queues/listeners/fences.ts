@@ -36,9 +36,9 @@ export const TAKE_FENCES = {
   made: madeField,
   turn: count('a number that rises with each take; a take after one with a higher number has no effect'),
   known: knownField,
-  leave: count('so many waiting jobs stay'),
+  leave: count('the number of waiting jobs that stay'),
   peek: flag('with turn: whether the jobs go to no consumer, so that the end of the term costs them no attempt'),
-  tried: count('only jobs that have had more than so many attempts, wherever they wait'),
+  tried: count('only jobs that have had more than this many attempts, wherever they wait'),
 }
 
 export const DELETE_FENCES = {
@@ -110,7 +110,7 @@ export function keepLeasesOfTerm(queue: Queue, now: number): void {
   for (const lease of overdue.sort((a, b) => a.n - b.n)) prolong(queue, lease, now)
 }
 
-/** The due jobs that have had more than so many attempts, oldest first. */
+/** The due jobs that have had more than this many attempts, oldest first. */
 export function triedJobs(queue: Queue, attempts: number, now: number): Job[] {
   const { ready, timers, keySlots } = queue
   const jobs: Job[] = []

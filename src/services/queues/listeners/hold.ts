@@ -114,7 +114,7 @@ export const hold = withTerm(
 /**
  * @contract listener
  * The reply has the active listener's `term`, `name` and `address`, or nil for each. It also has `challenged`, and the
- * `level` of rules in force.
+ * feature `level` in force.
  */
 export const readListener = readService({
   name: 'listener',

@@ -12,8 +12,8 @@ import { whole } from '../../schema.ts'
  */
 export const readRise = readService({
   name: 'listener:rise',
-  summary: 'The event that raised the rules to a level.',
-  schema: z.object({ level: whole(LEVELS.first, Number.MAX_SAFE_INTEGER, 'the level of rules') }),
+  summary: 'The event that raised the cluster to a feature level.',
+  schema: z.object({ level: whole(LEVELS.first, Number.MAX_SAFE_INTEGER, 'the feature level') }),
   read: ({ level }, state: LevelState) =>
     untilLevel(state, level, 'this request') ?? {
       query: { log: RULES_LOG, anyOf: [{ level }], limit: 1, before: null, after: 0 },

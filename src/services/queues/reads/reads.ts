@@ -55,8 +55,8 @@ export type QueuePage = {
  * `workers` lists up to 32 workers that were active in the last minute, or within `lease_ms` if that is longer. The
  * workers of an idle queue write nothing, so they are not listed.
  *
- * With `details`, a queue has its `oldest_lease`. If jobs are ready, `limited_by` names the setting that holds them
- * back. If no setting does and there is no lease, `untaken_ms` is the time for which no worker has asked for them.
+ * With `details`, a queue has its `oldest_lease`. If jobs are ready, `limited_by` names the setting that blocks them.
+ * If no setting does and there is no lease, `untaken_ms` is the time for which no worker has asked for them.
  * Each of its [`troubles`](../operate/monitoring.md#queues-in-trouble) has a `kind`, and `since` in Unix ms.
  *
  * With `listener`, a queue has five more fields. `ready` counts the waiting jobs, including those in overdue leases of

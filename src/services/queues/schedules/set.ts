@@ -53,7 +53,9 @@ const settings = {
 const overlap = flag('with false, it adds no job until its last one is finished or dead')
 const naming = {
   dedupe: jobFields.dedupe.describe("with dedupe_until: its jobs' name; the schedule's name by default"),
-  dedupe_until: untilField.describe('its jobs hold a name until they are taken or closed, and it adds none meanwhile'),
+  dedupe_until: untilField.describe(
+    'its jobs reserve a name until they are taken or closed, and it adds none meanwhile',
+  ),
 } satisfies FieldsStoredIn<typeof scheduleEvent>
 const ignored = z
   .unknown()
@@ -130,7 +132,7 @@ function check({ queues: { channels, schedules }, level }: QueueState, line: Lin
 function describe(code: ErrorCode, { schedule, channel }: { schedule: string; channel: string }): string {
   if (code === 'unauthorised') return notYours(schedule)
   if (code === 'already_exists')
-    return `schedule ${quote(schedule)} exists for another channel; schedule.delete removes it, and channels can share a name from level ${LEVELS.fairJobs} of the rules on`
+    return `schedule ${quote(schedule)} exists for another channel; schedule.delete removes it, and channels can share a name from feature level ${LEVELS.fairJobs} on`
   if (code === 'not_found') return `channel ${quote(channel)} has no queue; queue.set makes one`
   if (code === 'too_large')
     return `a cluster may have at most ${MOST} schedules, with ${scheduleBytes >> 20} MiB of payloads together`

@@ -82,7 +82,7 @@ function describe(code: ErrorCode, request: Request): string {
  * wait only with the job's next take, signal, ended step or `wait:add`.
  *
  * If the job has lost its lease, the answer is `lease_lost`. After `full`, postpone the job, so that the worker can run
- * those that will free the room.
+ * those that will free the capacity.
  */
 export const addWaits = orderedService({
   name: 'wait:add',

@@ -36,7 +36,7 @@ export function Amqp(): VNode {
       {first?.hung && (
         <p class="notice bad">
           {t(
-            `${nameOf(first.connection)} has held a message of ${first.queue} for ${ageOf(first.oldest!.ms)} without an ack.`,
+            `${nameOf(first.connection)} has had a message of ${first.queue} for ${ageOf(first.oldest!.ms)} without an ack.`,
             `${nameOf(first.connection)} segura uma mensagem de ${first.queue} há ${ageOf(first.oldest!.ms)} sem ack.`,
           )}
         </p>

@@ -34,7 +34,7 @@ export const clusterOfNode = ({ dataDir, name }: Config): Cluster =>
   clusterOfFolder(join(dataDir, name)) || clusterOfRestored(dataDir)
 
 /** Resolves when the node may start its roles, and goes on comparing. */
-export async function watchForStrangers(node: Node): Promise<void> {
+export async function watchForForeignPeers(node: Node): Promise<void> {
   const { config, identity, logger } = node
   settleCluster(clusterOfNode(config))
   if (config.peers.length === 1) return
@@ -65,7 +65,7 @@ export async function watchForStrangers(node: Node): Promise<void> {
         return 'wait'
       }
     }
-    warn(own !== NO_CLUSTER && what !== null ? `a peer is a stranger, and is ignored: ${what}` : '')
+    warn(own !== NO_CLUSTER && what !== null ? `a peer is foreign, and is ignored: ${what}` : '')
     // An empty node's broker and listener can serve before its server has joined.
     if (own === NO_CLUSTER && !isRestored) {
       const alike = answers.filter(({ peers }) => peers === identity.peers).map(({ cluster }) => cluster)
