@@ -22,7 +22,7 @@ export type AnonymousClients = {
 
 export function admitAnonymousClients(context: RoleContext): AnonymousClients {
   const ownKey = context.clusterKey.clientCredentials.publicKey
-  const anonymousKey = context.clusterKey.outsiderCredentials.publicKey
+  const anonymousKey = context.clusterKey.anonymousCredentials.publicKey
   const anonymousCaller = { ...ANONYMOUS_CALLER, frame: writeCaller(ANONYMOUS_CALLER) }
   const check = (key: Buffer): string | null =>
     key.equals(ownKey) || key.equals(anonymousKey) ? null : "it has a client's key, which works only with ACCESS=keys"

@@ -64,12 +64,12 @@ export async function startConsole(context: RoleContext): Promise<void> {
   const connectWith = (key: Credentials): Client =>
     connect({ ...options, proxy: [], key, log: logger, exactPayloads: true })
   const keyTokens = keys && createKeyTokens({ clusterKey, audit }, keys.list, connectWith)
-  const outsider =
+  const anonymousClient =
     config.access === 'passwords'
-      ? connect({ ...options, key: clusterKey.outsiderCredentials, log: logger, exactPayloads: true })
+      ? connect({ ...options, key: clusterKey.anonymousCredentials, log: logger, exactPayloads: true })
       : undefined
   const hasUsers = mayDefineUsers(config)
-  const users = hasUsers ? (await import('./users/users.ts')).loadUsers(context, client, outsider) : undefined
+  const users = hasUsers ? (await import('./users/users.ts')).loadUsers(context, client, anonymousClient) : undefined
   setClock(() => client.clock)
   const methods = createMethods(app.services)
   const allMethods = followServed(client, methods)
@@ -82,7 +82,7 @@ export async function startConsole(context: RoleContext): Promise<void> {
   askWith(clusterKey.credentials)
   const roster = keepRoster(config.refUrl, processes)
   const watched = { processes, roster, logs: [...app.logs, SKIPPED] }
-  const access = createAccess({ config, clusterKey, audit }, app, client, { keyTokens, outsider, users })
+  const access = createAccess({ config, clusterKey, audit }, app, client, { keyTokens, anonymousClient, users })
   const gateway = createGateway({
     client,
     logger,
@@ -124,7 +124,7 @@ export async function startConsole(context: RoleContext): Promise<void> {
     setHealth(false, { why: 'stopping' })
     const closed = gateway.close()
     // Calls that are not answered by then fail, and these errors are sent too.
-    await Promise.all([client.close(GRACE_MS), outsider?.close(GRACE_MS), keyTokens?.close(GRACE_MS)])
+    await Promise.all([client.close(GRACE_MS), anonymousClient?.close(GRACE_MS), keyTokens?.close(GRACE_MS)])
     if (!(await isDoneWithin(closed, LEAVE_MS))) gateway.cut()
     await closed
   })

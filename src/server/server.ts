@@ -25,7 +25,7 @@ import { createClock, merge } from '../protocol/lamport.ts'
 import type { Endpoint, Instance } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { createApplication, withInternal } from '../services/index.ts'
-import { outsiderRights } from '../services/outsiders.ts'
+import { anonymousRights } from '../services/outsiders.ts'
 import { createDamageTracker } from '../store/directory/damage-tracker.ts'
 import { applyDataMode } from '../store/directory/data-mode.ts'
 import { BUILTIN_CHECKPOINT_FILE, LOG_CHECKPOINT_FILE, planPath } from '../store/directory/format.ts'
@@ -33,7 +33,7 @@ import { type Guard, guardFiles } from '../store/directory/guard.ts'
 import { hasCheckpoint } from '../store/directory/layout.ts'
 import type { StoreOptions } from '../store/directory/store.ts'
 import { type Authoriser, createAuthoriser } from './accounts/authorise.ts'
-import { isKeptFromOutsiders } from './accounts/privacy.ts'
+import { isHiddenFromAnonymous } from './accounts/privacy.ts'
 import { checkSelfErasure } from './accounts/self-erasure.ts'
 import { startBuiltinEngine } from './builtin/start.ts'
 import { capSourceOf, SERVER_CAPS } from './caps.ts'
@@ -162,7 +162,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   // Under Compose, a name stands for all containers of a service, which come and go.
   const isComposed = readCompose() !== null
   const isOnlyLocal = (topic: string): boolean =>
-    config.access === 'passwords' && isKeptFromOutsiders(engine?.state() ?? null, topic)
+    config.access === 'passwords' && isHiddenFromAnonymous(engine?.state() ?? null, topic)
   const publisher = createPublisher(context, isComposed ? [] : config.proxyInUrls, config, isOnlyLocal, ref.atOwnRef)
   if (isComposed) onStop(followInstances(config.proxyInUrls, publisher.use))
   let tools: Tools = mending.tools
@@ -207,7 +207,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   const intake = createIntake(context, {
     urls: isComposed ? [] : config.brokerBackUrls,
     own: ownBroker,
-    ofOutsiders: outsiderRights(() => engine?.state() ?? null),
+    ofOutsiders: anonymousRights(() => engine?.state() ?? null),
     app,
     onRequests: (requests) => authorise?.onRequests(requests),
     onRaw: config.logAddress === null ? (request) => authorise?.onRaw(request) : undefined,

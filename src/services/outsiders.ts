@@ -57,7 +57,7 @@ const RECHECKED_OPERATIONS: readonly unknown[] = [
 export const isHidden = (state: QueueState | null, name: string): boolean =>
   state === null || state.level < LEVELS.declaredChannels || isDeclared(state, name)
 
-export function outsiderRights(currentState: () => QueueState | null): AnonymousRights {
+export function anonymousRights(currentState: () => QueueState | null): AnonymousRights {
   return { send: ['*'], work: ['*'], read: ['*'], manage: ['*'], except: (name) => isHidden(currentState(), name) }
 }
 

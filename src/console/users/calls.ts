@@ -22,7 +22,7 @@ const SERVICES: Readonly<Record<Access, readonly string[]>> = {
 /** With one of these, a call reaches beyond its queue. */
 const FURTHER_FIELDS = ['term', 'dead_to', 'send', 'user']
 
-type Sources = { own: Client; outsider: Client | undefined; declarations: Declarations }
+type Sources = { own: Client; anonymousClient: Client | undefined; declarations: Declarations }
 
 /** The console's own rights would name the steps in queues that the user may not read. */
 function hideForeignWaits(jobs: readonly OpenJob[], own: unknown): void {
@@ -32,7 +32,7 @@ function hideForeignWaits(jobs: readonly OpenJob[], own: unknown): void {
 
 export function createUserCalls(
   user: User,
-  { own, outsider, declarations }: Sources,
+  { own, anonymousClient, declarations }: Sources,
 ): Pick<DefinedUser, 'client' | 'mayRead'> {
   // As in RabbitMQ, whoever may write to the default exchange reaches every queue.
   const permits = (access: Access, { vhost, name }: Declaration): boolean =>
@@ -52,7 +52,9 @@ export function createUserCalls(
   const listQueues = async (data: Data, options?: CallOptions): Promise<QueuePage> => {
     const read = async (client: Client, fields: Data): Promise<QueuePage> =>
       (await client.call<string>('queues', fields, options)) as QueuePage
-    const open = outsider ? await read(outsider, data) : { ...(await read(own, data)), queues: [], next: null }
+    const open = anonymousClient
+      ? await read(anonymousClient, data)
+      : { ...(await read(own, data)), queues: [], next: null }
     const isAsked = (name: string): boolean => (data.queue ?? name) === name && name > String(data.after ?? '')
     const names = [...(await declarations())]
       .filter(([name, one]) => isAsked(name) && (permits('read', one) || permits('configure', one)))
@@ -76,7 +78,7 @@ export function createUserCalls(
       if (service === 'queue.jobs') hideForeignWaits(reply.jobs as OpenJob[], data.queue)
       return reply
     }
-    if (outsider !== undefined) return outsider.call(service, data, options)
+    if (anonymousClient !== undefined) return anonymousClient.call(service, data, options)
     const why = `the permissions of user ${quote(user.name)} do not cover this request to ${service}`
     throw new CallError('unauthorised', why, false, 'no_right')
   }

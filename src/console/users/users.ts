@@ -10,10 +10,14 @@ import { createUserCalls } from './calls.ts'
 import { followDeclarations } from './declarations.ts'
 
 /**
- * @param outsider the client for all that a user's permissions do not cover; undefined if that is refused
+ * @param anonymousClient the client for all that a user's permissions do not cover; undefined if that is refused
  * @returns undefined if the definitions cannot be used
  */
-export function loadUsers(context: RoleContext, own: Client, outsider: Client | undefined): DefinedUsers | undefined {
+export function loadUsers(
+  context: RoleContext,
+  own: Client,
+  anonymousClient: Client | undefined,
+): DefinedUsers | undefined {
   const { config, logger, clusterKey } = context
   const giveUp = (why: string): undefined => void logger.warn(`defined users cannot log in to the console: ${why}`)
   let file: Data = {}
@@ -32,7 +36,7 @@ export function loadUsers(context: RoleContext, own: Client, outsider: Client | 
   const named: DefinedUsers['named'] = (name) => {
     const user = users.get(name)
     if (user === undefined) return undefined
-    const calls = createUserCalls(user, { own, outsider, declarations })
+    const calls = createUserCalls(user, { own, anonymousClient, declarations })
     return { name, isUnlimited: user.isUnlimited, isAdministrator: user.tags.includes('administrator'), ...calls }
   }
   return {

@@ -34,8 +34,12 @@ const NO_LOGIN =
   'this cluster has ACCESS=passwords: send a token from POST /session, or for monitoring that of compasso monitoring-token, as "Authorization: Bearer"'
 const RATE_LIMITED = new CallError('unavailable', TOO_FAST, true, 'rate_limited')
 
-/** Each is undefined unless the cluster has such callers. `outsider` makes the calls of anonymous clients. */
-type Callers = { keyTokens: KeyTokens | undefined; outsider: Client | undefined; users: DefinedUsers | undefined }
+/** Each is undefined unless the cluster has such callers. `anonymousClient` makes the calls of anonymous clients. */
+type Callers = {
+  keyTokens: KeyTokens | undefined
+  anonymousClient: Client | undefined
+  users: DefinedUsers | undefined
+}
 
 export type Access = {
   /** Adds the checks to all routes, and the routes of `/session`. */
@@ -53,7 +57,7 @@ export function createAccess(
   { config, clusterKey, audit }: Pick<RoleContext, 'config' | 'clusterKey' | 'audit'>,
   { services }: Pick<Application<never>, 'services'>,
   client: Client,
-  { keyTokens, outsider, users: allDefined }: Callers,
+  { keyTokens, anonymousClient, users: allDefined }: Callers,
 ): Access {
   // On its own port, an open console knows only accounts.
   const users = checksLogins(config) ? allDefined : undefined
@@ -65,7 +69,7 @@ export function createAccess(
   const isRequired = (request: FastifyRequest): boolean =>
     isClosed ||
     passes.has(request) ||
-    (outsider !== undefined && (!isFromThisMachine(request) || request.raw.httpVersion === '1.0'))
+    (anonymousClient !== undefined && (!isFromThisMachine(request) || request.raw.httpVersion === '1.0'))
   const throttle = createThrottle(config.httpRate, audit)
   const keyClients = new WeakMap<FastifyRequest, Client>()
 
@@ -76,16 +80,16 @@ export function createAccess(
       `the permissions of user ${quote(user.name)} do not cover this request to ${route}`,
       'no_right',
     )
-    const hidesNativeQueues = outsider === undefined
+    const hidesNativeQueues = anonymousClient === undefined
     if (!mayVisit(user, route, hidesNativeQueues)) throw refusal
     visitors.set(request, user)
     if (route !== '/events' || (await user.mayRead((request.query as Data).channel).catch(throwAsHttp))) return
-    if (outsider === undefined) throw refusal
-    visitors.set(request, { ...user, subscriber: outsider })
+    if (anonymousClient === undefined) throw refusal
+    visitors.set(request, { ...user, subscriber: anonymousClient })
   }
 
   const admitAnonymous = (request: FastifyRequest, route: string): void => {
-    const visitor = outsider && { client: outsider, subscriber: outsider, isAdministrator: false }
+    const visitor = anonymousClient && { client: anonymousClient, subscriber: anonymousClient, isAdministrator: false }
     if (visitor !== undefined && mayVisit(visitor, route, false)) return void visitors.set(request, visitor)
     if (tokenOf(request) !== undefined) audit('token_refused', 'refused a token over HTTP', { address: request.ip })
     throw new HttpError(401, !isClosed ? NO_LOGIN : MONITORING_ROUTES.includes(route) ? NO_MONITORING_TOKEN : NO_TOKEN)

@@ -42,7 +42,7 @@ export class ClusterKey {
   /**
    * With ACCESS=passwords, the gateway makes the calls of anonymous clients with this, so that they count as theirs.
    */
-  get outsiderCredentials(): Credentials {
+  get anonymousCredentials(): Credentials {
     return { ...makePair(this.secretFor('curve outsider')), serverKey: this.credentials.serverKey }
   }
 

@@ -42,7 +42,7 @@ export const isPublic = (message: ReplicaMessage): boolean =>
   message.type !== 'events' || message.logs.every(([log]) => !PRIVATE_LOGS.includes(log))
 
 /** A13. The servers' messages to each other have every event, and only those to an inbox are sealed. */
-export function isKeptFromOutsiders(state: QueueState | null, topic: string): boolean {
+export function isHiddenFromAnonymous(state: QueueState | null, topic: string): boolean {
   if (topic === SERVERS_TOPIC || topic.startsWith(INBOX_PREFIX)) return false
   if (state === null || topic.startsWith(REPLICA_PREFIX) || isHidden(state, topic)) return true
   // An erasure in the step of the message has taken the channel's mark away.

@@ -8,9 +8,9 @@ import { LEVELS } from '../../../src/protocol/levels.ts'
 import { ANONYMOUS_CALLER } from '../../../src/protocol/rights.ts'
 import { checkRequest, type ReadService, type WriteService } from '../../../src/protocol/service.ts'
 import { LISTENER_POLICY } from '../../../src/protocol/storage.ts'
-import { isKeptFromOutsiders } from '../../../src/server/accounts/privacy.ts'
+import { isHiddenFromAnonymous } from '../../../src/server/accounts/privacy.ts'
 import { isDeclared } from '../../../src/services/declared.ts'
-import { outsiderRights } from '../../../src/services/outsiders.ts'
+import { anonymousRights } from '../../../src/services/outsiders.ts'
 import { checkRights } from '../../../src/services/rights.ts'
 import { encodeStorage, readStorage } from '../../../src/services/storage/snapshot.ts'
 import { ROOT } from '../../runner/files.ts'
@@ -22,7 +22,7 @@ const queue = 'bills'
 function setUp(level?: number) {
   const bench = createBench({}, level)
   const { term } = bench.call('listener.hold', { name: 'listener' })
-  const caller = { ...ANONYMOUS_CALLER, rights: outsiderRights(() => bench.state) }
+  const caller = { ...ANONYMOUS_CALLER, rights: anonymousRights(() => bench.state) }
   const declare = (): unknown => bench.call('queue.set', { queue, term, ...LISTENER_POLICY })
   return { ...bench, term, caller, declare }
 }
@@ -104,7 +104,7 @@ test("a channel stays declared under an operator's policy and without its queue,
   assert.ok(isDeclared(state, queue))
   call('(erase)', { kind: 'channel', channel: queue })
   assert.ok(!isDeclared(state, queue))
-  assert.ok(isKeptFromOutsiders(state, queue), 'a message of the same step is published after the erasure')
+  assert.ok(isHiddenFromAnonymous(state, queue), 'a message of the same step is published after the erasure')
 })
 
 test('the mark of a channel ends with its lines', () => {
