@@ -19,23 +19,23 @@ export const writeCaller = ({ key, rights, publicKey }: Caller): Buffer =>
   encode(publicKey === undefined ? [key, rights] : [key, rights, publicKey])
 
 /** @returns a function that reads such frames, and remembers them. A frame that it cannot read has no rights. */
-export function createCallerReader(ofOutsiders: Rights = NO_RIGHTS): (frame: Buffer) => Caller {
+export function createCallerReader(anonymousRights: Rights = NO_RIGHTS): (frame: Buffer) => Caller {
   const known = new Map<string, Caller>()
   return (frame) => {
     const bytes = frame.toString('latin1')
     if (!known.has(bytes)) {
       if (known.size > KEY_LIMITS.keys) known.clear()
-      known.set(bytes, readCaller(frame, ofOutsiders))
+      known.set(bytes, readCaller(frame, anonymousRights))
     }
     return known.get(bytes)!
   }
 }
 
-function readCaller(frame: Buffer, ofOutsiders: Rights): Caller {
+function readCaller(frame: Buffer, anonymousRights: Rights): Caller {
   const value = tryDecode(frame)
   if (!Array.isArray(value) || typeof value[0] !== 'string') return UNREADABLE
   const [key, rights, publicKey] = value
-  if (key === ANONYMOUS_CALLER.key && publicKey === undefined) return { key, rights: ofOutsiders }
+  if (key === ANONYMOUS_CALLER.key && publicKey === undefined) return { key, rights: anonymousRights }
   return {
     key,
     rights: rights === null ? null : (readRights(rights) ?? NO_RIGHTS),

@@ -38,7 +38,7 @@ export const ERROR_CODES = [
   'internal',
   /** A job of the request was taken again, dropped or retried, or the listener's term has ended. */
   'lease_lost',
-  /** A queue is at its `limit`, or the cluster can hold no more jobs or routes. Try later with a new id. */
+  /** A queue is at its `limit`, or the cluster has no capacity for more jobs or routes. Try later with a new id. */
   'full',
   /** A retention policy has removed the job, the result, or messages after the position `after`. Or an upload has ended. */
   'expired',
@@ -72,7 +72,7 @@ export const REASONS = [
   /** With `unavailable`: The server would refuse the request, but its state may be outdated. */
   'uncertain',
   /**
-   * With `full`: The servers hold too many jobs. A retry with the same id may get `full` without this reason, because
+   * With `full`: The servers have too many jobs. A retry with the same id may get `full` without this reason, because
    * the cluster stores only the code of a refusal.
    */
   'no_memory',

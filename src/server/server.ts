@@ -207,7 +207,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   const intake = createIntake(context, {
     urls: isComposed ? [] : config.brokerBackUrls,
     own: ownBroker,
-    ofOutsiders: anonymousRights(() => engine?.state() ?? null),
+    anonymousRights: anonymousRights(() => engine?.state() ?? null),
     app,
     onRequests: (requests) => authorise?.onRequests(requests),
     onRaw: config.logAddress === null ? (request) => authorise?.onRaw(request) : undefined,
