@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto'
 import type { Replica } from '../../src/core/replica.ts'
 import { NO_OUTCOME } from '../../src/core/writes/window.ts'
-import { showDigest } from '../../src/protocol/hash.ts'
+import { encodeDigest } from '../../src/protocol/hash.ts'
 import { contents } from '../cluster/file.ts'
 import type { Cluster, SimServer } from '../cluster/types.ts'
 import { leftOver } from './memory.ts'
@@ -55,7 +55,7 @@ export const showState = (state: unknown): string =>
 
 function partsOf({ replica, disk }: SimServer): Record<string, string> {
   const { state, digest, window } = replica!
-  const parts: Record<string, string> = { digest: showDigest(digest), state: showState(state) }
+  const parts: Record<string, string> = { digest: encodeDigest(digest), state: showState(state) }
   // Slots without an outcome are unused, so their other fields mean nothing.
   const known = [...window.outcome.keys()].filter((slot) => window.outcome[slot] !== NO_OUTCOME)
   parts.window = known.map((slot) => `${slot} ${window.hi[slot]} ${window.lo[slot]} ${window.outcome[slot]}`).join('\n')

@@ -3,7 +3,7 @@ import type { ParsedLine } from '../../src/core/records/lines.ts'
 import { EMPTY_CHECKPOINT } from '../../src/core/restart/recovery.ts'
 import { applyCopiedLine, type Ordering } from '../../src/core/writes/ordering.ts'
 import { createWindow, NO_OUTCOME, type Window } from '../../src/core/writes/window.ts'
-import { readDigest, showDigest } from '../../src/protocol/hash.ts'
+import { encodeDigest, readDigest } from '../../src/protocol/hash.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { showState } from '../checks/whole.ts'
 
@@ -21,7 +21,7 @@ export function foldLine(fold: Ordering, line: ParsedLine, blob: Buffer): void {
 }
 
 export function summarise({ state, window, digest }: Pick<Ordering, 'state' | 'window' | 'digest'>): Summary {
-  return { state: showState(state), 'id window': hashOf(window), digest: showDigest(digest) }
+  return { state: showState(state), 'id window': hashOf(window), digest: encodeDigest(digest) }
 }
 
 function hashOf({ capacity, hi, lo, outcome }: Window): string {

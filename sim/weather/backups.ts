@@ -2,7 +2,7 @@
  * What follows `compasso restore` (E6 to E8 of src/backup): all hosts are wiped, and some get the same backup. They
  * start in any order, and processes are killed while the others copy. Then the clients write again.
  */
-import { showDigest } from '../../src/protocol/hash.ts'
+import { encodeDigest } from '../../src/protocol/hash.ts'
 import { levelOf } from '../../src/protocol/levels.ts'
 import { isFoundedOn, restoredIdentity } from '../../src/protocol/restored.ts'
 import { checkWhole, describe, isWhole } from '../checks/whole.ts'
@@ -85,7 +85,7 @@ function restartOne(cluster: Cluster): void {
 /** As src/backup/checkpoint.ts makes it: the public files and the archive, without a journal. */
 export function restoredDisk({ disk, replica }: SimServer): Disk {
   const { cluster: old, position, clock, known, state } = replica!
-  const digest = showDigest(replica!.digest)
+  const digest = encodeDigest(replica!.digest)
   const { files, archive } = cloneDisk(disk)
   for (const file of files.values()) sync(file, file.length)
   const cluster = restoredIdentity(old, digest, { position, views: known!.number })

@@ -21,7 +21,7 @@ import {
   WINDOW_FORMAT,
   type Window,
 } from '../core/writes/window.ts'
-import { readDigest, showDigest } from '../protocol/hash.ts'
+import { encodeDigest, readDigest } from '../protocol/hash.ts'
 import { inCluster } from '../protocol/levels.ts'
 import { type Cluster, NO_CLUSTER, type Origin } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
@@ -172,7 +172,7 @@ export function writeStateFile(access: FileAccess, cut: number, r: Ordering): Ch
   const capture = r.app.stateCodec.capture(r.state)
   const head: Head = {
     formats: { state: capture.format, window: WINDOW_FORMAT },
-    checkpoint: { position: r.position, ordered: orderedSeqs(r), digest: showDigest(r.digest), clock: r.clock },
+    checkpoint: { position: r.position, ordered: orderedSeqs(r), digest: encodeDigest(r.digest), clock: r.clock },
     windowBytes: window.reduce((sum, { length }) => sum + length, 0),
   }
   const sums = new BlockSums()

@@ -9,7 +9,7 @@
  */
 
 import { KEEP_IT } from '../protocol/advice.ts'
-import { showDigest } from '../protocol/hash.ts'
+import { encodeDigest } from '../protocol/hash.ts'
 import { merge } from '../protocol/lamport.ts'
 import { type AckMessage, type Origin, type Seqs, sameView } from '../protocol/replica.ts'
 import { logText, type OtherMember, promisingView, type Replica, stamp } from './state.ts'
@@ -61,7 +61,7 @@ export function sendAck(replica: Replica): void {
   const { origin, position: ordered } = replica
   const made = replica.own?.receivedSeq ?? 0
   const ask = replica.acks.asks ? replica.acks.asked : null
-  const digest = showDigest(replica.digest)
+  const digest = encodeDigest(replica.digest)
   const ack = stamp(replica, {
     type: 'ack',
     origin,
@@ -165,7 +165,7 @@ export function confirmPromise(replica: Replica, peer: OtherMember): void {
  * no server may copy from it.
  */
 function compareDigest(replica: Replica, { rank, ordered: position, digest }: AckMessage): void {
-  const ownDigest = showDigest(replica.digest)
+  const ownDigest = encodeDigest(replica.digest)
   if (digest === ownDigest) return
   const others = [...replica.peers.values()].filter((peer) => peer.ordered === position && peer.digest === digest)
   if (others.length >= replica.installed!.view.quorum) {

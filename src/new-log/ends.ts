@@ -6,7 +6,7 @@ import { settleOrder, Unsettled } from '../core/restart/settle.ts'
 import { type FoundLine, linesOf } from '../core/restart/tails.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { KEEP_IT } from '../protocol/advice.ts'
-import { hashText, mixDigest, readDigest, showDigest } from '../protocol/hash.ts'
+import { encodeDigest, hashText, mixDigest, readDigest } from '../protocol/hash.ts'
 import { readOrigin } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { publicPath } from '../store/files/files.ts'
@@ -123,5 +123,5 @@ export async function endOfLog(disks: readonly LogDisk[]): Promise<End> {
     clock = Math.max(clock, line.clock)
     joins = Math.max(joins, incarnation)
   }
-  return { donor, lines, position, digest: showDigest(digest), clock, joins }
+  return { donor, lines, position, digest: encodeDigest(digest), clock, joins }
 }

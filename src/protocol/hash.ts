@@ -49,11 +49,11 @@ export function mixDigest(digest: Digest, id: Hash, clock: number, rank: number,
   digest.lo = (lo ^ (hi >>> 13)) >>> 0
 }
 
-export const showDigest = ({ hi, lo }: Digest): string => showWord(hi) + showWord(lo)
+export const encodeDigest = ({ hi, lo }: Digest): string => encodeWord(hi) + encodeWord(lo)
 
 /** Every ack carries a digest, and `toString(16)` is slow for 32-bit numbers. */
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
-const showWord = (word: number): string =>
+const encodeWord = (word: number): string =>
   HEX[word >>> 24]! + HEX[(word >>> 16) & 255]! + HEX[(word >>> 8) & 255]! + HEX[word & 255]!
 
 export const readDigest = (text: string): Digest => ({

@@ -2,7 +2,7 @@
  * Ids belong to their key. The event of a key's request has the id `~<scope>-K<id>`, which no client can send
  * (stamp.ts), so the id window needs to know nothing of keys. Clients always get the id as it was sent.
  */
-import { type Hash, hashText, showDigest } from './hash.ts'
+import { encodeDigest, type Hash, hashText } from './hash.ts'
 
 const PREFIX = /^~[0-9a-f]{16}-K/
 export const PREFIX_LENGTH = 19
@@ -11,7 +11,7 @@ export const PREFIX_LENGTH = 19
 export function scopeOfKey(name: string): string {
   const hash: Hash = { hi: 0, lo: 0 }
   hashText(name, hash)
-  return showDigest(hash)
+  return encodeDigest(hash)
 }
 
 export const scopedId = (scope: string | undefined, id: string): string =>

@@ -1,20 +1,21 @@
 /**
- * Levels of rules. The *rules* are all that servers must do alike: what an event does, what a compaction builds, and
- * what their messages mean. One level is in force at each position, and a release knows all levels up to its newest. So
- * servers of different releases work together until all have the newer one. docs/internals/levels.md says how the level
- * rises, and how to add one. A cluster's identity ends in its first level, as in `-r7`; without that ending it is 6.
+ * Feature levels. A level is a version of all that servers must do alike: what an event does, what a compaction builds,
+ * and what their messages mean. Stored and public names call that the `rules`. One level is in force at each position,
+ * and a release knows all levels up to its newest. So servers of different releases work together until all have the
+ * newer one. docs/internals/levels.md says how the level rises, and how to add one. A cluster's identity ends in its
+ * first level, as in `-r7`; without that ending it is 6.
  *
  * - U1: No server applies or copies a line of a level that it does not know.
- * - U2: A server has pledged a level before it stores a line of that level. From then on, no version that lacks the
- *   level opens its folder or shares a view with it.
- * - U3: The first pledge needs all ranks: their servers run, know the level, and have no `HOLD_RULES`.
+ * - U2: A server records a level as its *required level* before it stores a line of that level. From then on, no
+ *   version that lacks the level opens its folder or shares a view with it.
+ * - U3: The first server to require a level needs all ranks: their servers run, know it, and have no `HOLD_RULES`.
  * - U4: Formats follow the level in force, not the version. So all versions build the same bytes for a snapshot.
  * - U5: When all ranks agree, the level rises.
  * - U6: A write with a key that became an event below level 12 is ordered before the rise to 12, or never. So all
  *   copies that are ordered have the same id.
  *
- * For U6, a server of the built-in engine takes no write with a key from its pledge until it has ordered the rise. On a
- * log, the rise ends its batch, and a later batch counts as empty if it was made before its server saw the rise.
+ * For U6, a server of the built-in engine that requires level 12 takes no write with a key until it has ordered the
+ * rise. On a log, the rise ends its batch, and a later batch counts as empty if it was made before its server saw that.
  */
 import { isMap } from './envelope.ts'
 import { FROZEN } from './frozen.ts'

@@ -32,7 +32,7 @@ export const NO_RIGHTS: Rights = { send: [], work: [], read: [], manage: [] }
 
 /**
  * With ACCESS=passwords, a client from beyond loopback without a login. No key can have this name. The servers give it
- * its rights (services/outsiders.ts), so one that does not know it refuses it.
+ * its rights (services/anonymous-clients.ts), so one that does not know it refuses it.
  */
 export const ANONYMOUS_CALLER: Caller = { key: '(no login)', rights: NO_RIGHTS }
 

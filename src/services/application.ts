@@ -10,12 +10,12 @@ import { isInternal } from '../protocol/names.ts'
 import type { Module } from '../protocol/plugin.ts'
 import type { Application, Host, Service, Watch, WriteService } from '../protocol/service.ts'
 import { levelEntry } from '../protocol/writes.ts'
+import { withAnonymousCheck } from './anonymous-clients.ts'
 import { unlessClosed } from './closed.ts'
 import { channelFactsOf } from './ends.ts'
 import { guard } from './guard.ts'
 import { fromItsLevel, sinceOf } from './levels.ts'
 import { CATALOG } from './logs.ts'
-import { checkingOutsiders } from './outsiders.ts'
 import { type Plugin, readPlugins } from './plugins.ts'
 import { pinnedLinesOf } from './queues/pinned-lines.ts'
 import { withoutPolicies } from './queues/set.ts'
@@ -73,13 +73,13 @@ export function assembleApplication<State extends StateWithPlugins>(
   const enabled: readonly Service<State>[] = hasStorage
     ? [...besideStorage.map(unlessClosed), ...STORAGE.services]
     : besideStorage.map(withoutPolicies)
-  const builtIn: Service<State>[] = [...enabled.map(fromItsLevel).map(checkingOutsiders), raiseLevel]
+  const builtIn: Service<State>[] = [...enabled.map(fromItsLevel).map(withAnonymousCheck), raiseLevel]
   const allServices = [...builtIn, ...pluginServices]
 
   const services = new Map(allServices.map((service): [string, Service<State>] => [service.name, service]))
   for (const [alias, service] of Object.entries(aliases)) services.set(alias, services.get(service.name)!)
   for (const service of replaceable)
-    if (!services.has(service.name)) services.set(service.name, checkingOutsiders(service))
+    if (!services.has(service.name)) services.set(service.name, withAnonymousCheck(service))
   const internal = builtIn.filter(({ name }) => isInternal(name))
   for (const { name } of internal) services.delete(name)
 

@@ -19,10 +19,10 @@ import {
   refuseLacking,
 } from '../protocol/rights.ts'
 import { type Application, checkRequest, firstLine } from '../protocol/service.ts'
+import { checkAnonymous, isOpenToAnonymous, NEEDS_LOGIN } from './anonymous-clients.ts'
 import type { State } from './index.ts'
 import { untilLevel } from './levels.ts'
 import { isPlain, spellingOf } from './look-alikes.ts'
-import { checkAnonymous, isOpenToAnonymous, NEEDS_LOGIN } from './outsiders.ts'
 import { findServed } from './served/state.ts'
 
 /** A request as it was sent (`data`), and as its schema has read it (`checked`). */

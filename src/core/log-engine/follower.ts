@@ -8,7 +8,7 @@
  * entries. The *ledger* is what the log's entries say about its members and their checkpoints.
  */
 
-import { readDigest, showDigest } from '../../protocol/hash.ts'
+import { encodeDigest, readDigest } from '../../protocol/hash.ts'
 import type { Cluster } from '../../protocol/replica.ts'
 import { appendIfDue } from './appending.ts'
 import { raiseIfDue } from './levels.ts'
@@ -32,7 +32,7 @@ const CHECKPOINTS_KEPT = 4
 export const firstCheckpoint = (cluster: Cluster): FollowerCheckpoint => ({
   cluster,
   position: 0,
-  digest: showDigest({ hi: 0, lo: 0 }),
+  digest: encodeDigest({ hi: 0, lo: 0 }),
   clock: 0,
   ledger: {
     identity: '',
@@ -149,7 +149,7 @@ function handleInput(follower: Follower, input: FollowerInput): void {
 }
 
 export function checkpointOf({ cluster, position, digest, clock, ledger }: Follower): FollowerCheckpoint {
-  return { cluster, position, digest: showDigest(digest), clock, ledger: structuredClone(ledger) }
+  return { cluster, position, digest: encodeDigest(digest), clock, ledger: structuredClone(ledger) }
 }
 
 function checkpointIfDue(follower: Follower): void {

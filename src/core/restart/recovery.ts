@@ -17,7 +17,7 @@
 
 import { viewOf } from '../../protocol/bytes.ts'
 import { readCode } from '../../protocol/errors.ts'
-import { readDigest, showDigest } from '../../protocol/hash.ts'
+import { encodeDigest, readDigest } from '../../protocol/hash.ts'
 import { inCluster } from '../../protocol/levels.ts'
 import { NO_CLUSTER, type Origin } from '../../protocol/replica.ts'
 import { isUnfounded } from '../../protocol/restored.ts'
@@ -118,7 +118,7 @@ export function recover(app: Application, { checkpoint, state, window, tails, jo
     cluster,
     position: replay.position,
     ordered,
-    digest: showDigest(replay.digest),
+    digest: encodeDigest(replay.digest),
     clock: replay.clock,
   }
   return {

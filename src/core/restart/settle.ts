@@ -8,7 +8,7 @@
  * other servers are prefixes of the result.
  */
 
-import { readDigest, showDigest } from '../../protocol/hash.ts'
+import { encodeDigest, readDigest } from '../../protocol/hash.ts'
 import type { FlushMessage, Origin, Seqs, View } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
 import { addToFile, type LineWriter, REFUSALS, takeLines } from '../records/lines.ts'
@@ -46,7 +46,7 @@ export function settleOrder(app: Application, furthest: Restored, disks: readonl
     addToFile(writers, engine.position, event, reason)
   }
   const lines = new Map([...writers].map(([file, writer]) => [file, takeLines(writer)]))
-  return { position: engine.position, digest: showDigest(engine.digest), lines }
+  return { position: engine.position, digest: encodeDigest(engine.digest), lines }
 }
 
 /** What this disk would report in a change of membership (its *flush*), as far as that decides the seals. */

@@ -3,7 +3,7 @@
  * at exactly that position. Usually the build computes this state by replaying the stored events. If the live state is
  * small, it is copied here instead, at the moment when that event is ordered. Both ways give the same bytes (K16).
  */
-import { showDigest } from '../../protocol/hash.ts'
+import { encodeDigest } from '../../protocol/hash.ts'
 import type { Capture } from '../../protocol/snapshot.ts'
 import { orderedSeqs, type Replica } from '../state.ts'
 import type { CapturedState } from '../types.ts'
@@ -32,7 +32,7 @@ export function captureAtCompaction(replica: Capturing, clock: number): Captured
   const checkpoint = {
     position: replica.position,
     ordered: orderedSeqs(replica),
-    digest: showDigest(replica.digest),
+    digest: encodeDigest(replica.digest),
     clock,
   }
   return { checkpoint, window: Buffer.concat(encodeWindow(replica.window)), state }

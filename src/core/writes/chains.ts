@@ -10,7 +10,7 @@
  *   all of them, and a change of membership keeps or drops the chain as a whole.
  */
 import type { ErrorCode } from '../../protocol/errors.ts'
-import { type Hash, hashText, showDigest } from '../../protocol/hash.ts'
+import { encodeDigest, type Hash, hashText } from '../../protocol/hash.ts'
 import type { FollowUp, WriteService } from '../../protocol/service.ts'
 import { findHash, findId, NO_OUTCOME, positionOfId, SUCCESS, type Window } from './window.ts'
 
@@ -24,7 +24,7 @@ const FOLLOW_UP = /^~[0-9a-f]{16}-F/
 export function followUpPrefix(id: string): string {
   const hash: Hash = { hi: 0, lo: 0 }
   hashText(id, hash)
-  return `~${showDigest(hash)}-F`
+  return `~${encodeDigest(hash)}-F`
 }
 
 /** The follow-ups of a request, each with its id and with the service that decides what subscribers get. */

@@ -9,7 +9,7 @@ import type { LogAddress } from '../../platform/config/log-url.ts'
 import { measure } from '../../platform/metrics/measure.ts'
 import { readTlsFiles } from '../../platform/net/tls-files.ts'
 import type { DiskState } from '../../protocol/disk.ts'
-import { showDigest } from '../../protocol/hash.ts'
+import { encodeDigest } from '../../protocol/hash.ts'
 import { type Cluster, NO_CLUSTER } from '../../protocol/replica.ts'
 import type { ServerState } from '../../protocol/status.ts'
 import type { State } from '../../services/index.ts'
@@ -193,7 +193,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
         instance,
         cluster: follower?.cluster ?? NO_CLUSTER,
         log: { url: address.shown, offset: follower?.ledger.last.offset ?? 0, ...(uncompacted && { uncompacted }) },
-        digest: follower === undefined ? null : showDigest(follower.digest),
+        digest: follower === undefined ? null : encodeDigest(follower.digest),
         unordered: (follower?.queue.length ?? 0) + (follower?.batch?.events.length ?? 0),
         waiting: follower?.waiters.size ?? 0,
         time: null,

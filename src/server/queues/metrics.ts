@@ -1,6 +1,6 @@
 /** The metrics of job queues. They are made from the state for each scrape, so a job costs nothing extra. */
 import { measure, type Readings } from '../../platform/metrics/measure.ts'
-import { isHidden } from '../../services/outsiders.ts'
+import { isHidden } from '../../services/anonymous-clients.ts'
 import { fullAt } from '../../services/queues/room.ts'
 import type { Watch } from '../../services/queues/troubles/watch.ts'
 import type { QueueState } from '../../services/queues/types.ts'

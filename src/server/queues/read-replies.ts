@@ -94,12 +94,12 @@ export function createReadReplies(
     const work = async (upTo: number): Promise<Data> => {
       const jobHistory = await completion.job(seen, known, steps, upTo)
       if (jobHistory === null || jobHistory === 'erased') throw new Refused(lacksJob(queue, n, jobHistory))
-      checkReadsLarge(replyTo, [jobHistory as JobHistory])
-      await addWaitsFor(readingFor(replyTo), queue, jobHistory as JobHistory, MAX_WAITS_LISTED.ofJob)
+      checkReadsLarge(replyTo, [jobHistory])
+      await addWaitsFor(readingFor(replyTo), queue, jobHistory, MAX_WAITS_LISTED.ofJob)
       // Only the files know that an urgent job behind the backlog is closed.
-      if (isClosedIn(jobHistory as JobHistory)) park = undefined
+      if (isClosedIn(jobHistory)) park = undefined
       const isInBacklog = known.is === 'unloaded' && jobHistory.state === 'waiting'
-      const wantsItem = showsItem(replyTo, queue, jobHistory as JobHistory)
+      const wantsItem = showsItem(replyTo, queue, jobHistory)
       const item = (isInBacklog || wantsItem) && (await completion.messageAt(n, upTo))
       if (!isMap(item) || item.channel !== seen.channel) return jobHistory
       return {
@@ -174,7 +174,7 @@ export function createReadReplies(
       troubles.addTo(page, stale)
       return false
     }
-    const withAges = (upTo: number) => completion.queues(page, time.agreed(), upTo) as Promise<QueuePage>
+    const withAges = (upTo: number) => completion.queues(page, time.agreed(), upTo)
     complete(replyTo, stale, async (upTo) => troubles.addTo(await withAges(upTo), stale))
     return true
   }

@@ -55,7 +55,7 @@ export class ResultReader {
     const done = this.#done.get(seen.n)
     if (done?.queue === known.queue.name) return { state: 'done', ...resultIn(done) }
     this.#searches++
-    return (await this.#completion.job(seen, known, null, this.#position, (line) => this.#note(line))) as Found
+    return await this.#completion.job(seen, known, null, this.#position, (line) => this.#note(line))
   }
 
   /** @returns null if an erasure has removed the line */

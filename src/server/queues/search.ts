@@ -14,7 +14,6 @@ import type { Payload } from '../../protocol/payload/payload.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
 import { QUEUES_LOG } from '../../services/queues/logs.ts'
-import type { JobHistory } from '../../services/queues/reads/job-history.ts'
 import { contains, fold, mayContain, withBytesAsText } from '../../services/queues/reads/matching.ts'
 import type { Queue } from '../../services/queues/types.ts'
 import { type FoundJob, type FoundPage, LEASE_RAN_OUT } from '../../services/queues/view.ts'
@@ -161,7 +160,7 @@ async function describe({ completion, see, position }: Searched, match: Match): 
   if (job === null || job === 'erased') return null
   const message = await completion.messageAt(match.n, position())
   if (message === null || message === 'hidden') return null
-  const { n, state, attempt, error } = { ...(job as JobHistory), ...match }
+  const { n, state, attempt, error } = { ...job, ...match }
   const timestamp = message.timestamp as number
   const preview = previewOf(message, true)
   return { n, state, attempt, timestamp, preview, ...(error !== undefined && { error }) }

@@ -1,6 +1,6 @@
 /** Completes the answers to `queue.take`, and to the writes of operators. */
 import type { Data } from '../../protocol/envelope.ts'
-import { STOCK_VALID_MS } from '../../protocol/stock.ts'
+import { STOCK_VALID_MS } from '../../protocol/prefetch.ts'
 import type { Keeps } from '../../protocol/storage.ts'
 import { mayHavePrefetched } from '../../services/queues/ahead.ts'
 import { findQueue } from '../../services/queues/fields.ts'

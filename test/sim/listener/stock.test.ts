@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Message } from 'amqplib'
 import { askServer } from '../../../sim/amqp/cluster/compaction.ts'
-import { STOCK_VALID_MS } from '../../../src/protocol/stock.ts'
+import { STOCK_VALID_MS } from '../../../src/protocol/prefetch.ts'
 import { range, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
 const takesAhead = ({ cluster }: Scene) => cluster.log.lines.some(({ ahead }) => ahead !== undefined)

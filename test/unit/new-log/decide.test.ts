@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { appendFileSync, cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { after, test } from 'node:test'
-import { hashText, mixDigest, showDigest } from '../../../src/protocol/hash.ts'
+import { encodeDigest, hashText, mixDigest } from '../../../src/protocol/hash.ts'
 import { readOrigin } from '../../../src/protocol/replica.ts'
 import { loadState, saveState } from '../../../src/ref/state-file.ts'
 import { readSaved, showSaved } from '../../../src/server/log-engine/directory.ts'
@@ -48,7 +48,7 @@ async function assertMoves(data: Data, isLost = false): Promise<void> {
     hashText(id, hash)
     mixDigest(digest, hash, clock, rank, seq, skipped !== undefined)
   }
-  assert.deepEqual([checkpoint.position, checkpoint.digest], [lines.length, showDigest(digest)])
+  assert.deepEqual([checkpoint.position, checkpoint.digest], [lines.length, encodeDigest(digest)])
   const { cluster, view, log, ranks } = loadState(path('ref/ref_servers.json'))!
   assert.deepEqual([cluster, view, log, ranks], [checkpoint.cluster, null, IDENTITY, [1, 2, 3]])
   for (const server of Object.keys(files))

@@ -6,7 +6,7 @@ import { after, test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
 import type { Replica } from '../../../src/core/replica.ts'
 import type { Window } from '../../../src/core/writes/window.ts'
-import { showDigest } from '../../../src/protocol/hash.ts'
+import { encodeDigest } from '../../../src/protocol/hash.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { loadDirectory } from '../../../src/store/directory/load.ts'
 import { closeFiles } from '../../../src/store/files/check.ts'
@@ -24,7 +24,7 @@ const idsOf = ({ hi, lo, outcome }: Window): string =>
   Array.from(outcome.subarray(0, 1000), (one, slot) => (one === 0 ? '' : `${hi[slot]} ${lo[slot]} ${one}`)).join()
 
 type Stand = { digest: string; ids: string }
-const standOf = ({ digest, window }: Replica): Stand => ({ digest: showDigest(digest), ids: idsOf(window) })
+const standOf = ({ digest, window }: Replica): Stand => ({ digest: encodeDigest(digest), ids: idsOf(window) })
 
 /** A server's life with clean stops, others, and checkpoints. @returns its directory at several moments, and how it stood at each position */
 async function live(): Promise<{ moments: string[]; stands: Map<number, Stand> }> {

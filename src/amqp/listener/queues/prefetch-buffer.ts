@@ -4,7 +4,7 @@
  * messages (D12). So the buffer is *released*, which gives its messages back to the cluster, whenever a message comes
  * back from a consumer, and before anything else looks at the queue.
  */
-import { STOCK_VALID_MS } from '../../../protocol/stock.ts'
+import { STOCK_VALID_MS } from '../../../protocol/prefetch.ts'
 import type { Taken } from '../../../services/queues/take.ts'
 import { Pending } from '../pending.ts'
 import { Alarm } from './alarm.ts'

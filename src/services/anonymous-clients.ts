@@ -91,7 +91,7 @@ export function checkAnonymous<State>(
  * Wraps a service so that an anonymous client's request is checked against the state in which it runs. That state may
  * be newer than the one of its first check.
  */
-export function checkingOutsiders<State>(service: Service<State>): Service<State> {
+export function withAnonymousCheck<State>(service: Service<State>): Service<State> {
   if (service.needs === undefined || service.ack === 'stateless') return service
   const check = (request: Data, state: State, rights?: Rights | null): Refusal | null =>
     isAnonymous(rights) ? checkAnonymous(service, request, state, rights) : null
