@@ -87,10 +87,10 @@ export async function startConsole(context: RoleContext): Promise<void> {
     client,
     logger,
     openRpc,
-    invokeFor: (key, noRoom, request, beginWait, hold) => {
+    invokeFor: (key, noRoom, request, beginWait, reserve) => {
       const discover = async (): Promise<object> => servedAt(await openRpc(), request)
       return createInvoke(
-        { client: access.clientFor(request), methods, allMethods, discover, semaphore, hold },
+        { client: access.clientFor(request), methods, allMethods, discover, semaphore, reserve },
         key,
         noRoom,
         beginWait,

@@ -44,7 +44,7 @@ async function readLarge(
   const { socket } = request
   sendingLarge.add(socket.setTimeout(HTTP_LIMITS.large.silenceMs))
   // Without room the body is still read, and dropped: many clients see no answer until they have sent everything.
-  const body = await ticket.hold(mostBytes).then(
+  const body = await ticket.reserve(mostBytes).then(
     () => Buffer.allocUnsafeSlow(mostBytes),
     () => null,
   )

@@ -10,7 +10,7 @@ import { type BeginWait, refusal } from '../rpc/calls.ts'
 import { answer, type Invoke, type RpcError } from '../rpc/json-rpc.ts'
 import { ABOVE_LARGE, readAnyMessage } from '../rpc/large/body.ts'
 import { NO_MEMORY } from '../rpc/large/memory.ts'
-import type { Hold } from '../rpc/large/replies.ts'
+import type { Reserve } from '../rpc/large/replies.ts'
 import type { Semaphore } from '../rpc/semaphore.ts'
 import { busy, HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
@@ -24,14 +24,14 @@ export type RpcRouteOptions = {
    * Creates the function that carries out the calls of one HTTP request.
    * @param key its idempotency key, or null
    * @param noRoom returns an error if there is no room for another large result, otherwise null
-   * @param hold undefined if the caller wants no large values
+   * @param reserve undefined if the caller wants no large values
    */
   invokeFor(
     key: string | null,
     noRoom: () => CallError | null,
     request: FastifyRequest,
     beginWait: BeginWait,
-    hold: Hold | undefined,
+    reserve: Reserve | undefined,
   ): Invoke
   /** Limits the bytes of the large values of all requests. */
   largeMemory: Semaphore
@@ -64,13 +64,13 @@ export function addRpcRoute(app: FastifyInstance, { invokeFor, largeMemory, wait
     if (!ticket.take('calls', count)) throw busy('calls')
     ticket.holders++
     onCalls(count)
-    const hold: Hold = async (bytes) => {
+    const reserve: Reserve = async (bytes) => {
       reply.raw.socket?.setTimeout(HTTP_LIMITS.large.silenceMs)
-      await ticket.hold(bytes)
+      await ticket.reserve(bytes)
       if (request.socket.destroyed) throw NO_MEMORY
     }
     const wantsWhole = !request.headers.prefer?.includes('large=preview')
-    const invoke = invokeFor(key, () => ticket.noRoom, request, waits.of(reply.raw), wantsWhole ? hold : undefined)
+    const invoke = invokeFor(key, () => ticket.noRoom, request, waits.of(reply.raw), wantsWhole ? reserve : undefined)
     const { response, done } = answer(message, invoke, (bytes) => admitResult(ticket, bytes))
     void done.then(() => ticket.release())
     const text = await response

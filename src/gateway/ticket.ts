@@ -47,7 +47,7 @@ export class Ticket {
   }
 
   /** Waits for free memory for large values. @throws {CallError} if there is none */
-  async hold(bytes: number): Promise<void> {
+  async reserve(bytes: number): Promise<void> {
     if (!this.takeLarge()) throw NO_MEMORY
     this.#released ??= new AbortController()
     await reserveMemory(this.#largeMemory, bytes, this.#released.signal, HTTP_LIMITS.large.waitMs)

@@ -12,7 +12,7 @@ import { isServedName, SERVE } from '../protocol/served.ts'
 import { BUILT_IN_PREFIX, SHARED_NAMES } from '../protocol/shared-names.ts'
 import type { Invocation, Invoke, RpcError } from './json-rpc.ts'
 import { ABOVE_FRAME, withCutPayloads } from './large/body.ts'
-import { createComplete, type Hold } from './large/replies.ts'
+import { createComplete, type Reserve } from './large/replies.ts'
 import { dataOf, keepPayloads, type Methods } from './methods.ts'
 import { Semaphore } from './semaphore.ts'
 
@@ -29,7 +29,7 @@ export type CallsOptions = {
   /** Limits how many calls with large replies run at the same time. */
   semaphore: Semaphore
   /** Without it, replies have `large` in place of their large values. */
-  hold?: Hold | undefined
+  reserve?: Reserve | undefined
 }
 
 type NoRoom = () => CallError | null
@@ -56,8 +56,8 @@ const TOO_MANY = new CallError(
  * @param beginWait without it, and in a batch, `wait_ms` is taken as 0
  */
 export function createInvoke(options: CallsOptions, key: string | null, noRoom: NoRoom, beginWait?: BeginWait): Invoke {
-  const { client, methods, allMethods, discover, hold } = options
-  const complete = hold && createComplete(client.call, hold)
+  const { client, methods, allMethods, discover, reserve } = options
+  const complete = reserve && createComplete(client.call, reserve)
   const largeCall = createLargeCall(options, noRoom)
   return async (sent) => {
     const bare = sent.method.slice(BUILT_IN_PREFIX.length)

@@ -1,8 +1,9 @@
 /**
  * The list of the modules whose services come with Compasso. A service is a named operation that clients can call, and
  * a module is a folder of services with its part of the state that the servers replicate. The product's modules are
- * `accounts`, `channels` and `jobs` (the folder `queues`), and `course` has what only the distributed-systems course
- * needs. application.ts joins the modules and the user's plug-ins into the application that a server runs.
+ * `accounts`, `channels`, `jobs` (the folder `queues`), `served` and `storage`, and `course` has what only the
+ * distributed-systems course needs. application.ts joins the modules and the user's plug-ins into the application that
+ * a server runs.
  */
 
 import { LEVELS } from '../protocol/levels.ts'

@@ -31,19 +31,19 @@ const NO_ROOM = new CallError(
 /** For long bodies and for the large values of replies, of all users. */
 const shared = perProcess(() => ({ largeMemory: new Semaphore(64 << 20) }))
 /** A reply waits for memory only this long, because its own body may be what takes it. */
-const ROOM_WAIT_MS = 10_000
+const MEMORY_WAIT_MS = 10_000
 
-type HoldFor = (bytes: number, waitMs?: number) => Promise<void>
+type ReserveFor = (bytes: number, waitMs?: number) => Promise<void>
 
 export function createRpcHandler(cluster: Client, methods: Methods, warn: ThrottledWarn): Handler {
   const allMethods = followServed(cluster, methods)
   const discover = async (): Promise<object> => openRpcOf(await allMethods(), version())
   const semaphore = new Semaphore(LARGE_CALLS)
-  const handle = async ({ body, key, wantsReply, signal }: Request, holdFor: HoldFor): Promise<Reply | null> => {
-    if (body.length > LIMITS.frameBytes && body.length <= LARGE_JSON_BYTES) await holdFor(body.length)
+  const handle = async ({ body, key, wantsReply, signal }: Request, reserveFor: ReserveFor): Promise<Reply | null> => {
+    if (body.length > LIMITS.frameBytes && body.length <= LARGE_JSON_BYTES) await reserveFor(body.length)
     const read = readAnyMessage(body, () => true)!
     const message = typeof read === 'string' ? refused(refusal('too_large', read)) : read
-    const hold = wantsReply ? (bytes: number) => holdFor(bytes, ROOM_WAIT_MS) : undefined
+    const reserve = wantsReply ? (bytes: number) => reserveFor(bytes, MEMORY_WAIT_MS) : undefined
     // Nobody would repeat a call whose time-out is not reported, so such calls have no time limit.
     const isReported = wantsReply && message.entries.every(({ id }) => id !== undefined)
     const call: Client['call'] = (service, data, options) =>
@@ -54,7 +54,7 @@ export function createRpcHandler(cluster: Client, methods: Methods, warn: Thrott
       if (room >= 0 || bytes <= SMALL_RESULT) return null
       return refusal('too_large', `the call was carried out, but ${NO_ROOM.description}`)
     }
-    const invoke = createInvoke({ client: { call }, methods, allMethods, discover, semaphore, hold }, key, () =>
+    const invoke = createInvoke({ client: { call }, methods, allMethods, discover, semaphore, reserve }, key, () =>
       room < 0 ? NO_ROOM : null,
     )
     const logIfUnreported = (index: number, error: RpcError): void => {
@@ -75,14 +75,14 @@ export function createRpcHandler(cluster: Client, methods: Methods, warn: Thrott
     return text === null ? null : { text, contentType: JSON_TYPE }
   }
   return async (request) => {
-    let held: AbortController | undefined
+    let reservation: AbortController | undefined
     try {
       return await handle(request, (bytes, waitMs) => {
-        held ??= endedBy(request.signal)
-        return reserveMemory(shared.largeMemory, bytes, held.signal, waitMs)
+        reservation ??= endedBy(request.signal)
+        return reserveMemory(shared.largeMemory, bytes, reservation.signal, waitMs)
       })
     } finally {
-      if (held !== undefined) void Promise.resolve(request.sent).then(() => held!.abort())
+      if (reservation !== undefined) void Promise.resolve(request.sent).then(() => reservation!.abort())
     }
   }
 }

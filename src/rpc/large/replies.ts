@@ -1,4 +1,4 @@
-/** Puts the large values into the replies to one request, once there is room for them. */
+/** Puts the large values into the replies to one request, once memory is reserved for them. */
 import type { WaitOptions } from '../../client/calls/requests.ts'
 import { CallError } from '../../client/error.ts'
 import { completeRead, completeTake, hasLarge, type Reading } from '../../client/large/replies.ts'
@@ -15,32 +15,32 @@ import { memoryToSend } from './memory.ts'
 export type PartOptions = WaitOptions & { isPart?: boolean }
 type Call = (service: string, data: Data, options?: PartOptions) => Promise<Data>
 
-/** Takes room until the response has been sent. @throws {CallError} if there is none */
-export type Hold = (bytes: number) => Promise<void>
+/** Reserves memory until the response has been sent. @throws {CallError} if none becomes free */
+export type Reserve = (bytes: number) => Promise<void>
 export type Complete = (service: string, request: Data, reply: Data) => Result | Promise<Result>
 
 const TOO_MANY = new CallError('too_large', 'the large values of this batch exceed 16 MiB; send smaller batches', false)
 
 /** @param call that of the caller, so that the servers check its rights for each piece */
-export function createComplete(call: Call, hold: Hold): Complete {
+export function createComplete(call: Call, reserve: Reserve): Complete {
   let left: number = LIMITS.large.bytes
-  const makeRoom = async (bytes: number): Promise<void> => {
+  const reserveFor = async (bytes: number): Promise<void> => {
     if (bytes > left) throw TOO_MANY
     left -= bytes
-    await hold(memoryToSend(bytes))
+    await reserve(memoryToSend(bytes))
   }
   return (service, data, reply) => {
     const bytes = largeBytesIn(service, reply)
     if (bytes === 0) return { result: reply }
     const send: Call = (name, fields, options) => call(name, fields, { ...options, keepsLarge: true, isPart: true })
     return new Transfers(send).run({}, async (transfer) => {
-      let room: Promise<void> | undefined
+      let reserved: Promise<void> | undefined
       let largeBytes = 0
-      // The wait for room is a part of the fetch, so a take extends its lease meanwhile, and releases it on failure.
+      // The wait for memory is a part of the fetch, so a take extends its lease meanwhile, and releases it on failure.
       const inTurn: Reading['inTurn'] = async (_, fetch) => {
         // The library ends a page at this size.
-        room ??= makeRoom(Math.min(bytes, LIMITS.large.bytes))
-        const value = await room.then(fetch)
+        reserved ??= reserveFor(Math.min(bytes, LIMITS.large.bytes))
+        const value = await reserved.then(fetch)
         if (value instanceof Payload) largeBytes += Buffer.byteLength(value.text)
         return value
       }

@@ -131,8 +131,8 @@ export function startQueueTasks(
     stepDone() {
       for (const task of tasks) task.stepDone?.()
       const { changed } = state.queues.activity
-      const hasNews = lastPosition !== position() || changed.size > 0
-      if (!hasQueues() || !hasNews) return
+      const hasChanges = lastPosition !== position() || changed.size > 0
+      if (!hasQueues() || !hasChanges) return
       lastPosition = position()
       for (const task of tasks) task.changed?.(changed)
     },
