@@ -33,6 +33,7 @@ import { eraseAccount } from './storage/account.ts'
 import { erasure } from './storage/erase.ts'
 import { STORAGE } from './storage/index.ts'
 
+/** @internal */
 export { NO_HOST, withInternal } from './application.ts'
 
 /** The public services that every server has. No plug-in may use one of their names. */
