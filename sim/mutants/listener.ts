@@ -52,7 +52,7 @@ const ROWS: readonly Row[] = [
     'returned.map((job) => job.n)',
     '[]',
   ],
-  ['D30: a high priority starves the normal one', 'rabbit4', LINEUP, 'this.#turn === TURNS - 1', 'false'],
+  ['D30: a high priority starves the normal one', 'rabbit4', LINEUP, 'this.#turn === FAIR_CYCLE - 1', 'false'],
   ['D30: returned messages leave by age', 'rabbit4', LINEUP, 'position + index / jobs.length', 'job.n'],
   ['D30: no priority overtakes a stock', 'rabbit4', STOCK, 'rank > this.#rank', 'false'],
   [

@@ -24,8 +24,8 @@ const ROWS: readonly Row[] = [
   [
     'the steps of a dropped parent run on',
     `${SERVER}/links.js`,
-    'all.workflows.dropped.push(workflow)',
-    'unlink(all, workflow)',
+    'allQueues.workflows.dropped.push(workflow)',
+    'unlink(allQueues, workflow)',
   ],
   ['a dropped step in the backlog runs', `${SERVER}/cascade.js`, 'queue.cancelled.add(step.n)', 'void 0'],
   ['a dropped job gets no signal', `${CLIENT}/lease/lease.js`, 'job.abort(refusal)', 'void 0'],
@@ -39,7 +39,12 @@ const ROWS: readonly Row[] = [
   ],
   ['a retry leaves the steps dead', `${SERVER}/cascade.js`, "!isDead(queue, job, event.now, 'event')", 'true'],
   ['a retry leaves the steps dropped', `${SERVER}/cascade.js`, 'voidIfLost(step)', 'void 0'],
-  ['a revival leaves the parent dead', `${SERVER}/revival.js`, 'restartLinked(all, queue, parent, event)', 'void 0'],
+  [
+    'a revival leaves the parent dead',
+    `${SERVER}/revival.js`,
+    'restartLinked(allQueues, queue, parent, event)',
+    'void 0',
+  ],
   ['nobody looks for deadlocks', `${SERVER}/wait.js`, 'isIdle ?', 'false ?'],
 ]
 

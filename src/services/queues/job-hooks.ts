@@ -30,5 +30,5 @@ export { authorSchema } from './schedules/owners.ts'
 export { hasBegunWait, isParked, noteRestart, parkingAt, resume } from './waits/ending.ts'
 // The links between a parent and its steps, which follow a job when it dies or closes.
 export { findLink, hasLink, visitLinks } from './waits/shelving.ts'
-export { holdsParent } from './workflows/line.ts'
+export { isJobInLease as holdsParent } from './workflows/line.ts'
 export { closeStep, countEnds, noteClosed, noteDeleted, updateLinks } from './workflows/links.ts'

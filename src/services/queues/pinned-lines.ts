@@ -30,7 +30,7 @@ export function pinnedLinesOf({ queues }: QueueState): Holds {
   const loaded = new Map<string, number>()
   const entries = queues.entries + queues.packed
   const waits = Array.from(queues.waiting.queues, (queue) => queue.waits!)
-  const steps = waits.reduce((sum, { shelf }) => sum + shelf.size, queues.workflows.steps.size)
+  const steps = waits.reduce((sum, { packedSteps }) => sum + packedSteps.size, queues.workflows.steps.size)
   const deaths = [...queues.byName.values()].flatMap((queue) => queue.deaths?.unreported ?? [])
   const others = steps + deaths.length
   const messages = new Float64Array(entries + others)

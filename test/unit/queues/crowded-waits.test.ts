@@ -40,7 +40,7 @@ test('when parked parents have filled the links, only they get more', () => {
   assert.equal(addNext(take()).code, undefined)
 })
 
-test('a late adoption links nothing beside shelved steps', () => {
+test('a late adoption links nothing beside packed steps', () => {
   const { bench, state, begin, park, runStep } = createWaitingBench()
   const job = begin()
   const step = runStep(job)

@@ -157,7 +157,7 @@ for (const [how, close] of Object.entries(closings('orders')))
       assert.deepEqual(state.queues.waiting, { queues: new Set(), rows: 0 })
     })
 
-test('shelved steps are no links, keep their lines, and follow erasures and retries', () => {
+test('packed steps are no links, keep their lines, and follow erasures and retries', () => {
   const { bench, call, state, begin, take, park, read, runStep, signal } = createWaitingBench()
   const job = begin()
   const steps = [runStep(job, 'a'), runStep(job, 'b')]

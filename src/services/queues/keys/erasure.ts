@@ -22,15 +22,15 @@ export function forgetKey(state: QueueState, channelName: string, key: string, n
 }
 
 /** @returns whether the key had any packed jobs */
-function dropPackedOfKey(all: Queues, queue: Queue, keyHash: number): boolean {
+function dropPackedOfKey(allQueues: Queues, queue: Queue, keyHash: number): boolean {
   const { packed } = queue.jobs
   if (packed === undefined) return false
   const droppedBefore = queue.dropped
   queue.dead -= packed.countOfKey(keyHash, DEAD)
   for (const numbers of packed.deleteKey(keyHash)) {
-    all.packed -= numbers.length
+    allQueues.packed -= numbers.length
     queue.dropped += numbers.length
-    for (const n of numbers) noteClosed(all, queue, n, 0)
+    for (const n of numbers) noteClosed(allQueues, queue, n, 0)
   }
   return queue.dropped > droppedBefore
 }

@@ -1,6 +1,8 @@
 /**
- * Q82: a take with `by_due` gets jobs by their due times, and then by their numbers. The timers have that order, in
- * memory and packed, so such a take leases from them, and makes no job ready.
+ * Chooses the jobs for a take with `by_due`, which the AMQP listener uses for delayed messages. Such a take gets jobs
+ * in the order of their due times, and then of their numbers (Q82). The queue's *timers*, its jobs with a due time,
+ * already have that order, whether they are in memory or *packed* (stored as compact rows). So the take leases directly
+ * from the timers, and makes no job ready.
  */
 import { isBehind } from '../feed.ts'
 import { hasEarlierPackedTimer, unpackTimer } from '../packing/policy.ts'
@@ -8,15 +10,18 @@ import { hasCapacityToPack, type MemoryState, mayLoadMore } from '../room.ts'
 import { move } from '../transitions.ts'
 import { type Job, type Queue, TIMED } from '../types.ts'
 
-/** With slots or holds of keys, or with waits, a timer that is due may not be free. */
+/** False for a queue with `per_key`, postponed keys or parked jobs, where a job that is due may still have to wait. */
 export const allowsByDue = ({ keySlots, keyHolds, waits }: Queue): boolean =>
   keySlots === undefined && keyHolds === undefined && waits === undefined
 
-/** The end of its leases gives a queue room in memory. Only further takes give it room to pack. */
+/**
+ * Whether the queue can load more messages from the files, now or after its leases have ended. The end of a lease frees
+ * memory, but only further takes free capacity for packed jobs.
+ */
 const willLoad = (state: MemoryState, queue: Queue): boolean =>
   queue.leased > 0 ? hasCapacityToPack(state.queues, queue) : mayLoadMore(state, queue, false)
 
-/** The caller moves each job away before it asks for the next. */
+/** Yields the due jobs, earliest first. The caller must take each job out of the timers before it asks for the next. */
 export function* jobsByDue(state: MemoryState, queue: Queue, now: number): Generator<Job> {
   const { ready, timers } = queue
   while (ready.first !== undefined) move(queue, ready.first, TIMED)

@@ -13,12 +13,13 @@ import type { Job } from '../job.ts'
 export const DELIVERY_ORDER_KINDS = ['fair', 'strict'] as const
 export type DeliveryOrderKind = (typeof DELIVERY_ORDER_KINDS)[number]
 
-/** In a fair order, one in this many deliveries goes to the oldest job. Events depend on this. */
-const TURNS = 3
+/** In a fair order, one in this many deliveries goes to the oldest job. Stored events depend on this value. */
+const FAIR_CYCLE = 3
 
 /**
- * Of a job that has come back. `place` is the position of that event, plus a fraction for the job's rank in it.
- * `refunded` is how many of its deliveries its `attempt` does not count.
+ * The record of a job that has come back from a consumer. `place` sorts such jobs: it is the position of the event that
+ * returned the job, plus a fraction for the job's index in that event. With `isAtBack`, the job waits behind the others
+ * instead of going first. `refunded` is the number of its deliveries that its `attempt` does not count.
  */
 type Return = { place: number; isAtBack: boolean; failures: number; refunded: number }
 
@@ -69,6 +70,7 @@ export class DeliveryOrder implements Ranking<Job> {
   readonly #prioritised = new Heap(byPriority)
   /** Empty unless the order is fair. */
   readonly #ordinary = new Heap(this.#placeOf)
+  /** Where the queue is in the cycle of a fair order, counted from 0. */
   #turn: number
   /** A listener makes one take at a time, so it asks for no earlier lease again. */
   #lastLease: StoredDeliveryOrder['lastLease']
@@ -95,7 +97,7 @@ export class DeliveryOrder implements Ranking<Job> {
     const prioritised = this.#prioritised.first
     const ordinary = this.#ordinary.first
     if (prioritised === undefined || ordinary === undefined) return prioritised ?? ordinary
-    const isTurnOfOldest = this.#turn === TURNS - 1
+    const isTurnOfOldest = this.#turn === FAIR_CYCLE - 1
     return isTurnOfOldest && this.#placeOf(ordinary) < prioritised.n ? ordinary : prioritised
   }
 
@@ -112,12 +114,12 @@ export class DeliveryOrder implements Ranking<Job> {
   }
 
   noteTaken(job: Job): void {
-    if (!this.#isAtFront(job)) this.#turn = (this.#turn + 1) % TURNS
+    if (!this.#isAtFront(job)) this.#turn = (this.#turn + 1) % FAIR_CYCLE
   }
 
   /** A job that has reached no consumer gives its turn back. */
   noteReleased(job: Job): void {
-    if (!this.#isAtFront(job)) this.#turn = (this.#turn + TURNS - 1) % TURNS
+    if (!this.#isAtFront(job)) this.#turn = (this.#turn + FAIR_CYCLE - 1) % FAIR_CYCLE
   }
 
   notePurge(): void {
@@ -148,6 +150,7 @@ export class DeliveryOrder implements Ranking<Job> {
     for (const [index, job] of jobs.entries()) {
       const { failures = 0, refunded = 0 } = this.#returns.get(job.n) ?? {}
       const hasFailed = !uncounted.has(job.n)
+      // A job's first return keeps its attempt, and that attempt also pays for the job's first failure.
       const isRefunded = this.#returns.has(job.n) && job.attempt > 1 && (!hasFailed || failures === 0)
       if (isRefunded) job.attempt--
       this.#returns.set(job.n, {
@@ -167,8 +170,8 @@ export class DeliveryOrder implements Ranking<Job> {
   replyFor(lease: number, leased: readonly Job[]): DeliveryOrderReply {
     const returns: DeliveryOrderReply['returns'] = []
     for (const { n } of leased) {
-      const known = this.#returns.get(n)
-      if (known !== undefined) returns.push([n, known.failures, known.refunded])
+      const returnRecord = this.#returns.get(n)
+      if (returnRecord !== undefined) returns.push([n, returnRecord.failures, returnRecord.refunded])
     }
     return this.#lastLease?.n === lease ? { returns, order: this.#lastLease.order } : { returns }
   }
@@ -178,8 +181,8 @@ export class DeliveryOrder implements Ranking<Job> {
   }
 
   #heapOf(job: Job): Heap<Job> {
-    const known = this.#returns.get(job.n)
-    if (known !== undefined) return known.isAtBack ? this.#ordinary : this.#returned
+    const returnRecord = this.#returns.get(job.n)
+    if (returnRecord !== undefined) return returnRecord.isAtBack ? this.#ordinary : this.#returned
     return this.#kind === 'strict' || job.priority > 0 ? this.#prioritised : this.#ordinary
   }
 }

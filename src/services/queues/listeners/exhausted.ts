@@ -1,7 +1,8 @@
 /**
- * Q94: the *exhausted* jobs of a lineup. RabbitMQ 4 deletes a message at its default delivery limit, which nobody has
- * asked for. Here it stays as a dead job for a while. Such a job must be in nobody's way, so the limits of its queue do
- * not count it, and it is not kept if it would block another job.
+ * Keeps AMQP messages that have used up their deliveries as dead jobs, called *exhausted* jobs (Q94). RabbitMQ 4
+ * deletes a message at its default delivery limit, although no user has asked for that limit; Compasso keeps the
+ * message for a while. Such a job must not hinder others, so the limits of its queue do not count it, and it is not
+ * kept if it would block another job. The queue's delivery order (`queue.lineup`) has the list of these jobs.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -17,18 +18,18 @@ const SHARE_OF_IDLE = 1 / 8
 export type Exhausted = { n: number; bytes: number }
 
 /** Chooses the jobs that fit. Requests that are under way at the same time may together exceed a limit a little. */
-export function chooseExhausted(all: Queues, queue: Queue, offered: readonly Exhausted[]): Exhausted[] {
+export function chooseExhausted(allQueues: Queues, queue: Queue, offered: readonly Exhausted[]): Exhausted[] {
   if (queue.lineup === undefined || queue.settings.serial) return []
   const { inQueue, inCluster } = LIMITS.exhausted
-  const own = queue.lineup.exhausted
-  let jobsLeft = Math.min(inCluster.jobs, maxIdle(all) * SHARE_OF_IDLE)
+  const exhaustedInQueue = queue.lineup.exhausted
+  let jobsLeft = Math.min(inCluster.jobs, maxIdle(allQueues) * SHARE_OF_IDLE)
   let bytesLeft: number = inCluster.bytes
-  for (const { lineup } of all.byName.values()) {
+  for (const { lineup } of allQueues.byName.values()) {
     jobsLeft -= lineup?.exhausted.size ?? 0
     bytesLeft -= lineup?.exhausted.bytes ?? 0
   }
-  jobsLeft = Math.min(jobsLeft, inQueue.jobs - own.size)
-  bytesLeft = Math.min(bytesLeft, inQueue.bytes - own.bytes)
+  jobsLeft = Math.min(jobsLeft, inQueue.jobs - exhaustedInQueue.size)
+  bytesLeft = Math.min(bytesLeft, inQueue.bytes - exhaustedInQueue.bytes)
   const chosen: Exhausted[] = []
   for (const { n, bytes } of offered) {
     // A dead job blocks the later jobs of its key, and a dead step fails its parent.

@@ -1,6 +1,11 @@
 /**
- * A listener decides from what it has read, and its request may arrive much later. So the request states what the
- * decision rests on, and the event checks that (Q22 to Q25).
+ * Checks the *fences* in the requests of the AMQP listener, the process that takes jobs for AMQP consumers. A listener
+ * decides from what it has read, but its request may arrive much later. So the request states the facts on which the
+ * decision rests, and the event has no effect if they have changed (Q22 to Q25). For example, `made` identifies the
+ * queue, `turn` is the take's sequence number, and `known` is the newest lease that the listener has received.
+ *
+ * A *term* is the time for which one listener is active, and a *native* worker is one that uses Compasso's own
+ * protocol. The end of this file computes the view of a queue from which the listener decides.
  */
 
 import { z } from 'zod'
@@ -21,10 +26,10 @@ import type { Job, Lease, Queue, QueueEvent, QueueState, Queues } from '../types
 import type { ListenerView } from '../view.ts'
 import { countExhausted, DELIVERY_ORDER_KINDS } from './delivery-order.ts'
 
-const count = (description: string) => optional(0, Number.MAX_SAFE_INTEGER, `with term: ${description}`)
+const countField = (description: string) => optional(0, Number.MAX_SAFE_INTEGER, `with term: ${description}`)
 
-export const madeField = count("the queue's `n`; a later queue with its name counts as missing")
-const knownField = count("the newest of the queue's leases that the listener has received")
+export const madeField = countField("the queue's `n`; a later queue with its name counts as missing")
+const knownField = countField("the newest of the queue's leases that the listener has received")
 
 export const lineupField = omissible(
   z
@@ -34,11 +39,11 @@ export const lineupField = omissible(
 
 export const TAKE_FENCES = {
   made: madeField,
-  turn: count('a number that rises with each take; a take after one with a higher number has no effect'),
+  turn: countField('a number that rises with each take; a take after one with a higher number has no effect'),
   known: knownField,
-  leave: count('the number of waiting jobs that stay'),
+  leave: countField('the number of waiting jobs that stay'),
   peek: flag('with turn: whether the jobs go to no consumer, so that the end of the term costs them no attempt'),
-  tried: count('only jobs that have had more than this many attempts, wherever they wait'),
+  tried: countField('only jobs that have had more than this many attempts, wherever they wait'),
 }
 
 export const DELETE_FENCES = {
@@ -48,54 +53,58 @@ export const DELETE_FENCES = {
   if_unused: flag('with term: whether the queue stays if a native worker uses it'),
 }
 
-const FIELDS = [...Object.keys({ ...TAKE_FENCES, ...DELETE_FENCES }), 'held']
+const FENCE_FIELDS = [...Object.keys({ ...TAKE_FENCES, ...DELETE_FENCES }), 'held']
 
-/** Q22: a write with `made` has no effect on a later queue with the same name. */
+/** Whether the request means an earlier queue with this name. `made` is the position that created that queue (Q22). */
 export const isOtherQueue = ({ made }: Data, queue: Queue): boolean => made != null && made !== queue.since
 
-/** Like `withTerm`, for a write to one queue. It also passes the fences on to the event. */
+/**
+ * Wraps a write to one queue so that it checks the listener's term and `made`, and copies the fences into its event.
+ */
 export function withFences<Service extends WriteService<QueueState>>(service: Service): Service {
   const prepare = (request: Data, state: QueueState, occasion: Occasion): Prepared => {
-    const given = FIELDS.filter((field) => request[field] != null)
-    if (given.length === 0) return service.prepare(request, state, occasion)
-    if (request.term == null) return { refusal: refuse('bad_request', `${given[0]}: needs term`) }
-    const early = untilLevel(state, LEVELS.fences, given[0]!)
-    if (early !== null) return early
+    const givenFences = FENCE_FIELDS.filter((field) => request[field] != null)
+    if (givenFences.length === 0) return service.prepare(request, state, occasion)
+    if (request.term == null) return { refusal: refuse('bad_request', `${givenFences[0]}: needs term`) }
+    const levelRefusal = untilLevel(state, LEVELS.fences, givenFences[0]!)
+    if (levelRefusal !== null) return levelRefusal
     const queue = findQueue(state, request.queue as string)
     if (queue !== undefined && isOtherQueue(request, queue)) return lacksQueue(queue.name)
     const prepared = service.prepare(request, state, occasion)
-    if ('body' in prepared) for (const field of given) prepared.body[field] = request[field]
+    if ('body' in prepared) for (const field of givenFences) prepared.body[field] = request[field]
     return prepared
   }
   return withTerm<QueueState, Service>({ ...service, prepare })
 }
 
 /**
- * Nothing records an empty answer to a take, so a late copy of it may still lease jobs, and its reply reaches nobody.
- * Only the last lease can be such a *stray* one, because each take either knows the one before it, or ends it.
+ * The *stray* lease of a queue: one that the listener has never received. An empty answer to a take is not recorded, so
+ * a late copy of that take may still lease jobs, and its reply reaches nobody. Only the last lease can be stray,
+ * because each take either knows the lease before it, or ends that lease.
  */
 export function strayLeaseOf({ lastTake, leases }: Queue, known: unknown): Lease | undefined {
   return typeof known === 'number' && lastTake !== undefined && lastTake.n > known ? leases.get(lastTake.n) : undefined
 }
 
+/** Whether a take with the same or a higher `turn` has already been applied to the queue. */
 export const isOvertaken = ({ lastTake }: Queue, takeSeq: unknown): boolean =>
   typeof takeSeq === 'number' && lastTake !== undefined && takeSeq <= lastTake.turn
 
-/** The term's leases whose jobs go to no consumer. One lasts for as long as its dead letters wait. */
+/** The open leases that were taken with `peek`, whose jobs go to no consumer. One lasts while its dead letters wait. */
 export function peeksOf({ lastTake, leases }: Queue): number[] {
   const { n = 0, isPeek = false, earlierPeeks = [] } = lastTake ?? {}
   return (isPeek ? [...earlierPeeks, n] : earlierPeeks).filter((lease) => leases.has(lease))
 }
 
-/** Q23: before a take with a `turn` chooses its jobs, it returns those that its listener has not received. */
+/** Runs before a take with a `turn` chooses its jobs, and returns the jobs of a stray lease to the queue (Q23). */
 export function beginNumberedTake(
-  all: Queues,
+  allQueues: Queues,
   queue: Queue,
   { n, now, body: { turn, known, peek } }: QueueEvent,
 ): void {
   const stray = strayLeaseOf(queue, known)
   for (const job of stray === undefined ? [] : heldBy(stray)) {
-    releaseJob(all, queue, job, now)
+    releaseJob(allQueues, queue, job, now)
     job.lease = 0
   }
   const earlierPeeks = peeksOf(queue)
@@ -103,7 +112,7 @@ export function beginNumberedTake(
   keepLeasesOfTerm(queue, now)
 }
 
-/** Q24: a listener that writes is alive, whatever this server's clock says of its leases. */
+/** Extends the listener's overdue leases: a listener that writes is alive, whatever this server's clock says (Q24). */
 export function keepLeasesOfTerm(queue: Queue, now: number): void {
   const overdue: Lease[] = []
   queue.deadlines.upTo(now, (lease) => lease.isOfTerm && overdue.push(lease))
@@ -116,7 +125,7 @@ export function triedJobs(queue: Queue, attempts: number, now: number): Job[] {
   const jobs: Job[] = []
   const visit = (job: Job): unknown => job.attempt > attempts && job.due <= now && jobs.push(job)
   ready.visitAll(visit)
-  // Q47: a delayed job has no slot of its key.
+  // With `per_key`, a delayed job has none of its key's slots, so taking it could exceed the key's limit (Q47).
   timers.upTo(now, (job) => (keySlots === undefined || job.key === 0) && !isKeyHeld(queue, job.key) && visit(job))
   return jobs.sort((a, b) => a.n - b.n)
 }
@@ -125,7 +134,10 @@ export function triedJobs(queue: Queue, attempts: number, now: number): Job[] {
 export const countWaiting = (queue: Queue, now: number): number =>
   queue.jobs.size + backlogSize(queue) - queue.leased - queue.dead - countDelayed(queue, now)
 
-/** @returns null if a job may become ready before the others without a request of the listener */
+/**
+ * The number of ready jobs, and the position of the queue's last event.
+ * @returns null if a job may become ready before the others without a request of the listener
+ */
 export function backlogOf(queue: Queue): Pick<ListenerView, 'ready' | 'changed'> | null {
   if (queue.timers.size > 0 || queue.lastOfKey.size > 0 || queue.keySlots !== undefined) return null
   if (queue.jobs.packed !== undefined) return null
@@ -139,13 +151,13 @@ function isUsedNatively({ watch, leases }: Queue, now: number): boolean {
   return false
 }
 
-/** Q25: whether a `queue.delete` with these fields must leave the queue. */
+/** Whether the conditions of a `queue.delete` forbid deleting the queue now (Q25). */
 export function mustStay(queue: Queue, { known, if_empty, if_unused }: Data, now: number): boolean {
   if (strayLeaseOf(queue, known) !== undefined || (if_unused === true && isUsedNatively(queue, now))) return true
   return if_empty === true && queue.jobs.size + queue.unloaded > queue.leased + countExhausted(queue)
 }
 
-/** The jobs of native workers whose leases the next take would end. */
+/** The jobs of native workers whose leases have run out, so that the next take would end them. */
 function abandonedJobs(queue: Queue, now: number): Job[] {
   const jobs: Job[] = []
   queue.deadlines.upTo(now, (lease) => !lease.isOfTerm && hasRunOut(queue, lease, now) && jobs.push(...heldBy(lease)))

@@ -1,7 +1,11 @@
 /**
- * Who is the active listener. A listener gets a new term at once if none is active, or if the active one has its name,
- * as after a restart. Otherwise its request is a *challenge*, which the active one answers by renewing its term. So two
- * listeners that cannot reach each other do not take turns, and an idle one makes no events.
+ * Elects the active *listener*, the process that serves AMQP clients. Only one is active at a time, for a period called
+ * a *term*, whose number is the position of the event that began it. The service `listener.hold` begins, renews and
+ * ends terms.
+ *
+ * A listener gets a new term at once if none is active, or if the active one has its name, as after a restart.
+ * Otherwise its request is a *challenge*, which the active listener answers by renewing its term. So two listeners that
+ * cannot reach each other do not keep replacing each other, and an idle listener makes no events.
  */
 
 import { z } from 'zod'
@@ -21,7 +25,7 @@ import { endLeasesOfTerm, extendLeasesOfTerm } from './leases.ts'
 import { ROUTES_LOG } from './logs.ts'
 import { NO_TERM } from './state.ts'
 
-const ADDRESS_LENGTH = 300
+const MAX_ADDRESS_LENGTH = 300
 
 /** `term` is null if no listener is active. */
 export type ActiveListener = { term: number | null; name: string | null; address: string | null; challenged: boolean }
@@ -32,8 +36,8 @@ const viewOf = ({ n, name, address, challengedAt }: Term): ActiveListener =>
     : { term: n, name, address, challenged: challengedAt !== 0 }
 
 /**
- * Q21: another listener's term ends only if a challenge has gone unanswered.
- * The time of the challenge may come from a clock that was far ahead.
+ * Whether the asking listener gets a new term. Another listener's term ends only if a challenge has gone unanswered
+ * (Q21). The difference of the times is absolute, because the challenge may be dated by a clock that was far ahead.
  */
 function mayBegin({ n, name, challengedAt }: Term, asker: unknown, now: number): boolean {
   const isUnanswered = challengedAt !== 0 && Math.abs(now - challengedAt) >= FROZEN.challengeMs
@@ -43,7 +47,7 @@ function mayBegin({ n, name, challengedAt }: Term, asker: unknown, now: number):
 const schema = z
   .object({
     name: optionalText(LIMITS.nameLength, 'for a new term: the name of the listener'),
-    address: optionalText(ADDRESS_LENGTH, 'for a new term: where other listeners reach it'),
+    address: optionalText(MAX_ADDRESS_LENGTH, 'for a new term: where other listeners reach it'),
     term: termField.describe('instead of name: the term to renew, with all its leases'),
     release: flag('with term: whether the term ends'),
     watch: optional(
@@ -98,10 +102,14 @@ export const hold = withTerm(
     schema,
     log: ROUTES_LOG,
     prepare({ name, address, term, release, watch, closing }, state: QueueState, { now }) {
-      const early = (watch ?? closing) == null ? null : untilLevel(state, LEVELS.fences, watch ? 'watch' : 'closing')
-      if (early !== null) return early
-      // The line has no names, so that it need not be erased with the channels.
-      const fences = { watch: watch ?? undefined, closing: closing?.map((one) => hashOf(state.channels.spelt(one))) }
+      const levelRefusal =
+        (watch ?? closing) == null ? null : untilLevel(state, LEVELS.fences, watch ? 'watch' : 'closing')
+      if (levelRefusal !== null) return levelRefusal
+      // The stored event has hashes in place of the channels' names, so erasing a channel need not remove it.
+      const fences = {
+        watch: watch ?? undefined,
+        closing: closing?.map((channel) => hashOf(state.channels.spelt(channel))),
+      }
       if (term != null) return { body: { op: release ? 'release' : 'renew', now, ...fences } }
       if (state.term.challengedAt !== 0 && !mayBegin(state.term, name, now))
         return { data: { status: 'OK', held: false, ...viewOf(state.term) } }
@@ -147,7 +155,7 @@ export function applyRenew({ n, rank, now, body }: QueueEvent, state: QueueState
   }
   if (!Array.isArray(closing)) return null
   state.term.closing = closing
-  // Q26: a server that is behind may have accepted a message for one of them.
+  // A server that is behind may have accepted a message for a closing channel, which must have no effect (Q26).
   if (closing.length > 0) state.barrier = n
   return null
 }

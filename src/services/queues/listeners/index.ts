@@ -54,7 +54,7 @@ export const LISTENERS = {
   services: [strict(hold), readListener, listRoutes, { ...strict(setRoutes), apply }, readRise],
 }
 
-const CHANGES = new Map<unknown, (event: QueueEvent, state: ListenerState) => ErrorCode | null>([
+const APPLY_BY_OP = new Map<unknown, (event: QueueEvent, state: ListenerState) => ErrorCode | null>([
   ['hold', applyHold],
   ['renew', applyRenew],
   ['release', applyRelease],
@@ -63,7 +63,7 @@ const CHANGES = new Map<unknown, (event: QueueEvent, state: ListenerState) => Er
 
 function apply({ n, origin, body }: AppliedEvent, state: ListenerState): ErrorCode | null {
   const { now } = body
-  const change = CHANGES.get(body.op)
-  if (!isCount(now) || change === undefined) return 'bad_request'
-  return isOfOldTerm(body, state) ? 'lease_lost' : change({ n, rank: readOrigin(origin)!.rank, now, body }, state)
+  const applyOp = APPLY_BY_OP.get(body.op)
+  if (!isCount(now) || applyOp === undefined) return 'bad_request'
+  return isOfOldTerm(body, state) ? 'lease_lost' : applyOp({ n, rank: readOrigin(origin)!.rank, now, body }, state)
 }

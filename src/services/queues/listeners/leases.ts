@@ -1,4 +1,8 @@
-/** A `take` that names a term gives a lease of that term. Such leases are extended together, and end together. */
+/**
+ * Extends and ends the leases of the active AMQP listener. A lease is the right to run some jobs for a limited time,
+ * and a *term* is the time for which one listener is active. The leases that a listener takes belong to its term: each
+ * renewal of the term extends them all, and they all end with the term.
+ */
 import { leasingQueues } from '../activity.ts'
 import { failAttempt } from '../attempts.ts'
 import { prolong } from '../extend.ts'
@@ -12,25 +16,29 @@ export function extendLeasesOfTerm({ queues }: QueueState, now: number): void {
     for (const lease of queue.leases.values()) if (lease.isOfTerm) prolong(queue, lease, now)
 }
 
-/** Q20: the jobs are ready at once, in their old order. */
+/**
+ * Returns the jobs of the term's leases to their queues. They are ready at once, in their old order, or dead if they
+ * have no attempts left (Q20). A job that the listener has only *peeked* at, for no consumer, gets its attempt back.
+ */
 export function endLeasesOfTerm(state: QueueState, { n, rank, now }: QueueEvent): void {
   for (const queue of state.queues.byName.values()) {
-    const peeks = new Set(peeksOf(queue))
-    const keepsDue = queue.lastTake?.isByDue === true
+    const peekLeases = new Set(peeksOf(queue))
+    const keepsDueTimes = queue.lastTake?.isByDue === true
     queue.lastTake = undefined
     const jobs = [...queue.leases.values()].flatMap((lease) => (lease.isOfTerm ? heldBy(lease) : []))
     if (jobs.length === 0) continue
-    // A job that was `held` keeps its attempt, so that the next listener knows that follow-ups may exist.
-    const isUntouched = (job: Job): boolean => peeks.has(job.lease) && job.lastLine < job.lease
-    // Nobody knows which jobs have reached a consumer, so none has failed.
-    const returned = jobs.filter((job) => !isUntouched(job))
+    // If a later event names a peeked job (in the field `held` of a `finish`), the listener may have forwarded its
+    // message. That job's attempt counts, so that the next listener knows that such follow-ups may exist.
+    const wasOnlyPeeked = (job: Job): boolean => peekLeases.has(job.lease) && job.lastLine < job.lease
+    // Nobody knows which jobs have reached a consumer, so the delivery order (`lineup`) counts no failure for them.
+    const returned = jobs.filter((job) => !wasOnlyPeeked(job))
     queue.lineup?.noteReturns(returned, n, { uncounted: returned.map((job) => job.n) })
     for (const job of jobs) {
-      if (isUntouched(job)) {
+      if (wasOnlyPeeked(job)) {
         job.attempt--
         queue.lineup?.noteReleased(job)
       }
-      failAttempt(queue, job, { failedAt: EXPIRED, retryAt: keepsDue ? job.due : 0 }, now, state.level)
+      failAttempt(queue, job, { failedAt: EXPIRED, retryAt: keepsDueTimes ? job.due : 0 }, now, state.level)
       job.lease = 0
     }
     queue.lastEventAt = n

@@ -1,3 +1,8 @@
+/**
+ * Declares the log (`routes.jsonl`) that has the events of AMQP listeners: which one is active, and the *routes*, such
+ * as exchanges and bindings, that it stores for its successors. The declaration tells compaction and erasure how to
+ * treat the log's lines.
+ */
 import { CUSTOMARY, type LogDeclaration } from '../../../protocol/logs.ts'
 
 export const ROUTES_LOG = 'routes'

@@ -1,4 +1,8 @@
-/** What a listener must know of all queues, in one short reply. */
+/**
+ * The service `listener:queues`, which summarises all queues in one short reply. The AMQP listener, which takes jobs
+ * for AMQP consumers, may follow thousands of queues, and polls this instead of asking for each. A queue is identified
+ * by the position of the event that created it (`since` in the state, `n` in replies).
+ */
 import { z } from 'zod'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { readService } from '../../define.ts'
@@ -10,7 +14,7 @@ import { nextChange } from '../take.ts'
 import type { QueueState, Queues } from '../types.ts'
 import { countWaiting, viewForListener } from './fences.ts'
 
-/** A queue is due so long before its next job, so that a take is waiting by then. */
+/** A queue is listed as due this long before its next job, so that the listener's take is waiting by then. */
 const LEAD_MS = 1000
 
 export type Overview = {
@@ -43,9 +47,13 @@ function listDue(state: QueueState, now: number): Pick<Overview, 'queues'> {
   return { queues: queues.sort((a, b) => a - b) }
 }
 
-function listAll(all: Queues, now: number): Overview {
-  const overview: Overview = { queues: Array.from(all.byName.values(), ({ since }) => since), counts: [], changed: 0 }
-  for (const queue of nonEmptyQueues(all)) {
+function listAll(allQueues: Queues, now: number): Overview {
+  const overview: Overview = {
+    queues: Array.from(allQueues.byName.values(), ({ since }) => since),
+    counts: [],
+    changed: 0,
+  }
+  for (const queue of nonEmptyQueues(allQueues)) {
     const { ready, head, lease, changed } = viewForListener(queue, now)
     // The jobs that a native worker has abandoned count as ready.
     const leased = queue.leased - (ready - countWaiting(queue, now))

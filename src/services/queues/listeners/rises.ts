@@ -1,4 +1,8 @@
-/** Tells a listener when a level of rules began, so that it knows which of its queues are older than that level. */
+/**
+ * The service `listener:rise`, which finds the event that raised the cluster to a feature level. A *feature level* is a
+ * version of the behaviour on which all servers agree. The AMQP listener compares the position of that event with those
+ * at which its queues were created, to tell which queues are older than a feature.
+ */
 import { z } from 'zod'
 import { LEVELS, type LevelState, RULES_LOG } from '../../../protocol/levels.ts'
 import { readService } from '../../define.ts'

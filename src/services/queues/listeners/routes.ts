@@ -1,4 +1,9 @@
-/** A map that only the active listener writes. */
+/**
+ * The services that write and list *routes*: named JSON values in which the AMQP listener stores declarations such as
+ * exchanges and bindings. The servers replicate this map, so that the next active listener finds it, but do not
+ * interpret the values. Only the active listener may write; it proves that with its `term`, the number of its period of
+ * activity.
+ */
 import { z } from 'zod'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../../protocol/errors.ts'
@@ -16,24 +21,25 @@ import type { QueueEvent, RouteState } from '../types.ts'
 import { ROUTES_LOG } from './logs.ts'
 import { bytesOf, type ListenerState, removeRoute } from './state.ts'
 
-const { routes: MOST } = LIMITS
+const { routes: ROUTE_LIMITS } = LIMITS
 
-const FULL = `a cluster keeps at most ${FROZEN.routes.count} routes, with ${FROZEN.routes.bytes} bytes together; nothing was changed`
+const ROUTES_FULL = `a cluster keeps at most ${FROZEN.routes.count} routes, with ${FROZEN.routes.bytes} bytes together; nothing was changed`
 
 const value = z
   .unknown()
-  .check(refusing((given) => (given == null ? null : checkJson('the value', given, MOST.value))))
+  .check(refusing((given) => (given == null ? null : checkJson('the value', given, ROUTE_LIMITS.value))))
   .optional()
   .meta({ description: 'any JSON value; nil removes the route', type: ANY_TYPE })
 
 type Change = { name: string; value?: unknown }
 
-const isChange = (one: unknown): one is Change => isMap(one) && typeof one.name === 'string'
+const isChange = (item: unknown): item is Change => isMap(item) && typeof item.name === 'string'
 
-/** The JSON of each route after the changes, or null for one that goes. The last change of a name counts. */
+/** The JSON of each changed route, or null for one that is removed. The last change of a name counts. */
 const jsonByName = (changes: readonly Change[]): Map<string, string | null> =>
   new Map(changes.map(({ name, value }) => [name, value == null ? null : JSON.stringify(value)]))
 
+/** Whether the routes would stay within the cluster's limits after these changes. */
 function fits({ routes, routeBytes }: RouteState, changed: ReadonlyMap<string, string | null>): boolean {
   let count = routes.size
   let bytes = routeBytes
@@ -63,11 +69,13 @@ export const setRoutes = withTerm(
     log: ROUTES_LOG,
     prepare({ channel, routes }, state: ListenerState, { now }) {
       const body = { op: 'set', now, channel: channel == null ? undefined : state.channels.spelt(channel), routes }
-      if (bytesOfJson(body) > MOST.requestBytes)
-        return { refusal: refuse('too_large', `the routes of a request must have at most ${MOST.requestBytes} bytes`) }
-      return fits(state, jsonByName(routes)) ? { body } : { refusal: refuse('full', FULL) }
+      if (bytesOfJson(body) > ROUTE_LIMITS.requestBytes)
+        return {
+          refusal: refuse('too_large', `the routes of a request must have at most ${ROUTE_LIMITS.requestBytes} bytes`),
+        }
+      return fits(state, jsonByName(routes)) ? { body } : { refusal: refuse('full', ROUTES_FULL) }
     },
-    describe: (code) => (code === 'full' ? FULL : code),
+    describe: (code) => (code === 'full' ? ROUTES_FULL : code),
   }),
 )
 
@@ -85,7 +93,7 @@ export function applyRoutes({ n, body: { channel, routes } }: QueueEvent, state:
   return null
 }
 
-/** What a route takes in a page besides its name and value. */
+/** The bytes that a route needs in a page of the reply, besides its name and value. */
 const ROW_BYTES = 100
 
 /**
@@ -100,15 +108,15 @@ export const listRoutes = readService({
   schema: z.object({ after: optional(0, Number.MAX_SAFE_INTEGER, 'the value of `next` in the previous page') }),
   read({ after }, state: RouteState): { data: { routes: Data[]; next: number | null } } {
     const routes: Data[] = []
-    let last = after ?? 0
+    let lastPosition = after ?? 0
     let bytes = 0
     for (const [name, { n, json, channel }] of state.routes) {
       if (n <= (after ?? 0)) continue
       // A page has all routes of an event, so that its position says where the next page begins.
-      if (n > last && bytes >= MOST.requestBytes) return { data: { routes, next: last } }
+      if (n > lastPosition && bytes >= ROUTE_LIMITS.requestBytes) return { data: { routes, next: lastPosition } }
       routes.push({ name, channel, value: JSON.parse(json) })
       bytes += ROW_BYTES + bytesOf(name, json)
-      last = n
+      lastPosition = n
     }
     return { data: { routes, next: null } }
   },

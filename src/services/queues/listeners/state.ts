@@ -1,3 +1,8 @@
+/**
+ * What the replicated state keeps for AMQP listeners, apart from the queues. The *term* says which listener is active.
+ * The *routes* are named JSON values, such as bindings, that a listener stores for its successors; `routeBytes` is
+ * their total size, which is limited.
+ */
 import type { QueueState, RouteState, Term } from '../types.ts'
 
 export const NO_TERM: Term = { n: 0, name: '', address: '', challengedAt: 0 }
@@ -14,6 +19,7 @@ export function removeRoute(state: RouteState, name: string): void {
   state.routes.delete(name)
 }
 
+/** Removes the routes that name a channel, when that channel is erased or deleted. */
 export function forgetRoutes(state: RouteState, channel: string): void {
   for (const [name, route] of state.routes) if (route.channel === channel) removeRoute(state, name)
 }

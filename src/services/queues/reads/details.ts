@@ -1,4 +1,8 @@
-/** What `queues` adds to a view, mostly with `details`: why the jobs of a queue do not move. */
+/**
+ * Explains why the jobs of a queue do not move, for the reply of the service `queues`. A setting may limit the queue,
+ * no worker may be asking for jobs, or an old lease may still be running. Most of these fields are sent only if the
+ * request has `details`.
+ */
 
 import { heldBy } from '../jobs.ts'
 import { isLarge } from '../message.ts'
@@ -9,14 +13,17 @@ import type { Queue } from '../types.ts'
 import type { QueueDetails } from '../view.ts'
 import { freeSince, type QueueView } from '../view.ts'
 
-/** A worker that can read a large job takes it much sooner. */
+/** A large job counts as untaken after this time. A worker that can read large payloads takes one much sooner. */
 const UNTAKEN_MS = 5000
 
 export function detailsOf(queue: Queue, view: QueueView, now: number): QueueDetails {
   return { ...whyWaiting(queue, view, now), ...oldestLease(queue, now) }
 }
 
-/** Some older workers wait at a large job without a warning, and their refused takes leave no trace in the state. */
+/**
+ * Names the next job if its payload is large and no worker takes it. Some older workers stop at such a job without a
+ * warning, and their refused takes leave no trace in the state.
+ */
 export function untakenLarge(queue: Queue, view: QueueView, now: number): Pick<QueueView, 'untaken_large'> {
   const next = nextJobOf(queue)
   const isUntaken = isLarge(next) && (whyWaiting(queue, view, now).untaken_ms ?? 0) >= UNTAKEN_MS
@@ -24,13 +31,13 @@ export function untakenLarge(queue: Queue, view: QueueView, now: number): Pick<Q
 }
 
 function whyWaiting(queue: Queue, { paused, waiting, leased, concurrency }: QueueView, now: number): QueueDetails {
-  const free = freeSince(queue)
-  if (paused || waiting === 0 || free > now) return {}
+  const freeAt = freeSince(queue)
+  if (paused || waiting === 0 || freeAt > now) return {}
   if (concurrency !== undefined && leased >= concurrency) return { limited_by: 'concurrency' }
   // Leases that have run out fill the concurrency until a worker comes, so that is no limit.
   const allowedAt = nextAllowed(queue, now)
   if (allowedAt > now && Number.isFinite(allowedAt)) return { limited_by: 'rate' }
-  return leased > 0 ? {} : { untaken_ms: Math.max(0, now - Math.max(free, ...queue.workers.values())) }
+  return leased > 0 ? {} : { untaken_ms: Math.max(0, now - Math.max(freeAt, ...queue.workers.values())) }
 }
 
 function oldestLease(queue: Queue, now: number): QueueDetails {

@@ -1,12 +1,19 @@
-/** The finished jobs of a queue, from the lines of `queues.jsonl` that have closed them. A purge names no jobs. */
+/**
+ * Builds a page of a queue's finished (done or dropped) jobs, newest first. The state forgets a job when it is closed,
+ * so the page comes from the stored events in `queues.jsonl`, one on each line, that have closed the jobs. Purged jobs
+ * are missing, because the event of a purge names no jobs.
+ */
 
 import type { Data } from '../../../protocol/envelope.ts'
 import type { FinishedJob } from '../view.ts'
 
-/** Only the job's own line has the rest. */
+/** What the closing event says of a job. The omitted fields come from the job's own message. */
 export type Closed = Omit<FinishedJob, 'timestamp' | 'priority' | 'preview'>
 
-/** A line may close 1,000 jobs. So `older` has a line's position, and how many of its jobs were listed. */
+/**
+ * The form of the page cursor `older`: an event's position, a dot, and the number of its jobs that were listed already.
+ * One event may close 1,000 jobs, so a page may end within it.
+ */
 export const OLDER = /^(\d{1,15})\.(\d{1,4})$/
 
 /**
@@ -29,7 +36,7 @@ export function closedIn(lines: Data[], older: string | null, limit: number): { 
 function closedBy({ op, jobs = [], done = [], now, worker }: Data): Closed[] {
   const ended = now as number
   if (op === 'drop') return (jobs as number[]).map((n) => ({ n, state: 'dropped', ended }))
-  const by = typeof worker === 'string' ? { worker } : {}
+  const workerField = typeof worker === 'string' ? { worker } : {}
   const entries = done as { n: number; attempt?: number }[]
-  return entries.map(({ n, attempt = 1 }) => ({ n, state: 'done', ended, attempt, ...by }))
+  return entries.map(({ n, attempt = 1 }) => ({ n, state: 'done', ended, attempt, ...workerField }))
 }

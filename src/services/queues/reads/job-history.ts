@@ -1,14 +1,19 @@
-/** What became of a job, from the lines of `queues.jsonl` that name it. */
+/**
+ * Reconstructs the history of one job, for the reply of `queue.job`. The state has only a job's current status, so the
+ * server reads the stored events (the *lines* of `queues.jsonl`) that name the job, passes each to `addToHistory`, and
+ * then calls `completeHistory`. Some outcomes have no line, such as a lease that ran out; they are inferred from gaps
+ * in the numbers of the attempts. The file also declares the types of the replies about single jobs.
+ */
 
 import type { Data } from '../../../protocol/envelope.ts'
 import { splitError } from '../../../protocol/job-error.ts'
 import type { Large } from '../../../protocol/large.ts'
 import { LEASE_RAN_OUT, type OpenJob, type OpenState } from '../view.ts'
 
-/** A name that was too long for its `dedupe` is missing. */
+/** A *step* is a job that another job has added and awaits. `name` is missing if it was too long for the `dedupe`. */
 export type FoundStep = { queue: string; n: number; name?: string }
 
-/** The search has reached the position `after`. With `more`, it has ended there before it was complete. */
+/** The search for a job's steps has reached the position `after`. `more` means that it stopped there, incomplete. */
 export type Steps = { found: FoundStep[]; after: number; more: boolean }
 
 /** For a job that is `missing`, `code` and `error` are those of the refusal that `queue.job` would give. */
@@ -26,7 +31,7 @@ export type EndedJobs = { ended: EndedJob[] }
 
 export type JobEvent = {
   event: 'failed' | 'expired' | 'released' | 'retried' | 'dropped' | 'done' | 'parked' | 'signalled'
-  /** That of a signal. */
+  /** The signal's name, for `signalled`. */
   name?: string
   attempt?: number | undefined
   timestamp?: number
@@ -52,7 +57,8 @@ export type JobHistory = Omit<OpenJob, 'state' | 'timestamp' | 'preview' | 'meta
 /** A history keeps only this many events, the newest. */
 const MAX_EVENTS = 100
 
-const entryOf = (list: unknown, n: number): Data | undefined => (list as Data[] | undefined)?.find((one) => one.n === n)
+const entryOf = (list: unknown, n: number): Data | undefined =>
+  (list as Data[] | undefined)?.find((candidate) => candidate.n === n)
 
 /** The error that a line of `finish` gives for a job. */
 export function errorIn(line: Data, n: number): string | undefined {
@@ -87,38 +93,39 @@ export function addToHistory(job: JobHistory, line: Data): void {
   const entry = done ?? entryOf(line.failed, job.n)
   const parked = entryOf(line.parked, job.n)
   if (parked !== undefined) {
-    addBefore(job, parked.attempt as number, line)
-    add(job, { event: 'parked', timestamp, worker })
+    addImpliedEvents(job, parked.attempt as number, line)
+    addEvent(job, { event: 'parked', timestamp, worker })
   } else if (entry !== undefined) {
     const attempt = (entry.attempt as number | undefined) ?? 1
-    addBefore(job, attempt, line)
+    addImpliedEvents(job, attempt, line)
     if (done === undefined)
-      add(job, { event: 'failed', attempt, timestamp, worker, ...splitError(String(entry.error)) })
+      addEvent(job, { event: 'failed', attempt, timestamp, worker, ...splitError(String(entry.error)) })
     else {
-      add(job, { event: 'done', attempt, timestamp, worker })
+      addEvent(job, { event: 'done', attempt, timestamp, worker })
       Object.assign(job, { state: 'done', attempt, result: done.result, worker }, done.large && { large: done.large })
     }
-  } else if (line.op === 'finish') add(job, { event: 'released', timestamp, worker, ...postponementIn(line, job.n) })
-  else add(job, { event: isDropped ? 'dropped' : 'retried', timestamp })
+  } else if (line.op === 'finish')
+    addEvent(job, { event: 'released', timestamp, worker, ...postponementIn(line, job.n) })
+  else addEvent(job, { event: isDropped ? 'dropped' : 'retried', timestamp })
   if (isDropped) Object.assign(job, { state: 'dropped', attempt: attemptsIn(job) })
 }
 
-/** Adds what must have happened before an attempt, although no line names the job. */
-function addBefore(job: JobHistory, attempt: number, { term }: Data): void {
-  // Its parent or step was retried.
-  if (term === undefined && attempt <= attemptsIn(job)) add(job, { event: 'retried' })
+/** Adds what must have happened before an attempt, although no line names the job: a retry, and expired leases. */
+function addImpliedEvents(job: JobHistory, attempt: number, { term }: Data): void {
+  // The attempts have begun anew, so the job was restarted by the retry of its parent or of one of its steps.
+  if (term === undefined && attempt <= attemptsIn(job)) addEvent(job, { event: 'retried' })
   addExpired(job, attempt - 1)
 }
 
-/** Two servers may each have ordered a signal of one name. */
+/** Lists only the first signal of a name. Two servers may each have stored one. */
 function addSignal(job: JobHistory, { name, now }: Data): void {
   const isRepeated = job.history.some((earlier) => earlier.name === name)
-  if (!isRepeated) add(job, { event: 'signalled', name: name as string, timestamp: now as number })
+  if (!isRepeated) addEvent(job, { event: 'signalled', name: name as string, timestamp: now as number })
 }
 
-/** For a step that has gone with its parent. No line names it. */
+/** Ends the history of a step that was dropped together with its parent. No line names such a step. */
 export function addOrphaned(job: JobHistory): void {
-  add(job, { event: 'dropped' })
+  addEvent(job, { event: 'dropped' })
   Object.assign(job, { state: 'dropped', attempt: attemptsIn(job) })
 }
 
@@ -130,7 +137,7 @@ export function completeHistory(job: JobHistory, isOpen: boolean): boolean {
   const isClosed = isClosedIn(job)
   if (isClosed || !isOpen) return isClosed
   addExpired(job, job.state === 'leased' ? job.attempt - 1 : job.attempt)
-  const error = sinceRetry(job).findLast((one) => one.error !== undefined)?.error
+  const error = sinceRetry(job).findLast((candidate) => candidate.error !== undefined)?.error
   if (error !== undefined) job.error = error
   return true
 }
@@ -143,11 +150,12 @@ const attemptsIn = (job: JobHistory): number => sinceRetry(job).findLast(({ atte
 
 function addExpired(job: JobHistory, upTo: number): void {
   for (let attempt = Math.max(attemptsIn(job), upTo - MAX_EVENTS) + 1; attempt <= upTo; attempt++)
-    add(job, { event: 'expired', attempt, error: LEASE_RAN_OUT })
+    addEvent(job, { event: 'expired', attempt, error: LEASE_RAN_OUT })
 }
 
-function add({ history }: JobHistory, jobEvent: JobEvent): void {
-  // A job that sleeps in a loop must not lose its failures, from which its attempts are counted.
+function addEvent({ history }: JobHistory, jobEvent: JobEvent): void {
+  // A full history drops its oldest wait first. Otherwise a job that sleeps in a loop would lose its failures, from
+  // which its attempts are counted.
   const isOfWait = ({ event }: JobEvent): boolean => event === 'parked' || event === 'signalled'
   if (history.length === MAX_EVENTS) history.splice(Math.max(0, history.findIndex(isOfWait)), 1)
   history.push(jobEvent)

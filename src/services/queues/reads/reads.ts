@@ -1,4 +1,9 @@
-/** Questions about queues and jobs. The server adds what only the files have: results, errors and a job's history. */
+/**
+ * The services that only read queues and jobs: `queues`, `queue.jobs`, `queue:search`, `queue:dead` and `queue.job`.
+ * Each validates its request, checks the rights of the client's key, and answers from the state in memory. Results,
+ * errors, payloads and histories are only in the files, so the server completes most of these replies; a comment in
+ * each service says where. The comments marked `@contract` become the reference manual.
+ */
 
 import { z } from 'zod'
 import { quote, refuse } from '../../../protocol/errors.ts'
@@ -23,20 +28,20 @@ import { OLDER } from './finished.ts'
 import type { JobHistory } from './job-history.ts'
 import { fold } from './matching.ts'
 
-/** So many queues with all their workers fit into a frame, and so many jobs with their errors. */
-const MOST_IN_PAGE = 100
-/** This fits too. A listener that takes over reads all queues, so it gets larger pages. */
+/** This many queues with all their workers fit into one network frame, and so do this many jobs with their errors. */
+const MAX_PAGE_ITEMS = 100
+/** These also fit into a frame. An AMQP listener that becomes active reads all queues, so it gets larger pages. */
 const LISTENER_PAGE = { queues: 500, workers: 2000 }
-const limitField = (what: string) =>
-  optional(1, LIMITS.historyItems, `the maximum number of ${what}; a page has at most ${MOST_IN_PAGE}`)
+const limitField = (items: string) =>
+  optional(1, LIMITS.historyItems, `the maximum number of ${items}; a page has at most ${MAX_PAGE_ITEMS}`)
 /** @internal */
-export const pageSize = (limit: number | null | undefined): number => Math.min(limit ?? MOST_IN_PAGE, MOST_IN_PAGE)
+export const pageSize = (limit: number | null | undefined): number => Math.min(limit ?? MAX_PAGE_ITEMS, MAX_PAGE_ITEMS)
 
 export type QueuePage = {
   queues: (QueueView & QueueDetails & Partial<ListenerView>)[]
   next: string | null
   entries: number
-  /** With `details`: the level of rules in force. */
+  /** With `details`: the feature level in force. */
   level?: number
   /** With `details`: whether the level is at least 9. The libraries of version 0.2.0 read this in place of `level`. */
   stacks?: boolean
@@ -78,30 +83,31 @@ export const listQueues = readService({
   }),
   needs: NOTHING,
   read({ limit, after, queue: only, details, listener }, state: QueueState, now, rights): { data: QueuePage } {
-    const all = state.queues
-    const asked = only == null ? sortedNames(all) : [findQueue(state, only)?.name ?? []].flat()
-    const isShown = (one: string): boolean => rights === undefined || allows(rights, 'read', one)
-    const most = listener && limit != null ? Math.min(limit, LISTENER_PAGE.queues) : pageSize(limit)
+    const allQueues = state.queues
+    const candidates = only == null ? sortedNames(allQueues) : [findQueue(state, only)?.name ?? []].flat()
+    const isShown = (queueName: string): boolean => rights === undefined || allows(rights, 'read', queueName)
+    const maxQueues = listener && limit != null ? Math.min(limit, LISTENER_PAGE.queues) : pageSize(limit)
     const names: string[] = []
-    for (const one of asked) if ((after == null || one > after) && isShown(one) && names.push(one) > most) break
-    const workers = names.reduce((sum, one) => sum + all.byName.get(one)!.workers.size, 0)
-    const page = names.slice(0, workers > LISTENER_PAGE.workers ? pageSize(limit) : most)
-    const queues = page.map((one) => {
-      const queue = all.byName.get(one)!
+    for (const queueName of candidates)
+      if ((after == null || queueName > after) && isShown(queueName) && names.push(queueName) > maxQueues) break
+    const workers = names.reduce((sum, queueName) => sum + allQueues.byName.get(queueName)!.workers.size, 0)
+    const page = names.slice(0, workers > LISTENER_PAGE.workers ? pageSize(limit) : maxQueues)
+    const queues = page.map((queueName) => {
+      const queue = allQueues.byName.get(queueName)!
       // Spreading takes several times as long, and a listener that takes over reads all queues.
       const view = Object.assign({}, viewQueue(queue, now), listener ? viewForListener(queue, now) : {})
       if (listener && isDeclaredChannel(state, queue.channel.name)) Object.assign(view, { declared: true })
       return Object.assign(view, untakenLarge(queue, view, now), details ? detailsOf(queue, view, now) : {})
     })
-    const data = { queues, next: names.length > page.length ? page.at(-1)! : null, entries: all.entries }
+    const data = { queues, next: names.length > page.length ? page.at(-1)! : null, entries: allQueues.entries }
     return { data: details ? { ...data, level: state.level, stacks: state.level >= LEVELS.fullJobs } : data }
   },
 })
 
-/** A page that has looked at so many jobs ends early, with `next`. */
-const MOST_LOOKS = 25_000
-/** The most jobs in a page for which the server reads their lines, each of which may have a quarter of a megabyte. */
-const MOST_READ = 25
+/** A page ends early, with `next`, when this many jobs have been visited for it. */
+const MAX_JOBS_VISITED = 25_000
+/** The size of a page for which the server reads the jobs' messages, each of which may have a quarter of a megabyte. */
+const MAX_JOBS_READ = 25
 
 export type PageRequest = { [Field in 'previews' | 'meta' | 'finished' | 'parked']?: boolean | null | undefined } & {
   limit?: number | null | undefined
@@ -110,7 +116,7 @@ export type PageRequest = { [Field in 'previews' | 'meta' | 'finished' | 'parked
 }
 
 export const jobsInPage = ({ limit, previews, meta, finished }: PageRequest): number =>
-  Math.min(pageSize(limit), previews || meta || finished ? MOST_READ : MOST_IN_PAGE)
+  Math.min(pageSize(limit), previews || meta || finished ? MAX_JOBS_READ : MAX_PAGE_ITEMS)
 
 /** With `finished`, `jobs` is empty, and the server adds the last two fields. */
 export type JobPage = { jobs: OpenJob[]; next: number | null; finished?: FinishedJob[]; older?: string | null }
@@ -139,13 +145,13 @@ export const listJobs = readService({
         Number.MAX_SAFE_INTEGER,
         'only jobs with a higher number, such as `next` of the previous page',
       ),
-      previews: flag(`whether each job has the beginning of its payload; a page then has at most ${MOST_READ}`),
+      previews: flag(`whether each job has the beginning of its payload; a page then has at most ${MAX_JOBS_READ}`),
       finished: flag('whether to list the done and dropped jobs instead, newest first'),
       older: optionalText(20, 'with finished: the value of `older` in the previous page').refine(
         (older) => older == null || OLDER.test(older),
         'must be the value of `older` in the previous page',
       ),
-      meta: flag(`whether each open job has its meta; a page then has at most ${MOST_READ}`),
+      meta: flag(`whether each open job has its meta; a page then has at most ${MAX_JOBS_READ}`),
       head: flag('whether to list only the job that is handed out next; `next` is 0 while that is being loaded'),
       bodies: flag('with previews: whether a JSON body from AMQP is shown as JSON, not as a quoted text'),
       parked: flag('whether to list only the jobs that are parked'),
@@ -171,39 +177,43 @@ export const listJobs = readService({
   },
 })
 
-/** For each state that clients see, those in which such a job may be packed. */
+/** For each state that clients see, the tables of packed jobs (idle ones stored as compact rows) that may have it. */
 const PACKED_IN = { waiting: [TIMED, BLOCKED], delayed: [TIMED], leased: [], dead: [DEAD] } as const
 
 /** @internal */
 export function pageOfLoaded(queue: Queue, request: PageRequest, now: number): JobPage {
   const jobs: OpenJob[] = []
-  let looks = 0
+  let visited = 0
   let last = 0
   for (const n of queue.jobs.numbersAfter(request.after ?? 0, request.state ? PACKED_IN[request.state] : undefined)) {
     const job = queue.jobs.get(n)
-    const seen = job && viewJob(queue, job, now)
-    const hasState = seen !== undefined && (request.state == null || seen.state === request.state)
-    const isWanted = hasState && (!request.parked || seen.parked !== undefined)
-    if (looks++ === MOST_LOOKS || (isWanted && jobs.length === jobsInPage(request))) return { jobs, next: last }
-    if (isWanted) jobs.push(seen)
+    const jobView = job && viewJob(queue, job, now)
+    const hasState = jobView !== undefined && (request.state == null || jobView.state === request.state)
+    const isWanted = hasState && (!request.parked || jobView.parked !== undefined)
+    if (visited++ === MAX_JOBS_VISITED || (isWanted && jobs.length === jobsInPage(request))) return { jobs, next: last }
+    if (isWanted) jobs.push(jobView)
     last = n
   }
   return { jobs, next: null }
 }
 
-/** `needs` may have seen an earlier state, in which the queue was missing or had another channel. @internal */
+/**
+ * Checks the right to read payloads again: a service's `needs` may have seen an earlier state, in which the queue was
+ * missing or had another channel.
+ * @internal
+ */
 export function checkReadsPayloads({ channel }: Queue, rights: Rights | undefined): Refused | null {
   if (rights === undefined || allows(rights, 'read', channel.name)) return null
   return { refusal: noRight(`the key lacks the right --read for ${JSON.stringify(channel.name)}`) }
 }
 
-const SEARCH_LENGTH = 200
+const MAX_SEARCH_LENGTH = 200
 
 const searchField = checked((text) =>
-  typeof text === 'string' && text.length <= SEARCH_LENGTH && fold(text).trim() !== ''
+  typeof text === 'string' && text.length <= MAX_SEARCH_LENGTH && fold(text).trim() !== ''
     ? null
-    : refuse('bad_request', `text: must be a word or phrase of up to ${SEARCH_LENGTH} characters`),
-).describe(`what to find; up to ${SEARCH_LENGTH} characters`)
+    : refuse('bad_request', `text: must be a word or phrase of up to ${MAX_SEARCH_LENGTH} characters`),
+).describe(`what to find; up to ${MAX_SEARCH_LENGTH} characters`)
 
 /**
  * @contract queue:search
@@ -319,9 +329,9 @@ export function seeJob(queue: Queue, n: number, now: number): JobHistory {
     return { n, channel, state, attempt: 0 } as JobHistory
   }
   // A reply has a timestamp of its own.
-  const { timestamp: _, ...seen } = viewJob(queue, job, now)
-  return { ...seen, channel, history: [] }
+  const { timestamp: _, ...jobView } = viewJob(queue, job, now)
+  return { ...jobView, channel, history: [] }
 }
 
 /** Whether an answer of `queue.job` is about a job that was not in memory. Its state is then only a guess. */
-export const isGuess = (seen: JobHistory): boolean => seen.history === undefined
+export const isGuess = (jobView: JobHistory): boolean => jobView.history === undefined

@@ -1,4 +1,8 @@
-/** One long poll for many jobs of a queue. Like every read, it waits for a state that has all answered erasures. */
+/**
+ * The service `queue:results`, a long poll with which a client awaits the outcomes of many jobs of one queue. This file
+ * only validates the request and the client's rights, because the results are in the server's files. Like every read,
+ * it waits until the state includes all erasures that have been answered, so it returns no erased result.
+ */
 
 import { z } from 'zod'
 import { LIMITS } from '../../../protocol/limits.ts'

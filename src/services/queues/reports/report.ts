@@ -26,10 +26,13 @@ import { metaInLine } from '../meta.ts'
 import { endLeases, leasesToEnd } from '../take.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 
-/** An error may quote its job. So a report has a lineage, by which the job's erasure finds it. */
+/** An error may quote its job's data. So a report has a `lineage`, by which the erasure of the job finds the report. */
 export type Report = { n: number; error: string; lineage: string; trace?: Data | undefined }
 
-/** `reports` has the first deaths after the event `follows`, as the files had them at `readAt`; null if erased. */
+/**
+ * `reports` has the first deaths after the `report` event at the position `follows`, as the files had them at the
+ * position `readAt`. An entry is null if its job was erased.
+ */
 export type ReportRequest = { queue: string; follows: number; readAt: number; reports: (Report | null)[] }
 
 /** W3C Trace Context needs no more characters for a field. */
@@ -65,6 +68,7 @@ export const reportDeaths = orderedService({
   log: QUEUES_LOG,
   prepare({ queue: name, follows, readAt, reports }, { queues, storage, level }: QueueState, { id, now }) {
     const queue = queues.byName.get(name)
+    // An erasure after `readAt` may concern one of the jobs, so the server must read them again.
     const isOutdated = [storage.open, storage.receipts].some((list) => list.some(({ n }) => n > readAt))
     if (queue?.deaths === undefined || queue.deaths.n !== follows || isOutdated) return { data: {} }
     const ends = fatalLeases(queue, now)
@@ -75,6 +79,7 @@ export const reportDeaths = orderedService({
       const body = { channel: queue.settings.dead_to, lineage, with: id, meta, payload }
       return { log: PUBLICATIONS, body, service: enqueue }
     }
+    // Halves the number of reports until they fit into one write.
     for (let count = reports.length; ; count >>= 1) {
       const body = { op: 'report', queue: name, now, follows, count, ends: ends.length > 0 ? ends : undefined }
       const followUps = reports.slice(0, count).flatMap((report) => (report === null ? [] : lineOf(report)))
@@ -83,13 +88,18 @@ export const reportDeaths = orderedService({
   },
 })
 
-export function applyReport({ n, now, body }: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+export function applyReport(
+  { n, now, body }: QueueEvent,
+  queue: Queue,
+  allQueues: Queues,
+  level: number,
+): ErrorCode | null {
   const { deaths } = queue
   if (deaths === undefined || !isCount(body.count)) return 'bad_request'
   if (deaths.n !== body.follows) return 'already_exists'
   deaths.n = n
   deaths.unreported.splice(0, body.count)
-  all.workflows.firstStep ||= n
+  allQueues.workflows.firstStep ||= n
   endLeases(queue, body.ends, now, level)
   return null
 }

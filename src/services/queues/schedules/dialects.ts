@@ -1,4 +1,9 @@
-/** Zones and expressions that `Intl` and croner accept, although their authors may mean other times. */
+/**
+ * Detects cron expressions and time zones that are valid here, but probably mean other times than their author intends.
+ * Schedulers such as crontab, Quartz, Spring and EventBridge read some expressions differently from our library,
+ * croner, and `Intl` reads some abbreviations of zones unexpectedly. A schedule that is certainly misread is refused
+ * (`whyMisread`); a doubtful one is accepted with a warning (`whyAmbiguous`).
+ */
 import { quote } from '../../../protocol/errors.ts'
 
 /** `Intl` reads these abbreviations as Java does, and so as other places than most people mean. */
@@ -36,7 +41,7 @@ export function fieldsOf(cron: string): Fields {
 const hasStep = (field: string): boolean => /^[*?]\//.test(field)
 const isRestricted = (field: string): boolean => !/^[*?](?:\/1)?$/.test(field)
 
-function doubtOf(cron: string): string | null {
+function cronAmbiguity(cron: string): string | null {
   const { second, minute, hour, day, month, weekday } = fieldsOf(cron)
   if ([second, minute, hour, month].some((field) => field.includes('?')))
     return 'outside the day and the weekday, ? means * here, and the time of the start in some schedulers; write *'
@@ -56,8 +61,10 @@ function isOfEventBridge(cron: string): boolean {
   const words = wordsOf(cron)
   const [, hour = '', day = ''] = words
   if (Number.parseInt(hour, 10) > 23 || Number.parseInt(day, 10) === 0) return false
-  const marks = words.flatMap((word, index) => (word === '?' ? index : []))
-  return words.length === 6 && marks.length === 1 && [2, 4].includes(marks[0]!) && words[5]!.startsWith('*')
+  const questionMarks = words.flatMap((word, index) => (word === '?' ? index : []))
+  return (
+    words.length === 6 && questionMarks.length === 1 && [2, 4].includes(questionMarks[0]!) && words[5]!.startsWith('*')
+  )
 }
 
 /** Why a schedule would fire at other times than its author means, or null. Such a schedule is refused. */
@@ -70,7 +77,7 @@ export function whyMisread(cron: string, timezone: string): string | null {
     : null
 }
 
-function doubtOfZone(timezone: string): string | null {
+function zoneAmbiguity(timezone: string): string | null {
   const cities = WITHOUT_SUMMER.get(timezone.toUpperCase())
   if (cities !== undefined) return `has no summer time; use the IANA name of a city, such as ${cities}`
   return NOT_IANA.test(timezone) && !SHORT_IANA.test(timezone)
@@ -80,11 +87,11 @@ function doubtOfZone(timezone: string): string | null {
 
 /** Why the author of a schedule should check its times, or null. */
 export function whyAmbiguous(cron: string, timezone: string): string | null {
-  const ofZone = doubtOfZone(timezone)
-  const ofCron = doubtOf(cron)
-  const doubts = [
+  const ofZone = zoneAmbiguity(timezone)
+  const ofCron = cronAmbiguity(cron)
+  const ambiguities = [
     ofZone && `timezone: ${quote(timezone)} ${ofZone}`,
     ofCron && `cron: ${quote(cron)} is ambiguous: ${ofCron}`,
   ]
-  return whyMisread(cron, timezone) ?? (doubts.filter(Boolean).join('; ') || null)
+  return whyMisread(cron, timezone) ?? (ambiguities.filter(Boolean).join('; ') || null)
 }

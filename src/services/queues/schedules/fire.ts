@@ -1,9 +1,11 @@
 /**
- * Q18: how a schedule's time becomes a job. Each server whose clock has passed that time orders a *reading* of its
- * clock. When a majority has, one server orders `fire`, with the job as its follow-up. A `fire` names the schedule's
- * last change, and is one itself, so only one counts, whichever servers try. It goes by the time that the majority has
- * read, and only by readings since that change. So a clock that is far ahead uses up no times, also after it was
- * corrected.
+ * Turns a schedule's due time into exactly one job, which is called *firing* (Q18). Each server whose clock has passed
+ * that time stores a *reading* of its clock as an event. When a majority has done so, one server stores a `fire` event,
+ * with the job as its *follow-up*: a message that counts only if that event succeeds.
+ *
+ * A `fire` names the position of the schedule's last change in `follows`, and is itself such a change. So only one
+ * counts if several servers try. It uses the time that the majority has reached, by readings since that change, so a
+ * clock that is far ahead uses up no times, even after it was corrected. firing.ts decides when to make these events.
  */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
@@ -34,26 +36,31 @@ import {
 } from './state.ts'
 import { nextTime, type Time, timesAfter } from './times.ts'
 
-export const isFor = ({ n, next }: Schedule, reading: Reading | undefined): reading is Reading =>
+/** Whether a reading is newer than the schedule's last change, and has reached the schedule's next time. */
+export const confirmsDue = ({ n, next }: Schedule, reading: Reading | undefined): reading is Reading =>
   reading !== undefined && reading.n > n && reading.time >= next!
 
 /**
- * @returns the time that a majority has reached, and the rank that has said so first; null if the schedule is not due
+ * The time that a majority of the servers has reached, and the rank of the server that first found the schedule due.
+ * @returns null if no majority has found it due
  */
 export function majorityFor(
   { readings }: Schedules,
   schedule: Schedule,
   ranks: readonly number[],
 ): { time: number; first: number } | null {
-  const found = [...readings].filter(([rank, reading]) => ranks.includes(rank) && isFor(schedule, reading))
+  const confirming = [...readings].filter(([rank, reading]) => ranks.includes(rank) && confirmsDue(schedule, reading))
   const majority = (ranks.length >> 1) + 1
-  if (found.length < majority) return null
-  const latestFirst = found.map(([, { time }]) => time).sort((a, b) => b - a)
-  const [first] = found.reduce((one, other) => (other[1].n < one[1].n ? other : one))
+  if (confirming.length < majority) return null
+  const latestFirst = confirming.map(([, { time }]) => time).sort((a, b) => b - a)
+  const [first] = confirming.reduce((earliest, other) => (other[1].n < earliest[1].n ? other : earliest))
   return { time: latestFirst[majority - 1]!, first }
 }
 
-/** The line names a channel so that it expires with that. `since` and `elapsed` count time for dead jobs (Q60). */
+/**
+ * The event names a channel, so that it expires with that channel's messages. `since` and `elapsed` serve another
+ * purpose: they report how much time a server has measured, by which dead jobs expire (Q60).
+ */
 export const readClock = orderedService({
   name: '(read clock)',
   summary: "Says what this server's clock shows, for a schedule that is due or ahead.",
@@ -72,8 +79,8 @@ export function applyClock({ n, rank, now, body }: QueueEvent, { queues, level }
 }
 
 /**
- * Q51: a schedule with `dedupe_until` does not fire while a job holds its name, or its channel has no queue.
- * A channel without a queue keeps no names, so its messages would pile up.
+ * A schedule with `dedupe_until` does not fire while a job reserves its `dedupe` name (Q51). Nor does it while its
+ * channel has no queue: such a channel remembers no names, so the messages would pile up.
  */
 function awaitsName(state: QueueState, schedule: Schedule): boolean {
   const dedupe = dedupeOf(schedule)
@@ -85,13 +92,16 @@ const awaitsJobs = (state: QueueState, schedule: Schedule): boolean =>
   awaitedQueue(state.queues, schedule) !== undefined || awaitsName(state, schedule)
 
 /** Whether a schedule may add no job now, whatever the time. */
-export function isHeld(state: QueueState, schedule: Schedule): boolean {
+export function mustNotFire(state: QueueState, schedule: Schedule): boolean {
   if (schedule.next === UNPLANNED) return false
   const all = state.queues
   return !mayFire(standingOf(all.schedules, schedule)) || awaitsJobs(state, schedule)
 }
 
-/** Q52: another job may take the name between a `fire` and its follow-up, which then has no effect. */
+/**
+ * The times that the next job stands for. They include the *owed* ones, which fired earlier but got no job, because
+ * another job took the `dedupe` name between the `fire` and its follow-up (Q52).
+ */
 const spanOf = ({ owed }: Schedule, due: number, missed: number): Span =>
   owed === undefined ? { due, missed } : { due: owed.due, missed: owed.missed + 1 + missed }
 
@@ -105,24 +115,28 @@ export const fire = orderedService({
     const { schedules } = state.queues
     const schedule = findSchedule(schedules, named)
     const majority = schedule?.next == null || schedule.paused ? null : majorityFor(schedules, schedule, ranks)
-    if (schedule === undefined || majority === null || isHeld(state, schedule)) return { data: {} }
+    if (schedule === undefined || majority === null || mustNotFire(state, schedule)) return { data: {} }
     const { name, channel, key, until, timing, json, n: follows, local } = schedule
     const due = schedule.next!
     const { time } = majority
     const head = { op: 'fire', now, ...namesOf(schedule, state.level), follows }
     const cursorFor = (next: Time | null, since: number): Cursor =>
       state.level < LEVELS.workflows ? { next: next?.time ?? null } : cursorAt(next, since)
-    // The server that has set it may have had a wrong clock. One that was behind gives one job too early.
+    // The server that set the schedule may have had a wrong clock, so the majority's time limits `setAt`. A clock that
+    // was behind still gives one job too early.
     const from = Math.max(schedule.last ?? 0, Math.min(schedule.setAt, time))
+    // A new schedule's first `fire` adds no job, and only computes its first time.
     if (due === UNPLANNED) return { body: { ...head, due, ...cursorFor(nextTime(timing, from), from) } }
+    // After a rewind, the clocks may have jumped forward again (rewind.ts).
     const left = cursorToReturnTo(schedule, time)
     if (left !== undefined) return { body: { ...head, op: 'move', ...left } }
     const { missed, next } = timesAfter(timing, { time: due, local }, time)
-    const since = missed > 0 && time - due > JUMP_MS ? time : (schedule.since ?? due)
+    const mayHaveJumped = missed > 0 && time - due > JUMP_MS
+    const since = mayHaveJumped ? time : (schedule.since ?? due)
     const priority = schedule.priority && hasCapacityForUrgent(state, channel) ? schedule.priority : undefined
     const meta = { schedule: name, ...spanOf(schedule, due, missed) }
-    const naming = until && { dedupe: dedupeOf(schedule), dedupe_until: until }
-    const job = { channel, key, ...naming, priority, with: id, schedule: name, meta, payload: new Payload(json) }
+    const dedupeFields = until && { dedupe: dedupeOf(schedule), dedupe_until: until }
+    const job = { channel, key, ...dedupeFields, priority, with: id, schedule: name, meta, payload: new Payload(json) }
     return {
       body: { ...head, due, missed, ...cursorFor(next, since) },
       followUps: [{ log: PUBLICATIONS, body: job, service: enqueue }],
@@ -139,9 +153,9 @@ export function applyFire({ n, rank, body }: QueueEvent, state: QueueState): Err
   const { next, missed } = body
   if (due === null || !(next === null || (isCount(next) && next > due))) return 'bad_request'
   if (due !== UNPLANNED && awaitsJobs(state, schedule)) return 'full'
-  const [local, since] = [body.local, body.since].map((time) =>
-    level >= LEVELS.workflows && isCount(time) ? time : undefined,
-  )
+  const hasFullCursor = level >= LEVELS.workflows
+  const local = hasFullCursor && isCount(body.local) ? body.local : undefined
+  const since = hasFullCursor && isCount(body.since) ? body.since : undefined
   const left = due < (schedule.left?.since ?? 0) ? schedule.left : undefined
   const owed = schedule.until && isCount(missed) ? spanOf(schedule, due, missed) : undefined
   putSchedule(schedules, {

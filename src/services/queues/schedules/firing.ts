@@ -1,23 +1,30 @@
-/** Decides when a server reads its clock, fires or rewinds a schedule, and warns of one. */
+/**
+ * The background task with which each server drives the schedules. For a schedule that is due, the server first stores
+ * a *reading* of its clock. Once a majority of readings agrees, the servers take turns to *fire* the schedule, that is,
+ * to add its job; usually the first one succeeds, and the others do nothing. The task also reviews all schedules in
+ * rotation, to warn of their problems and to *rewind* those that wrong clocks have moved into the future. It only makes
+ * requests; fire.ts and rewind.ts decide their effects.
+ */
 import type { Data } from '../../../protocol/envelope.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import type { QueueState } from '../types.ts'
-import { fire, isFor, isHeld, majorityFor, readClock } from './fire.ts'
+import { confirmsDue, fire, majorityFor, mustNotFire, readClock } from './fire.ts'
 import { type Problem, problemOf } from './problems.ts'
-import { confirms, isInFuture, mayRewind, rewind } from './rewind.ts'
+import { confirmsTime, isInFuture, mayRewind, rewind } from './rewind.ts'
 import { idOf, type Schedule, UNPLANNED } from './state.ts'
 import { whyUnreadable } from './times.ts'
 
-/** Each server leaves a `fire` to those before it, until they have fired nothing for this long each, ms. */
+/** A server fires only when those before it in turn have fired nothing for this long, multiplied by their number. */
 const TURN_MS = 700
+/** After this time, a server fires a schedule whatever the others do. */
 const LONGEST_TURN_MS = 30_000
-/** The most schedules that one server fires at a time. */
-const AT_ONCE = 200
-/** Counting the times that an expression has missed takes long, so a schedule that is this late counts as many. */
+/** Limits the requests that one server has in flight. An ordinary one has the weight 1. */
+const MAX_FIRING_WEIGHT = 200
+/** Counting the missed times of a cron expression is slow, so a schedule that is this late has a higher weight. */
 const LATE = { ms: 10_000, weight: 50 }
-/** All schedules are examined in turn: so many, so often. */
+/** All schedules are reviewed in rotation: this many at a time, at this interval. */
 const REVIEW = { schedules: 100, ms: 500 }
-/** After a start, schedules are late and keys are unknown for a moment. Only wrong clocks are reported that early. */
+/** After a start, schedules are late and client keys are unknown for this long. Only wrong clocks are reported then. */
 const SETTLING_MS = 3000
 const WARN_AGAIN_MS = 3_600_000
 
@@ -37,9 +44,9 @@ export type FiringHost = {
  */
 export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (now: number, monotonic: number) => void {
   let isReading = false
-  const firing = new Set<string>()
-  let weight = 0
-  /** When this server first saw a majority for a schedule. Each change makes a new object. */
+  const idsInFlight = new Set<string>()
+  let weightInFlight = 0
+  /** When this server first saw a majority for a schedule. A changed schedule is a new object, and so starts anew. */
   const seenAt = new WeakMap<Schedule, number>()
   /** When each rank's number of fires was last seen to change. */
   const activity = new Map<number, { count: number; at: number }>()
@@ -52,9 +59,9 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
   const isOwnTurn = (schedule: Schedule, turns: readonly number[], monotonic: number): boolean => {
     if (!seenAt.has(schedule)) seenAt.set(schedule, monotonic)
     const since = seenAt.get(schedule)!
-    const before = turns.slice(0, turns.indexOf(rank))
-    const quietSince = Math.max(since, ...before.map((other) => activity.get(other)?.at ?? since))
-    return monotonic - quietSince >= TURN_MS * before.length || monotonic - since >= LONGEST_TURN_MS
+    const earlierRanks = turns.slice(0, turns.indexOf(rank))
+    const quietSince = Math.max(since, ...earlierRanks.map((other) => activity.get(other)?.at ?? since))
+    return monotonic - quietSince >= TURN_MS * earlierRanks.length || monotonic - since >= LONGEST_TURN_MS
   }
   const readOwnClock = ({ channel }: Schedule): void => {
     isReading = true
@@ -62,14 +69,14 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
       isReading = false
     })
   }
-  const order = (service: string, schedule: Schedule, counted: readonly number[], now: number): void => {
+  const order = (service: string, schedule: Schedule, votingRanks: readonly number[], now: number): void => {
     const { name, channel, timing, next } = schedule
-    const own = 'cron' in timing && next !== UNPLANNED && now - next! > LATE.ms ? LATE.weight : 1
-    firing.add(idOf(schedule))
-    weight += own
-    ask(service, { schedule: name, channel, ranks: counted }, () => {
-      firing.delete(idOf(schedule))
-      weight -= own
+    const ownWeight = 'cron' in timing && next !== UNPLANNED && now - next! > LATE.ms ? LATE.weight : 1
+    idsInFlight.add(idOf(schedule))
+    weightInFlight += ownWeight
+    ask(service, { schedule: name, channel, ranks: votingRanks }, () => {
+      idsInFlight.delete(idOf(schedule))
+      weightInFlight -= ownWeight
     })
   }
   const review = (now: number, monotonic: number): void => {
@@ -89,28 +96,31 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
   }
   /** A server that cannot compute the times still reads its clock, so that the others have a majority. */
   const mayOrder = (schedule: Schedule): boolean =>
-    weight < AT_ONCE && !firing.has(idOf(schedule)) && whyUnreadable(schedule.timing) === null
+    weightInFlight < MAX_FIRING_WEIGHT && !idsInFlight.has(idOf(schedule)) && whyUnreadable(schedule.timing) === null
 
   return (now, monotonic) => {
     if (monotonic >= reviewAt) review(now, monotonic)
-    const all = state.queues.schedules
-    if (inFuture.size === 0 && (all.coming.first?.next ?? Number.POSITIVE_INFINITY) > now) return
-    for (const [other, count] of all.fired)
+    const schedules = state.queues.schedules
+    if (inFuture.size === 0 && (schedules.coming.first?.next ?? Number.POSITIVE_INFINITY) > now) return
+    for (const [other, count] of schedules.fired)
       if (activity.get(other)?.count !== count) activity.set(other, { count, at: monotonic })
-    const counted = ranks()
+    const votingRanks = ranks()
     for (const schedule of inFuture) {
-      if (all.byId.get(idOf(schedule)) !== schedule || !isInFuture(schedule, now)) inFuture.delete(schedule)
-      else if (!mayRewind(all, schedule, counted, now)) {
-        if (!isReading && !confirms(schedule, all.readings.get(rank), now)) readOwnClock(schedule)
-      } else if (mayOrder(schedule)) order(rewind.name, schedule, counted, now)
+      if (schedules.byId.get(idOf(schedule)) !== schedule || !isInFuture(schedule, now)) inFuture.delete(schedule)
+      else if (!mayRewind(schedules, schedule, votingRanks, now)) {
+        if (!isReading && !confirmsTime(schedule, schedules.readings.get(rank), now)) readOwnClock(schedule)
+      } else if (mayOrder(schedule)) order(rewind.name, schedule, votingRanks, now)
     }
-    all.coming.upTo(now, (schedule) => {
-      if (weight >= AT_ONCE || firing.has(idOf(schedule)) || isHeld(state, schedule)) return
-      const majority = majorityFor(all, schedule, counted)
+    schedules.coming.upTo(now, (schedule) => {
+      if (weightInFlight >= MAX_FIRING_WEIGHT || idsInFlight.has(idOf(schedule)) || mustNotFire(state, schedule)) return
+      const majority = majorityFor(schedules, schedule, votingRanks)
       if (majority === null) {
-        if (!isReading && !isFor(schedule, all.readings.get(rank))) readOwnClock(schedule)
-      } else if (isOwnTurn(schedule, [...new Set([majority.first, ...counted, rank])], monotonic) && mayOrder(schedule))
-        order(fire.name, schedule, counted, now)
+        if (!isReading && !confirmsDue(schedule, schedules.readings.get(rank))) readOwnClock(schedule)
+      } else if (
+        isOwnTurn(schedule, [...new Set([majority.first, ...votingRanks, rank])], monotonic) &&
+        mayOrder(schedule)
+      )
+        order(fire.name, schedule, votingRanks, now)
     })
   }
 }

@@ -31,8 +31,8 @@ export const SCHEDULES = {
   createState: createSchedules,
   snapshot: {
     encodeShared: ({ schedules }) => ({ fields: { schedules: storeSchedules(schedules) } }),
-    restoreShared(all, { schedules }) {
-      if (schedules !== undefined) all.schedules = restoreSchedules(schedules)
+    restoreShared(allQueues, { schedules }) {
+      if (schedules !== undefined) allQueues.schedules = restoreSchedules(schedules)
     },
   },
   erase({ queues: { schedules } }, subject) {

@@ -1,4 +1,8 @@
-/** Lists the schedules. */
+/**
+ * The service `schedules`, which lists the schedules in pages, sorted by name and then by channel. A schedule adds a
+ * job to a channel at fixed times. The reply has each one's settings, its next and last time, and any problem that
+ * keeps its jobs from running. A client sees only the schedules of channels that its key may read.
+ */
 import { z } from 'zod'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -12,7 +16,9 @@ import { type Problem, problemOf } from './problems.ts'
 import { channelOf } from './set.ts'
 import { idOf, type Schedule, UNPLANNED } from './state.ts'
 
-/** It names no type of the state, whose declarations the package would then need. */
+/**
+ * A schedule in the reply. This type is public, so it uses no type of the state, which would have to be published too.
+ */
 export type ScheduleView = {
   schedule: string
   channel: string
@@ -55,12 +61,13 @@ function viewOf(schedule: Schedule, problem: Problem | undefined): ScheduleView 
   }
 }
 
-/** A page ends when it has so many schedules, or so much of their payloads. */
+/** A page ends when it has this many schedules, or when their payloads have this many characters. */
 const PAGE = { items: 100, length: 32 * 1024 }
 
-/** A cursor is a name, or an id if the page ends among the schedules with one name. */
+/** A page cursor is a schedule's name. If the next schedule has the same name, a newline and the channel follow. */
 const cursorBetween = (last: Schedule, next: Schedule): string => (last.name === next.name ? idOf(last) : last.name)
-const isAfter = (one: Schedule, cursor: string): boolean => (cursor.includes('\n') ? idOf(one) : one.name) > cursor
+const isAfter = (schedule: Schedule, cursor: string): boolean =>
+  (cursor.includes('\n') ? idOf(schedule) : schedule.name) > cursor
 
 const cursorField = checked((value) => {
   const [, first = value, channel] = (typeof value === 'string' && /^(.+)\n(.+)$/.exec(value)) || []
@@ -86,23 +93,23 @@ export const listSchedules = readService({
   }),
   needs: NOTHING,
   read({ limit, after, channel, search }, state: QueueState, now, rights) {
-    const wanted = channel && channelOf(state, channel)
-    const part = search?.normalize().toLowerCase()
-    const isShown = (one: Schedule): boolean =>
-      isAfter(one, after ?? '') &&
-      (!wanted || one.channel === wanted) &&
-      (!part || one.name.toLowerCase().includes(part)) &&
-      (rights === undefined || allows(rights, 'read', one.channel))
-    const rest = [...state.queues.schedules.byId.values()].filter(isShown)
-    rest.sort((a, b) => ((a.name === b.name ? a.channel < b.channel : a.name < b.name) ? -1 : 1))
+    const wantedChannel = channel && channelOf(state, channel)
+    const searchText = search?.normalize().toLowerCase()
+    const isShown = (schedule: Schedule): boolean =>
+      isAfter(schedule, after ?? '') &&
+      (!wantedChannel || schedule.channel === wantedChannel) &&
+      (!searchText || schedule.name.toLowerCase().includes(searchText)) &&
+      (rights === undefined || allows(rights, 'read', schedule.channel))
+    const matching = [...state.queues.schedules.byId.values()].filter(isShown)
+    matching.sort((a, b) => ((a.name === b.name ? a.channel < b.channel : a.name < b.name) ? -1 : 1))
     const schedules: ScheduleView[] = []
     let length = 0
-    for (const one of rest) {
+    for (const schedule of matching) {
       if (schedules.length === Math.min(limit ?? PAGE.items, PAGE.items) || length >= PAGE.length) break
-      schedules.push(viewOf(one, problemOf(state, one, now)))
-      length += one.json.length
+      schedules.push(viewOf(schedule, problemOf(state, schedule, now)))
+      length += schedule.json.length
     }
-    const [last, next] = rest.slice(schedules.length - 1)
+    const [last, next] = matching.slice(schedules.length - 1)
     return { data: { schedules, next: next === undefined ? null : cursorBetween(last!, next) } }
   },
 })

@@ -1,5 +1,9 @@
-/** Explains common mistakes in expressions that croner has refused, where its own message does not. */
+/**
+ * Explains common mistakes in cron expressions. It is used after the library croner has refused an expression, because
+ * croner's messages seldom name the cause, such as the syntax of another scheduler.
+ */
 
+/** A mistake is recognised by a pattern in the expression (`cron`), or in croner's error (`message`). */
 type Mistake = { cron?: RegExp; message?: RegExp; cause: string }
 
 const MISTAKES: readonly Mistake[] = [
@@ -17,7 +21,9 @@ const MISTAKES: readonly Mistake[] = [
   { message: /name has to stand alone/, cause: 'months and weekdays have three letters, as in JAN or MON,WED' },
 ]
 
-/** Text from a web page may have characters that are invisible, or look like others. */
+/**
+ * Names the first character that is not printable ASCII. Text from a web page may have invisible or look-alike ones.
+ */
 export function strangeCharacter(text: string): string | null {
   const code = /[^ -~]/u.exec(text)?.[0].codePointAt(0)
   return code === undefined ? null : `it contains the character U+${code.toString(16).toUpperCase().padStart(4, '0')}`
@@ -25,5 +31,5 @@ export function strangeCharacter(text: string): string | null {
 
 export const explainMistake = (cron: string, message: string): string =>
   strangeCharacter(cron.replace(/\s/g, ' ')) ??
-  MISTAKES.find((one) => one.cron?.test(cron) || one.message?.test(message))?.cause ??
+  MISTAKES.find((mistake) => mistake.cron?.test(cron) || mistake.message?.test(message))?.cause ??
   message.replace(/^CronPattern: /, '')

@@ -1,6 +1,11 @@
 /**
- * Q38, Q39: whose a schedule is. The list of keys is not in the state, so the server that makes an event writes into it
- * what `apply` needs to know.
+ * Decides who owns a schedule, and who may change it. The *owner* is the client key that set the schedule. A schedule
+ * adds jobs only while its owner may send to the channel (Q38), and a key that may not manage the channel cannot change
+ * the schedule of another owner who may still send (Q39).
+ *
+ * The list of keys is not part of the replicated state, and servers may have different versions of it. So the server
+ * that makes an event writes what it knows of the keys into that event, as its `Author`, and all servers decide by
+ * that.
  */
 import { z } from 'zod'
 import { LEVELS } from '../../../protocol/levels.ts'
@@ -11,9 +16,9 @@ import type { Owner, Schedule, Schedules, Standing } from './state.ts'
 const owner = z.object({ name: z.string(), key: z.string().optional() })
 
 export const authorSchema = z.object({
-  /** The key of the request, or null. A line that was made at a lower level of rules lacks it. */
+  /** The request's key, or null if it had none. Events from lower feature levels lack this field. */
   by: owner.nullish(),
-  /** Set if that key may not manage the channel. */
+  /** Set if that key is only a sender, which may not manage the channel. */
   sender: z.literal(true).optional(),
   /** The schedule's owner, if that has lost its right, or is a retired key with the name of the request's key. */
   lapsed: owner.optional(),
@@ -21,8 +26,9 @@ export const authorSchema = z.object({
 
 export type Author = z.output<typeof authorSchema>
 
-export const standingOf = (all: Schedules, { owner, channel }: Schedule): Standing =>
-  owner == null ? 'allowed' : all.standingOf(owner, channel)
+/** Whether the owner may still send to the schedule's channel, by this server's list of keys. */
+export const standingOf = (schedules: Schedules, { owner, channel }: Schedule): Standing =>
+  owner == null ? 'allowed' : schedules.standingOf(owner, channel)
 
 export const mayFire = (standing: Standing): standing is 'allowed' | 'retired' =>
   standing === 'allowed' || standing === 'retired'
@@ -30,35 +36,36 @@ export const mayFire = (standing: Standing): standing is 'allowed' | 'retired' =
 export function authorOf(state: QueueState, caller: Caller | undefined, channel: string, old?: Schedule): Author {
   if (state.level < LEVELS.workflows) return {}
   const standing = old && standingOf(state.queues.schedules, old)
-  const isHeir = standing === 'retired' && caller?.key === old!.owner!.name
+  const replacesRetiredKey = standing === 'retired' && caller?.key === old!.owner!.name
   return {
     by:
       caller === undefined || isAnonymous(caller.rights)
         ? null
         : { name: caller.key, ...(caller.publicKey && { key: caller.publicKey }) },
     ...(caller?.rights != null && !allows(caller.rights, 'manage', channel) && { sender: true }),
-    ...((standing === 'denied' || standing === 'removed' || isHeir) && { lapsed: old!.owner! }),
+    ...((standing === 'denied' || standing === 'removed' || replacesRetiredKey) && { lapsed: old!.owner! }),
   }
 }
 
 const isSameKey = (a: Schedule['owner'], b: Schedule['owner']): boolean =>
   a != null && b != null && (a.key && b.key ? a.key === b.key : a.name === b.name)
 
-/** Nobody knows who has set a schedule without a recorded owner, and its program must still be able to change it. */
+/** Any sender may change a schedule without a recorded owner, because the program that set it must still be able to. */
 export const mayChange = ({ by, sender, lapsed }: Author, { owner }: Schedule): boolean =>
   !sender || owner === undefined || isSameKey(owner, by) || isSameKey(owner, lapsed)
 
 /**
- * An operator who pauses or resumes a schedule leaves it to its program, unless it could not run then.
- * @param paused that of the request, if this changes nothing else
+ * The owner after a change, which is usually its author. But an operator who only pauses or resumes a schedule does not
+ * become its owner, unless the schedule is resumed and its old owner has lapsed.
+ * @param paused the request's field `paused`, if the request changes nothing else
  */
 export function ownerAfter(
   author: Author,
   old: Schedule,
   paused: boolean | null | undefined,
 ): Owner | null | undefined {
-  const isLeft = !author.sender && paused != null && (paused || !isSameKey(old.owner, author.lapsed))
-  return author.by === undefined || isLeft || !mayChange(author, old) ? old.owner : author.by
+  const keepsOwner = !author.sender && paused != null && (paused || !isSameKey(old.owner, author.lapsed))
+  return author.by === undefined || keepsOwner || !mayChange(author, old) ? old.owner : author.by
 }
 
 export const notYours = (schedule: string): string =>

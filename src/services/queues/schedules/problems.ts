@@ -1,4 +1,9 @@
-/** Why a schedule adds no jobs, or its jobs do not run, as far as this server can tell. */
+/**
+ * Diagnoses why a schedule adds no jobs, or why its jobs do not run. The result is shown in the list of schedules and
+ * logged as a warning, and changes nothing. `problemOf` returns the first problem that applies: with the owner's client
+ * key, the cron expression, the clocks, the earlier jobs, or a delay. It uses this server's clock and list of keys, so
+ * servers may disagree.
+ */
 import { quote } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
 import { firstOfKey } from '../keys/order.ts'
@@ -31,7 +36,7 @@ export type Ambiguity = { reason: 'ambiguous'; description: string }
 const LATE_MS = 60_000
 const NOTABLE_BACKLOG = 3
 
-const LAPSES = {
+const WHY_KEY_MAY_NOT_SEND = {
   denied: 'has lost the right --send for the channel',
   removed: 'has been removed',
   unknown: "is not in a server's list of keys; see compasso keys lost",
@@ -43,14 +48,18 @@ export function problemOf(state: QueueState, schedule: Schedule, now: number): P
   if (paused) return undefined
   const standing = standingOf(state.queues.schedules, schedule)
   if (!mayFire(standing))
-    return { reason: 'no_right', description: `it is stopped, because its key ${owner!.name} ${LAPSES[standing]}` }
+    return {
+      reason: 'no_right',
+      description: `it is stopped, because its key ${owner!.name} ${WHY_KEY_MAY_NOT_SEND[standing]}`,
+    }
   const unreadable = whyUnreadable(timing)
   if (unreadable !== null)
     return {
       reason: 'unreadable',
       description: `a server cannot compute its times, and leaves it to any that can (${unreadable})`,
     }
-  if (isInFuture(schedule, now) || (last !== null && last > now + JUMP_MS && (next === null || next > last)))
+  const hasFiredEarly = last !== null && last > now + JUMP_MS && (next === null || next > last)
+  if (isInFuture(schedule, now) || hasFiredEarly)
     return {
       reason: 'clock',
       description: 'the clocks have gone back, and it has used up times that are still to come',
@@ -84,28 +93,32 @@ function problemOfJobs(state: QueueState, schedule: Schedule, now: number): Prob
       reason: 'overlap',
       description: `it waits for job ${schedule.runs!.last.n} of queue ${quote(awaited.name)} to end`,
     }
-  const queue = awaited ?? queues.find((one) => backlogIn(one, schedule) >= NOTABLE_BACKLOG)
+  const queue = awaited ?? queues.find((candidate) => backlogIn(candidate, schedule) >= NOTABLE_BACKLOG)
   if (queue === undefined) return undefined
   const waiting = `no worker of queue ${quote(queue.name)} has begun ${backlogIn(queue, schedule)} of its jobs`
   return { reason: 'backlog', description: awaited === undefined ? waiting : `${waiting}, so it adds no more` }
 }
 
-/** A dead job is reported before the schedule is due, because it keeps its name until somebody acts. */
+/**
+ * Reports a job that reserves the schedule's `dedupe` name. A dead one is reported even before the schedule is due,
+ * because it keeps the name until somebody acts.
+ */
 function problemOfName(state: QueueState, schedule: Schedule, now: number): Problem | undefined {
   const dedupe = dedupeOf(schedule)
   const n = dedupe === undefined ? 0 : jobUsingName(state, schedule.channel, dedupe)
   if (n === 0) return undefined
-  const holds = `holds the name ${quote(dedupe)}`
+  const reservesName = `holds the name ${quote(dedupe)}`
   const queue = queuesOf(state.queues, schedule).find(({ jobs }) => jobs.get(n)?.state === DEAD)
   if (queue !== undefined)
     return {
       reason: 'dead_job',
-      description: `it adds no job while dead job ${n} of queue ${quote(queue.name)} ${holds}`,
+      description: `it adds no job while dead job ${n} of queue ${quote(queue.name)} ${reservesName}`,
     }
   if (!schedule.next || schedule.next > now) return undefined
-  return { reason: 'dedupe', description: `it waits, because job ${n} ${holds}` }
+  return { reason: 'dedupe', description: `it waits, because job ${n} ${reservesName}` }
 }
 
+/** The dead job that blocks the schedule's jobs: the first of a serial queue, or the first with the schedule's key. */
 function deadJobBefore(queue: Queue, { key }: Schedule): Job | undefined {
   const { dead, settings, jobs } = queue
   if (dead === 0 || settings.per_key !== undefined) return undefined

@@ -1,10 +1,11 @@
 /**
- * Q36: how a schedule comes back from clocks that were ahead. It remembers since when it has followed the clocks
- * without a jump. If a majority reads a time before that, it goes back to that time. Otherwise it waits, because the
- * times in between have had their jobs.
+ * Recovers a schedule after the servers' clocks were far ahead and have been corrected (Q36). Without this, its next
+ * time would stay in the distant future. A schedule's *cursor* has its `next` time, and the time `since` which it has
+ * followed the clocks without a jump. If a majority of the servers reads a time well before `since`, the schedule is
+ * *rewound* to that time. After a smaller correction it just waits, because the times in between have had their jobs.
  *
- * Nothing tells which of the two times was the wrong one. So the schedule also remembers the cursor that it has left,
- * and returns there without a job if the clocks jump forward again.
+ * Nothing tells whether the earlier or the later time was the wrong one. So the schedule keeps its former cursor in
+ * `left`, and returns there without adding a job if the clocks jump forward again.
  */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
@@ -26,26 +27,28 @@ import { nextTime, type Time, whyUnreadable, ZONE_CHANGE_MS } from './times.ts'
 
 /** Times that differ by more than this are taken for a jump of the clocks, ms. */
 export const JUMP_MS = 30_000
-/** A job that has run earlier than this is added again at its time, ms. */
+/** After a rewind by at least this much, the times that have fired too early fire again when they really come. */
 const EARLY_MS = 86_400_000
 
-/** From these times on, schedules without `since` are known not to be ahead. */
-const cleared = new WeakMap<Schedule, number>()
+/** A cache for schedules without `since`: from this time on, the schedule is known not to be ahead of the clocks. */
+const notAheadFrom = new WeakMap<Schedule, number>()
 
+/** Whether the schedule is ahead of the clocks, and so needs a rewind. */
 export function isInFuture(schedule: Schedule, now: number): boolean {
   const { paused, next, since, timing } = schedule
   if (paused || (next !== null && next <= now) || next === UNPLANNED) return false
   if (since !== undefined) return now + JUMP_MS < since
-  if (now >= (cleared.get(schedule) ?? Number.POSITIVE_INFINITY) || whyUnreadable(timing) !== null) return false
+  // Lower feature levels store no `since`. Such a schedule is ahead if it would skip a time that is still to come.
+  if (now >= (notAheadFrom.get(schedule) ?? Number.POSITIVE_INFINITY) || whyUnreadable(timing) !== null) return false
   const sooner = nextTime(timing, now + JUMP_MS)
   const margin = 'cron' in timing && timing.timezone !== 'UTC' ? ZONE_CHANGE_MS : 0
   if (sooner !== null && (next === null || sooner.time + margin < next)) return true
-  cleared.set(schedule, now)
+  notAheadFrom.set(schedule, now)
   return false
 }
 
-/** An old reading may be of a clock that has been corrected since. */
-export const confirms = ({ n }: Schedule, reading: Reading | undefined, now: number): boolean =>
+/** Whether a server's reading of its clock is recent and close to `now`. An old one may predate a correction. */
+export const confirmsTime = ({ n }: Schedule, reading: Reading | undefined, now: number): boolean =>
   reading !== undefined && reading.n > n && Math.abs(reading.time - now) <= JUMP_MS
 
 export const mayRewind = (
@@ -55,7 +58,7 @@ export const mayRewind = (
   now: number,
 ): boolean =>
   isInFuture(schedule, now) &&
-  2 * ranks.filter((rank) => confirms(schedule, readings.get(rank), now)).length > ranks.length
+  2 * ranks.filter((rank) => confirmsTime(schedule, readings.get(rank), now)).length > ranks.length
 
 export const cursorAt = (time: Time | null, since: number): Cursor => ({
   next: time?.time ?? null,
@@ -63,14 +66,19 @@ export const cursorAt = (time: Time | null, since: number): Cursor => ({
   since,
 })
 
-/** The cursor that a due schedule has left, if the clocks have jumped back to it, or have soon caught up with it. */
+/**
+ * The cursor from before the rewind, if a due schedule must return to it. That is so if the clocks have jumped forward
+ * to it again, or have caught up with it after a short rewind.
+ */
 export function cursorToReturnTo({ left, next, since }: Schedule, time: number): Cursor | undefined {
   if (left === undefined || time < left.since!) return undefined
-  if (next! < left.since!) return time - next! > JUMP_MS ? left : undefined
-  return left.since! - since! < EARLY_MS && next! < (left.next ?? 0) ? left : undefined
+  const isStillBehind = next! < left.since!
+  if (isStillBehind) return time - next! > JUMP_MS ? left : undefined
+  const wasShortRewind = left.since! - since! < EARLY_MS
+  return wasShortRewind && next! < (left.next ?? 0) ? left : undefined
 }
 
-/** For a schedule without `since`. If it has missed times at its last job, nothing tells when the clocks jumped. */
+/** Estimates a missing `since`. If the schedule has missed times at its last job, the clocks may have jumped then. */
 function guessSince({ timing, last, setAt, next }: Schedule): number {
   const from = last ?? setAt
   return next === null || nextTime(timing, from)?.time === next ? from : next

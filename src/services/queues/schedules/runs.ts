@@ -1,4 +1,8 @@
-/** Q37: when a schedule waits for the jobs that it has added. Its next job counts the times in between as missed. */
+/**
+ * Tracks the jobs that a schedule has added, its *runs*, and decides when it must wait before adding another. With
+ * `overlap: false`, it waits until its last job is closed or dead (Q37). Otherwise it waits only while too many of its
+ * jobs have not been begun by a worker. The times that pass meanwhile are counted as `missed` in its next job.
+ */
 
 import type { Data } from '../../../protocol/envelope.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
@@ -6,12 +10,12 @@ import { isMarkedDropped } from '../backlog.ts'
 import { DEAD, type Queue, type QueueState, type Queues } from '../types.ts'
 import { channelsWith, findSchedule, type Run, type Schedule } from './state.ts'
 
-/** Jobs behind another of their key use up their queue's share of the memory. */
-export const MOST_WAITING_WITH_KEY = 1000
+/** Limits a schedule with a key, because jobs that wait behind their key use up their queue's share of the memory. */
+export const MAX_WAITING_WITH_KEY = 1000
 
 export const queuesOf = ({ channels }: Queues, { channel }: Schedule): Queue[] => channels.get(channel)?.queues ?? []
 
-/** The name that a schedule gives its jobs, if any. */
+/** The `dedupe` name of a schedule's jobs, if it has `dedupe_until`. */
 export const dedupeOf = ({ until, dedupe, name }: Schedule): string | undefined => until && (dedupe ?? name)
 
 function stageOf(queue: Queue, { n, isUrgent }: Run): 'waiting' | 'begun' | 'over' {
@@ -19,6 +23,7 @@ function stageOf(queue: Queue, { n, isUrgent }: Run): 'waiting' | 'begun' | 'ove
   const job = jobs.get(n)
   if (job?.state === DEAD) return 'over'
   if (job !== undefined) return job.attempt > 0 || queue.waits?.hasWaited(n) ? 'begun' : 'waiting'
+  // The job is not in memory: either it is closed, or the queue has not loaded it from the files yet.
   const isUnloaded = n > loaded && (n < since || (!isUrgent && unloaded > 0))
   return isUnloaded && !isMarkedDropped(queue, n) ? 'waiting' : 'over'
 }
@@ -27,7 +32,10 @@ function stageOf(queue: Queue, { n, isUrgent }: Run): 'waiting' | 'begun' | 'ove
 export const backlogIn = (queue: Queue, { runs }: Schedule): number =>
   runs !== undefined && stageOf(queue, runs.first) === 'waiting' ? runs.count : 0
 
-/** Q17: lower levels go by the name alone, even if that has moved to another channel since the job's `fire`. */
+/**
+ * The schedule that has added a message. Lower feature levels find it by its name alone, even if that name has moved to
+ * another channel meanwhile, and their stored events must keep their effect (Q17).
+ */
 export function scheduleOfJob({ queues: { schedules }, level }: QueueState, fields: Data): Schedule | undefined {
   const { schedule } = fields
   if (typeof schedule !== 'string') return undefined
@@ -35,7 +43,10 @@ export function scheduleOfJob({ queues: { schedules }, level }: QueueState, fiel
   return findSchedule(schedules, { schedule, channel })
 }
 
-/** Q52: the message at position `n` counts the times that have fired, even if its channel has no queue any more. */
+/**
+ * Notes that the message at position `n` accounts for the *owed* times, which have fired without a stored job (Q52).
+ * That is so even if its channel has no queue any more.
+ */
 export function settleOwed(schedule: Schedule, n: number): void {
   if (schedule.owed === undefined) return
   delete schedule.owed
@@ -51,19 +62,22 @@ export function noteRun({ queues, level }: Pick<QueueState, 'queues' | 'level'>,
   schedule.runs = { first: backlog > 0 ? schedule.runs!.first : last, last, count: backlog + 1 }
 }
 
-/** Two counts may overlap, so half of a limit keeps all of a schedule's waiting jobs below it. */
-function mostWaiting({ settings: { limit } }: Queue, { key }: Schedule): number {
-  const most = key === undefined ? Number.POSITIVE_INFINITY : MOST_WAITING_WITH_KEY
-  return limit > 0 ? Math.min(most, Math.max(1, Math.floor(limit / 2))) : most
+/**
+ * How many of the schedule's jobs may wait. Older jobs than `runs.first` may wait uncounted, so half of the queue's
+ * limit keeps all of them below that limit.
+ */
+function maxWaiting({ settings: { limit } }: Queue, { key }: Schedule): number {
+  const keyLimit = key === undefined ? Number.POSITIVE_INFINITY : MAX_WAITING_WITH_KEY
+  return limit > 0 ? Math.min(keyLimit, Math.max(1, Math.floor(limit / 2))) : keyLimit
 }
 
 /** The queue for which a schedule must wait before it adds a job, if there is one. */
-export function awaitedQueue(all: Queues, schedule: Schedule): Queue | undefined {
+export function awaitedQueue(allQueues: Queues, schedule: Schedule): Queue | undefined {
   const { runs, overlap } = schedule
   if (runs === undefined) return undefined
-  return queuesOf(all, schedule).find((queue) =>
+  return queuesOf(allQueues, schedule).find((queue) =>
     overlap === false
       ? stageOf(queue, runs.last) !== 'over'
-      : backlogIn(queue, schedule) >= mostWaiting(queue, schedule),
+      : backlogIn(queue, schedule) >= maxWaiting(queue, schedule),
   )
 }

@@ -1,4 +1,10 @@
-/** Makes, changes and deletes schedules. */
+/**
+ * The services `schedule.set` and `schedule.delete`, and the events that they store. A schedule adds a job to a channel
+ * at times that a cron expression or an interval gives. `prepare` validates a request on one server and builds its
+ * event (a `Line`); `applySchedule` then runs on every server, and repeats the checks that depend on the state. A
+ * `Plan` is the settings of a schedule. Setting the same plan again does not affect the schedule's times, so a program
+ * can set its schedules at every start.
+ */
 
 import { z } from 'zod'
 import type { Data } from '../../../protocol/envelope.ts'
@@ -32,7 +38,7 @@ import {
 } from './state.ts'
 import { nextTime, type Time, timesAfter, whyNoTimes, whyUnreadable } from './times.ts'
 
-const { schedules: MOST, scheduleBytes } = FROZEN
+const { schedules: MAX_SCHEDULES, scheduleBytes } = FROZEN
 const { everyMs } = LIMITS
 const scheduleField = name('schedule', 'the schedule')
 
@@ -51,7 +57,7 @@ const settings = {
 } satisfies FieldsStoredIn<typeof scheduleEvent>
 
 const overlap = flag('with false, it adds no job until its last one is finished or dead')
-const naming = {
+const dedupeFields = {
   dedupe: jobFields.dedupe.describe("with dedupe_until: its jobs' name; the schedule's name by default"),
   dedupe_until: untilField.describe(
     'its jobs reserve a name until they are taken or closed, and it adds none meanwhile',
@@ -73,7 +79,7 @@ const schema = z
     overlap,
     owner: ignored,
     problem: ignored,
-    ...naming,
+    ...dedupeFields,
   } satisfies FieldsStoredIn<typeof scheduleEvent, 'payload' | 'owner' | 'problem'>)
   .check(({ value, issues }) => {
     const wrong = (message: string): void => void issues.push({ code: 'custom', input: value, message })
@@ -103,7 +109,7 @@ function planOf(line: Line, old: Schedule | undefined): Plan {
 
 const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b)
 
-/** Whether two plans differ at most in their pause. */
+/** Whether two plans are equal, apart from `paused`. */
 const isSameWork = (a: Plan, b: Plan): boolean =>
   isSame(a.timing, b.timing) &&
   a.json === b.json &&
@@ -113,19 +119,21 @@ const isSameWork = (a: Plan, b: Plan): boolean =>
   a.dedupe === b.dedupe &&
   a.until === b.until
 
+/** Why the event must be refused, or null. It runs both for the request and when the event is applied. */
 function check({ queues: { channels, schedules }, level }: QueueState, line: Line, plan: Plan): ErrorCode | null {
   const old = findSchedule(schedules, line)
   if (old === undefined && level < LEVELS.fairJobs && schedules.channelsByName.has(line.schedule))
     return 'already_exists'
   if (old === undefined && !channels.has(plan.channel)) return 'not_found'
-  if (old === undefined && schedules.byId.size >= MOST) return 'too_large'
+  if (old === undefined && schedules.byId.size >= MAX_SCHEDULES) return 'too_large'
   // Programs with different keys may set the same schedule at their starts.
   if (old !== undefined && !mayChange(line, old) && !(isSameWork(old, plan) && old.paused === plan.paused))
     return 'unauthorised'
-  const [used, growth] =
-    level < LEVELS.workflows
-      ? [schedules.size, plan.json.length - (old?.json.length ?? 0)]
-      : [schedules.bytes, Buffer.byteLength(plan.json) - Buffer.byteLength(old?.json ?? '')]
+  // Lower feature levels measure payloads in UTF-16 units.
+  const countsBytes = level >= LEVELS.workflows
+  const sizeOf = (json: string): number => (countsBytes ? Buffer.byteLength(json) : json.length)
+  const used = countsBytes ? schedules.bytes : schedules.size
+  const growth = sizeOf(plan.json) - sizeOf(old?.json ?? '')
   return growth > 0 && used + growth > scheduleBytes ? 'too_large' : null
 }
 
@@ -135,7 +143,7 @@ function describe(code: ErrorCode, { schedule, channel }: { schedule: string; ch
     return `schedule ${quote(schedule)} exists for another channel; schedule.delete removes it, and channels can share a name from feature level ${LEVELS.fairJobs} on`
   if (code === 'not_found') return `channel ${quote(channel)} has no queue; queue.set makes one`
   if (code === 'too_large')
-    return `a cluster may have at most ${MOST} schedules, with ${scheduleBytes >> 20} MiB of payloads together`
+    return `a cluster may have at most ${MAX_SCHEDULES} schedules, with ${scheduleBytes >> 20} MiB of payloads together`
   return 'the expression or the time zone is invalid'
 }
 
@@ -150,8 +158,9 @@ function comingTimes({ paused, timing, next, local, last, setAt }: Schedule): nu
   const times: number[] = []
   // After a jump of the clocks, the schedule is about to be rewound.
   const from = last !== null && last <= setAt + JUMP_MS ? Math.max(last, setAt) : setAt
-  let one: Time | null = next === UNPLANNED ? nextTime(timing, from) : { time: next, local }
-  while (one !== null && times.push(one.time) < SHOWN_TIMES) one = timesAfter(timing, one, one.time).next
+  let upcoming: Time | null = next === UNPLANNED ? nextTime(timing, from) : { time: next, local }
+  while (upcoming !== null && times.push(upcoming.time) < SHOWN_TIMES)
+    upcoming = timesAfter(timing, upcoming, upcoming.time).next
   return times
 }
 
@@ -171,10 +180,10 @@ export const setSchedule = orderedService({
   needs: ({ channel }, state: QueueState) => ({ send: [channelOf(state, channel)] }),
   prepare(request, state: QueueState, { now, caller }) {
     const { payload, owner: _, problem: __, ...given } = request
-    const early =
+    const levelRefusal =
       (given.dedupe_until == null ? null : untilLevel(state, LEVELS.fairJobs, 'dedupe_until')) ??
       (given.overlap === false ? untilLevel(state, LEVELS.workflows, 'overlap') : null)
-    if (early !== null) return early
+    if (levelRefusal !== null) return levelRefusal
     const schedule = request.schedule.normalize()
     const channel = channelOf(state, request.channel)
     const old = findRequested(state, schedule, channel)
@@ -183,17 +192,19 @@ export const setSchedule = orderedService({
       given.priority && given.key != null && (old?.priority !== given.priority || old.key !== given.key)
     const clash = hasNewKeyPriority ? checkKeyPriority(state, channel) : null
     if (clash !== null) return { refusal: clash }
-    const own = { schedule, channel, ...authorOf(state, caller, channel, old), json: payload.text }
-    const line = { ...given, ...own }
+    const resolved = { schedule, channel, ...authorOf(state, caller, channel, old), json: payload.text }
+    const line = { ...given, ...resolved }
     const plan = planOf(line, old)
     const { timing } = plan
-    // Stored times may have been accepted by another release or runtime, and their program sets them at every start.
-    const why = 'cron' in timing && !isSame(timing, old?.timing) ? whyNoTimes(timing.cron, timing.timezone, now) : null
-    if (why !== null) return { refusal: refuse('bad_request', why) }
+    // Unchanged times are not validated again. Another release or runtime may have accepted them, and their program
+    // sets them at every start.
+    const timingError =
+      'cron' in timing && !isSame(timing, old?.timing) ? whyNoTimes(timing.cron, timing.timezone, now) : null
+    if (timingError !== null) return { refusal: refuse('bad_request', timingError) }
     const code = check(state, line, plan)
     if (code !== null) return { refusal: refuse(code, describe(code, request), REASONS[code]) }
-    const named = Object.entries(given).filter(([, value]) => value != null)
-    const body: Data = { op: 'schedule', now, ...Object.fromEntries(named), ...own }
+    const givenFields = Object.entries(given).filter(([, value]) => value != null)
+    const body: Data = { op: 'schedule', now, ...Object.fromEntries(givenFields), ...resolved }
     const refusal = checkChain('the payload and the settings', body, [])
     return refusal === null ? { body } : { refusal }
   },
@@ -208,7 +219,7 @@ export const setSchedule = orderedService({
 })
 
 /**
- * Only other times, or the end of a pause, begin anew. So a program can set its schedules at every start.
+ * Stores the schedule. Its next time is computed anew only if its timing has changed, or it is paused or resumed.
  * @internal
  */
 export function applySchedule({ n, now, body }: QueueEvent, state: QueueState): ErrorCode | null {
@@ -273,17 +284,20 @@ export const deleteSchedule = orderedService({
 
 type Deletion = { schedule: string; channel?: string | null | undefined }
 
-/** A name alone stands for the schedules of the channels to which the key may send. */
+/**
+ * The channels that a deletion may mean. Without `channel`, all that have such a schedule and to which the key may
+ * send.
+ */
 function channelsMeant({ schedule, channel }: Deletion, state: QueueState, rights?: Rights | null): string[] {
   if (channel != null) return [channelOf(state, channel)]
   const channels = channelsWith(state.queues.schedules, schedule.normalize())
-  return channels.filter((one) => rights == null || allows(rights, 'send', one))
+  return channels.filter((candidate) => rights == null || allows(rights, 'send', candidate))
 }
 
-/** The list is never empty, so a key without rights is refused. */
+/** The channels whose rights a deletion needs. The list is never empty, so that a key without rights is refused. */
 function channelsToCheck(request: Deletion, state: QueueState, rights?: Rights): string[] {
-  const own = channelsMeant(request, state, rights)
-  return own.length > 0 ? own : [channelsMeant(request, state)[0] ?? request.schedule]
+  const permitted = channelsMeant(request, state, rights)
+  return permitted.length > 0 ? permitted : [channelsMeant(request, state)[0] ?? request.schedule]
 }
 
 /** @internal */

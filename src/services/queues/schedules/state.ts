@@ -1,4 +1,9 @@
-/** The schedules in the state. They follow from their lines in `queues.jsonl`. */
+/**
+ * The schedules in the replicated state: their types, their indexes, and their form in a snapshot. A schedule adds a
+ * job to a channel at fixed times, which is called *firing*, and is identified by its name and channel. No single clock
+ * is trusted, so the state also has each server's last *reading* of its clock, and a schedule fires when a majority has
+ * reached its time. Events in `queues.jsonl` change all this; a *position* (`n`) is an event's number in their order.
+ */
 import type { Data } from '../../../protocol/envelope.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { Heap } from '../heap.ts'
@@ -7,7 +12,7 @@ import type { Timing } from './times.ts'
 /** The value of `next` until a majority has said what time it is. */
 export const UNPLANNED = 0
 
-/** What a request says. `json` is the exact text of the payload. */
+/** The settings of a schedule, as a request gives them. `json` is the exact text of its jobs' payload. */
 export type Plan = {
   channel: string
   timing: Timing
@@ -15,13 +20,13 @@ export type Plan = {
   key?: string
   priority?: number
   overlap?: false
-  /** With `until`, its jobs have a name: `dedupe`, or else that of the schedule. */
+  /** With `until`, its jobs have a deduplication name: `dedupe`, or else the schedule's name. */
   dedupe?: string
   until?: 'taken' | 'closed'
   paused: boolean
 }
 
-/** A client's key. `key` is the public key in hex, which an older broker does not tell. */
+/** The client key that has set a schedule. `key` is the public key in hex, which an older broker does not pass on. */
 export type Owner = { name: string; key?: string | undefined }
 
 /** What a server's list of keys says of an owner's right to send to a channel. A `retired` key still has it. */
@@ -33,11 +38,11 @@ export type Run = { n: number; isUrgent: boolean }
 /** The times that a job stands for: the first, and how many more. */
 export type Span = { due: number; missed: number }
 
-/** Where a schedule is among its times. Lower levels of rules store only `next`. */
+/** Where a schedule is in the sequence of its times. Lower feature levels store only `next`. */
 export type Cursor = {
   /** Null if it has no further time. */
   next: number | null
-  /** The local time of `next` (times.ts). */
+  /** What the clocks of the schedule's time zone show at `next` (times.ts). */
   local?: number | undefined
   /** From this time on, it has followed the clocks without a jump (rewind.ts). */
   since?: number | undefined
@@ -46,16 +51,17 @@ export type Cursor = {
 export type Schedule = Plan &
   Cursor & {
     name: string
-    /** The position of the last event that has changed it, and the `now` of that which has set it. */
+    /** The position of the last event that has changed the schedule. */
     n: number
+    /** The time of the request that last made it compute its times anew. */
     setAt: number
-    /** Where it was when the clocks went back. */
+    /** Its cursor from before the clocks went back. */
     left?: Cursor | undefined
     /** Null if it was set without a client's key, and missing if that was not recorded. */
     owner?: Owner | null | undefined
     /** It has added `count` jobs from `first` to `last`, and no worker had begun `first` meanwhile. */
     runs?: { first: Run; last: Run; count: number } | undefined
-    /** Q52: the times that have fired, and whose job has not been stored. */
+    /** The times that have fired, but whose job has not been stored. The next job accounts for them (Q52). */
     owed?: Span | undefined
     /** The last time that has fired, and its job. */
     last: number | null
@@ -73,14 +79,16 @@ export type Schedules = {
   channelsByName: Map<string, Set<string>>
   /** @internal Those that are not paused, and have a next time. */
   coming: Heap<Schedule>
-  /** The length of all payloads in bytes, and in UTF-16 units, which lower levels of rules limit. */
+  /**
+   * The total length of the payloads: `bytes` in bytes, and `size` in UTF-16 units, which lower feature levels limit.
+   */
   bytes: number
   size: number
-  /** The last of each rank. */
+  /** Each server's last reading, by the server's rank. */
   readings: Map<number, Reading>
   /** How often each rank has fired since this state was loaded. No event or snapshot has it. */
   fired: Map<number, number>
-  /** Each server supplies its own, so `apply` must not ask it. */
+  /** Looks an owner up in this server's list of client keys. The lists may differ, so `apply` must not call this. */
   standingOf(owner: Owner, channel: string): Standing
 }
 
@@ -106,31 +114,31 @@ export const namesOf = ({ name, channel, key }: Schedule, level: number): Data =
   ...(level >= LEVELS.workflows && key !== undefined && { key }),
 })
 
-const isComing = ({ paused, next }: Schedule): boolean => !paused && next !== null
+const hasNextTime = ({ paused, next }: Schedule): boolean => !paused && next !== null
 
 /**
- * Q50: schedules with one name on different channels do not affect each other.
- * No name has a control character, so ids sort by name, and then by channel.
+ * The id includes the channel, so schedules with one name on different channels do not affect each other (Q50). No name
+ * has a control character, so ids sort by name, and then by channel.
  */
 export const idOf = ({ name, channel }: { name: string; channel: string }): string => `${name}\n${channel}`
 
-/** Takes the fields of a line, which may be anything. */
+/** Finds the schedule that an event names. The event's fields are unchecked, and may have any type. */
 export const findSchedule = ({ byId }: Schedules, { schedule: name, channel }: Data): Schedule | undefined =>
   typeof name === 'string' && typeof channel === 'string' ? byId.get(idOf({ name, channel })) : undefined
 
 export const channelsWith = ({ channelsByName }: Schedules, name: string): string[] =>
   [...(channelsByName.get(name) ?? [])].sort()
 
-export function removeSchedule(all: Schedules, name: string, channel: string): void {
-  const old = all.byId.get(idOf({ name, channel }))
+export function removeSchedule(schedules: Schedules, name: string, channel: string): void {
+  const old = schedules.byId.get(idOf({ name, channel }))
   if (old === undefined) return
-  if (isComing(old)) all.coming.remove(old)
-  all.bytes -= Buffer.byteLength(old.json)
-  all.size -= old.json.length
-  all.byId.delete(idOf(old))
-  const channels = all.channelsByName.get(name)!
+  if (hasNextTime(old)) schedules.coming.remove(old)
+  schedules.bytes -= Buffer.byteLength(old.json)
+  schedules.size -= old.json.length
+  schedules.byId.delete(idOf(old))
+  const channels = schedules.channelsByName.get(name)!
   channels.delete(channel)
-  if (channels.size === 0) all.channelsByName.delete(name)
+  if (channels.size === 0) schedules.channelsByName.delete(name)
 }
 
 export function putSchedule(all: Schedules, given: Schedule): void {
@@ -138,22 +146,24 @@ export function putSchedule(all: Schedules, given: Schedule): void {
   const schedule = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)) as Schedule
   const { name, channel } = schedule
   removeSchedule(all, name, channel)
-  if (isComing(schedule)) all.coming.add(schedule)
+  if (hasNextTime(schedule)) all.coming.add(schedule)
   all.bytes += Buffer.byteLength(schedule.json)
   all.size += schedule.json.length
   all.byId.set(idOf(schedule), schedule)
   all.channelsByName.set(name, (all.channelsByName.get(name) ?? new Set<string>()).add(channel))
 }
 
-/** For an erasure. @param key without it, all schedules of the channel go */
-export function forgetSchedules(all: Schedules, channel: string, key?: string): void {
-  for (const one of all.byId.values())
-    if (one.channel === channel && (key === undefined || one.key === key)) removeSchedule(all, one.name, channel)
+/** Removes the schedules of an erased channel, or only those whose jobs have an erased `key`. */
+export function forgetSchedules(schedules: Schedules, channel: string, key?: string): void {
+  for (const schedule of schedules.byId.values())
+    if (schedule.channel === channel && (key === undefined || schedule.key === key))
+      removeSchedule(schedules, schedule.name, channel)
 }
 
-/** For an erasure. @param channel without it, all schedules with the name go */
-export function forgetSchedule(all: Schedules, name: string, channel?: string): void {
-  for (const one of channel === undefined ? channelsWith(all, name) : [channel]) removeSchedule(all, name, one)
+/** Removes an erased schedule. Without `channel`, it removes all schedules with that name. */
+export function forgetSchedule(schedules: Schedules, name: string, channel?: string): void {
+  for (const channelName of channel === undefined ? channelsWith(schedules, name) : [channel])
+    removeSchedule(schedules, name, channelName)
 }
 
 export type StoredSchedules = { all: Omit<Schedule, 'heapIndex'>[]; readings: [number, Reading][] }

@@ -1,7 +1,8 @@
 /**
- * The times of a schedule. Servers may have different time zone data, so only the server that makes an event asks this
- * file, and `apply` never does. croner finds the local times, as if they were UTC, and this file places them in the
- * zone.
+ * Computes the times of a schedule from its interval, or from its cron expression and time zone. The library croner
+ * finds the local times, as if they were UTC, and this file converts them to real moments, also across changes of
+ * summer time. Servers may have different time zone data, so only the server that makes an event calls these functions
+ * and writes the result into the event; the code that applies events never does.
  */
 import { Cron } from 'croner'
 import { quote } from '../../../protocol/errors.ts'
@@ -12,8 +13,8 @@ import { explainMistake, strangeCharacter } from './mistakes.ts'
 
 export type Timing = { cron: string; timezone: string } | { every_ms: number }
 
-/** So many times of an expression are counted when a schedule has missed them. */
-export const MOST_COUNTED = 1000
+/** At most this many missed times of a cron expression are counted. */
+export const MAX_MISSED_COUNTED = 1000
 const DAY_MS = 86_400_000
 /** By how much two releases of the time zone data usually differ, if they do. */
 export const ZONE_CHANGE_MS = 3_600_000
@@ -46,7 +47,7 @@ function timeInZone(timezone: string, local: number): number {
 /** `local` is what the zone's clocks show then, in ms as if that were UTC. Only an expression has it. */
 export type Time = { time: number; local?: number | undefined }
 
-/** The function gives the first time that is later both by the moment and by the local time. */
+/** Returns a function that gives the first time that is later than `after`, both in real and in local time. */
 function timesOf(timing: Timing): (after: Time) => Time | null {
   if ('every_ms' in timing) return ({ time }) => ({ time: (Math.floor(time / timing.every_ms) + 1) * timing.every_ms })
   const { cron, timezone } = timing
@@ -65,8 +66,9 @@ function timesOf(timing: Timing): (after: Time) => Time | null {
 export const nextTime = (timing: Timing, after: number): Time | null => timesOf(timing)({ time: after })
 
 /**
- * Q35: the local time that a stored time stands for. The server that has stored it may have had other time zone data.
- * An expression for every hour needs none, and would pause for the difference.
+ * The local time that a stored time stands for. The server that stored it may have had other time zone data, and a
+ * schedule for certain hours must not fire the same local time twice (Q35). An expression for every hour gets none,
+ * because it would pause for the difference between the two versions of the data.
  */
 function localOf(timing: Timing, { time, local }: Time): number | undefined {
   if ('every_ms' in timing || timing.timezone === 'UTC' || fieldsOf(timing.cron).hour === '*') return undefined
@@ -82,17 +84,18 @@ export function timesAfter(timing: Timing, due: Time, now: number): { missed: nu
     return { missed: Math.floor((now - due.time) / timing.every_ms), next: timeAfter({ time: now }) }
   let missed = 0
   let next = timeAfter({ time: due.time, local: localOf(timing, due) })
-  for (; next !== null && next.time <= now; missed++) next = timeAfter(missed + 1 < MOST_COUNTED ? next : { time: now })
+  for (; next !== null && next.time <= now; missed++)
+    next = timeAfter(missed + 1 < MAX_MISSED_COUNTED ? next : { time: now })
   return { missed, next }
 }
 
-const verdicts = new WeakMap<Timing, string | null>()
+const readErrors = new WeakMap<Timing, string | null>()
 
 /** Why this process cannot compute these times, or null. The functions above throw if it cannot. */
 export function whyUnreadable(timing: Timing): string | null {
   if ('every_ms' in timing) return null
-  if (!verdicts.has(timing)) verdicts.set(timing, tryReading(timing.cron, timing.timezone))
-  return verdicts.get(timing) ?? null
+  if (!readErrors.has(timing)) readErrors.set(timing, tryReading(timing.cron, timing.timezone))
+  return readErrors.get(timing) ?? null
 }
 
 function tryReading(cron: string, timezone: string): string | null {

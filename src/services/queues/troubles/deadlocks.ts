@@ -1,20 +1,23 @@
 /**
- * Q73: a parked job has no worker that `step:wait` could tell of a deadlock, so that is a trouble. Such a job holds
- * only its key, or its position in a serial queue. Jobs without open steps are shelved, so sleepers are not visited.
+ * Watches for deadlocks among *parked* jobs, which wait for their steps (child jobs) without a worker. A parked job
+ * still blocks the later jobs of its key, or of its serial queue, so it never wakes if its steps depend on one of
+ * those. A running job learns of a deadlock through `step:wait`, but a parked one has no worker to tell, so the queue
+ * reports a *trouble* to operators (Q73). The search visits only jobs with steps in memory, so sleeping jobs cost
+ * nothing.
  */
 
 import { isParked } from '../job-hooks.ts'
 import { findDeadlock } from '../request-hooks.ts'
 import type { Queue, Queues } from '../types.ts'
 
-/** A look visits so many parents of a queue, and the next one goes on from there. */
-const MOST_VISITS = 500
+/** One call of `look` visits at most this many parents of a queue, and the next call continues from there. */
+const MAX_PARENTS_VISITED = 500
 
-/** `lease` changes when one of the jobs in the cycle has moved. */
+/** A deadlock of `job`, first seen at the time `since`. `lease` changes when one of the jobs in the cycle has moved. */
 type Finding = { job: number; lease: number; since: number }
 
 export type DeadlockWatch = {
-  look(all: Queues, queue: Queue, now: number): void
+  look(allQueues: Queues, queue: Queue, now: number): void
   findingIn(queue: Queue, now: number): Finding | undefined
 }
 
@@ -22,12 +25,12 @@ export function createDeadlockWatch(): DeadlockWatch {
   const findings = new WeakMap<Queue, Finding>()
   const unvisited = new WeakMap<Queue, Iterator<number>>()
 
-  const search = (all: Queues, queue: Queue, now: number): Finding | undefined => {
+  const search = (allQueues: Queues, queue: Queue, now: number): Finding | undefined => {
     const parents = unvisited.get(queue) ?? queue.workflows.keys()
     unvisited.delete(queue)
-    for (let visits = 0; visits < MOST_VISITS; visits++) {
+    for (let visits = 0; visits < MAX_PARENTS_VISITED; visits++) {
       const next = parents.next()
-      const found = next.done ? undefined : examine(all, queue, next.value, now)
+      const found = next.done ? undefined : examine(allQueues, queue, next.value, now)
       if (next.done || found !== undefined) return found
     }
     unvisited.set(queue, parents)
@@ -35,10 +38,10 @@ export function createDeadlockWatch(): DeadlockWatch {
   }
 
   return {
-    look(all, queue, now) {
+    look(allQueues, queue, now) {
       const last = findings.get(queue)
-      if (last !== undefined && examine(all, queue, last.job, now)?.lease === last.lease) return
-      const found = queue.waits && search(all, queue, now)
+      if (last !== undefined && examine(allQueues, queue, last.job, now)?.lease === last.lease) return
+      const found = queue.waits && search(allQueues, queue, now)
       if (found === undefined) findings.delete(queue)
       else findings.set(queue, found)
     },
@@ -49,9 +52,9 @@ export function createDeadlockWatch(): DeadlockWatch {
   }
 }
 
-function examine(all: Queues, queue: Queue, n: number, now: number): Finding | undefined {
+function examine(allQueues: Queues, queue: Queue, n: number, now: number): Finding | undefined {
   const job = isParked(queue, n, now) ? queue.jobs.get(n) : undefined
   if (job === undefined || (job.key === 0 && !queue.settings.serial)) return undefined
-  const deadlock = findDeadlock(all, queue, job, now)
+  const deadlock = findDeadlock(allQueues, queue, job, now)
   return deadlock === null ? undefined : { job: n, lease: deadlock.lease, since: now }
 }

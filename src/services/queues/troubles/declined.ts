@@ -1,4 +1,8 @@
-/** The takes that this server has turned away from a ready job. They make no event, so the state does not show them. */
+/**
+ * Remembers when this server last declined a worker's take although the queue had a ready job, for example because the
+ * worker is too old for that job. Such a take makes no event, so the replicated state does not show it. watch.ts needs
+ * the time, to tell operators of a job that the workers leave untaken.
+ */
 import type { Queue } from '../types.ts'
 
 const declinedAt = new WeakMap<Queue, number>()

@@ -1,11 +1,16 @@
-/** What the commands and the console make of the troubles in a reply of `queues`. */
+/**
+ * Prepares the *troubles* of queues for the command line and the console. A trouble is a condition that needs an
+ * operator, such as jobs without a worker. Servers report troubles in the reply of `queues` (watch.ts); this file
+ * estimates them for older servers, and sorts queues by how many jobs their troubles affect.
+ */
 import type { QueueDetails, QueueView, Trouble } from '../view.ts'
 
-/** A waiting worker gets a job within a second. */
+/** Ready jobs that stay untaken for this long have no worker, because a waiting worker gets a job within a second. */
 export const UNTAKEN_MS = 5000
-/** Anything shorter may be a burst, or a slow job. */
+/** Most conditions are troubles only after this time. Anything shorter may be a burst, or a slow job. */
 export const LASTING_MS = 60_000
 
+/** The advice for the trouble `hidden_namesake`: an AMQP queue with the same name gets the queue's messages. */
 export const NAMESAKE_REMEDY =
   'to share the queue, consume the messages of that AMQP queue, delete it, and declare it again while the cluster runs with ACCESS=keys or ACCESS=open'
 
@@ -13,19 +18,25 @@ export type JudgedQueue = QueueView & QueueDetails & { troubles: Trouble[] }
 
 /** An older server reports no troubles, so this adds those that a single reading shows. */
 export function withTroubles(view: QueueView & QueueDetails, isStale: boolean, now: number): JudgedQueue {
-  const { untaken_ms: untakenMs = 0, oldest_lease: { ms = 0, job = 0 } = {}, timeout_ms: timeoutMs = 0 } = view
+  const {
+    untaken_ms: untakenMs = 0,
+    oldest_lease: { ms: leaseAgeMs = 0, job = 0 } = {},
+    timeout_ms: timeoutMs = 0,
+  } = view
   const troubles: Trouble[] = []
   if (!isStale && untakenMs >= UNTAKEN_MS) troubles.push({ kind: 'no_worker', since: now - untakenMs })
-  if (!isStale && ms >= Math.max(LASTING_MS, timeoutMs)) troubles.push({ kind: 'old_lease', since: now - ms, job })
+  if (!isStale && leaseAgeMs >= Math.max(LASTING_MS, timeoutMs))
+    troubles.push({ kind: 'old_lease', since: now - leaseAgeMs, job })
   if (view.dead > 0) troubles.push({ kind: 'dead_jobs' })
   return Object.assign(view, { troubles: view.troubles ?? troubles })
 }
 
 /** How many jobs the troubles of a queue concern. */
-function needOf({ troubles, waiting, delayed, leased, dead, held_by: holder }: JudgedQueue): number {
+function countAffectedJobs({ troubles, waiting, delayed, leased, dead, held_by: deadBlocker }: JudgedQueue): number {
   if (troubles.length === 0) return 0
-  const isOnlyDead = troubles[0]!.kind === 'dead_jobs' && holder === undefined
+  const isOnlyDead = troubles[0]!.kind === 'dead_jobs' && deadBlocker === undefined
   return 1 + dead + (isOnlyDead ? 0 : waiting + leased + (troubles[0]!.kind === 'no_progress' ? delayed : 0))
 }
 
-export const byNeed = (a: JudgedQueue, b: JudgedQueue): number => needOf(b) - needOf(a)
+/** Sorts the queues whose troubles affect the most jobs first. */
+export const byNeed = (a: JudgedQueue, b: JudgedQueue): number => countAffectedJobs(b) - countAffectedJobs(a)

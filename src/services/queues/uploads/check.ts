@@ -1,4 +1,9 @@
-/** H9: tells a sender whether a write needs its uploads, before a piece is stored. */
+/**
+ * The service `upload:check`. A payload that is too large for one message is *uploaded* in pieces before the write that
+ * uses it. This service tells the sender beforehand whether that is worthwhile: it prepares the write with placeholders
+ * as payloads, and sees whether anything would be stored. The answer is only advice, which saves the upload for a write
+ * that would be refused, or has only duplicates (H9).
+ */
 import { z } from 'zod'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
@@ -28,12 +33,12 @@ const schema = z
   )
 
 function isNeeded(request: z.output<typeof schema>, state: QueueState, now: number): boolean {
-  // `upload:begin` says why there are no uploads.
+  // Below this feature level, the sender goes on to `upload:begin`, whose refusal explains that there are no uploads.
   if (state.level < LEVELS.largeValues) return true
   const channel = state.channels.spelt(request.channel)
   const occasion = { id: '', now }
   if (request.jobs == null) return !state.queues.channels.get(channel)?.queues.some(isAtLimit)
-  const jobs = request.jobs.map((one) => ({ ...one, payload: PLACEHOLDER }))
+  const jobs = request.jobs.map((job) => ({ ...job, payload: PLACEHOLDER }))
   const { queue, job: n, lease } = request
   if (queue != null) return wouldStoreSteps({ queue, n: n!, lease: lease!, to: channel, jobs }, state, occasion)
   const prepared = prepareMany({ channel, jobs }, state, occasion)

@@ -1,4 +1,9 @@
-/** Turns the events of a write with uploads into a chain that claims, names and ends them. */
+/**
+ * Lets a write, such as `enqueue` or `queue.finish`, *commit* large payloads and results that were uploaded in pieces
+ * before. `withUploads` wraps the write's service, and rewrites its events into a *chain*, a group of events that count
+ * together. The first event *claims* the uploads, so that nothing else can use or end them. The messages and results
+ * get the field `large`, which refers to the pieces, and a last event ends the uploads.
+ */
 import type { Data } from '../../../protocol/envelope.ts'
 import { type ErrorCode, type Refusal, refuse } from '../../../protocol/errors.ts'
 import { type Large, noticeOf, PIECES_LOG } from '../../../protocol/large.ts'
@@ -27,7 +32,7 @@ export function withUploads<Service, State>(service: Service & WriteService<Stat
     const committed = commit({ ...events, service: { ...(events.service ?? service), describe } }, state)
     const hasOnlyDuplicates = service.name === 'enqueue' && prepared.body.count === 0
     if (!hasOnlyDuplicates || !('refusal' in committed) || committed.refusal.code !== 'expired') return committed
-    // H9: such a list needs no uploads.
+    // A list in which every job is a duplicate stores nothing, so its sender need not have uploaded anything (H9).
     return {
       data: service.chain!.success(
         prepared.followUps!.map(() => null),
@@ -39,7 +44,7 @@ export function withUploads<Service, State>(service: Service & WriteService<Stat
   return { ...service, schema: takingLarge(service.schema, placesOf(IN_REQUESTS, service.name)), prepare, describe }
 }
 
-/** A publication cannot be refused at its position, so it becomes the follow-up of an event that can. */
+/** A plain message cannot be refused once it is ordered. So it is put behind a `claim` event, which can be refused. */
 function behindClaim(service: WriteService<unknown>, body: Data): Events {
   const ordered: WriteService<unknown> = { ...service, ack: 'ordered' }
   const { publication: _, ...unpublished } = ordered
@@ -53,13 +58,14 @@ function behindClaim(service: WriteService<unknown>, body: Data): Events {
 const OWNER_FIELDS = ['channel', 'user', 'key', 'queue', 'job'] as const
 
 /**
- * H1: a line names only a complete upload of its own, which no other line names.
- * @param owner these fields of the message, or of the job whose result or step it is
+ * Checks that the upload is complete, was begun for this message or result, and is not used by another one (H1).
+ * @param owner the `OWNER_FIELDS` of the message, or of the job whose result or step it is
  */
-function whyNot(upload: Upload | undefined, owner: Data): Refusal | null {
+function checkOwnUpload(upload: Upload | undefined, owner: Data): Refusal | null {
   if (upload === undefined || upload.isClaimed) return refuse('expired', ENDED)
-  const other = OWNER_FIELDS.find((field) => upload[field] !== owner[field])
-  if (other !== undefined) return refuse('bad_request', `large: upload:begin has named another ${other}`)
+  const differingField = OWNER_FIELDS.find((field) => upload[field] !== owner[field])
+  if (differingField !== undefined)
+    return refuse('bad_request', `large: upload:begin has named another ${differingField}`)
   if (isComplete(upload)) return null
   return refuse('bad_request', `large: a piece is missing; the upload has ${upload.stored} of ${upload.bytes} bytes`)
 }
@@ -69,7 +75,7 @@ function commit(events: Events, { queues }: QueueState): Prepared {
   const refusals: Refusal[] = []
   const nameUpload = ({ upload, preview }: Uploaded, owner: Data): Large | undefined => {
     const open = queues.uploads.open.get(upload)
-    const refusal = whyNot(open, owner)
+    const refusal = checkOwnUpload(open, owner)
     if (refusal !== null) return void refusals.push(refusal)
     const { began, as, bytes, pieces } = open!
     uploads.push(began)

@@ -22,8 +22,8 @@ export const UPLOADS = {
   createState: restoreUploads,
   snapshot: {
     encodeShared: ({ uploads }) => ({ fields: { uploads: storeUploads(uploads) } }),
-    restoreShared(all, { uploads }) {
-      all.uploads = restoreUploads(uploads)
+    restoreShared(allQueues, { uploads }) {
+      allQueues.uploads = restoreUploads(uploads)
     },
   },
   erase: ({ queues }, subject, _now, byUser) => forgetUploads(queues.uploads, subject, byUser),

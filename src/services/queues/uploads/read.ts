@@ -1,4 +1,8 @@
-/** Reads a piece. The right that gives a program the line also gives it the pieces. */
+/**
+ * The service `upload:read`, which returns one piece of a payload or result that was too large for one message. This
+ * file validates the request and names the rights that it needs, and the server adds the bytes from its files. A client
+ * that may read a message or result may also read its pieces.
+ */
 import { z } from 'zod'
 import { quote, refuse } from '../../../protocol/errors.ts'
 import { LEVELS } from '../../../protocol/levels.ts'

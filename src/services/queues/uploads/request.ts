@@ -1,4 +1,9 @@
-/** Lets a request have `large` in place of a payload or result. The service's own schema sees a placeholder there. */
+/**
+ * Parses requests that have the field `large` in place of a payload or result. `large` refers to an *upload*, a value
+ * that the sender has stored in pieces before. Each such field is replaced by an `Uploaded`, which passes for a small
+ * payload, so the service's own schema and logic need not know of uploads. commit.ts later turns it into a reference to
+ * the pieces.
+ */
 import type { z } from 'zod'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -19,7 +24,10 @@ export class Uploaded extends Payload {
   readonly upload: string
   readonly preview: string
 
-  /** Q29: a step's digest is made from `text`. Without the sender's hash, no two uploads count as equal. */
+  /**
+   * A repeated step is compared with the stored one by a hash of this placeholder's text (Q29). So the text has the
+   * sender's `digest` of the value; without one, no two uploads count as equal.
+   */
   constructor({ upload, preview, digest }: z.output<typeof reference>) {
     super(JSON.stringify({ $large: digest ?? upload }))
     this.upload = upload
@@ -27,7 +35,10 @@ export class Uploaded extends Payload {
   }
 }
 
-/** A request with `large` gets `hasUploads`. Only a request that the service's schema refuses is searched for it. */
+/**
+ * Extends a schema by `large`, and marks a request that uses it with `hasUploads`. Only a request that the original
+ * schema refuses is searched for `large`, so ordinary requests cost no more.
+ */
 export function takingLarge(schema: Schema, places: readonly PayloadField[]): Schema {
   return customSchema(describedBy(schema), (data) => {
     const parsed = schema.safeParse(data)
@@ -42,16 +53,16 @@ function parseWithLarge(schema: Schema, places: readonly PayloadField[], data: D
   const replaced = mapHolders(data, places, (holder, field, path) => {
     const { large, ...others } = holder
     if (large == null || holder.message != null) return holder
-    const { data: read, error } = reference.safeParse(large)
+    const { data: parsedReference, error } = reference.safeParse(large)
     const fault = (message: string, inner: readonly PropertyKey[] = []): Data => {
       faults.push(invalid([`${path}large`, ...inner.map(String)], message))
       return holder
     }
-    if (read === undefined) return fault(error.issues[0]!.message, error.issues[0]!.path)
+    if (parsedReference === undefined) return fault(error.issues[0]!.message, error.issues[0]!.path)
     if (holder[field] !== undefined) return fault(`give either ${field} or large`)
-    if (names.has(read.upload)) return fault('each value needs its own upload')
-    names.add(read.upload)
-    return { ...others, [field]: new Uploaded(read) }
+    if (names.has(parsedReference.upload)) return fault('each value needs its own upload')
+    names.add(parsedReference.upload)
+    return { ...others, [field]: new Uploaded(parsedReference) }
   })
   if (faults.length > 0 || names.size === 0) return faults[0] ?? null
   const parsed = schema.safeParse(replaced)

@@ -1,4 +1,10 @@
-/** The requests that begin, fill and end an upload, and the events of `_pieces.jsonl`. */
+/**
+ * The services `upload:begin`, `upload:piece` and `upload:end`, and the code that applies their events in
+ * `_pieces.jsonl`. An *upload* stores a payload or result that is too large for one message. Its sender announces the
+ * size, sends the pieces in any order, and then either commits the upload with an ordinary write (commit.ts) or
+ * abandons it. A committing write first *claims* the upload, after which it cannot be abandoned. The state keeps only
+ * the positions of the pieces; their bytes stay in the file.
+ */
 import { z } from 'zod'
 import type { Data } from '../../../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../../protocol/errors.ts'
@@ -17,21 +23,21 @@ import { findQueue, flag, jobField, lacksQueue, leaseField } from '../fields.ts'
 import { type FieldsStoredIn, uploadEvent } from '../stored-events.ts'
 import type { QueueState, Upload, Uploads } from '../types.ts'
 import { describeLostParent } from '../workflows/add.ts'
-import { holdsParent } from '../workflows/line.ts'
+import { isJobInLease } from '../workflows/line.ts'
 import { mayBegin } from './shares.ts'
 import { uploadAt, withClaims } from './state.ts'
 
-const NAME_RULE = 'must be a random text of 16 to 64 letters, digits, - or _, such as a UUID'
+const NAME_FORMAT = 'must be a random text of 16 to 64 letters, digits, - or _, such as a UUID'
 
 export const uploadField = z
-  .string({ error: NAME_RULE })
-  .regex(/^[\w-]{16,64}$/, NAME_RULE)
+  .string({ error: NAME_FORMAT })
+  .regex(/^[\w-]{16,64}$/, NAME_FORMAT)
   .describe("the upload's name, which its sender has drawn at random")
 
 export const ENDED = 'the upload is not open: it was ended, committed, erased or idle for too long; send it again'
 const TOO_MANY = refuse('unavailable', `${LIMITS.large.uploads} uploads are open; try again`, 'overloaded')
 
-const opening = z.object({
+const beginSchema = z.object({
   upload: uploadField,
   as: z.enum(LARGE_FORMS, { error: `must be one of ${LARGE_FORMS.join(', ')}` }).describe('what the joined pieces are'),
   bytes: whole(1, Number.MAX_SAFE_INTEGER, 'the size of the joined pieces').check(
@@ -48,12 +54,15 @@ const opening = z.object({
   follow_up: flag('for a payload: whether a queue.finish will send it, which a full disk does not stop'),
 } satisfies FieldsStoredIn<typeof uploadEvent, 'follow_up'>)
 
-/** H4: nothing more is stored for a job that may have been erased. */
+/**
+ * Refuses the upload of a running job that has lost its lease, or may have been erased. Nothing more may be stored for
+ * such a job (H4).
+ */
 function refuseForJob(state: QueueState, { queue: name, job: n, lease }: Partial<Upload>): Refusal | null {
   if (name === undefined) return null
   const queue = findQueue(state, name)
   if (queue === undefined) return lacksQueue(name).refusal
-  if (!holdsParent(queue, n, lease))
+  if (!isJobInLease(queue, n, lease))
     return refuse('lease_lost', describeLostParent({ queue: name, n: n!, lease: lease! }))
   return awaitsSweep(state, lease!) ? SWEEPING : null
 }
@@ -67,7 +76,7 @@ export const beginUpload = orderedService({
   name: 'upload:begin',
   summary: 'Begins to store a large payload or result in pieces.',
   since: LEVELS.largeValues,
-  schema: opening
+  schema: beginSchema
     .refine(({ channel, queue }) => (channel ?? queue) != null, 'give channel, queue or both')
     .refine(
       ({ queue, job, lease }) => [job, lease].every((field) => (field == null) === (queue == null)),
@@ -160,7 +169,8 @@ export const endUpload = orderedService({
   prepare({ upload }, { queues }: QueueState) {
     const open = queues.uploads.open.get(upload)
     if (open === undefined) return { data: { status: 'OK' } }
-    // C3: an event that knows of a claim follows its whole chain. It ends the upload if disks have lost the rest.
+    // If this server has seen a claim, the event is ordered after all events of the claiming write (C3). The upload is
+    // then still open only if disks have lost the rest of that write, so this event may end it.
     return { body: { op: 'abandon', began: open.began, claimed: open.isClaimed || undefined } }
   },
 })

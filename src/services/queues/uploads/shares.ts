@@ -1,10 +1,14 @@
-/** H8: who may begin an upload while many are open. Only requests ask this, so it needs no level of rules. */
+/**
+ * Decides who may begin an *upload*, a large value that is stored in pieces, while many are open. The number of open
+ * uploads is limited, but those of one channel, queue or job key must not lock out the others (H8). A server decides
+ * this when it gets the request, and no stored event depends on it, so a change needs no new feature level.
+ */
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Upload, Uploads } from '../types.ts'
 
 type Owner = Pick<Upload, 'channel'> & Partial<Record<'queue' | 'key', string | undefined>>
 
-/** The workers of a queue do not share with its producers. */
+/** The party whose share an upload uses. A queue's workers have a share apart from its channel's producers. */
 export const senderOf = ({ queue, channel }: Owner): string =>
   queue === undefined ? `channel ${channel}` : `queue ${queue}`
 
@@ -13,18 +17,18 @@ export function mayBegin({ open }: Uploads, owner: Owner): boolean {
   const { uploads, uploadsWithShares } = LIMITS.large
   if (open.size < uploads) return true
   if (open.size >= uploadsWithShares) return false
-  const own = senderOf(owner)
-  const senders = new Set([own])
+  const ownSender = senderOf(owner)
+  const senders = new Set([ownSender])
   const keys = new Set([owner.key])
-  const held = { bySender: 0, byKey: 0 }
+  const openCount = { bySender: 0, byKey: 0 }
   for (const upload of open.values()) {
     const sender = senderOf(upload)
     senders.add(sender)
-    if (sender !== own) continue
+    if (sender !== ownSender) continue
     keys.add(upload.key)
-    held.bySender++
-    if (upload.key === owner.key) held.byKey++
+    openCount.bySender++
+    if (upload.key === owner.key) openCount.byKey++
   }
   const share = uploads / senders.size
-  return held.bySender < share || held.byKey < Math.floor(share / keys.size)
+  return openCount.bySender < share || openCount.byKey < Math.floor(share / keys.size)
 }

@@ -1,4 +1,9 @@
-/** The open uploads. */
+/**
+ * The open uploads in the replicated state, and their form in a snapshot. An *upload* is a large payload or result that
+ * its sender stores in pieces; the state has only its owner, its size and the positions of the pieces. It stays open
+ * until a write commits it, its sender or a server abandons it, or its data is erased. A committing write first
+ * *claims* the upload, so that no other write can use it.
+ */
 import type { ErrorCode } from '../../../protocol/errors.ts'
 import type { Subject } from '../../../protocol/storage.ts'
 import type { Upload, Uploads } from '../types.ts'
@@ -6,7 +11,7 @@ import type { Upload, Uploads } from '../types.ts'
 export type StoredUploads = { open: Upload[]; abandonedAt: number }
 
 export const restoreUploads = ({ open, abandonedAt }: StoredUploads = { open: [], abandonedAt: 0 }): Uploads => ({
-  open: new Map(open.map((one) => [one.upload, one])),
+  open: new Map(open.map((upload) => [upload.upload, upload])),
   abandonedAt,
 })
 
@@ -15,14 +20,16 @@ export const storeUploads = ({ open, abandonedAt }: Uploads): StoredUploads | un
 
 export const isComplete = ({ bytes, stored, pieces }: Upload): boolean => stored === bytes && !pieces.includes(0)
 
-/** Events name an upload by its first position, because a later upload may have the same name. */
+/**
+ * Finds an upload by the position of the event that began it. Events do not use its name, which a later one may reuse.
+ */
 export function uploadAt({ open }: Uploads, began: unknown): Upload | undefined {
   for (const upload of open.values()) if (upload.began === began) return upload
   return undefined
 }
 
 /**
- * H1: applies an event only if all its uploads can be claimed, and claims them only if the event has an effect.
+ * Applies an event only if all its uploads can be claimed, and claims them only if the event has an effect (H1).
  * @param positions the field `uploads` of the event
  */
 export function withClaims(uploads: Uploads, positions: unknown, apply: () => ErrorCode | null): ErrorCode | null {
@@ -35,8 +42,8 @@ export function withClaims(uploads: Uploads, positions: unknown, apply: () => Er
 }
 
 /**
- * H4: no piece outlasts the erasure of its subject, even if it was never committed.
- * The erasure's compaction removes the pieces, and a sender that is still alive begins again.
+ * Ends the unclaimed uploads that an erasure may concern, because even uncommitted pieces must not outlast it (H4). The
+ * erasure's compaction removes the pieces, and a sender that is still alive begins again.
  */
 export function forgetUploads({ open }: Uploads, subject: Subject, byUser: boolean): void {
   for (const upload of open.values())

@@ -1,4 +1,9 @@
-/** Begins the sleeps of a running job and its waits for signals, or finds those that an earlier run has begun. */
+/**
+ * The service `wait:add`, with which a running job begins *waits*: sleeps, and waits for named signals. A job's handler
+ * runs again from its start after each wait, so a request for a wait that exists only returns that wait's state. The
+ * waits and steps (child jobs) of a job are numbered in the order in which they end; that number is called their `end`,
+ * and makes every run see the same order. This file only records waits; parking.ts sets the job aside.
+ */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
@@ -15,7 +20,7 @@ import { QUEUES_LOG } from '../logs.ts'
 import { waitEvent } from '../stored-events.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 import { describeLostParent } from '../workflows/add.ts'
-import { holdsParent } from '../workflows/line.ts'
+import { isJobInLease } from '../workflows/line.ts'
 import { countEnds } from '../workflows/links.ts'
 import { endDueWaits, endWait, openWaitsOf } from './ending.ts'
 import { mayWait, refuseForShare } from './shares.ts'
@@ -52,12 +57,13 @@ const idOfAsked = ({ kind, name, index }: Asked): string => idOf({ kind, name: h
 const waitsById = ({ waits }: Queue, n: number): Map<string, Wait> =>
   new Map(waits?.waitsOf(n).map((wait) => [idOf(wait), wait]))
 
+/** A `void` wait is a time-out that was cancelled so that the job's retry waits anew. It counts as not begun. */
 const isStored = (wait: Wait | undefined): wait is Wait & Pick<AddedWaits['waits'][number], 'state'> =>
   wait !== undefined && wait.state !== 'void'
 
 function replyOf({ n, waits: asked }: Request, queue: Queue | undefined): AddedWaits {
   const known = queue && waitsById(queue, n)
-  const found = asked.map((one) => known?.get(idOfAsked(one)))
+  const found = asked.map((askedFor) => known?.get(idOfAsked(askedFor)))
   if (queue === undefined || !found.every(isStored)) return { status: 'OK', waits: [], ends: 0 }
   const waits = found.map(({ state, end, until }) => ({ state, end, ...(until < NEVER && { until }) }))
   return { status: 'OK', waits, ends: countEnds(queue, n) }
@@ -95,17 +101,17 @@ export const addWaits = orderedService({
     const { n, lease } = request
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
-    if (!holdsParent(queue, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
+    if (!isJobInLease(queue, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
     if (awaitsSweep(state, lease)) return { refusal: SWEEPING }
     const known = waitsById(queue, n)
-    const begun = request.waits.filter((one) => !isStored(known.get(idOfAsked(one))))
+    const toBegin = request.waits.filter((askedFor) => !isStored(known.get(idOfAsked(askedFor))))
     const isAnyDue = openWaitsOf(queue, n).some(({ until }) => until <= now)
-    if (begun.length === 0 && !isAnyDue) return { data: replyOf(request, queue) }
-    const newRows = begun.filter((one) => !known.has(idOfAsked(one))).length
+    if (toBegin.length === 0 && !isAnyDue) return { data: replyOf(request, queue) }
+    const newRows = toBegin.filter((askedFor) => !known.has(idOfAsked(askedFor))).length
     if (newRows > 0 && known.size + newRows > LIMITS.waits.ofJob)
       return { refusal: refuse('too_large', describe('too_large', request), 'too_many_waits') }
     if (newRows > 0 && !mayWait(state.queues, queue, n)) return { refusal: refuseForShare(queue.name) }
-    const waits = begun.map(({ kind, name, index, ms }) => ({ kind, name, index: index ?? 0, ms: ms ?? undefined }))
+    const waits = toBegin.map(({ kind, name, index, ms }) => ({ kind, name, index: index ?? 0, ms: ms ?? undefined }))
     return { body: { op: 'wait', queue: queue.name, now, lease, jobs: [n], waits } }
   },
   reasons: { not_found: 'unknown_queue', too_large: 'too_many_waits', full: 'too_many_waits' },
@@ -122,7 +128,7 @@ export function applyWait(
   const { data } = waitEvent.safeParse(body)
   if (level < LEVELS.waits || data === undefined) return 'bad_request'
   const [job] = data.jobs
-  if (!holdsParent(queue, job, data.lease)) return 'lease_lost'
+  if (!isJobInLease(queue, job, data.lease)) return 'lease_lost'
   queue.waits ??= new Waits()
   const { waits } = queue
   waits.setEnds(job, countEnds(queue, job))
@@ -137,7 +143,7 @@ export function applyWait(
     known.set(idOf(wait), wait)
     waits.setWait(wait)
   }
-  // Of two early signals, the first wins a race. Both win against a time-out of 0.
+  // Signals that came before their waits end them in the order of their arrival, and before a time-out of 0 does.
   const signalOf = ({ kind, name }: Wait): number => (kind === 'signal' ? waits.signalOf(job, name) : 0)
   const signalled = openWaitsOf(queue, job).filter((wait) => signalOf(wait) > 0)
   for (const wait of signalled.sort((a, b) => signalOf(a) - signalOf(b))) endWait(queue, wait, 'done')

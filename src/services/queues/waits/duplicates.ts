@@ -1,19 +1,21 @@
 /**
- * Q67: a job's signals go when it closes, and that may be before a repeated signal is answered. So the event's `apply`
- * leaves a note for the answer. No event depends on these notes, and no snapshot has them.
+ * Remembers which recent signals were duplicates, for the field `duplicate` in the reply of `queue:signal`. Only a
+ * job's first signal of a name counts (Q67). The state forgets a job's signals when the job closes, which may happen
+ * before a repeated signal is answered, so the code that applies the signal notes its position here. These notes are
+ * local to one server: no event depends on them, and no snapshot has them.
  */
 import type { Queues } from '../types.ts'
 
-const MOST_NOTES = 1000
+const MAX_NOTES = 1000
 
 const positionsByState = new WeakMap<Queues, Set<number>>()
 
-export function noteDuplicate(all: Queues, position: number): void {
-  const positions = positionsByState.get(all) ?? new Set<number>()
-  positionsByState.set(all, positions.add(position))
-  if (positions.size > MOST_NOTES) positions.delete(positions.values().next().value!)
+export function noteDuplicate(allQueues: Queues, position: number): void {
+  const positions = positionsByState.get(allQueues) ?? new Set<number>()
+  positionsByState.set(allQueues, positions.add(position))
+  if (positions.size > MAX_NOTES) positions.delete(positions.values().next().value!)
 }
 
 /** @returns false also if this server has not applied that signal itself, or has forgotten it */
-export const isNotedDuplicate = (all: Queues, position: number): boolean =>
-  positionsByState.get(all)?.has(position) ?? false
+export const isNotedDuplicate = (allQueues: Queues, position: number): boolean =>
+  positionsByState.get(allQueues)?.has(position) ?? false

@@ -1,7 +1,12 @@
-/** How waits end. Nothing here moves a job; parking.ts does that. */
+/**
+ * Ends the *waits* of a job, which are its sleeps and its waits for signals. A wait ends by its signal or by its
+ * deadline, and then gets the next number, or `end`, in an order that it shares with the job's steps (child jobs). A
+ * *parked* job is one that waits without a worker. This file also has what a take, a retry and a death do to a job's
+ * waits. It moves no job within its queue; parking.ts does that.
+ */
 import { DEAD, type Job, type Queue, type Queues } from '../types.ts'
 import { countEnds, voidIfLost } from '../workflows/links.ts'
-import { changeShelved, unshelve } from './shelving.ts'
+import { changePackedSteps, unpackSteps } from './shelving.ts'
 import type { Parking, Wait } from './tables.ts'
 
 export const openWaitsOf = ({ waits }: Queue, n: number): Wait[] =>
@@ -17,7 +22,7 @@ export function parkingAt({ waits }: Queue, n: number, now: number): Parking | u
 
 export const isParked = (queue: Queue, n: number, now: number): boolean => parkingAt(queue, n, now) !== undefined
 
-/** Gives a wait the next end of its job, which leaves a gap among the ends of the steps. */
+/** Ends a wait, and gives it the job's next `end`. The list of ended steps gets a gap at that number. */
 export function endWait(queue: Queue, wait: Wait, state: 'done' | 'timeout'): void {
   const end = countEnds(queue, wait.job) + 1
   queue.workflows.get(wait.job)?.ends.push(undefined)
@@ -31,7 +36,8 @@ function endByTime(queue: Queue, waits: readonly Wait[]): void {
 }
 
 /**
- * Q66: no event marks a deadline. So each event that ends anything of a job first ends the waits whose time has come.
+ * Ends the job's waits whose deadlines have passed. No event marks a deadline, so every event that ends a wait or step
+ * of the job calls this, to keep the ends in the order of time (Q66).
  * @returns whether there were any
  */
 export function endDueWaits(queue: Queue, n: number, now: number): boolean {
@@ -41,24 +47,25 @@ export function endDueWaits(queue: Queue, n: number, now: number): boolean {
 }
 
 /** Call this for each job that a take has leased. */
-export function resume(all: Queues, queue: Queue, { n }: Job, now: number): void {
+export function resume(allQueues: Queues, queue: Queue, { n }: Job, now: number): void {
   if (!queue.waits?.hasWaited(n)) return
   queue.waits.unpark(n)
-  unshelve(all, queue, n)
+  unpackSteps(allQueues, queue, n)
   endDueWaits(queue, n, now)
 }
 
 /** Call this for a job that a retry has made due. A parked one ends its sleeps, and goes on waiting for signals. */
-export function noteRestart(all: Queues, queue: Queue, n: number, now: number): void {
-  changeShelved(all, queue, n, voidIfLost)
+export function noteRestart(allQueues: Queues, queue: Queue, n: number, now: number): void {
+  changePackedSteps(allQueues, queue, n, voidIfLost)
   if (!queue.waits?.unpark(n)) return
   const ending = openWaitsOf(queue, n).filter(({ kind, until }) => kind === 'sleep' || until <= now)
   endByTime(queue, ending)
 }
 
 /**
- * The retry of a job that has died of a time-out waits anew. So it does for the waits that were begun together with
- * that one and have timed out after it, because it would otherwise die of each in turn.
+ * If a job has died of a time-out, marks that wait as `void`, so that the job's retry waits anew. It does the same for
+ * the waits that were begun together with that one and timed out after it, or the job would die of each in turn.
+ * @param end the number of the fatal time-out among the job's ends, as the worker has reported it
  */
 export function voidFatalTimeout({ waits }: Queue, { n, state }: Job, end: unknown): void {
   if (waits === undefined || state !== DEAD) return

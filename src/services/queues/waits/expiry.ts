@@ -1,4 +1,8 @@
-/** Q71: usually a take ends a lease. But a step may have crashed its last worker, and its parent would never wake. */
+/**
+ * Ends the expired last lease of a *step* (a child job) whose parent may be waiting without a worker. Usually the next
+ * take ends a lease that has run out. But the step may have crashed its queue's last worker, so that no take comes, the
+ * step never dies, and its parent never wakes. So the servers store an `expire` event themselves (Q71).
+ */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
@@ -26,9 +30,9 @@ export const expireLeases = orderedService({
   since: LEVELS.waits,
   schema: z.custom<{ queue: string }>(),
   log: QUEUES_LOG,
-  prepare({ queue: name }, { queues: all }: QueueState, { now }) {
-    const queue = all.byName.get(name)
-    const ends = queue === undefined ? [] : leasesToExpire(all, queue, now)
+  prepare({ queue: name }, { queues: allQueues }: QueueState, { now }) {
+    const queue = allQueues.byName.get(name)
+    const ends = queue === undefined ? [] : leasesToExpire(allQueues, queue, now)
     return ends.length === 0 ? { data: {} } : { body: { op: 'expire', queue: name, now, ends } }
   },
 })

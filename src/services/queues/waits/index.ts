@@ -6,13 +6,13 @@ import type { Feature } from '../feature.ts'
 import { strict } from '../strict.ts'
 import { addWaits, applyWait } from './add.ts'
 import { applyExpire, expireLeases } from './expiry.ts'
+import type { Target } from './packed-steps.ts'
 import { recountWaits } from './shares.ts'
-import type { Target } from './shelf.ts'
 import { eraseStepResult } from './shelving.ts'
 import { applySignal, signal } from './signal.ts'
 import { Waits } from './tables.ts'
 
-/** `shelved` is set if the queue has tables of waits. It names the queues of the steps in those tables. */
+/** `shelved` is set if the queue has tables of waits. It names the queues of the packed steps in those tables. */
 type StoredWaits = { shelved?: Target[] | undefined }
 
 /** @internal */
@@ -21,7 +21,7 @@ export const WAITS = {
   internalServices: [expireLeases],
   queueEvents: { wait: applyWait, signal: applySignal, expire: applyExpire },
   snapshot: {
-    encodeQueue: ({ waits }) => ({ shelved: waits?.shelf.targets }),
+    encodeQueue: ({ waits }) => ({ shelved: waits?.packedSteps.targets }),
     restoreQueue(queue, { shelved }) {
       queue.waits = shelved && new Waits(shelved)
     },

@@ -1,4 +1,9 @@
-/** Parks jobs, and wakes them. Time needs no waking, because a parked job is due at its first deadline. */
+/**
+ * Parks jobs, and wakes them. A worker *parks* a job when it gives the job back until one of the job's waits (sleeps,
+ * or waits for signals) or steps (child jobs) ends. The queue treats a parked job as a delayed one that is due at its
+ * first deadline, so only signals and steps need to wake it. The job counts how many of its waits and steps have ended,
+ * its *ends*. The worker sends the count that it has seen, and the job stays awake if that is outdated.
+ */
 import type { Data } from '../../../protocol/envelope.ts'
 import { noteChange } from '../activity.ts'
 import { NEVER } from '../job.ts'
@@ -9,30 +14,33 @@ import { EXPIRED, type Job, type Queue, type Queues, type Step, type Workflow } 
 import { countEnds, setState } from '../workflows/links.ts'
 import { endDueWaits, openWaitsOf, voidFatalTimeout } from './ending.ts'
 import { recountWaits } from './shares.ts'
-import { shelve } from './shelving.ts'
+import { packSteps } from './shelving.ts'
 import { Waits } from './tables.ts'
 
-/** Call this at the end of a `finish`, which has released its parked jobs. */
+/** Call this at the end of a `finish`, which has already released the jobs that it parks. */
 export function applyParking(all: Queues, queue: Queue, body: Data, now: number): void {
   if (body.parked === undefined && queue.waits === undefined) return
   const { failed = [], released = [] } = body as { failed?: Data[]; released?: number[] }
-  const cursors = new Map(Array.isArray(body.parked) ? body.parked.map((one) => [one?.n, one?.after]) : [])
+  const seenEndsByJob = new Map(Array.isArray(body.parked) ? body.parked.map((entry) => [entry?.n, entry?.after]) : [])
   const timeouts = new Map(failed.map(({ n, timed_out: end }) => [n as number, end]))
   for (const n of [...timeouts.keys(), ...released]) {
     const job = queue.jobs.get(n)
     if (job === undefined) continue
     if (timeouts.has(n)) voidFatalTimeout(queue, job, timeouts.get(n))
-    else if (cursors.has(n)) park(queue, job, cursors.get(n), now)
-    shelve(all, queue, job)
+    else if (seenEndsByJob.has(n)) park(queue, job, seenEndsByJob.get(n), now)
+    packSteps(all, queue, job)
   }
 }
 
-/** Q64: a job is parked only if its worker has seen all its ends, and a further one can come. */
+/**
+ * Parks the job only if its worker has seen all its ends, and a further one can come (Q64). Otherwise it is due at
+ * once.
+ */
 function park(queue: Queue, job: Job, seenEnds: unknown, now: number): void {
   const { n } = job
   queue.waits ??= new Waits()
   queue.waits.setEnds(n, countEnds(queue, n))
-  // It has come this far without a crash, so it need not run alone after each wait.
+  // A job whose lease has run out is leased alone, in case it crashes workers. This one has run without a crash since.
   if (job.failedAt === EXPIRED) job.failedAt = 0
   endDueWaits(queue, n, now)
   const waits = openWaitsOf(queue, n)
@@ -43,7 +51,7 @@ function park(queue: Queue, job: Job, seenEnds: unknown, now: number): void {
   letWait(queue, job, until, now)
 }
 
-/** Does nothing unless the job is parked. It is due `now`, so that no reader takes its time asleep for a backlog. */
+/** Makes a parked job due. Its due time becomes `now`, so that its sleep does not look like time in a backlog. */
 export function wake(all: Queues, queue: Queue, n: number, now: number): void {
   const job = queue.waits?.unpark(n) ? queue.jobs.get(n) : undefined
   if (job !== undefined && job.due > now) makeDue(all, queue, job, now, now)
@@ -56,10 +64,11 @@ export function wakeParents(state: MemoryState, now: number): void {
   const changed = new Set<Queue>()
   for (const [{ queue: name, parent }, steps] of takeEndedSteps(all)) {
     const own = all.byName.get(name)!
-    // No worker has seen these ends yet, so they can still move behind the deadlines that have passed (Q66).
+    // Waits whose deadlines have passed must end before these steps (Q66). No worker has seen the steps' ends yet, so
+    // `setState` may give them later numbers.
     if (endDueWaits(own, parent, now)) for (const step of steps) setState(step, step.state)
     wake(all, own, parent, now)
-    shelve(all, own, own.jobs.get(parent)!)
+    packSteps(all, own, own.jobs.get(parent)!)
     // The server that has made the event wakes the takes of the parent's queue.
     const { lastEventAt, lastEventBy } = all.byName.get(steps[0]!.queue) ?? own
     if (lastEventAt > own.lastEventAt) Object.assign(own, { lastEventAt, lastEventBy })
@@ -72,7 +81,7 @@ export function wakeParents(state: MemoryState, now: number): void {
   }
 }
 
-/** Gives only those whose parents are open and have waited. */
+/** Empties the list of steps that have just ended, and groups those whose parents are open and have waited. */
 function takeEndedSteps({ workflows, byName }: Queues): Map<Workflow, Step[]> {
   const byParent = new Map<Workflow, Step[]>()
   for (const step of workflows.ended.splice(0)) {
@@ -86,7 +95,7 @@ function takeEndedSteps({ workflows, byName }: Queues): Map<Workflow, Step[]> {
   return byParent
 }
 
-/** Q69: forgets the signals of the messages up to a position that have not become jobs, such as erased ones. */
+/** Forgets the signals for messages up to a position that have not become jobs, such as erased ones (Q69). */
 export function forgetSkippedSignals({ waits, jobs }: Queue, upTo: number): void {
   while (waits?.unloaded.first !== undefined && waits.unloaded.first[0]! <= upTo) {
     const n = waits.unloaded.first[0]!

@@ -21,7 +21,8 @@ const budgetOf = ({ accepted }: Queues): number => ROWS_PER_JOB * accepted
 export const rowsOf = ({ waits }: Queue): number => waits?.size ?? 0
 
 /** What a single queue can have, apart from the overdraft. */
-export const maxWaitRows = (all: Queues): number => Math.floor((budgetOf(all) * SHARE_OF_FREE) / (SHARE_OF_FREE + 1))
+export const maxWaitRows = (allQueues: Queues): number =>
+  Math.floor((budgetOf(allQueues) * SHARE_OF_FREE) / (SHARE_OF_FREE + 1))
 
 /** Call this after an event has changed a queue's rows. A queue without any has no tables. */
 export function recountWaits({ waiting }: Queues, queue: Queue): void {
@@ -35,35 +36,39 @@ export function recountWaits({ waiting }: Queues, queue: Queue): void {
 }
 
 /** Whether further jobs of a queue may begin to wait. The largest queue is refused first, and leaves some capacity. */
-export function isWithinShare(all: Queues, queue: Queue): boolean {
+export function isWithinShare(allQueues: Queues, queue: Queue): boolean {
   if (queue.waits === undefined) return true
-  const budget = budgetOf(all)
-  const { rows, queues } = all.waiting
+  const budget = budgetOf(allQueues)
+  const { rows, queues } = allQueues.waiting
   return rowsOf(queue) < Math.max(SHARE_OF_FREE * (budget - rows), (RESERVE * budget) / queues.size)
 }
 
 /**
- * Q72: only jobs that finish free any memory, and each may need more on its way. So the limit rises with each wait that
- * a job has, and the jobs that fill the budget up to one limit are then below the next. Only waits count for these
- * limits, because awaited signals and shelved steps could pass them all. A step has come as far as its ancestors.
+ * Whether a job may begin further waits. Only jobs that finish free any memory, and each may need more on its way. So
+ * the limit rises with each wait that a job has begun, and jobs that have filled the budget up to one limit are then
+ * below the next (Q72). Only waits count against these limits, because awaited signals and packed steps could exceed
+ * them all. The waits of a job's ancestors count as its own progress.
  */
-export function mayWait(all: Queues, queue: Queue, n: number): boolean {
-  if (isWithinShare(all, queue)) return true
-  const own = queue.waits!
+export function mayWait(allQueues: Queues, queue: Queue, n: number): boolean {
+  if (isWithinShare(allQueues, queue)) return true
+  const queueWaits = queue.waits!
   // Early signals may have filled the share, and go only when their jobs have run.
-  const isNew = !own.hasWaited(n) && own.signalsOf(n).length === 0 && !queue.steps.has(n)
+  const isNew = !queueWaits.hasWaited(n) && queueWaits.signalsOf(n).length === 0 && !queue.steps.has(n)
   if (isNew) return false
   let begun = 0
-  for (const job of withAncestors(all, queue, n)) begun += job.queue.waits?.countWaits(job.n) ?? 0
+  for (const job of withAncestors(allQueues, queue, n)) begun += job.queue.waits?.countWaits(job.n) ?? 0
   const progress = Math.log1p(begun) / Math.log1p(LIMITS.waits.ofJob)
   let count = 0
-  for (const { waits } of all.waiting.queues) count += waits!.waitCount
-  return count < budgetOf(all) * (1 + RESERVE + OVERDRAFT * progress)
+  for (const { waits } of allQueues.waiting.queues) count += waits!.waitCount
+  return count < budgetOf(allQueues) * (1 + RESERVE + OVERDRAFT * progress)
 }
 
-/** Nothing refuses to park a job. So a queue gets no links while its shelved steps are far beyond the budget. */
-export const mayShelveMore = (all: Queues, queue: Queue): boolean =>
-  all.waiting.rows < 2 * budgetOf(all) || isWithinShare(all, queue)
+/**
+ * Whether a queue's jobs may add steps. Parking is never refused and may turn steps into rows, so new steps are refused
+ * while the rows are far beyond the budget.
+ */
+export const mayShelveMore = (allQueues: Queues, queue: Queue): boolean =>
+  allQueues.waiting.rows < 2 * budgetOf(allQueues) || isWithinShare(allQueues, queue)
 
 export const TOO_MANY_WAITS = 'its jobs have too many waits and signals; signal or drop some, or raise JOBS_IN_MEMORY'
 

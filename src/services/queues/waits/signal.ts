@@ -1,4 +1,9 @@
-/** A signal gives an open job a value under a name. Only its line has these; the state has a hash and the position. */
+/**
+ * The service `queue:signal`, which sends a named value, a *signal*, to one open job. The signal ends the job's waits
+ * for that name and wakes the job; one that comes *early*, before the job waits for it, is kept. Only the stored event
+ * has the name and the value, and the state has a hash of the name and the event's position. The job may be in the
+ * backlog, which is only in the files; the server then confirms from those that it exists.
+ */
 import { z } from 'zod'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
@@ -48,20 +53,20 @@ function describe(code: ErrorCode, { queue, n }: Request): string {
   return `${job} is not open, so it takes no signal: it is done, dropped or erased, or has never existed`
 }
 
-/** Q72: only a signal that comes early can be refused, because an awaited one lets its job finish. */
-function refuseEarly(request: Request, all: Queues, queue: Queue, { disk }: Occasion): Refusal | null {
+/** Applies the limits for early signals. An awaited one is never refused, because it lets its job finish (Q72). */
+function refuseEarly(request: Request, allQueues: Queues, queue: Queue, { disk }: Occasion): Refusal | null {
   const { n, name } = request
   if (waitsFor(queue, n, hashOf(name)).length > 0) return null
   if ((queue.waits?.signalsOf(n).length ?? 0) >= LIMITS.waits.signalsOfJob)
     return refuse('too_large', describe('too_large', request), 'too_many_waits')
   if (disk === 'full') return DISK_FULL
-  return isWithinShare(all, queue) ? null : refuseForShare(queue.name)
+  return isWithinShare(allQueues, queue) ? null : refuseForShare(queue.name)
 }
 
 function prepare(request: Request, state: QueueState, occasion: Occasion): Prepared {
   const { n, name, value } = request
   const { id, now, caller } = occasion
-  const all = state.queues
+  const allQueues = state.queues
   const queue = findQueue(state, request.queue)
   if (queue === undefined) return lacksQueue(request.queue)
   // `needs` may have seen an earlier state, in which the queue was missing or had another channel.
@@ -69,15 +74,20 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
     return { refusal: noRight(`the key lacks the right --send for the channel of queue ${quote(queue.name)}`) }
   const isLoaded = queue.jobs.has(n)
   const erasures = [...state.storage.open, ...state.storage.receipts]
-  const asked = { id, queue, numbers: [n], erasure: erasures.reduce((last, one) => Math.max(last, one.n), 0) }
-  const isConfirmed = confirmedFor(all, asked)?.has(n)
+  const question = {
+    id,
+    queue,
+    numbers: [n],
+    erasure: erasures.reduce((last, erasure) => Math.max(last, erasure.n), 0),
+  }
+  const isConfirmed = confirmedFor(allQueues, question)?.has(n)
   if (isConfirmed === false || (!isLoaded && !mayBeUnloaded(queue, n)))
     return { refusal: refuse('not_found', describe('not_found', request), 'not_open') }
-  // The value for an erased job that no sweep has dropped yet would stay in the files.
+  // After an erasure, a job in memory may be erased but not yet dropped. A value for it would stay in the files.
   const needsFiles = !isLoaded || lastSweptErasure(state) > n
-  if (needsFiles && !isConfirmed) return askFiles(all, asked, [n])
+  if (needsFiles && !isConfirmed) return askFiles(allQueues, question, [n])
   if (queue.waits?.signalOf(n, hashOf(name))) return { data: { status: 'OK', duplicate: true } }
-  const refusal = refuseEarly(request, all, queue, occasion)
+  const refusal = refuseEarly(request, allQueues, queue, occasion)
   if (refusal !== null) return { refusal }
   const job = { made: queue.since, jobs: [n], backlog: isLoaded ? undefined : true }
   // As a text, the value stays exact when the line is parsed.
@@ -111,7 +121,7 @@ export const signal = orderedService({
   },
 })
 
-export function applySignal(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+export function applySignal(event: QueueEvent, queue: Queue, allQueues: Queues, level: number): ErrorCode | null {
   const { data } = signalEvent.safeParse(event.body)
   if (level < LEVELS.waits || data === undefined) return 'bad_request'
   const [n] = data.jobs
@@ -120,7 +130,7 @@ export function applySignal(event: QueueEvent, queue: Queue, all: Queues, level:
   if (!isLoaded && !(data.backlog && mayBeUnloaded(queue, n))) return 'not_found'
   queue.waits ??= new Waits()
   if (queue.waits.signalOf(n, name) > 0) {
-    noteDuplicate(all, event.n)
+    noteDuplicate(allQueues, event.n)
     return null
   }
   queue.waits.addSignal(n, name, event.n)
@@ -128,6 +138,6 @@ export function applySignal(event: QueueEvent, queue: Queue, all: Queues, level:
   const ends = countEnds(queue, n)
   endDueWaits(queue, n, event.now)
   for (const wait of waitsFor(queue, n, name)) endWait(queue, wait, 'done')
-  if (countEnds(queue, n) > ends) wake(all, queue, n, event.now)
+  if (countEnds(queue, n) > ends) wake(allQueues, queue, n, event.now)
   return null
 }

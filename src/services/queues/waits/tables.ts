@@ -1,20 +1,27 @@
-/** The waits and signals of one queue's jobs. What is read from here is a copy. */
+/**
+ * Stores the waits and signals of one queue's jobs, as compact sorted rows of numbers. A *wait* is a sleep or the wait
+ * for a named signal, and a job is *parked* while it waits without a worker. The waits and steps (child jobs) of a job
+ * are numbered in the order in which they end, and that number is called their `end`. Names are hashes here; the texts
+ * and the signals' values stay in the stored events, to whose positions the rows refer. Reads return copies.
+ */
 import { WAIT_KINDS, type WaitKind } from '../../../protocol/steps.ts'
 import { NO_JOB } from '../packing/packed-jobs.ts'
 import { Table } from '../packing/table.ts'
-import { Shelf, type Target } from './shelf.ts'
+import { PackedSteps, type Target } from './packed-steps.ts'
 
 const STATES = ['open', 'done', 'timeout', 'void'] as const
 const COLUMNS = { job: 0, order: 1, kind: 2, name: 3, index: 4, until: 5, line: 6, state: 7, end: 8 }
 
 export type Wait = {
   job: number
-  /** Its rank among the waits of its job. */
+  /** Its index among the waits of its job, in the order in which they were begun. */
   order: number
   kind: WaitKind
-  /** A hash. The line at the position `line` has the text. */
+  /** A hash of the name. The event at the position `line` has the text. */
   name: number
+  /** How many waits of the job with this kind and name came before it. */
   index: number
+  /** The deadline. */
   until: number
   line: number
   state: (typeof STATES)[number]
@@ -25,33 +32,43 @@ export type Wait = {
 export type Parking = { since: number; until: number }
 
 export class Waits {
-  readonly shelf: Shelf
-  /** The jobs with signals that the queue has not loaded. */
+  readonly packedSteps: PackedSteps
+  /** The jobs that have signals, but that the queue has not loaded from the files yet. */
   readonly unloaded = new Table()
-  /** What `Queues.waiting` has counted of `size`. */
+  /** The `size` that was last added to the total of all queues, `Queues.waiting`. */
   counted = 0
-  /** Number and count of ends of each job that has begun a wait, or has been parked. */
+  /** Rows of job and count of ends, for each job that has begun a wait or has been parked. */
   readonly #jobs = new Table()
-  /** Number, `since` and `until` of the parked jobs. A job whose time has come stays until an event concerns it. */
+  /**
+   * Rows of job, `since` and `until`, for the parked jobs. A job whose time has come stays until an event concerns it.
+   */
   readonly #parked = new Table()
-  /** `until` and number of the same. */
+  /** Rows of `until` and job, for the same jobs. */
   readonly #byTime = new Table()
   readonly #waits = new Table()
-  /** Job, hash of the name, and position. */
+  /** Rows of job, hash of the signal's name, and position of its event. */
   readonly #signals = new Table()
   #changes = 0
   #parks = 0
 
   constructor(targets: Target[] = []) {
-    this.shelf = new Shelf(targets)
+    this.packedSteps = new PackedSteps(targets)
   }
 
   get tables(): Table[] {
-    return [this.#jobs, this.#parked, this.#byTime, this.#waits, this.#signals, this.unloaded, ...this.shelf.tables]
+    return [
+      this.#jobs,
+      this.#parked,
+      this.#byTime,
+      this.#waits,
+      this.#signals,
+      this.unloaded,
+      ...this.packedSteps.tables,
+    ]
   }
 
   get size(): number {
-    return this.#jobs.size + this.#waits.size + this.#signals.size + this.shelf.size
+    return this.#jobs.size + this.#waits.size + this.#signals.size + this.packedSteps.size
   }
 
   get waitCount(): number {
@@ -68,7 +85,7 @@ export class Waits {
     return this.#parks
   }
 
-  /** The positions of the lines with names and values. */
+  /** The positions of the events that have the names and values, which retention must keep. */
   get lines(): Float64Array[] {
     return [this.#waits.values(COLUMNS.line), this.#signals.values(2)]
   }
@@ -78,7 +95,7 @@ export class Waits {
     return this.#jobs.find([job]) !== undefined
   }
 
-  /** While the job has a `Workflow`, that may have counted further. */
+  /** The job's count of ends. While its steps are unpacked, their `Workflow` may have a higher one. */
   endsOf(job: number): number {
     return this.#jobs.find([job])?.[1] ?? 0
   }
@@ -142,7 +159,7 @@ export class Waits {
     return this.#signals.find([job, name])?.[2] ?? 0
   }
 
-  /** Their positions. */
+  /** The positions of a job's signals. */
   signalsOf(job: number): Float64Array {
     return this.#signals.values(2, [job], [job + 1])
   }
@@ -155,7 +172,7 @@ export class Waits {
   forget(job: number): void {
     if (!this.hasWaited(job) && this.#signals.find([job]) === undefined) return
     this.unpark(job)
-    this.shelf.delete(job)
+    this.packedSteps.delete(job)
     for (const table of [this.#jobs, this.#waits, this.#signals, this.unloaded])
       for (let left = table.count([job], [job + 1]); left > 0; left--) table.delete([job])
   }
@@ -165,6 +182,6 @@ export class Waits {
     for (const table of [this.#jobs, this.#parked, this.#waits, this.#signals, this.unloaded])
       table.deleteWhere(0, isClosed)
     this.#byTime.deleteWhere(1, isClosed)
-    this.shelf.deleteWhere(isClosed)
+    this.packedSteps.deleteWhere(isClosed)
   }
 }

@@ -1,4 +1,10 @@
-/** Adds steps to a running job, or finds those that an earlier attempt has added. */
+/**
+ * The service `step:add`, with which a running job, the *parent*, adds other jobs as its *steps*. A parent's handler
+ * may run many times, so each step has a name in its `dedupe` field, and a request for a name that exists returns the
+ * existing step. New steps are stored like the jobs of `enqueue`, with further fields that *link* them to the parent in
+ * the state. A job that has the right `dedupe` but no link is *adopted* as the step. A `void` step was dropped or
+ * erased before its parent's retry, and may be added again.
+ */
 
 import { z } from 'zod'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
@@ -25,7 +31,7 @@ import { findDedupe } from '../names.ts'
 import { hasCapacityForUrgent } from '../shares.ts'
 import { DEAD, type Queue, type QueueEvent, type QueueState, type Step } from '../types.ts'
 import { digestOf } from './digest.ts'
-import { holdsParent, queueOfSteps } from './line.ts'
+import { isJobInLease, queueOfSteps } from './line.ts'
 import { closeStep, isNamedAfter, link, mayLink, setState, workflowOf } from './links.ts'
 
 export const PARENT_FIELDS = {
@@ -37,7 +43,7 @@ export const PARENT_FIELDS = {
 export const describeLostParent = ({ queue, n, lease }: { queue: string; n: number; lease: number }): string =>
   `job ${n} of queue ${quote(queue)} is not in lease ${lease}: it was finished, taken again, dropped or retried`
 
-/** The name of a step lasts for as long as its parent may ask for it. */
+/** A step takes no `dedupe_until`, because its name must last for as long as its parent may ask for it. */
 const { dedupe_until: _, ...stepFields } = jobFields
 
 const schema = z.object({
@@ -45,7 +51,7 @@ const schema = z.object({
   to: name('to', 'the queue that runs the steps'),
   jobs: listOf(mapOf(stepFields), 'the steps; the dedupe of each names the parent and the step')
     .refine(({ length }) => length > 0, 'must not be empty')
-    .refine((jobs) => new Set(jobs.map((one) => one.dedupe)).size === jobs.length, 'each step needs its own dedupe'),
+    .refine((jobs) => new Set(jobs.map((step) => step.dedupe)).size === jobs.length, 'each step needs its own dedupe'),
   inherit: omissible(
     mapOf({
       user: optionalText(LIMITS.keyLength, "the parent's user"),
@@ -60,23 +66,23 @@ const schema = z.object({
 
 type Request = z.output<typeof schema>
 /** A step of a request, with the one that its parent has under that name. */
-type Asked = Request['jobs'][number] & { dedupe: string; known: Step | undefined }
+type RequestedStep = Request['jobs'][number] & { dedupe: string; known: Step | undefined }
 
-function findSteps({ n, jobs }: Request, own: Queue): Asked[] {
-  const steps = own.workflows.get(n)?.steps
-  return jobs.map((one) => {
-    const dedupe = one.dedupe ?? ''
-    return Object.assign({ known: steps?.get(hashOf(dedupe)) }, one, { dedupe })
+function findSteps({ n, jobs }: Request, parentQueue: Queue): RequestedStep[] {
+  const steps = parentQueue.workflows.get(n)?.steps
+  return jobs.map((step) => {
+    const dedupe = step.dedupe ?? ''
+    return Object.assign({ known: steps?.get(hashOf(dedupe)) }, step, { dedupe })
   })
 }
 
 const isStored = (step: Step | undefined): step is Step => step !== undefined && step.state !== 'void'
 
 /**
- * Q29: a request for a step never gets one with another queue or payload.
- * @returns how a step differs from the stored one with its name, or null
+ * Compares a requested step with the stored one of that name, which must have the same queue and payload (Q29).
+ * @returns how they differ, or null
  */
-function differenceOf({ known, payload }: Asked, channel: string): string | null {
+function differenceOf({ known, payload }: RequestedStep, channel: string): string | null {
   if (!isStored(known) || known.state === 'erased') return null
   if (!isNamedAfter(known.queue, channel)) return 'in another queue'
   return known.digest === 0 || known.digest === digestOf(payload) ? null : 'with another payload'
@@ -88,51 +94,53 @@ const nameOf = ({ n, queue }: Request, dedupe: unknown): string =>
 const SAME_STEPS = 'a name must stand for the same queue and payload in every attempt'
 
 /** @param isOwn whether a step that is stored is the one that the request has asked for */
-function replyOf(asked: readonly Asked[], isOwn: (step: Asked, index: number) => boolean): AddedSteps {
-  const steps = asked.map((one, index) => (isStored(one.known) && isOwn(one, index) ? one.known : null))
+function replyOf(asked: readonly RequestedStep[], isOwn: (step: RequestedStep, index: number) => boolean): AddedSteps {
+  const steps = asked.map((step, index) => (isStored(step.known) && isOwn(step, index) ? step.known : null))
   const cursors = steps.flatMap((step) => (step ? (step.end > 0 ? step.end - 1 : step.workflow.ends.length) : []))
   return { status: 'OK', ns: steps.map((step) => step?.n ?? 0), after: cursors.length > 0 ? Math.min(...cursors) : 0 }
 }
 
 function prepare(request: Request, state: QueueState, occasion: Occasion): Prepared {
   const { n, lease } = request
-  const all = state.queues
+  const allQueues = state.queues
   const to = state.channels.spelt(request.to)
-  const own = findQueue(state, request.queue)
-  if (own === undefined) return lacksQueue(request.queue)
-  if (!holdsParent(own, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
+  const parentQueue = findQueue(state, request.queue)
+  if (parentQueue === undefined) return lacksQueue(request.queue)
+  if (!isJobInLease(parentQueue, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
   if (awaitsSweep(state, lease)) return { refusal: SWEEPING }
-  if (to === own.channel.name)
+  if (to === parentQueue.channel.name)
     return { refusal: refuse('bad_request', 'to: a step needs another queue than its parent') }
-  const asked = findSteps(request, own)
+  const asked = findSteps(request, parentQueue)
   for (const step of asked) {
-    if (readStepDedupe(step.dedupe, n, own.name) === null)
-      return { refusal: refuse('bad_request', `dedupe: that of a step must begin with ${stepPrefix(n, own.name)}`) }
+    if (readStepDedupe(step.dedupe, n, parentQueue.name) === null)
+      return {
+        refusal: refuse('bad_request', `dedupe: that of a step must begin with ${stepPrefix(n, parentQueue.name)}`),
+      }
     const difference = differenceOf(step, to)
     if (difference === null) continue
-    const what = `job ${n} has its step ${nameOf(request, step.dedupe)} already ${difference}, as job ${step.known!.n}`
-    return { refusal: refuse('already_exists', `${what}; ${SAME_STEPS}`) }
+    const conflict = `job ${n} has its step ${nameOf(request, step.dedupe)} already ${difference}, as job ${step.known!.n}`
+    return { refusal: refuse('already_exists', `${conflict}; ${SAME_STEPS}`) }
   }
   if (asked.every(({ known }) => isStored(known))) return { data: replyOf(asked, () => true) }
-  if (queueOfSteps(all, to) === undefined)
-    return all.channels.has(to) ? lacksQueue(to) : { refusal: noQueueOn(to, all) }
-  if (!mayLink(all, own, n) || !mayShelveMore(all, own)) return { refusal: NO_LINKS }
-  return prepareLines(request, own, asked, state, occasion)
+  if (queueOfSteps(allQueues, to) === undefined)
+    return allQueues.channels.has(to) ? lacksQueue(to) : { refusal: noQueueOn(to, allQueues) }
+  if (!mayLink(allQueues, parentQueue, n) || !mayShelveMore(allQueues, parentQueue)) return { refusal: NO_LINKS }
+  return prepareLines(request, parentQueue, asked, state, occasion)
 }
 
 /**
- * H9: nothing is uploaded for steps that exist, or that have no room.
- * The payloads are placeholders, so they are not compared with those of stored steps.
+ * Whether the request would store any step. If not, its sender need not upload large payloads (H9). The payloads are
+ * placeholders, so they are not compared with those of stored steps.
  */
 export function wouldStoreSteps(request: Request, state: QueueState, occasion: Occasion): boolean {
-  const own = findQueue(state, request.queue)
-  const jobs = own === undefined ? [] : findSteps(request, own).filter(({ known }) => !isStored(known))
+  const parentQueue = findQueue(state, request.queue)
+  const jobs = parentQueue === undefined ? [] : findSteps(request, parentQueue).filter(({ known }) => !isStored(known))
   return 'body' in prepare({ ...request, jobs }, state, occasion)
 }
 
 const NO_LINKS = refuse('full', 'open jobs have too many steps to link more (see JOBS_IN_MEMORY)', 'too_many_steps')
 
-/** Q81: a step without a priority gets its parent's, unless it would be refused for that. */
+/** Gives steps without a priority that of their parent, unless they would be refused for it (Q81). */
 function withPriority(steps: SentJob[], priority: number, channel: string, state: QueueState): SentJob[] {
   if (priority <= 0 || state.level < LEVELS.inheritance || !hasCapacityForUrgent(state, channel, steps.length))
     return steps
@@ -141,31 +149,53 @@ function withPriority(steps: SentJob[], priority: number, channel: string, state
   return steps.map((step) => (inherits(step) ? { ...step, priority } : step))
 }
 
-function prepareLines(request: Request, own: Queue, asked: Asked[], state: QueueState, occasion: Occasion): Prepared {
+function prepareLines(
+  request: Request,
+  parentQueue: Queue,
+  asked: RequestedStep[],
+  state: QueueState,
+  occasion: Occasion,
+): Prepared {
   const { n, lease } = request
   const channel = state.channels.spelt(request.to)
-  // A step that replaces a void one needs room, although its name is in use.
+  // A step that replaces a void one must count against the queue's limits, although its name is in use.
   const jobs = asked.map((step) => (step.known?.state === 'void' ? { ...step, dedupe: undefined } : step))
   const prepared = prepareMany(
-    { channel, jobs: withPriority(jobs, own.jobs.get(n)!.priority, channel, state) },
+    { channel, jobs: withPriority(jobs, parentQueue.jobs.get(n)!.priority, channel, state) },
     state,
     occasion,
     true,
   )
   if (!('body' in prepared)) return prepared
-  const lineage = lineageBelow({ n, channel: own.channel.name, key: own.jobs.get(n)!.key, ...request.inherit })
+  const lineage = lineageBelow({
+    n,
+    channel: parentQueue.channel.name,
+    key: parentQueue.jobs.get(n)!.key,
+    ...request.inherit,
+  })
   const followUps = prepared.followUps!
   for (const [index, line] of followUps.entries()) {
     const { dedupe, payload } = asked[index]!
-    const head = { channel, parent: n, parent_queue: own.name, parent_lease: lease, lineage, digest: digestOf(payload) }
+    const head = {
+      channel,
+      parent: n,
+      parent_queue: parentQueue.name,
+      parent_lease: lease,
+      lineage,
+      digest: digestOf(payload),
+    }
     line.body = Object.assign(head, line.body, { dedupe })
   }
   const steps = asked.flatMap(({ known, dedupe }) => {
     const unlinked = known === undefined ? findDedupe(state.queues, channel, dedupe) : 0
     return unlinked === 0 ? [] : [[unlinked, hashOf(dedupe)]]
   })
-  // The line belongs to the steps' channel. It must not name the parent's queue, whose erasure would not find it.
-  const body = { ...prepared.body, adopts: steps.length > 0 ? { made: own.since, parent: n, steps } : undefined }
+  // The event belongs to the steps' channel, and the erasure of the parent's queue would not find it. So it refers to
+  // that queue by the position of its creation (`made`), and not by name.
+  const body = {
+    ...prepared.body,
+    adopts: steps.length > 0 ? { made: parentQueue.since, parent: n, steps } : undefined,
+  }
   const refusal = checkChain('the steps', body, followUps)
   return refusal === null ? { body, followUps } : { refusal }
 }
@@ -215,17 +245,17 @@ export const addSteps: typeof service = {
     length: (request) => (request as Request).jobs.length,
     success(positions, data, state): AddedSteps {
       const request = data as Request
-      const own = findQueue(state, request.queue)
+      const parentQueue = findQueue(state, request.queue)
       const to = state.channels.spelt(request.to)
-      if (own === undefined) return { status: 'OK', ns: positions.map(() => 0), after: 0 }
-      const isOwn = (step: Asked, index: number): boolean =>
+      if (parentQueue === undefined) return { status: 'OK', ns: positions.map(() => 0), after: 0 }
+      const isOwn = (step: RequestedStep, index: number): boolean =>
         step.known!.n === positions[index] || differenceOf(step, to) === null
-      return replyOf(findSteps(request, own), isOwn)
+      return replyOf(findSteps(request, parentQueue), isOwn)
     },
   },
 }
 
-/** The event before a list of jobs. Before steps, it may also link some that exist. */
+/** Applies the event that precedes a list of new jobs. If those are steps, it may also adopt existing jobs. */
 export function applyAddOrAdopt(event: QueueEvent, state: QueueState): ErrorCode | null {
   const code = applyAdd(event, state)
   const { adopts, channel } = event.body
@@ -234,21 +264,24 @@ export function applyAddOrAdopt(event: QueueEvent, state: QueueState): ErrorCode
   return code
 }
 
-/** Links steps that have only their `dedupe`. Their payloads are unknown, and only the files say how one was closed. */
+/**
+ * Links existing jobs to the parent that their `dedupe` names. Their payloads are unknown, so their `digest` is 0. A
+ * closed one counts as done, because only the files say how it was closed.
+ */
 function adopt(state: QueueState, target: Queue, { made, parent, steps }: Data, now: number): void {
-  const all = state.queues
-  const own = [...all.byName.values()].find(({ since }) => since === made)
-  if (!isCount(parent) || !own?.jobs.has(parent) || !Array.isArray(steps)) return
-  // A job's steps are all shelved, or none is. This event has come after its lease, and the replay asks again.
-  if (own.waits?.shelf.stepsOf(parent).length) return
+  const allQueues = state.queues
+  const parentQueue = [...allQueues.byName.values()].find(({ since }) => since === made)
+  if (!isCount(parent) || !parentQueue?.jobs.has(parent) || !Array.isArray(steps)) return
+  // A job's steps are all packed, or none is. If they are, the parent's lease has ended, and its next run asks again.
+  if (parentQueue.waits?.packedSteps.stepsOf(parent).length) return
   for (const [n, name] of steps.filter(Array.isArray)) {
-    if (!isCount(n) || !isCount(name) || all.workflows.steps.has(n)) continue
-    const workflow = workflowOf(own, parent)
+    if (!isCount(n) || !isCount(name) || allQueues.workflows.steps.has(n)) continue
+    const workflow = workflowOf(parentQueue, parent)
     if (workflow.steps.has(name)) continue
     const step: Step = { n, name, digest: 0, queue: target.name, workflow, state: 'open', line: 0, end: 0 }
-    link(all, step)
+    link(allQueues, step)
     if (n > target.loaded) target.unloadedSteps.add(n)
-    else if (!target.jobs.has(n)) closeStep(all, target, n, 'done')
+    else if (!target.jobs.has(n)) closeStep(allQueues, target, n, 'done')
     if (target.jobs.get(n)?.state === DEAD) setState(step, 'dead')
   }
   target.unloadedSteps = new Set([...target.unloadedSteps].sort((a, b) => a - b))

@@ -1,4 +1,8 @@
-/** Q30, Q31: what the drop or the retry of a parent does to its steps, and to theirs. */
+/**
+ * Passes the drop or the retry of a job on to its *steps*, the child jobs that it has added, and on to their steps.
+ * Dropping a parent drops its steps that are not closed (Q30), and retrying it restarts its dead ones (Q31). Steps are
+ * in other queues than the one that the event names, so those queues are updated here too.
+ */
 import { noteChange } from '../activity.ts'
 import { isDead, reportIfDeadInLease } from '../attempts.ts'
 import { refill } from '../feed.ts'
@@ -26,25 +30,29 @@ export function dropOrphans(state: MemoryState, now: number): void {
   for (const queue of changed) refill(state, queue, now)
 }
 
-/** Gives the dead steps of a job new attempts, and lets the job add its dropped and erased ones again. */
-export function retrySteps(all: Queues, own: Queue, parent: Job, event: QueueEvent): void {
-  const retried = [own.workflows.get(parent.n)]
+/**
+ * Gives the dead steps of a job new attempts, and lets the job add its dropped and erased ones again. It skips the
+ * *inherited* steps, which the job has only taken over from a finished step.
+ */
+export function retrySteps(allQueues: Queues, parentQueue: Queue, parent: Job, event: QueueEvent): void {
+  const retried = [parentQueue.workflows.get(parent.n)]
+  // The list grows during the loop, which thus reaches the steps of steps.
   for (const workflow of retried)
     for (const step of workflow?.steps.values() ?? []) {
       if (isInherited(step)) continue
       voidIfLost(step)
-      const queue = all.byName.get(step.queue)
+      const queue = allQueues.byName.get(step.queue)
       const job = queue?.steps.has(step.n) ? queue.jobs.get(step.n) : undefined
       if (queue === undefined || job === undefined || !isDead(queue, job, event.now, 'event')) continue
       reportIfDeadInLease(queue, job, event.now)
-      restartLinked(all, queue, job, event)
+      restartLinked(allQueues, queue, job, event)
       retried.push(queue.workflows.get(job.n))
     }
 }
 
 /** Restarts a job whose queue the event need not name, so that the queue's workers are woken. */
-export function restartLinked(all: Queues, queue: Queue, job: Job, event: QueueEvent): void {
-  restartJob(all, queue, job, event)
+export function restartLinked(allQueues: Queues, queue: Queue, job: Job, event: QueueEvent): void {
+  restartJob(allQueues, queue, job, event)
   Object.assign(queue, { lastEventAt: event.n, lastEventBy: event.rank })
-  noteChange(all, queue)
+  noteChange(allQueues, queue)
 }

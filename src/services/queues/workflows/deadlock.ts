@@ -1,14 +1,15 @@
 /**
- * Q33: finds a parent that holds what one of the jobs for which it waits needs.
+ * Detects a deadlock in a workflow: a *parent* job waits for its *steps* (child jobs), while one of them needs
+ * something that the parent occupies (Q33). That is a *slot* in a worker (`place` in replies), the parent's key, or its
+ * position in a serial queue.
  *
- * A leased job waits for its open steps. A job behind a key, or in a serial queue, waits for the one before it. Any
- * other waits for a slot, and so for the leased jobs of its queue. There is a deadlock if these waits lead back to the
- * parent, and to no job that can move. Servers do not know how many slots workers have, so a finding counts only when
- * it has lasted; the parent's worker decides that.
+ * The search goes depth first through what each job depends on. A leased job depends on its open steps, as does a
+ * *parked* one, which waits without a worker, unless a deadline will wake it. A job behind its key, or in a serial
+ * queue, depends on the job before it. Any other job needs a slot, and so depends on the leased jobs of its queue.
+ * There is a deadlock if these dependencies lead back to the parent, and to no job that can move.
  *
- * A parked job waits for its open steps too, unless a deadline will wake it. It holds no slot.
- *
- * A failure frees a slot, but no key or position. So if a cycle includes a slot, only the holders of slots are told.
+ * Servers do not know how many slots workers have, so the caller acts only on a finding that lasts. Failing a job frees
+ * its slot, but not its key or position. So a cycle that includes a slot is reported only to jobs that occupy one.
  */
 
 import type { Deadlock } from '../../../protocol/steps.ts'
@@ -22,45 +23,46 @@ import { BLOCKED, type Job, LEASED, type Queue, type Queues } from '../types.ts'
 
 /** A job, the one from which the search has reached it, and whether any job on that path waits for a slot. */
 type Node = { queue: Queue; n: number; from: Node | null; viaSlot?: boolean }
-type Wait = { needs: Deadlock['needs'] | 'steps'; nodes: Iterator<Node> }
+type Dependency = { needs: Deadlock['needs'] | 'steps'; nodes: Iterator<Node> }
 
-/** A key may have a million packed jobs, which all wait for its first. */
+/** The job behind which a blocked job waits. A key may have a million packed jobs, so this then skips to its first. */
 const blockerOf = (queue: Queue, job: Job): Job | null | undefined =>
   queue.jobs.packed === undefined ? job.before : firstOfKey(queue, job.key)
 
-export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number): Deadlock | null {
-  const seen = new Set<string>()
-  const root: Node = { queue: own, n: parent.n, from: null }
-  const stack: Wait[] = [{ needs: 'steps', nodes: [root].values() }]
+export function findDeadlock(allQueues: Queues, parentQueue: Queue, parent: Job, now: number): Deadlock | null {
+  const visited = new Set<string>()
+  const root: Node = { queue: parentQueue, n: parent.n, from: null }
+  const stack: Dependency[] = [{ needs: 'steps', nodes: [root].values() }]
   let found: Omit<Deadlock, 'lease'> | null = null
-  let lease = 0
+  /** The newest lease that the search has met. It changes when one of the jobs moves. */
+  let newestLease = 0
 
   function* stepsOf(from: Node): Generator<Node> {
     for (const [name, steps] of from.queue.workflows.get(from.n)!.open)
-      for (const { n } of steps) yield { queue: all.byName.get(name)!, n, from }
+      for (const { n } of steps) yield { queue: allQueues.byName.get(name)!, n, from }
   }
-  /** @param key with `per_key`, the key whose slot the job lacks; or 0 */
+  /**
+   * The leased jobs that occupy the slots for which a job waits.
+   * @param key with `per_key`, the key whose slot the job lacks; or 0
+   */
   function* leasedBeside(from: Node, key: number): Generator<Node> {
     const { queue } = from
-    if (seen.has(`${key} ${queue.name}`)) return
-    seen.add(`${key} ${queue.name}`)
-    const leased = [...queue.leases.values()].flatMap((one) => (one.until > now ? heldBy(one) : []))
+    if (visited.has(`${key} ${queue.name}`)) return
+    visited.add(`${key} ${queue.name}`)
+    const leased = [...queue.leases.values()].flatMap((running) => (running.until > now ? heldBy(running) : []))
     const ofKey = leased.filter((job) => job.key === key)
     for (const { n } of key !== 0 && ofKey.length >= queue.settings.per_key! ? ofKey : leased) yield { queue, n, from }
   }
   /** @param job missing if it is in the backlog  @returns null if the job can move without any other one */
-  const waitOf = (node: Node, job: Job | undefined): Wait | null => {
+  const dependencyOf = (node: Node, job: Job | undefined): Dependency | null => {
     const { queue } = node
-    const first = queue.settings.serial
-      ? queue.jobs.first
-      : job?.state === BLOCKED && !queue.keySlots
-        ? blockerOf(queue, job)
-        : null
+    const isBehindKey = job?.state === BLOCKED && !queue.keySlots
+    const first = queue.settings.serial ? queue.jobs.first : isBehindKey ? blockerOf(queue, job) : null
     if (first != null && first.n !== job?.n)
       return { needs: queue.settings.serial ? 'order' : 'key', nodes: [{ queue, n: first.n, from: node }].values() }
     // Only a `take` ends a lease that has run out, and none comes while all slots are in use.
     if (job?.state === LEASED && queue.leases.get(job.lease)!.until > now) {
-      lease = Math.max(lease, job.lease)
+      newestLease = Math.max(newestLease, job.lease)
       return queue.workflows.get(job.n)?.open.size ? { needs: 'steps', nodes: stepsOf(node) } : null
     }
     const isParkedOnSteps = queue.workflows.get(node.n)?.open.size && queue.waits?.parkingOf(node.n)?.until === NEVER
@@ -84,16 +86,16 @@ export function findDeadlock(all: Queues, own: Queue, parent: Job, now: number):
     const job = node.queue.jobs.get(node.n)
     node.viaSlot = needs === 'place' || node.from?.viaSlot === true
     const isInTheWay = needs === 'place' || (needs !== 'steps' && !node.viaSlot)
-    if (node.queue === own && node.n === parent.n && isInTheWay)
+    if (node.queue === parentQueue && node.n === parent.n && isInTheWay)
       found ??= { step: node.from!.n, needs, queues: queuesUpTo(node) }
     const name = `job ${node.n} ${node.queue.name}`
-    if (job !== undefined && seen.has(name)) continue
-    if (job !== undefined) seen.add(name)
-    const wait = waitOf(node, job)
-    if (wait === null) return null
-    stack.push(wait)
+    if (job !== undefined && visited.has(name)) continue
+    if (job !== undefined) visited.add(name)
+    const dependency = dependencyOf(node, job)
+    if (dependency === null) return null
+    stack.push(dependency)
   }
-  return found && { ...found, lease }
+  return found && { ...found, lease: newestLease }
 }
 
 function queuesUpTo(last: Node): string[] {

@@ -1,19 +1,21 @@
 /**
- * Q93: which parents a step has revived, until somebody retries them. A program may retry a step and then its parent,
- * without knowing that the parent has run in between.
+ * Remembers which parent jobs were *revived*: restarted automatically, because the child job (*step*) of which they had
+ * died was retried. A program may retry the step and then the parent, without knowing that the parent has run in
+ * between. That first retry of the parent must succeed without running it twice (Q93). So a parent stays in this set
+ * until it is retried or dropped.
  */
 import type { Queue, Queues } from '../types.ts'
 
-/** The oldest are forgotten. Events depend on this. */
-const MOST_REVIVED = 20_000
+/** Beyond this number, the oldest entries are forgotten. Stored events depend on this value. */
+const MAX_REVIVED = 20_000
 
-/** No other queue is made at the same position, and no erasure has to find a position. */
+/** Identifies the queue by the position of its creation, which is unique and, unlike a name, never has to be erased. */
 const entryOf = ({ since }: Queue, n: number): string => `${since} ${n}`
 
 export function noteRevival({ workflows: { revived } }: Queues, queue: Queue, n: number): void {
   revived.delete(entryOf(queue, n))
   revived.add(entryOf(queue, n))
-  if (revived.size > MOST_REVIVED) revived.delete(revived.values().next().value!)
+  if (revived.size > MAX_REVIVED) revived.delete(revived.values().next().value!)
 }
 
 export const wasRevived = ({ workflows: { revived } }: Queues, queue: Queue, n: number): boolean =>

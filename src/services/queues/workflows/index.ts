@@ -23,12 +23,12 @@ export const WORKFLOWS = {
     restoreQueue({ leases }, { withWaits = [] }) {
       for (const n of withWaits) leases.get(n)!.hasWaits = true
     },
-    encodeShared(all) {
-      const { head, numbers } = storeWorkflows(all)
+    encodeShared(allQueues) {
+      const { head, numbers } = storeWorkflows(allQueues)
       return { fields: { workflows: head }, numbers }
     },
-    restoreShared(all, { workflows }, nextNumber) {
-      if (workflows !== undefined) restoreWorkflows(all, workflows, nextNumber)
+    restoreShared(allQueues, { workflows }, nextNumber) {
+      if (workflows !== undefined) restoreWorkflows(allQueues, workflows, nextNumber)
     },
   },
   // The feature `waits` erases the result of a single step, because it may have taken over that step's link.

@@ -1,7 +1,8 @@
 /**
- * What becomes of the steps of a job that is done. Q78: the dead steps whose errors its handler has received are
- * dropped, because it has done without them. Q79: its own parent *inherits* the other dead ones and the open ones, so
- * that the drop of any open ancestor still reaches them.
+ * Decides what becomes of the unfinished *steps* (child jobs) of a job that is done. The dead steps whose errors the
+ * job's handler has received are dropped, because the job has succeeded without them (Q78). If the job is itself a
+ * step, its parent, the *heir*, inherits the other dead steps and the open ones, so that dropping any open ancestor
+ * still drops them (Q79).
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
@@ -9,6 +10,7 @@ import { isDead } from '../attempts.ts'
 import type { Lease, Queue, QueueEvent, Queues, Step } from '../types.ts'
 import { inheritedBy, isClosed, link } from './links.ts'
 
+/** Whether a step still counts as open, although the lease of its last attempt has run out. */
 export function isDeadInLease({ byName }: Queues, step: Step, now: number, judge: 'server' | 'event'): boolean {
   if (step.state !== 'open') return false
   const queue = byName.get(step.queue)!
@@ -17,18 +19,20 @@ export function isDeadInLease({ byName }: Queues, step: Step, now: number, judge
 }
 
 /**
- * The field `expired_steps` of a `finish`: the steps of its done jobs whose last lease has run out. By the event's time
- * alone, a step would also be dropped if only an outage has kept its worker from extending the lease.
+ * Computes the field `expired_steps` of a `finish` event: the steps of its done jobs whose last lease has run out. The
+ * server decides this, because by the event's time alone, a step would also be dropped if only an outage of the cluster
+ * had kept its worker from extending the lease.
  */
-export function expiredStepsOf(all: Queues, queue: Queue, done: readonly { n: number }[], now: number): number[] {
+export function expiredStepsOf(allQueues: Queues, queue: Queue, done: readonly { n: number }[], now: number): number[] {
   if (queue.workflows.size === 0) return []
   const steps = done.flatMap(({ n }) => [...(queue.workflows.get(n)?.steps.values() ?? [])])
-  return steps.filter((step) => isDeadInLease(all, step, now, 'server')).map(({ n }) => n)
+  return steps.filter((step) => isDeadInLease(allQueues, step, now, 'server')).map(({ n }) => n)
 }
 
 /**
- * The field `received` of a `finish`, where `true` stands for all dead steps. A worker of version 0.4.0 names none, and
- * its programs rely on the drop. Those of earlier workers rely on the opposite.
+ * Computes the field `received` of a `finish` event: the dead steps whose errors the handler has received, or `true`
+ * for all. A worker of version 0.4.0, which takes with `waits`, names none, but its programs expect the dead steps to
+ * be dropped. The programs of earlier workers expect them to stay.
  */
 export function receivedField(
   named: number[] | null | undefined,
@@ -38,7 +42,7 @@ export function receivedField(
   return named.length > 0 ? named : undefined
 }
 
-/** @returns a function that says whether a `finish` lets a dead step go with its done parent */
+/** @returns a function that says whether this `finish` event drops a dead step together with its done parent */
 export function droppableBy({ received }: Data, level: number): (step: Step) => boolean {
   if (level < LEVELS.receivedErrors || received === true) return () => true
   if (!Array.isArray(received)) return () => false
@@ -46,9 +50,9 @@ export function droppableBy({ received }: Data, level: number): (step: Step) => 
   return ({ n }) => named.has(n)
 }
 
-/** Call this just before a job is closed as done. The dropped steps go at the end of the event, as orphans do. */
+/** Call this just before a job is closed as done. `dropOrphans` drops the chosen steps at the end of the event. */
 export function handOverSteps(
-  all: Queues,
+  allQueues: Queues,
   queue: Queue,
   parent: number,
   { now, body }: QueueEvent,
@@ -57,17 +61,17 @@ export function handOverSteps(
   const workflow = queue.workflows.get(parent)
   if (workflow === undefined) return
   const heir = queue.steps.get(parent)?.workflow
-  // The same event may have closed that parent, whose dead steps keep their links until its end.
-  const isHeirOpen = heir !== undefined && all.byName.get(heir.queue)!.workflows.has(heir.parent)
+  // The same event may have closed the heir, whose dead steps keep their links until the end of the event.
+  const isHeirOpen = heir !== undefined && allQueues.byName.get(heir.queue)!.workflows.has(heir.parent)
   const isOwnHeir = heir === workflow
   const expired = new Set(Array.isArray(body.expired_steps) ? body.expired_steps : [])
   const dead = new Map<number, Step>()
   for (const step of workflow.steps.values()) {
-    const hasDied = step.state === 'dead' || (expired.has(step.n) && isDeadInLease(all, step, now, 'event'))
+    const hasDied = step.state === 'dead' || (expired.has(step.n) && isDeadInLease(allQueues, step, now, 'event'))
     if (hasDied && isDroppable(step)) dead.set(step.name, step)
-    else if (isHeirOpen && !isOwnHeir && !isClosed(step)) link(all, inheritedBy(heir, step))
+    else if (isHeirOpen && !isOwnHeir && !isClosed(step)) link(allQueues, inheritedBy(heir, step))
     else continue
     workflow.steps.delete(step.name)
   }
-  if (dead.size > 0) all.workflows.dropped.push({ ...workflow, steps: dead })
+  if (dead.size > 0) allQueues.workflows.dropped.push({ ...workflow, steps: dead })
 }

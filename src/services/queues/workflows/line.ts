@@ -1,4 +1,8 @@
-/** The line of a step in `publications.jsonl`. The line itself makes the link, so no step exists without one. */
+/**
+ * Links a *step* (a child job) to its parent when the step's message, a line of `publications.jsonl`, is applied. The
+ * message itself names the parent and the parent's lease, so a step cannot be stored without its link. It has no effect
+ * if the parent has left that lease, or already has a step with that name.
+ */
 import type { Data } from '../../../protocol/envelope.ts'
 import type { ErrorCode } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
@@ -13,10 +17,10 @@ export function queueOfSteps({ channels }: Queues, channel: unknown): Queue | un
 }
 
 /**
- * Q28: a step is stored only while the lease that asks for it could finish its parent.
- * As with `queue.finish`, a lease that has run out counts until its job is taken again.
+ * Whether this lease could finish the job, which is the condition for adding its steps and waits (Q28). As with
+ * `queue.finish`, a lease that has run out counts until its job is taken again.
  */
-export const holdsParent = ({ jobs }: Queue, parent: unknown, lease: unknown): boolean =>
+export const isJobInLease = ({ jobs }: Queue, parent: unknown, lease: unknown): boolean =>
   jobs.get(parent as number)?.lease === lease
 
 /**
@@ -24,18 +28,28 @@ export const holdsParent = ({ jobs }: Queue, parent: unknown, lease: unknown): b
  * @param isNameUsed whether its channel has a job with its `dedupe`
  * @returns why it must have no effect instead, or null
  */
-export function linkLine(all: Queues, n: number, fields: Data, isNameUsed: boolean): ErrorCode | null {
+export function linkLine(allQueues: Queues, n: number, fields: Data, isNameUsed: boolean): ErrorCode | null {
   const { channel, dedupe, parent, parent_queue: parentQueue, parent_lease: lease, digest } = fields
   if (typeof dedupe !== 'string' || !isCount(parent) || !isCount(lease) || !isCount(digest)) return 'bad_request'
-  const own = all.byName.get(parentQueue as string)
-  const target = queueOfSteps(all, channel)
-  if (own === undefined || target === undefined) return 'not_found'
-  if (!holdsParent(own, parent, lease)) return 'lease_lost'
+  const jobQueue = allQueues.byName.get(parentQueue as string)
+  const target = queueOfSteps(allQueues, channel)
+  if (jobQueue === undefined || target === undefined) return 'not_found'
+  if (!isJobInLease(jobQueue, parent, lease)) return 'lease_lost'
   const name = hashOf(dedupe)
-  const earlier = own.workflows.get(parent)?.steps.get(name)
-  if (earlier === undefined ? isNameUsed : earlier.state !== 'void') return 'already_exists'
-  link(all, { n, name, digest, queue: target.name, workflow: workflowOf(own, parent), state: 'open', line: 0, end: 0 })
+  const earlier = jobQueue.workflows.get(parent)?.steps.get(name)
+  const isDuplicate = earlier === undefined ? isNameUsed : earlier.state !== 'void'
+  if (isDuplicate) return 'already_exists'
+  link(allQueues, {
+    n,
+    name,
+    digest,
+    queue: target.name,
+    workflow: workflowOf(jobQueue, parent),
+    state: 'open',
+    line: 0,
+    end: 0,
+  })
   target.unloadedSteps.add(n)
-  all.workflows.firstStep ||= n
+  allQueues.workflows.firstStep ||= n
   return null
 }

@@ -1,8 +1,10 @@
 /**
- * Q53, Q54: the retry of a step revives the parent that has died of it.
+ * *Revives* a dead parent job, which means restarting it, when the child job (*step*) of which it has died is retried.
+ * That continues upwards through the ancestors that died of each other, and reaches no other job (Q53, Q54).
  *
- * A dead step does not show why its parent has died, because the handler may have caught its error. Only the parent's
- * error does. The server that makes a `finish` reads that text and writes `dead_steps`, so no event depends on wording.
+ * A dead step does not show why its parent has died, because the handler may have caught its error; only the parent's
+ * own error does. The server that makes the `finish` event reads that text, and writes the numbers that it finds into
+ * the field `dead_steps`. So applying an event never depends on the wording of an error.
  */
 
 import { splitError } from '../../../protocol/job-error.ts'
@@ -23,9 +25,12 @@ export function deadStepsIn(error: string): number[] | undefined {
   return numbers.length > 0 ? [...new Set(numbers)] : undefined
 }
 
-/** Call this when a `finish` has made a job dead, while the job still has the number of its lease. */
+/**
+ * Records the steps of which a job has died. Call this when a `finish` has made it dead, while it still has its
+ * `lease`.
+ */
 export function noteCauses(
-  all: Queues,
+  allQueues: Queues,
   queue: Queue,
   parent: Job,
   deadSteps: unknown,
@@ -35,16 +40,19 @@ export function noteCauses(
   const workflow = queue.workflows.get(parent.n)
   if (workflow === undefined || !Array.isArray(deadSteps)) return
   const causes = deadSteps
-    .flatMap((n) => all.workflows.steps.get(n) ?? [])
+    .flatMap((n) => allQueues.workflows.steps.get(n) ?? [])
     .filter((step) => step.workflow === workflow && !isInherited(step))
   if (causes.length === 0) return
   workflow.diedOf = causes.map(({ n }) => n)
-  // The retry may have overtaken the parent's failure.
-  const retried = causes.find((step) => hasRecovered(all, step, parent.lease, event.now))
-  if (retried !== undefined) reviveAncestors(all, retried.n, event, level)
+  // A step's retry may have been applied before the failure of its parent, which is then revived at once.
+  const retried = causes.find((step) => hasRecovered(allQueues, step, parent.lease, event.now))
+  if (retried !== undefined) reviveAncestors(allQueues, retried.n, event, level)
 }
 
-/** Only a change during the parent's attempt counts. So a handler that repeats an old error does not run for ever. */
+/**
+ * Whether the step was retried or done after the parent's take, at the position `takenAt`. Earlier changes do not
+ * count, or a handler that repeats an old error would be revived for ever.
+ */
 function hasRecovered({ byName }: Queues, step: Step, takenAt: number, now: number): boolean {
   if (step.state !== 'open') return step.state === 'done' && step.line > takenAt
   const queue = byName.get(step.queue)!
@@ -53,24 +61,26 @@ function hasRecovered({ byName }: Queues, step: Step, takenAt: number, now: numb
 }
 
 /** Restarts the parent of a step if it has died of that step, and so on upwards. */
-export function reviveAncestors(all: Queues, n: number, event: QueueEvent, level: number): void {
-  let step = all.workflows.steps.get(n)
+export function reviveAncestors(allQueues: Queues, n: number, event: QueueEvent, level: number): void {
+  let step = allQueues.workflows.steps.get(n)
   while (step?.workflow.diedOf?.includes(step.n)) {
-    const queue = all.byName.get(step.workflow.queue)!
+    const queue = allQueues.byName.get(step.workflow.queue)!
     const parent = queue.jobs.get(step.workflow.parent)!
-    restartLinked(all, queue, parent, event)
-    if (level >= LEVELS.revivedParents) noteRevival(all, queue, parent.n)
+    restartLinked(allQueues, queue, parent, event)
+    if (level >= LEVELS.revivedParents) noteRevival(allQueues, queue, parent.n)
     step = queue.steps.get(parent.n)
   }
 }
 
 /**
- * Q93: whether a job runs since its revival, so that a retry would only run it twice. That is not so if the retry would
- * change one of its steps, whose error the handler may have received already.
+ * Whether a job is running because it was revived, so that a retry would only run it twice (Q93). That is not so if the
+ * retry would change one of its steps, whose error the handler may have received already.
  */
-export function runsSinceRevival(all: Queues, queue: Queue, job: Job, now: number): boolean {
-  if (job.state !== LEASED || !wasRevived(all, queue, job.n) || isDead(queue, job, now, 'event')) return false
+export function runsSinceRevival(allQueues: Queues, queue: Queue, job: Job, now: number): boolean {
+  if (job.state !== LEASED || !wasRevived(allQueues, queue, job.n) || isDead(queue, job, now, 'event')) return false
   const hasFailed = (step: Step): boolean =>
-    step.state === 'open' ? isDeadInLease(all, step, now, 'event') : step.state !== 'done' && step.state !== 'void'
+    step.state === 'open'
+      ? isDeadInLease(allQueues, step, now, 'event')
+      : step.state !== 'done' && step.state !== 'void'
   return ![...(queue.workflows.get(job.n)?.steps.values() ?? [])].some((step) => !isInherited(step) && hasFailed(step))
 }

@@ -1,6 +1,7 @@
 /**
- * The steps of a job, as readers find them in the files, also after its links have ended. They are the messages whose
- * `dedupe` names the job, and they were added while the job had a lease.
+ * Helps the server to find a job's *steps* (child jobs) in the files, for `queue.job`. The state forgets the steps when
+ * their parent is closed, but each step's message names the parent in its `dedupe`. Steps are added only while the
+ * parent is leased, so `LeasedSpans` works out from the parent's history which ranges of positions must be searched.
  */
 
 import type { Data } from '../../../protocol/envelope.ts'
@@ -19,36 +20,43 @@ export type Span = [after: number, upTo: number]
 export class LeasedSpans {
   readonly #job: number
   readonly #spans: Span[] = []
-  #end: number
+  #lastEventAt: number
   #attempts = 0
 
   constructor(job: number) {
     this.#job = job
-    this.#end = job
+    this.#lastEventAt = job
   }
 
-  /** Takes the next line of the job's history. */
+  /** Call this with each stored event that names the job, oldest first. */
   add(line: Data): void {
     if (line.op === 'extend' || line.op === 'wait' || line.op === 'signal') return
     const outcomes = [line.done, line.failed, line.parked].flatMap((list) => (list as Data[] | undefined) ?? [])
     const outcome = outcomes.find(({ n }) => n === this.#job)
     const attempt = outcome && ((outcome.attempt as number | undefined) ?? 1)
     this.#spans.push([this.#beginning(attempt, line.lease as number), line.n as number])
-    this.#end = line.n as number
+    this.#lastEventAt = line.n as number
     this.#attempts = line.op === 'retry' ? 0 : (attempt ?? this.#attempts)
     const isParked = outcome?.after !== undefined
     if (isParked) this.#attempts--
   }
 
-  /** @param attempt that of an open job; otherwise 0  @param lease its current one, or 0 */
+  /**
+   * The spans up to `position`, including that of an attempt which has not ended.
+   * @param attempt the job's attempt if it is open, or 0
+   * @param lease its current lease, or 0
+   */
   all(attempt: number, lease: number, position: number): Span[] {
     // The line that retries a job's parent or step does not name the job, so its attempts may have begun anew.
-    const hasRun = attempt > this.#attempts || lease > this.#end
+    const hasRun = attempt > this.#attempts || lease > this.#lastEventAt
     return hasRun ? [...this.#spans, [this.#beginning(attempt, lease), position]] : this.#spans
   }
 
-  /** A lease that ran out has left no line, so it may have begun anywhere after the last one. */
+  /**
+   * Where an attempt's span begins: at its lease, which is the position of the take. But if an attempt before it has
+   * left no event, because its lease ran out, the span begins at the job's last event.
+   */
   #beginning(attempt: number | undefined, lease: number): number {
-    return attempt === this.#attempts + 1 ? Math.max(lease, this.#end) : this.#end
+    return attempt === this.#attempts + 1 ? Math.max(lease, this.#lastEventAt) : this.#lastEventAt
   }
 }

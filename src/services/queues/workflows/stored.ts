@@ -1,4 +1,10 @@
-/** The links as part of a state file. A cluster without them has the bytes of earlier levels (Q17). */
+/**
+ * Writes the links between parent jobs and their *steps* (child jobs) into a snapshot, and restores them. The stored
+ * form is a small JSON `head` and one flat array of numbers. For each queue, the array has its parents, each with three
+ * numbers and then seven for each step, followed by the queue's unloaded and cancelled steps. A step's queue is an
+ * index into `targets`. A cluster that has never had steps stores nothing, and so keeps the bytes of earlier releases
+ * (Q17).
+ */
 import type { Queues, Step } from '../types.ts'
 import { link, workflowOf } from './links.ts'
 
@@ -47,27 +53,36 @@ export function storeWorkflows({ workflows, byName }: Queues): { head?: StoredWo
 }
 
 /** Call this when all queues and jobs have been restored. */
-export function restoreWorkflows(all: Queues, stored: StoredWorkflows, next: () => number): void {
-  all.workflows.firstStep = stored.firstStep
-  all.workflows.revived = new Set(stored.revived)
+export function restoreWorkflows(allQueues: Queues, stored: StoredWorkflows, nextNumber: () => number): void {
+  allQueues.workflows.firstStep = stored.firstStep
+  allQueues.workflows.revived = new Set(stored.revived)
   for (const [name, parents, unloaded, cancelled] of stored.queues) {
-    const own = all.byName.get(name)!
+    const parentQueue = allQueues.byName.get(name)!
     for (let parent = 0; parent < parents; parent++) {
-      const workflow = workflowOf(own, next())
-      workflow.ends = Array.from({ length: next() })
-      for (let left = next(); left > 0; left--) {
-        const n = next()
-        const name = next()
-        const digest = next()
-        const queue = stored.targets[next()]!
-        link(all, { n, name, digest, queue, workflow, state: STATES[next()]!, line: next(), end: next() })
+      const workflow = workflowOf(parentQueue, nextNumber())
+      workflow.ends = Array.from({ length: nextNumber() })
+      for (let left = nextNumber(); left > 0; left--) {
+        const n = nextNumber()
+        const name = nextNumber()
+        const digest = nextNumber()
+        const queue = stored.targets[nextNumber()]!
+        link(allQueues, {
+          n,
+          name,
+          digest,
+          queue,
+          workflow,
+          state: STATES[nextNumber()]!,
+          line: nextNumber(),
+          end: nextNumber(),
+        })
       }
     }
-    own.unloadedSteps = new Set(Array.from({ length: unloaded }, next))
-    own.cancelled = new Set(Array.from({ length: cancelled }, next))
+    parentQueue.unloadedSteps = new Set(Array.from({ length: unloaded }, nextNumber))
+    parentQueue.cancelled = new Set(Array.from({ length: cancelled }, nextNumber))
   }
   for (const n of stored.fatal ?? []) {
-    const { workflow } = all.workflows.steps.get(n)!
+    const { workflow } = allQueues.workflows.steps.get(n)!
     workflow.diedOf = [...(workflow.diedOf ?? []), n]
   }
 }

@@ -1,4 +1,10 @@
-/** One long poll for all steps of a job. The server adds their results and errors from its files. */
+/**
+ * The service `step:wait`, a long poll with which a running job learns which of its *steps* (child jobs) and *waits*
+ * (sleeps, or waits for signals) have ended. They are numbered in the order in which they have ended; that number is
+ * called `end`, and the request's cursor `after` refers to it. The state has no results or errors, so this file notes
+ * for each entry where the server finds them in its files. A reply without newly ended entries reports a deadlock, if
+ * there is one.
+ */
 
 import { z } from 'zod'
 import { type ErrorCode, refuse } from '../../../protocol/errors.ts'
@@ -17,7 +23,7 @@ import type { Queue, QueueEvent, QueueState, Queues, Step, Workflow } from '../t
 import { LEASE_RAN_OUT } from '../view.ts'
 import { describeLostParent, PARENT_FIELDS } from './add.ts'
 import { findDeadlock } from './deadlock.ts'
-import { holdsParent } from './line.ts'
+import { isJobInLease } from './line.ts'
 import { countEnds, isInherited, setState } from './links.ts'
 
 /** What the server needs to complete an entry: the step's queue, its `end`, and the position of its result or error. */
@@ -49,7 +55,7 @@ function waitsAfter({ waits }: Queue, n: number, after: number): Map<number, End
   return entries
 }
 
-/** The steps whose last lease has run out. They have no place in `ends` until a `take` has ended that lease. */
+/** The steps whose last lease has run out. They are dead, but are not in `ends` until a take has ended that lease. */
 function expiredSteps({ byName }: Queues, workflow: Workflow, now: number): Step[] {
   const steps: Step[] = []
   for (const name of workflow.open.keys()) {
@@ -104,14 +110,14 @@ export const waitForSteps = readService({
   needs: ({ queue }) => ({ work: [queue] }),
   read(request, state: QueueState, now, rights): { data: EndedSteps } | Refused {
     const { n, lease, max } = request
-    const all = state.queues
-    const own = findQueue(state, request.queue)
-    if (own === undefined) return lacksQueue(request.queue)
-    if (!holdsParent(own, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
-    const workflow = own.workflows.get(n)
+    const allQueues = state.queues
+    const parentQueue = findQueue(state, request.queue)
+    if (parentQueue === undefined) return lacksQueue(request.queue)
+    if (!isJobInLease(parentQueue, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
+    const workflow = parentQueue.workflows.get(n)
     let after = request.after ?? 0
-    const ends = countEnds(own, n)
-    const waitsByEnd = request.waits ? waitsAfter(own, n, after) : undefined
+    const ends = countEnds(parentQueue, n)
+    const waitsByEnd = request.waits ? waitsAfter(parentQueue, n, after) : undefined
     const steps: Step[] = []
     const waits: EndedWait[] = []
     for (; after < ends && steps.length + waits.length < (max ?? LIMITS.leaseJobs); after++) {
@@ -121,22 +127,26 @@ export const waitForSteps = readService({
       if (wait !== undefined) waits.push(wait)
     }
     const mayRead = (queue: string): boolean => rights === undefined || allows(rights, 'read', queue)
-    // Q71: the servers end such a lease for a parent that has waited, so that the death has a fixed place in the order.
-    const expired = workflow === undefined || own.waits?.hasWaited(n) ? [] : expiredSteps(all, workflow, now)
+    // If the parent has waited, the servers end such leases by an event, so that each death has a fixed `end` (Q71).
+    const expired =
+      workflow === undefined || parentQueue.waits?.hasWaited(n) ? [] : expiredSteps(allQueues, workflow, now)
     const ended = [...expired, ...steps].map((step) =>
-      entryOf(all, step, step.state === 'erased' || mayRead(step.queue)),
+      entryOf(allQueues, step, step.state === 'erased' || mayRead(step.queue)),
     )
     if (request.waits) for (const entry of ended) entry.end = sourceOf(entry).end
     const data = { ended, after, ...(request.waits && { waits, ends }) }
     const isIdle = workflow !== undefined && steps.length + waits.length === 0
-    const deadlock = isIdle ? findDeadlock(all, own, own.jobs.get(n)!, now) : null
+    const deadlock = isIdle ? findDeadlock(allQueues, parentQueue, parentQueue.jobs.get(n)!, now) : null
     if (deadlock === null) return { data }
-    const queues = deadlock.queues.filter((queue) => queue === own.name || mayRead(queue))
+    const queues = deadlock.queues.filter((queue) => queue === parentQueue.name || mayRead(queue))
     return { data: { ...data, deadlock: { ...deadlock, queues } } }
   },
 })
 
-/** Only a server's files show that a result is gone. After this event, a retry of the parent runs such a step again. */
+/**
+ * The event by which a server reports that the results of done steps are gone, which only its files can show.
+ * Afterwards, a retry of the parent runs such a step again.
+ */
 export const loseSteps = orderedService({
   name: '(lose steps)',
   summary: 'Tells all servers that closed steps have no results.',
@@ -146,10 +156,15 @@ export const loseSteps = orderedService({
   prepare: ({ queue, steps }, _: QueueState, { now }) => ({ body: { op: 'lose', queue, now, steps } }),
 })
 
-export function applyLose({ body: { steps } }: QueueEvent, _: Queue, all: Queues, level: number): ErrorCode | null {
+export function applyLose(
+  { body: { steps } }: QueueEvent,
+  _: Queue,
+  allQueues: Queues,
+  level: number,
+): ErrorCode | null {
   if (level < LEVELS.workflows || !Array.isArray(steps)) return 'bad_request'
   for (const n of steps) {
-    const step = all.workflows.steps.get(n)
+    const step = allQueues.workflows.steps.get(n)
     if (step?.state === 'done') setState(step, 'erased')
   }
   return null

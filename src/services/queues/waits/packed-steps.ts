@@ -1,19 +1,28 @@
-/** Closed steps as rows. As objects, two steps and their parent's record take about a kilobyte. */
+/**
+ * Stores the closed *steps* (child jobs) of waiting jobs as compact rows of numbers. A job may sleep for days and still
+ * needs its steps afterwards; as objects, two steps and their parent's record take about a kilobyte. Each queue with
+ * waiting jobs has one `PackedSteps`, and shelving.ts moves steps in and out. A row cannot contain text, so it
+ * refers to the step's queue by an index into `targets`.
+ */
 import { Table } from '../packing/table.ts'
 
 const CLOSED_STATES = ['done', 'dropped', 'erased', 'void'] as const
 const COLUMNS = { parent: 0, order: 1, n: 2, name: 3, digest: 4, target: 5, state: 6, line: 7, end: 8 }
 
-export type ShelvedStep = Record<'n' | 'name' | 'digest' | 'line' | 'end', number> & {
-  /** Empty if its channel was erased. */
+/**
+ * `n` is the step's job number. `name` and `digest` are hashes of its name and payload, `line` is the position of its
+ * result, and `end` is its number in the order in which its parent's steps and waits have ended.
+ */
+export type PackedStep = Record<'n' | 'name' | 'digest' | 'line' | 'end', number> & {
+  /** The step's queue. Empty if its channel was erased. */
   queue: string
   state: (typeof CLOSED_STATES)[number]
 }
 
-/** A queue's name, and how many rows refer to it. A target without rows has no name, and is used again. */
+/** A queue's name, and how many rows refer to it. An entry without rows has no name, and is reused. */
 export type Target = { name: string; rows: number }
 
-export class Shelf {
+export class PackedSteps {
   readonly targets: Target[]
   readonly #steps = new Table()
   /** The numbers of a step and of its parent. */
@@ -35,7 +44,7 @@ export class Shelf {
     return this.#parents.find([step])?.[1]
   }
 
-  stepsOf(parent: number): ShelvedStep[] {
+  stepsOf(parent: number): PackedStep[] {
     return this.#steps.rows([parent]).map((row) => ({
       n: row[COLUMNS.n]!,
       name: row[COLUMNS.name]!,
@@ -54,7 +63,7 @@ export class Shelf {
     for (let at = 0; at < numbers.length; at++) visit(numbers[at]!, lines[at]!, this.targets[targets[at]!]!.name)
   }
 
-  add(parent: number, steps: readonly ShelvedStep[]): void {
+  add(parent: number, steps: readonly PackedStep[]): void {
     for (const [order, { n, name, digest, queue, state, line, end }] of steps.entries()) {
       this.#steps.add([parent, order, n, name, digest, this.#refer(queue), CLOSED_STATES.indexOf(state), line, end])
       this.#parents.add([n, parent])
@@ -78,6 +87,7 @@ export class Shelf {
     for (const target of this.targets) if (target.rows === 0) target.name = ''
   }
 
+  /** Counts one more row for a queue. @returns the queue's index in `targets` */
   #refer(name: string): number {
     const { targets } = this
     let index = targets.findIndex((target) => target.name === name)
