@@ -55,7 +55,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   server(
     'Q93: a first retry interrupts a revived parent',
     'manage',
-    'runsSinceRevival(all, queue, job, event.now)',
+    'runsSinceRevival(allQueues, queue, job, event.now)',
     'false',
   ),
   server('Q93: a revived parent that is done is not found', 'manage', '&& !queue.jobs.has(n)', '&& false'),

@@ -33,7 +33,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     file: 'services/queues/take.js',
     find: 'const isAlone = ',
     replace:
-      'const allowsAhead = () => count === 0 || first.attempt >= mostAttempts(queue), isAlone = most <= demand.max && ',
+      'const allowsAhead = () => count === 0 || first.attempt >= maxAttempts(queue), isAlone = maxJobs <= demand.max && ',
     ...CALM,
   },
   {
@@ -118,7 +118,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a last attempt has company',
     file: 'services/queues/take.js',
-    find: 'job.attempt + 1 >= mostAttempts(queue)',
+    find: 'job.attempt + 1 >= maxAttempts(queue)',
     replace: 'false',
     ...CALM,
   },
@@ -140,7 +140,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a lease runs out without a probe',
     file: 'services/queues/outages.js',
-    find: 'uptime.provenAt + VOUCHES_MS',
+    find: 'uptime.provenAt + PROBE_VALID_MS',
     replace: 'now',
     profile: 'broker restarts, queues',
     seeds: 100,

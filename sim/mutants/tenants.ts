@@ -6,8 +6,8 @@ const mutant = (name: string, file: string, find: string, replace: string): Muta
 }
 
 export const TENANT_MUTANTS: readonly Mutant[] = [
-  mutant('Q45: a running job keeps a name until taken', 'names', '(flags & TAKEN) !== 0', 'false'),
-  mutant('Q45: a take ends a name until closed', 'names', '(flags & TAKEN) !== 0', 'true'),
+  mutant('Q45: a running job keeps a name until taken', 'names', '(flags & UNTIL_TAKEN) !== 0', 'false'),
+  mutant('Q45: a take ends a name until closed', 'names', '(flags & UNTIL_TAKEN) !== 0', 'true'),
   mutant("Q46: two servers' reports both count", 'reports/report', 'deaths.n !== body.follows', 'false'),
   mutant('Q46: only a take finds a crash', 'reports/report', '?.filter(isFatal)', '?.filter(() => false)'),
   mutant('Q46: a quick drop hides a crash', 'manage', 'ends.length > 0', 'false'),
@@ -24,7 +24,7 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
   mutant('Q57: the last timer stays packed', 'packing/policy', ' || unpackTimer(queues, queue)', ''),
   mutant('Q59: a job that was dropped in the backlog is loaded', 'feed', '!isMarkedDropped(queue, message.n)', 'true'),
   mutant('Q60: packed dead jobs never expire', 'dead-expiry', 'dueBy(DEAD, time)', 'dueBy(DEAD, 0)'),
-  mutant('Q60: dead jobs expire by the wall clocks', 'dead-expiry', 'lastAsOldAs(state, ms);', 'Infinity;'),
+  mutant('Q60: dead jobs expire by the wall clocks', 'dead-expiry', 'lastAsOldAs(state, keepMs);', 'Infinity;'),
   // The request and the event each have this check.
   mutant(
     'Q62: a release revives a dead job',

@@ -16,8 +16,8 @@ const ROWS: readonly Row[] = [
     'dead jobs stop other queues',
     'defaults caps dead-jobs',
     'services/queues/shares.js',
-    'queue.dead - countExhausted(queue) >= maxIdle(all)',
-    '[...all.byName.values()].some(({ dead }) => dead >= maxIdle(all))',
+    'queue.dead - countExhausted(queue) >= maxIdle(allQueues)',
+    '[...allQueues.byName.values()].some(({ dead }) => dead >= maxIdle(allQueues))',
   ],
   [
     'a deleted queue leaves its channel',

@@ -1,6 +1,10 @@
 /**
- * Q44: the queues that need attention, so that no step or tick of a server visits all of them. No snapshot has
- * this. The order of the queues may differ between servers, so no event may depend on it.
+ * Indexes of the queues that have changed, have jobs, or have leases. A cluster may have thousands of idle queues, and
+ * with these sets a server's frequent work visits none of them (Q44). A change adds its queue to all three sets, and
+ * each reader removes the queues that do not belong in its set.
+ *
+ * The sets are local to a server and are not stored. Their order may differ between servers, so the effect of a
+ * replicated event must never depend on it.
  */
 import type { Queue, Queues } from './types.ts'
 
@@ -11,16 +15,16 @@ export const createActivity = (): Queues['activity'] => ({
   names: null,
 })
 
-/** `refill` calls this, and so must any event that changes a queue without it. */
+/** `refill` in feed.ts calls this after an event. An event that changes a queue without `refill` must call it too. */
 export function noteChange({ activity }: Queues, queue: Queue): void {
   activity.changed.add(queue)
   activity.nonEmpty.add(queue)
   activity.leasing.add(queue)
 }
 
-export function noteCreation(all: Queues, queue: Queue): void {
-  all.activity.names = null
-  noteChange(all, queue)
+export function noteCreation(allQueues: Queues, queue: Queue): void {
+  allQueues.activity.names = null
+  noteChange(allQueues, queue)
 }
 
 export function noteDeletion({ activity }: Queues, queue: Queue): void {
@@ -30,7 +34,7 @@ export function noteDeletion({ activity }: Queues, queue: Queue): void {
   activity.leasing.delete(queue)
 }
 
-/** The queues that have changed since the last call. So a state can have only one caller. */
+/** Returns the queues that have changed since the last call, and clears that set. So it can have only one caller. */
 export function takeChanged({ activity }: Queues): Queue[] {
   const queues = [...activity.changed]
   activity.changed.clear()
@@ -45,11 +49,13 @@ export function* nonEmptyQueues({ activity: { nonEmpty } }: Queues): Generator<Q
   }
 }
 
+/** The queues that have leased jobs. */
 export function leasingQueues({ activity: { leasing } }: Queues): ReadonlySet<Queue> {
   for (const queue of leasing) if (queue.leased === 0) leasing.delete(queue)
   return leasing
 }
 
+/** The names of all queues in order. The list is cached until a queue is created or deleted. */
 export function sortedNames({ activity, byName }: Queues): readonly string[] {
   activity.names ??= [...byName.keys()].sort()
   return activity.names

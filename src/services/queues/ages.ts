@@ -1,23 +1,30 @@
 /**
- * Q60: how long ago the events up to some positions happened, at least. As in retention's calendar (K14), only time
- * counts that a running server has measured, so no wall clock can add to it.
+ * A short list that gives a lower bound for the age of an event from its position, which is its number in the cluster's
+ * order of events. dead-expiry.ts uses it to decide whether a dead job is old enough to be dropped (Q60).
+ *
+ * From time to time, a server reports in an event how much time it has measured since the previous report; such a
+ * report is a *count*. Only measured time adds to the ages, so a wall clock that jumps ahead cannot expire jobs early.
  */
 
-/** The oldest comes first. The last is the event that has counted time last, and its age is 0. */
+/** Each entry says that the events up to position `n` are at least `ms` old. The last entry is the newest count. */
 export type Ages = readonly (readonly [n: number, ms: number])[]
 
-/** Two entries are merged if they are closer than this share of their age. That only delays. */
-const SHARE = 1 / 100
+/** An entry is left out if its neighbours differ by at most this fraction of their age. That only delays an expiry. */
+const AGE_RESOLUTION = 1 / 100
 
+/** The position of the newest count, or 0. */
 export const lastCountOf = (ages: Ages): number => ages.at(-1)?.[0] ?? 0
 
-/** @param elapsed the ms that a server has measured since it saw the last count */
-export function withCount(ages: Ages, n: number, elapsed: number): Ages {
-  const all: Ages = [...ages.map(([at, ms]) => [at, ms + elapsed] as const), [n, 0]]
-  const kept = all.slice(0, 1)
-  for (let at = 1; at < all.length; at++) {
-    const next = all[at + 1]
-    if (next === undefined || kept.at(-1)![1] - next[1] > next[1] * SHARE) kept.push(all[at]!)
+/**
+ * Adds the count at position `n`, makes all earlier entries older, and thins out the list so that it stays short.
+ * @param elapsedMs the time that a server has measured since it saw the previous count
+ */
+export function withCount(ages: Ages, n: number, elapsedMs: number): Ages {
+  const aged: Ages = [...ages.map(([position, ms]) => [position, ms + elapsedMs] as const), [n, 0]]
+  const kept = aged.slice(0, 1)
+  for (let at = 1; at < aged.length; at++) {
+    const next = aged[at + 1]
+    if (next === undefined || kept.at(-1)![1] - next[1] > next[1] * AGE_RESOLUTION) kept.push(aged[at]!)
   }
   return kept
 }

@@ -1,8 +1,10 @@
 /**
- * What a failed attempt does to its job, and when a job is dead.
+ * What a failed attempt does to its job: the job waits for its next attempt with exponential back-off, or it becomes
+ * *dead* if it has no attempts left. A dead job stays in its queue until somebody retries or drops it.
  *
- * Only an event ends a lease, and without workers none may come. So a job whose last lease has run out is *dead in its
- * lease*: it counts as dead while its state is still LEASED. Ask `isDead`, which knows both cases.
+ * A *lease* is a worker's right to run a job until a certain time. Only a replicated event ends a lease, and without
+ * workers none may come. So a job whose last lease has expired is *dead in its lease*: it counts as dead while its
+ * state is still LEASED. Ask `isDead`, which knows both cases.
  */
 import { LEVELS } from '../../protocol/levels.ts'
 import { letWait } from './jobs.ts'
@@ -10,36 +12,42 @@ import { hasRunOut } from './outages.ts'
 import { leaseOf, move } from './transitions.ts'
 import { DEAD, EXPIRED, type Job, LEASED, type Queue } from './types.ts'
 
-const LONGEST_BACKOFF_MS = 3_600_000
+const MAX_BACKOFF_MS = 3_600_000
 
-export const mostAttempts = ({ settings }: Queue): number => settings.attempts || Number.POSITIVE_INFINITY
+/** The setting `attempts` is 0 for no limit. */
+export const maxAttempts = ({ settings }: Queue): number => settings.attempts || Number.POSITIVE_INFINITY
 
-export const hasAttempts = (queue: Queue, job: Job): boolean => job.attempt < mostAttempts(queue)
+export const hasAttempts = (queue: Queue, job: Job): boolean => job.attempt < maxAttempts(queue)
 
-/** The pause after a failure. Jobs that failed together come back at different times. */
+/**
+ * The pause after a failure, in ms. It doubles with each attempt, and has up to 25 % of jitter, so that jobs which
+ * failed together come back at different times. The jitter is a hash of the job's number, so all servers agree on it.
+ */
 export function backoffOf(queue: Queue, job: Job): number {
-  const pause = Math.min(queue.settings.backoff_ms * 2 ** Math.min(job.attempt - 1, 32), LONGEST_BACKOFF_MS)
-  return Math.floor(pause * (1 + (Math.imul(job.n, 2654435761) >>> 22) / 4096))
+  const pause = Math.min(queue.settings.backoff_ms * 2 ** Math.min(job.attempt - 1, 32), MAX_BACKOFF_MS)
+  const tenBitHash = Math.imul(job.n, 2654435761) >>> 22
+  return Math.floor(pause * (1 + tenBitHash / 4096))
 }
 
-/** `failedAt` is the position of the line with the error, or EXPIRED. `retryAt` is the next attempt's due time. */
+/** `failedAt` is the position of the event with the error, or EXPIRED. `retryAt` is the next attempt's due time. */
 type Failure = { failedAt: number; retryAt: number; isFinal?: boolean }
 
 /** Lets a job wait for its next attempt, or die. No other function makes a living job DEAD. */
 export function failAttempt(queue: Queue, job: Job, failure: Failure, now: number, level: number): void {
-  // If the job is not leased, the end of its lease has counted as the failure.
+  // If the job is not leased any more, the expiry of its lease has already been counted as this failure.
   if (job.state === LEASED) queue.failed++
   job.failedAt = failure.failedAt
   if (!failure.isFinal && hasAttempts(queue, job)) return letWait(queue, job, failure.retryAt, now)
   if (job.state !== DEAD) oweReport(queue, job, job.failedAt)
   move(queue, job, DEAD)
-  // A clock that is behind cannot date the death before the last due time.
+  // In a dead job, `due` is the time of its death. A clock that is behind must not date it before the job was due.
   if (level >= LEVELS.ageing) job.due = Math.max(job.due, job.time, now)
 }
 
 /**
- * A `server` that answers or makes a request spares the leases that an outage has touched (Q13). An `event` must have
- * the same effect on all servers (Q9), whatever outages they have seen, so it goes by its time alone.
+ * Who asks whether a lease has expired. A `server` that answers or makes a request gives extra time to the leases that
+ * a cluster outage has touched (outages.ts). An `event` must have the same effect on all servers, whatever outages they
+ * have seen, so it goes by its own time alone (Q9).
  */
 type Judge = 'server' | 'event'
 
@@ -50,7 +58,10 @@ export function isDead(queue: Queue, job: Job, now: number, judge: Judge): boole
   return judge === 'event' ? lease.until <= now : hasRunOut(queue, lease, now)
 }
 
-/** Q46: with `dead_to`, each death gives exactly one report, even if the job is then retried or dropped. */
+/**
+ * With the setting `dead_to`, each death is reported once in that channel, even if the job is then retried or dropped
+ * (Q46). This notes the death until the report is sent.
+ */
 function oweReport({ deaths }: Queue, { n }: Job, failedAt: number): void {
   deaths?.unreported.push([n, failedAt])
 }
@@ -60,8 +71,9 @@ export const leasesToReport = (queue: Queue, jobs: readonly Job[], now: number):
   jobs.flatMap((job) => (queue.deaths && job.state === LEASED && isDead(queue, job, now, 'server') ? job.lease : []))
 
 /**
- * For a step that is retried or dropped with its parent, whose event names no leases of the step's queue. The step
- * skips the state DEAD, which would add an entry to its parent's stored `ends`.
+ * Notes the death of a *step*, a job that another job has added and awaits, when it is retried or dropped with that
+ * parent. The parent's event ends no leases in the step's queue. The step skips the state DEAD, because that would add
+ * an entry to the parent's stored list of ended steps.
  */
 export function reportIfDeadInLease(queue: Queue, job: Job, now: number): void {
   if (job.state === LEASED && isDead(queue, job, now, 'event')) oweReport(queue, job, EXPIRED)

@@ -1,31 +1,38 @@
 /**
- * Only the files can confirm that a number is a job of a backlog, and `prepare` cannot read them. So it answers with a
- * question. Its server reads the files, calls `confirm`, and makes the request again.
+ * Lets a request about jobs wait until the server has looked for them in its files. A queue's *backlog* is those of its
+ * jobs that are only on disk. A drop, retry or signal may name such a job, but the service's `prepare`, which checks
+ * the request, cannot read files. So `prepare` returns a *question* in place of an answer. The server then reads the
+ * files, calls `confirm` with the jobs that it has found, and runs the request again, which now finds them in
+ * `confirmedFor`.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import type { Queue, Queues } from './types.ts'
 
 export type BacklogQuestion = { id: string; queue: Queue; jobs: number[]; confirm(found: ReadonlySet<number>): void }
 
-/** A drop, a retry or a signal, with all the jobs that it names. An answer counts only until the next `erasure`. */
+/**
+ * A drop, retry or signal, with the `numbers` of all jobs that it names. If it has `erasure`, the position of the last
+ * erasure of data, a confirmation is valid only until the next erasure.
+ */
 type Request = { id: string; queue: Queue; numbers: readonly number[]; erasure?: number }
 
 const QUESTION = Symbol('stands in place of an answer')
-/** What this server's files have said for the last requests. If an entry is lost, they are asked again. */
+/** The jobs that this server has found for the latest requests. If an entry is lost, the files are read again. */
 const confirmed = new WeakMap<Queues, Map<string, ReadonlySet<number>>>()
-const MOST_CONFIRMED = 100
+const MAX_CONFIRMED = 100
 
-/** The id alone is not enough, because each key has ids of its own. */
-const nameOf = ({ id, queue, numbers, erasure }: Request): string => `${queue.since} ${erasure} ${numbers} ${id}`
+/** The request's id alone is not unique, because each access key has ids of its own. */
+const cacheKeyOf = ({ id, queue, numbers, erasure }: Request): string => `${queue.since} ${erasure} ${numbers} ${id}`
 
-export const confirmedFor = (all: Queues, request: Request): ReadonlySet<number> | undefined =>
-  confirmed.get(all)?.get(nameOf(request))
+export const confirmedFor = (allQueues: Queues, request: Request): ReadonlySet<number> | undefined =>
+  confirmed.get(allQueues)?.get(cacheKeyOf(request))
 
-export function askFiles(all: Queues, request: Request, jobs: number[]): { data: Data } {
+/** Makes the question whether these `jobs` are in the files, in the form of a service's answer. */
+export function askFiles(allQueues: Queues, request: Request, jobs: number[]): { data: Data } {
   const confirm = (found: ReadonlySet<number>): void => {
-    const byName = confirmed.get(all) ?? new Map<string, ReadonlySet<number>>()
-    confirmed.set(all, byName.set(nameOf(request), found))
-    if (byName.size > MOST_CONFIRMED) byName.delete(byName.keys().next().value!)
+    const byRequest = confirmed.get(allQueues) ?? new Map<string, ReadonlySet<number>>()
+    confirmed.set(allQueues, byRequest.set(cacheKeyOf(request), found))
+    if (byRequest.size > MAX_CONFIRMED) byRequest.delete(byRequest.keys().next().value!)
   }
   return { data: { [QUESTION]: { id: request.id, queue: request.queue, jobs, confirm } } }
 }

@@ -1,4 +1,10 @@
-/** Q59: the jobs that were dropped or retried while they were only in the files. The queue obeys when it loads them. */
+/**
+ * Drops and retries of jobs in a queue's *backlog*: the messages of its channel that are only on disk, because the
+ * queue has not loaded them into memory yet. Such a job has no object that could be changed. So the queue keeps a
+ * *mark* with the job's number, and acts on it when it loads the message: it skips a dropped job (Q59), and makes a
+ * retried one due at once. A job's number `n` is its message's position in the cluster's order of events, and
+ * `queue.loaded` is the position up to which the queue has loaded messages.
+ */
 
 import type { Data } from '../../protocol/envelope.ts'
 import { closeStep } from './job-hooks.ts'
@@ -11,17 +17,24 @@ export const createMarks = (): Marks => ({ dropped: new Table(), retried: new Ta
 
 export const isMarkedDropped = ({ marks }: Queue, n: number): boolean => marks?.dropped.find([n]) !== undefined
 
-/** @returns 0 unless the job was retried in the backlog */
+/** The position of the job's last retry, or 0 unless it was retried in the backlog. */
 export const retriedAt = ({ marks }: Queue, n: number): number => marks?.retried.find([n])?.[1] ?? 0
 
-/** For a number that is not among the queue's jobs. Only the files can tell whether it is a message of the channel. */
+/**
+ * For a number that is not among the queue's loaded jobs: whether it may be an open job of the backlog. Only the files
+ * can tell whether it is a message of the channel at all.
+ */
 export const mayBeInBacklog = (queue: Queue, n: number): boolean =>
   n > queue.loaded && !queue.cancelled.has(n) && !isMarkedDropped(queue, n)
 
-/** For a message above `loaded`. An urgent one is among the queue's jobs for as long as it is open. */
+/**
+ * For a stored message after `loaded`: whether it becomes a job only when the queue loads it. An *urgent* message, one
+ * with a priority and no key, became a job at once, unless it is older than the queue, which was created at `since`.
+ */
 export const waitsForLoad = ({ since }: Queue, item: Data): boolean =>
   !isUrgentLine(item) || (item.n as number) <= since
 
+/** The state that clients see for a job of the backlog, given its stored message. */
 export function viewInBacklog(
   queue: Queue,
   { n, due }: Data,
@@ -31,15 +44,16 @@ export function viewInBacklog(
   return isDelayed ? { state: 'delayed', due } : { state: 'waiting' }
 }
 
-/** The open jobs that are not loaded, as far as the queue has counted them. */
+/** The number of open jobs in the backlog. Messages that are older than the queue are not counted. */
 export const backlogSize = ({ unloaded, marks, since }: Queue): number =>
   marks === undefined ? unloaded : Math.max(0, unloaded - marks.dropped.count([since], [NO_JOB]))
 
-export function markDropped(all: Queues, queue: Queue, n: number): void {
+export function markDropped(allQueues: Queues, queue: Queue, n: number): void {
   queue.marks ??= createMarks()
   queue.marks.dropped.add([n])
+  // The job may already have received signals, and may be a step of a workflow whose parent awaits it.
   queue.waits?.forget(n)
-  closeStep(all, queue, n, 'dropped')
+  closeStep(allQueues, queue, n, 'dropped')
 }
 
 export function markRetried(queue: Queue, n: number, position: number): void {
@@ -48,6 +62,7 @@ export function markRetried(queue: Queue, n: number, position: number): void {
   queue.marks.retried.add([n, position])
 }
 
+/** Removes the marks of the jobs up to a position, once the queue has loaded that far. */
 export function forgetMarks(queue: Queue, upTo: number): void {
   const tables = Object.values(queue.marks ?? {})
   if (tables.every((table) => table.from([upTo + 1]) === undefined)) queue.marks = undefined

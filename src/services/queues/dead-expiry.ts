@@ -1,4 +1,12 @@
-/** Q60: which dead jobs have outlived `dead_keep_ms`. They go by an ordinary `queue.drop`. */
+/**
+ * Finds the dead jobs that are older than their queue's setting `dead_keep_ms`. A job is *dead* when it has failed for
+ * good. A server then removes these jobs with an ordinary `queue.drop`. A wrong clock must not drop a job early, so a
+ * job must be old by two measures: the date of its death, and the time that servers have measured since its last event
+ * (Q60).
+ *
+ * An *exhausted* job is a dead AMQP message that has reached its default delivery limit. It expires after a fixed time
+ * even if its queue has no `dead_keep_ms`.
+ */
 import { LIMITS } from '../../protocol/limits.ts'
 import { isDead } from './attempts.ts'
 import { countExhausted } from './job-hooks.ts'
@@ -6,7 +14,10 @@ import { heldBy } from './jobs.ts'
 import { changedAt } from './manage.ts'
 import { DEAD, type Job, type Queue, type QueueState } from './types.ts'
 
-/** The last position that is certainly so old. Retention's calendar may reach further back than the queues' ages. */
+/**
+ * The last position in the order of events that is certainly at least `ms` old. Two lists give such ages: that of the
+ * queues (ages.ts), and the calendar of the retention policies, which may reach further back.
+ */
 const lastAsOldAs = ({ queues, storage }: QueueState, ms: number): number =>
   Math.max(
     queues.ages.findLast(([, age]) => age >= ms)?.[0] ?? 0,
@@ -17,29 +28,35 @@ const lastAsOldAs = ({ queues, storage }: QueueState, ms: number): number =>
 export const deadKeepOf = (queue: Queue): number | undefined =>
   queue.settings.dead_keep_ms ?? (countExhausted(queue) > 0 ? LIMITS.exhausted.keepMs : undefined)
 
-/** Without workers, no event ends the lease of a last attempt. @param time the latest end of such a lease */
+/**
+ * The jobs that count as dead because the lease of their last attempt has expired. Their state is still LEASED, because
+ * without workers no event ends that lease.
+ * @param time only leases that expired up to this time count
+ */
 export function deadInLeases(queue: Queue, time: number, now: number): Job[] {
   const jobs: Job[] = []
   queue.deadlines.upTo(time, (lease) => jobs.push(...heldBy(lease).filter((job) => isDead(queue, job, now, 'server'))))
   return jobs
 }
 
-/** As many as one `queue.drop` takes. Both the date of a job's death and its last event must be old enough. */
+/** The queue's expired dead jobs, but no more than one `queue.drop` may name. */
 export function expiredIn(state: QueueState, queue: Queue, now: number): Job[] {
-  const ms = deadKeepOf(queue)
+  const keepMs = deadKeepOf(queue)
   const { packed } = queue.jobs
-  if (ms === undefined) return []
-  const time = now - ms
-  const last = lastAsOldAs(state, ms)
-  const isOld = (job: Job): boolean => changedAt(queue, job) <= last
+  if (keepMs === undefined) return []
+  // In a dead job, `due` is the time of its death.
+  const time = now - keepMs
+  const lastOldPosition = lastAsOldAs(state, keepMs)
+  const isOld = (job: Job): boolean => changedAt(queue, job) <= lastOldPosition
   if (queue.settings.dead_keep_ms === undefined) {
     const exhausted = Array.from(queue.lineup!.exhausted.sizes.keys(), (n) => queue.jobs.get(n)!)
     return exhausted.filter((job) => job.due <= time && isOld(job)).slice(0, LIMITS.leaseJobs)
   }
+  // Most dead jobs are *packed* into compact rows. The job objects are searched only if some dead job is not packed.
   const inMemory = queue.dead > (packed?.count(DEAD) ?? 0) ? queue.jobs.inMemory() : []
   const dead = inMemory.filter(({ state, due }) => state === DEAD && due <= time)
   const jobs = [...dead, ...deadInLeases(queue, time, now)].filter(isOld)
   for (const job of packed?.dueBy(DEAD, time) ?? [])
-    if (job.n > last || (isOld(job) && jobs.push(job) >= LIMITS.leaseJobs)) break
+    if (job.n > lastOldPosition || (isOld(job) && jobs.push(job) >= LIMITS.leaseJobs)) break
   return jobs.slice(0, LIMITS.leaseJobs)
 }

@@ -1,23 +1,28 @@
 /**
- * The last names that senders gave their jobs, each with the job's number. The names are hashes in a ring. Each links
- * to the previous one of its bucket, so nothing has to be removed: a search ends where the ring has been overwritten.
+ * A hash table of fixed size that remembers the latest `dedupe` names, which senders give their jobs so that no job is
+ * added twice. It maps the hash of a name to a job's number; dedupe-names.ts uses it. The entries are in a ring buffer,
+ * where a new one overwrites the oldest. Each entry links to the previous one of its bucket, so nothing has to be
+ * removed: a search ends where the ring has been overwritten.
  */
 const BUCKETS = 1 << 18
 
 export class Dedupe {
   readonly #capacity: number
-  /** Hash and job of each slot. */
+  /** Two numbers for each slot of the ring: a hash, and its job. */
   readonly #pairs: Float64Array
-  /** For each slot, how many names earlier the previous one of its bucket came; 0 if that is forgotten. */
-  readonly #back: Uint32Array
-  /** For each bucket, the count after its last name. */
+  /**
+   * For each slot, how many entries earlier the previous one of its bucket was added; 0 if there is none in the ring.
+   */
+  readonly #distanceToPrevious: Uint32Array
+  /** For each bucket, the value of `#count` after its newest entry was added; 0 if it has none. */
   readonly #newest = new Float64Array(BUCKETS)
+  /** How many entries have ever been added. */
   #count = 0
 
   constructor(capacity: number) {
     this.#capacity = capacity
     this.#pairs = new Float64Array(2 * capacity)
-    this.#back = new Uint32Array(capacity)
+    this.#distanceToPrevious = new Uint32Array(capacity)
   }
 
   get size(): number {
@@ -29,12 +34,12 @@ export class Dedupe {
     return this.#count === 0 ? 0 : this.#pairs[2 * ((this.#count - 1) % this.#capacity) + 1]!
   }
 
-  /** @returns the job with this name, or 0 */
+  /** @returns the newest job whose name has this hash, or 0 */
   find(hash: number): number {
     for (let count = this.#newest[hash % BUCKETS]!; count > 0 && count > this.#count - this.#capacity; ) {
       const slot = (count - 1) % this.#capacity
       if (this.#pairs[2 * slot] === hash) return this.#pairs[2 * slot + 1]!
-      count = this.#back[slot] === 0 ? 0 : count - this.#back[slot]!
+      count = this.#distanceToPrevious[slot] === 0 ? 0 : count - this.#distanceToPrevious[slot]!
     }
     return 0
   }
@@ -44,7 +49,8 @@ export class Dedupe {
     const previous = this.#newest[hash % BUCKETS]!
     this.#pairs[2 * slot] = hash
     this.#pairs[2 * slot + 1] = n
-    this.#back[slot] = previous > 0 && this.#count - previous < this.#capacity ? this.#count - previous : 0
+    this.#distanceToPrevious[slot] =
+      previous > 0 && this.#count - previous < this.#capacity ? this.#count - previous : 0
     this.#newest[hash % BUCKETS] = this.#count
   }
 

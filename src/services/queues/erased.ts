@@ -1,6 +1,13 @@
 /**
- * Jobs whose lines are erased, although the state still has them: those of an erased user or schedule, and those of a
- * `load` that was under way. Only a server's files show which they are. It never hands them out, and drops them.
+ * Keeps erased jobs from being run. An *erasure* removes a user's, schedule's or other subject's data on request. The
+ * queues in memory do not know who has added a job, so they may still have jobs whose stored messages (*lines*) are
+ * erased: those of an erased user or schedule, and those that were being loaded from disk at that moment. Only a
+ * server's files show which jobs these are. The server never hands them out, and drops them in a search called a
+ * *sweep*.
+ *
+ * Reads hide the lines of an *open* erasure. A *compaction* then removes them from the files, which makes a new
+ * *snapshot* and turns the erasure into a *receipt*. In stored fields, `cut` is a compaction's number, and `bases` are
+ * the snapshots.
  */
 
 import type { Data } from '../../protocol/envelope.ts'
@@ -15,15 +22,18 @@ import type { Queue, QueueState } from './types.ts'
 /** The compaction to which a server has switched its files, and its position; both are 0 if there is none. */
 export type OwnSnapshot = { cut: number; position: number }
 
+/** Whether the state knows of any erasure, open or completed. */
 export const hasErased = ({ open, receipts }: Storage): boolean => open.length + receipts.length > 0
 
 /** Says whether the message at a position is erased. @param item its line, or null if the files lack it */
 export type ErasureTest = (n: number, item: Data | null) => boolean
 
 /**
- * Call this before the files are read, and the result afterwards: a switch in between ends the hiding, and raises the
- * snapshot. Up to its snapshot, a server's files are complete, and no open job expires (K6). So a line that is missing
- * there was erased. After the snapshot, a line may be missing because the disk is full.
+ * Makes a test for erased lines in two steps: call this before the files are read, and call its result afterwards. The
+ * server may switch to a new snapshot in between, which ends the hiding of the lines that it has removed.
+ *
+ * Up to its snapshot, a server's files are complete, and retention removes no open job (K6). So a line that is missing
+ * there was erased. After the snapshot, a line may also be missing because the disk is full.
  */
 export function judgeLines(state: QueueState, snapshot: OwnSnapshot): () => ErasureTest {
   const before = hiddenBy(CATALOG, state.storage)
@@ -37,8 +47,9 @@ export function judgeLines(state: QueueState, snapshot: OwnSnapshot): () => Eras
 }
 
 /**
- * The state does not know the user or schedule of a job. Nor does it know the ancestors of a step whose parent is done,
- * or of one that is also a job of another queue on its channel.
+ * Whether only the files can tell which jobs an erasure affects. The state does not know the user or schedule of a job.
+ * Nor does it always know the ancestors of a workflow's step, whose erasure includes the step: not if its parent is
+ * done, or if it is also a job of another queue on its channel.
  */
 function needsSweep({ queues }: QueueState, { kind, n, byUser }: Erasure | Receipt): boolean {
   const { firstStep } = queues.workflows
@@ -54,25 +65,32 @@ export function lastSweptErasure(state: QueueState): number {
 }
 
 /**
- * A sweep is due whenever `mark` changes: at such an erasure, and when a compaction has taken that up, because
- * messages may have been under way. Jobs after `upTo` cannot be erased.
- * @returns null if there has been no such erasure
+ * Says when and how far a server must sweep. A sweep is due whenever `mark` changes: at an erasure that needs one, and
+ * again when a compaction has fixed that erasure's last position, because more messages may have been under way. Jobs
+ * after the position `upTo` cannot be erased.
+ * @returns null if no erasure has needed a sweep
  */
 export function sweepOf(state: QueueState): { mark: string; erasure: number; upTo: number } | null {
   const { storage } = state
   const erasure = lastSweptErasure(state)
   if (erasure === 0) return null
-  const open = storage.open.filter((one) => needsSweep(state, one))
-  const closed = open.filter(({ upTo }) => upTo === 0).length
-  const cut = Math.max(0, ...storage.receipts.map((receipt) => (needsSweep(state, receipt) ? receipt.cut : 0)))
+  const open = storage.open.filter((openErasure) => needsSweep(state, openErasure))
+  const awaitingCompaction = open.filter(({ upTo }) => upTo === 0).length
+  const lastCompaction = Math.max(
+    0,
+    ...storage.receipts.map((receipt) => (needsSweep(state, receipt) ? receipt.cut : 0)),
+  )
   const ends = open.map(({ upTo }) => upTo || Number.POSITIVE_INFINITY)
-  if (cut > 0) ends.push(storage.bases.find((snapshot) => snapshot.cut >= cut)?.n ?? Number.POSITIVE_INFINITY)
-  return { mark: `${erasure} ${closed}`, erasure, upTo: Math.max(...ends) }
+  if (lastCompaction > 0)
+    ends.push(storage.bases.find((snapshot) => snapshot.cut >= lastCompaction)?.n ?? Number.POSITIVE_INFINITY)
+  return { mark: `${erasure} ${awaitingCompaction}`, erasure, upTo: Math.max(...ends) }
 }
 
 /**
- * Whether a lease may hold an erased job that this server has not dropped yet. Its result or error may quote
- * the job, and would stay in the files. A later lease is safe, because its worker did not get such jobs.
+ * Whether a lease may contain an erased job that this server has not dropped yet. That job's result or error may quote
+ * the erased data, and would stay in the files. A lease that began after the erasure is safe, because its worker got no
+ * such jobs.
+ * @param lease the position of the lease's take
  */
 export function awaitsSweep(state: QueueState, lease: number): boolean {
   return hasErased(state.storage) && lastSweptErasure(state) > Math.max(lease, state.queues.swept)
@@ -80,7 +98,10 @@ export function awaitsSweep(state: QueueState, lease: number): boolean {
 
 export const SWEEPING = refuse('unavailable', 'this server is looking for the jobs of an erasure; try again')
 
-/** K6: a queue that was made after a compaction must not get the messages that this compaction removes. */
+/**
+ * Whether this server may load the queue's messages from its files now. A queue that was created after a compaction was
+ * proposed must not get the messages that this compaction removes (K6), so it waits until the server has switched.
+ */
 export function mayLoad(storage: Storage, { since, channel, loaded }: Queue, own: OwnSnapshot): boolean {
   const { bases, pending } = storage
   if (mayExpire(storage, channel.name, loaded) && since > pending!.n) return false

@@ -1,4 +1,10 @@
-/** Extends a lease, and stores the progress of its jobs. Only the line has that; job-history.ts reads it. */
+/**
+ * The service `queue.extend`, with which a worker renews its *lease*, its right to run some jobs until a certain time.
+ * The request may also report the progress of those jobs, or only ask which of them the lease still has.
+ *
+ * `prepare` checks the request on the server that got it, and makes an event. Every server then applies that event with
+ * `applyExtend`. Progress is kept only in the stored event, where reads/job-history.ts finds it.
+ */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { checkJson } from '../../protocol/json-values.ts'
@@ -19,7 +25,7 @@ const value = z
 
 const progress = listOf(mapOf({ n: jobField, value }), 'how far some jobs of the lease are', LIMITS.progressJobs)
 
-const lost = ({ queue, lease }: { queue: string; lease: number }): string =>
+const describeLostLease = ({ queue, lease }: { queue: string; lease: number }): string =>
   `lease ${lease} of queue ${quote(queue)} has ended`
 
 /** A job that is missing from `jobs` was finished, dropped, retried or erased, or the lease has ended. */
@@ -31,7 +37,10 @@ function viewLease(queue: Queue | undefined, n: number): LeaseView {
   return { status: 'OK', until: lease?.until ?? null, lease_ms: queue?.settings.lease_ms ?? null, jobs }
 }
 
-/** No job opens again, so even an old state is right, as long as it has seen the take. */
+/**
+ * Which of the jobs that the worker asks about are done or dropped. No closed job opens again, so even a server that is
+ * behind answers correctly, provided that it has applied the take. A lease's number is the position of that take.
+ */
 function closedAmong(queue: Queue, lease: number, asked: number[] | null | undefined): Pick<LeaseView, 'closed'> {
   const hasSeenTake = queue.since < lease && lease <= queue.lastEventAt
   return asked != null && hasSeenTake ? { closed: asked.filter((n) => !queue.jobs.has(n)) } : {}
@@ -62,17 +71,18 @@ export const extend = orderedService({
     if (queue === undefined) return lacksQueue(request.queue)
     const { lease } = request
     if (request.check) return { data: { ...viewLease(queue, lease), ...closedAmong(queue, lease, request.ask_closed) } }
-    if (!queue.leases.has(lease)) return { refusal: refuse('lease_lost', lost(request)) }
+    if (!queue.leases.has(lease)) return { refusal: refuse('lease_lost', describeLostLease(request)) }
     // Progress is left out where it cannot be stored, because a refusal would cost the lease.
     const mayReport = state.level >= LEVELS.fullJobs && !awaitsSweep(state, lease)
     const reports = mayReport ? (request.progress ?? []).filter(({ n }) => queue.jobs.get(n)?.lease === lease) : []
     return { body: { op: 'extend', queue: queue.name, now, lease, progress: reports.length > 0 ? reports : undefined } }
   },
   reasons: { not_found: 'unknown_queue' },
-  describe: (code, request) => (code === 'not_found' ? noQueue(request.queue) : lost(request)),
+  describe: (code, request) => (code === 'not_found' ? noQueue(request.queue) : describeLostLease(request)),
   successAt: (_, { queue, lease }, state) => viewLease(findQueue(state, queue), lease),
 })
 
+/** Renews a lease for the queue's `lease_ms`, but not beyond the time limit of its attempts. */
 export function prolong(queue: Queue, lease: Lease, now: number): void {
   queue.deadlines.remove(lease)
   lease.until = Math.min(now + queue.settings.lease_ms, lease.deadline)
@@ -80,11 +90,12 @@ export function prolong(queue: Queue, lease: Lease, now: number): void {
   noteWorker(queue, lease.worker, now)
 }
 
-export function applyExtend({ n, now, body }: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
+export function applyExtend({ n, now, body }: QueueEvent, queue: Queue, allQueues: Queues): ErrorCode | null {
   const lease = queue.leases.get(body.lease as number)
   if (lease === undefined || now >= lease.deadline) return 'lease_lost'
   prolong(queue, lease, now)
+  // `lastLine` points to the job's newest stored event, so that readers find the progress there.
   for (const report of Array.isArray(body.progress) ? body.progress : [])
-    if (queue.jobs.has(report?.n)) unpack(all, queue, report.n, now).lastLine = n
+    if (queue.jobs.has(report?.n)) unpack(allQueues, queue, report.n, now).lastLine = n
   return null
 }

@@ -1,7 +1,8 @@
 /**
- * What a feature of the queues declares. A feature is a folder, such as `waits`, whose `index.ts` exports one object of
- * this type: its entry. features.ts lists the entries, and the heart of the queues reads that list to offer the
- * services, apply the events, write and read snapshots, and erase. A feature has only the members that it needs.
+ * What a feature of the job queues declares. A feature is an optional part in a folder of its own, such as `schedules`,
+ * whose `index.ts` exports one object of this type: its *entry*. features.ts lists the entries. The code that every
+ * queue needs, the *heart*, reads that list to offer the services, apply the replicated events, write and read
+ * snapshots of the state, and erase data on request. A feature has only the members that it needs.
  */
 import type { ErrorCode } from '../../protocol/errors.ts'
 import type { Service } from '../../protocol/service.ts'
@@ -10,7 +11,7 @@ import type { Table } from './packing/table.ts'
 import type { Queue, QueueEvent, QueueState, Queues, RouteState } from './types.ts'
 
 /** Applies an event that names an existing queue. @returns why the event has no effect, or null if it has one */
-export type ApplyToQueue = (event: QueueEvent, queue: Queue, all: Queues, level: number) => ErrorCode | null
+export type ApplyToQueue = (event: QueueEvent, queue: Queue, allQueues: Queues, level: number) => ErrorCode | null
 
 /** The same for an event that names no queue. */
 export type ApplyToState = (event: QueueEvent, state: QueueState) => ErrorCode | null
@@ -27,11 +28,11 @@ type SnapshotPart<InQueue, Shared> = {
   /** The rows of these tables are stored in binary. `restoreQueue` must create the same tables, without rows. */
   tablesOf?(queue: Queue): readonly Table[]
   /** Runs for each queue when all tables have their rows. */
-  afterRestore?(all: Queues, queue: Queue): void
+  afterRestore?(allQueues: Queues, queue: Queue): void
   /** The `numbers` are stored in binary. */
-  encodeShared?(all: Queues): { fields: Shared; numbers?: Float64Array }
+  encodeShared?(allQueues: Queues): { fields: Shared; numbers?: Float64Array }
   /** Runs when all queues have their jobs. It must read as many numbers as `encodeShared` has given. */
-  restoreShared?(all: Queues, stored: Shared, nextNumber: () => number): void
+  restoreShared?(allQueues: Queues, stored: Shared, nextNumber: () => number): void
 }
 
 export type Feature<InQueue = object, Shared = object> = {

@@ -1,5 +1,6 @@
 /**
- * The list of the queues' features; feature.ts says what an entry declares. Snapshots store the features' parts in the
+ * The list of the optional features of the job queues. Each entry declares a feature's services, events and stored
+ * state (feature.ts), and index.ts and snapshot.ts loop over the entries. Snapshots store the features' parts in the
  * order of this list, so add a new feature at its end.
  */
 import type { Feature } from './feature.ts'

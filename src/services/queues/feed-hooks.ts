@@ -1,6 +1,7 @@
 /**
- * The hooks of the feed, which turns a channel's messages into jobs (feed.ts): what the heart of the queues calls in
- * the features when a message arrives, and after each event of a queue. job-hooks.ts explains the three files of hooks.
+ * The calls from the queues' common code into their optional features, such as schedules and workflows, for the time
+ * when a channel's message becomes a job (feed.ts), and for the end of each event of a queue. The common code imports
+ * these *hooks* from here, and never from a feature's folder. job-hooks.ts explains why there are three such files.
  */
 import type { MemoryState } from './room.ts'
 import type { Queue } from './types.ts'

@@ -1,7 +1,8 @@
 /**
- * What the erasure of a message or of a channel does to the heart of the queues: it drops jobs and deletes queues. Each
- * feature then erases its own state (`forgetInQueues` in index.ts). The state does not know which user has added a job,
- * so the servers find the jobs of an erased user in their files (erased.ts).
+ * What the erasure of a message or of a channel does to the queues: it drops the message's jobs, or deletes the
+ * channel's queues. An *erasure* removes data on request. Optional features, such as schedules, then erase their own
+ * state (`forgetInQueues` in index.ts). The state does not know which user has added a job, so the servers find the
+ * jobs of an erased user in their files instead (erased.ts).
  */
 
 import { recount, refill } from './feed.ts'
@@ -11,6 +12,7 @@ import type { Message } from './message.ts'
 import { forgetDedupes } from './names.ts'
 import type { Channel, Job, Queue, QueueState } from './types.ts'
 
+/** Drops the job with the number `n` from every queue that has it. */
 export function forgetMessage(state: QueueState, n: number, now: number): void {
   const jobsIn = ({ jobs }: Queue): Job[] => (jobs.has(n) ? [jobs.get(n)!] : [])
   for (const channel of state.queues.channels.values())

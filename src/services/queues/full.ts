@@ -1,4 +1,8 @@
-/** The limit of a queue also holds for `publish`, which knows nothing of queues. */
+/**
+ * Applies a queue's setting `limit`, its maximum number of open jobs, to the service `publish`. A message that is
+ * published in a channel becomes a job of that channel's queues, but `publish` knows nothing of queues. So
+ * `withinLimits` wraps that service, and refuses a message while one of those queues is full.
+ */
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import type { Occasion, Prepared, WriteService } from '../../protocol/service.ts'
@@ -8,7 +12,7 @@ import type { QueueState } from './types.ts'
 export const describeFull = (channel: unknown): string =>
   `a queue of channel ${quote(channel)} has reached its limit of open jobs; try later, with a new id`
 
-/** Publications that are under way do not count yet, so a queue may get more than its limit. */
+/** Messages that are accepted but not yet replicated do not count, so a queue may get more jobs than its limit. */
 export function withinLimits<Service, State>(
   service: Service & Pick<WriteService<State>, 'prepare' | 'describe'>,
 ): Service {

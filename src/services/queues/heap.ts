@@ -1,4 +1,9 @@
-/** Items of which the first is known. */
+/**
+ * The priority queues in which a queue keeps its ready jobs, its timers and its leases. Each item stores its own index
+ * in the heap, so that it can be removed from the middle in logarithmic time.
+ */
+
+/** A priority queue. `Heap` implements it, and so does the special delivery order of some AMQP queues. */
 export type Ranking<Item> = {
   readonly size: number
   readonly first: Item | undefined
@@ -7,15 +12,22 @@ export type Ranking<Item> = {
   visitAll(visit: (item: Item) => void): void
 }
 
-/** The first item that passes a test, unless more than `most` are before it. */
-export function findFirst<Item>(items: Ranking<Item>, test: (item: Item) => boolean, most: number): Item | undefined {
-  const passed: Item[] = []
-  for (let item = items.first; item !== undefined && passed.length <= most && !test(item); item = items.first) {
-    passed.push(item)
+/**
+ * Finds the first item that passes a test, unless more than `maxSkipped` items come before it. It removes the items
+ * that it skips, and adds them again afterwards.
+ */
+export function findFirst<Item>(
+  items: Ranking<Item>,
+  test: (item: Item) => boolean,
+  maxSkipped: number,
+): Item | undefined {
+  const skipped: Item[] = []
+  for (let item = items.first; item !== undefined && skipped.length <= maxSkipped && !test(item); item = items.first) {
+    skipped.push(item)
     items.remove(item)
   }
-  const found = passed.length <= most ? items.first : undefined
-  for (const item of passed) items.add(item)
+  const found = skipped.length <= maxSkipped ? items.first : undefined
+  for (const item of skipped) items.add(item)
   return found
 }
 
@@ -64,7 +76,7 @@ export class Heap<Item extends { n: number; heapIndex: number }> {
     return (this.#keyOf(a) - this.#keyOf(b) || a.n - b.n) < 0
   }
 
-  /** Moves an item up or down from a free index. */
+  /** Puts an item into the heap, beginning at a free index, and sifts it up or down to its place. */
   #settle(item: Item, free: number): void {
     const items = this.#items
     let index = free

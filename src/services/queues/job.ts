@@ -6,13 +6,15 @@
 import { JOB_FIELD_NAMES, type JobField } from '../../protocol/job-fields.ts'
 import type { Message } from './message.ts'
 
-/** A take may get it. */
+/** A worker may take it now. */
 export const READY = 0
 /** It waits for its due time. If it is parked, a signal or a step may make it due sooner (waits/README.md). */
 export const TIMED = 1
 /** It waits for other jobs of its key. */
 export const BLOCKED = 2
+/** A worker has taken it, and may run it until its lease expires. */
 export const LEASED = 3
+/** It has failed for good, and stays until somebody retries or drops it. */
 export const DEAD = 4
 /** It is done or dropped, and its queue has forgotten it. */
 export const CLOSED = 8
@@ -35,7 +37,7 @@ export const EXPIRED = -1
 /** The deadline of a wait without a time-out. It is the last second of the year 9999, so a job may be due then. */
 export const NEVER = 253_402_300_799_000
 
-/** The `heapIndex` of a job that is only a copy of a row in a table of packed jobs. */
+/** To save memory, an idle job may be *packed* into a row of numbers. A copy of such a row has this `heapIndex`. */
 export const PACKED_COPY = -1
 
 export type Job = Record<JobField, number> & {

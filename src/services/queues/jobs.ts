@@ -1,4 +1,13 @@
-/** The way of a job through a queue: where it waits, when it is free, and how it leaves. */
+/**
+ * The basic operations on a queue's jobs and leases, from which the services are built: add a job, let it wait,
+ * release, restart or close it. transitions.ts does the single changes of state; this file decides which state a job
+ * gets.
+ *
+ * A waiting job is READY for a worker, TIMED until its due time, or BLOCKED behind other jobs with the same *key*. Jobs
+ * of a key run one at a time and in order, unless the setting `per_key` gives each key several *slots*. A *serial*
+ * queue runs all its jobs in order. To save memory, an idle job may be *packed* into a row of numbers, and it must be
+ * unpacked before it is changed.
+ */
 
 import { noteCreation } from './activity.ts'
 import { Heap } from './heap.ts'
@@ -41,18 +50,19 @@ import {
   TIMED,
 } from './types.ts'
 
+/** A queue remembers the names of this many workers, for display. */
 const MAX_WORKERS = 32
 
-/** `-job.priority` would usually be -0, which V8 allocates for each comparison. */
+/** The sort keys of the heaps; the lowest comes first. `-job.priority` would usually be -0, which V8 allocates. */
 const byPriority = (job: Job): number => 0 - job.priority
 const byPriorityAndReadyOrder = (job: Job): number => job.readyOrder - job.priority * 2 ** 44
 const byDue = (job: Job): number => job.due
 const byEnd = (lease: Lease): number => lease.until
 
-export function addQueue(all: Queues, name: string, channel: Channel, settings: Settings, counts: Counts): Queue {
+export function addQueue(allQueues: Queues, name: string, channel: Channel, settings: Settings, counts: Counts): Queue {
   const queue: Queue = {
     name,
-    uptime: all.uptime,
+    uptime: allQueues.uptime,
     channel,
     settings,
     jobs: new OpenJobs(),
@@ -77,56 +87,59 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
     unloadedSteps: new Set(),
     cancelled: new Set(),
     waits: undefined,
-    endedSteps: all.workflows.ended,
+    endedSteps: allQueues.workflows.ended,
     marks: undefined,
     overtakers: undefined,
     ...counts,
   }
   if (settings.per_key !== undefined) rearrange(queue, 0)
-  all.byName.set(name, queue)
-  all.channels.set(channel.name, channel)
+  allQueues.byName.set(name, queue)
+  allQueues.channels.set(channel.name, channel)
   channel.queues.push(queue)
-  noteCreation(all, queue)
+  noteCreation(allQueues, queue)
   return queue
 }
 
-/** Makes a job that is DETACHED. */
-export function addJob(all: Queues, queue: Queue, message: Message): Job {
-  return enterMemory(all, queue, jobOfMessage(message))
+/** Makes a job of a message. It is DETACHED, in none of the queue's heaps, until the caller lets it wait. */
+export function addJob(allQueues: Queues, queue: Queue, message: Message): Job {
+  return enterMemory(allQueues, queue, jobOfMessage(message))
 }
 
-function enterMemory(all: Queues, queue: Queue, job: Job): Job {
+function enterMemory(allQueues: Queues, queue: Queue, job: Job): Job {
   linkToKey(queue, job)
   queue.jobs.add(job, job.n > queue.loaded)
-  all.entries++
+  allQueues.entries++
   return job
 }
 
-function leaveMemory(all: Queues, queue: Queue, job: Job): void {
+function leaveMemory(allQueues: Queues, queue: Queue, job: Job): void {
   unlinkFromKey(queue, job)
   queue.jobs.delete(job)
   queue.lineup?.forget(job)
-  all.entries--
+  allQueues.entries--
 }
 
-/** For an idle job. A ready one is packed as blocked, and is woken at once. */
-export function pack(all: Queues, queue: Queue, job: Job): void {
+/** Replaces an idle job by a row. No row is READY, so a ready job is stored as BLOCKED and marked for unpacking. */
+export function pack(allQueues: Queues, queue: Queue, job: Job): void {
   const { state } = job
   queue.jobs.packed ??= new PackedJobs()
   queue.jobs.packed.add(job, state === READY ? BLOCKED : state)
   if (state === READY) queue.jobs.packed.wake(job)
   if (state !== DEAD) transition(queue, job, DETACHED)
-  leaveMemory(all, queue, job)
-  all.packed++
+  leaveMemory(allQueues, queue, job)
+  allQueues.packed++
 }
 
-/** Gives an open job so that it may be changed. The queue's settings may have changed since it was packed. */
-export function unpack(all: Queues, queue: Queue, n: number, now: number): Job {
+/**
+ * Returns an open job as an object that may be changed, and unpacks it if necessary. Its state is then decided anew,
+ * because the queue's settings may have changed since it was packed.
+ */
+export function unpack(allQueues: Queues, queue: Queue, n: number, now: number): Job {
   const found = queue.jobs.get(n)!
   if (!isPacked(found)) return found
   queue.jobs.packed!.delete(found)
-  all.packed--
-  const job = enterMemory(all, queue, adoptCopy(found))
+  allQueues.packed--
+  const job = enterMemory(allQueues, queue, adoptCopy(found))
   if (job.state === DETACHED) letWait(queue, job, job.due, now)
   return job
 }
@@ -155,6 +168,7 @@ export function addLease(
   return lease
 }
 
+/** The jobs that a lease still has. Its list `jobs` also keeps those that were finished or taken again. */
 export const heldBy = ({ n, jobs }: Lease): Job[] => jobs.filter((job) => job.state === LEASED && job.lease === n)
 
 export const isWaiting = ({ state }: Job): boolean => state === READY || state === TIMED || state === BLOCKED
@@ -166,13 +180,20 @@ export function letWait(queue: Queue, job: Job, due: number, now: number): void 
   move(queue, job, waitsForKey(queue, job) ? BLOCKED : due > now ? TIMED : stateWhenDue(queue, job))
 }
 
-/** Q5, Q61: the jobs of a key run one at a time, in order, unless the queue has `per_key` or keeps all in order. */
+/**
+ * Whether a job must wait for another job of its key. The jobs of a key run one at a time and in order, unless the
+ * queue has `per_key` or is serial (Q5). After a change of those settings, a key with *overtakers*, jobs that are
+ * running out of order, waits for them (Q61).
+ */
 function waitsForKey(queue: Queue, job: Job): boolean {
   const keepsKeyOrder = !queue.settings.serial && queue.keySlots === undefined
   return Boolean((keepsKeyOrder && isBehindKey(queue, job)) || queue.overtakers?.has(job.key))
 }
 
-/** With `per_key`, `move` makes the next blocked job ready if there is a slot for it. */
+/**
+ * The state of a job whose time has come. It is BLOCKED while a postponed job holds its key. With `per_key`, a job with
+ * a key is always BLOCKED at first, and `move` makes it READY if the key has a free slot.
+ */
 export function stateWhenDue(queue: Queue, { key }: Job): JobState {
   const needsSlot = queue.keySlots !== undefined && key !== 0
   const waitsForHold = !queue.settings.serial && isKeyHeld(queue, key)
@@ -195,18 +216,19 @@ export function blocksDueJob(queue: Queue, { key, after }: Job, now: number): bo
   return next?.state === BLOCKED && next.due <= now && !isKeyHeld(queue, key)
 }
 
-/** Call this when `per_key` has changed. Leased jobs keep their slots, even if they are too many. */
+/** Sorts the waiting jobs anew after `per_key` has changed. Leased jobs keep their slots, even if they are too many. */
 export function rearrange(queue: Queue, now: number): void {
-  const { per_key: most } = queue.settings
+  const { per_key: slotsPerKey } = queue.settings
   const jobs = queue.jobs.inMemory()
   const waiting = jobs.filter(isWaiting)
   for (const job of waiting) transition(queue, job, DETACHED)
-  queue.keySlots = most === undefined ? undefined : new KeySlots(most)
-  queue.ready = most === undefined ? (queue.lineup ?? new Heap(byPriority)) : new Heap(byPriorityAndReadyOrder)
+  queue.keySlots = slotsPerKey === undefined ? undefined : new KeySlots(slotsPerKey)
+  queue.ready = slotsPerKey === undefined ? (queue.lineup ?? new Heap(byPriority)) : new Heap(byPriorityAndReadyOrder)
   for (const job of jobs) if (needsKeySlot(job)) queue.keySlots?.add(job, true)
   for (const job of waiting) letWait(queue, job, job.due, now)
 }
 
+/** Makes the queue hand out its ready jobs in the order of a RabbitMQ quorum queue, which `queue.lineup` keeps. */
 export function addDeliveryOrder(queue: Queue, stored: StoredDeliveryOrder): void {
   const lineup = new DeliveryOrder(stored)
   queue.lineup = lineup
@@ -215,11 +237,14 @@ export function addDeliveryOrder(queue: Queue, stored: StoredDeliveryOrder): voi
   queue.ready = lineup
 }
 
-/** Takes back a job that nobody has begun. Q43: a purge would have dropped it, had the listener not taken it. */
-export function releaseJob(all: Queues, queue: Queue, job: Job, now: number): void {
+/**
+ * Takes back a leased job without counting its attempt. If the queue was purged while the AMQP listener had the job,
+ * the job is dropped instead, as the purge would have done (Q43).
+ */
+export function releaseJob(allQueues: Queues, queue: Queue, job: Job, now: number): void {
   job.attempt--
   if (queue.leases.get(job.lease)?.isPurged) {
-    closeJob(all, queue, job, now)
+    closeJob(allQueues, queue, job, now)
     queue.dropped++
   } else {
     queue.lineup?.noteReleased(job)
@@ -227,40 +252,51 @@ export function releaseJob(all: Queues, queue: Queue, job: Job, now: number): vo
   }
 }
 
-/** A packed job stays packed while its queue has no room for it. */
-export function makeDue(all: Queues, queue: Queue, found: Job, due: number, now: number, changes?: Partial<Job>): void {
-  const staysPacked = isPacked(found) && !hasCapacityToUnpack(all, queue, found)
-  const job = unpack(all, queue, found.n, now)
+/** Gives a job a new due time. A packed job is packed again if its queue has no capacity for it in memory. */
+export function makeDue(
+  allQueues: Queues,
+  queue: Queue,
+  found: Job,
+  due: number,
+  now: number,
+  changes?: Partial<Job>,
+): void {
+  const staysPacked = isPacked(found) && !hasCapacityToUnpack(allQueues, queue, found)
+  const job = unpack(allQueues, queue, found.n, now)
   letWait(queue, job, due, now)
   Object.assign(job, changes)
-  if (staysPacked) pack(all, queue, job)
+  if (staysPacked) pack(allQueues, queue, job)
 }
 
 /** Makes a job due at once, with all its attempts. */
-export function restartJob(all: Queues, queue: Queue, found: Job, { n, now }: QueueEvent): void {
-  makeDue(all, queue, found, 0, now, { attempt: 0, lease: 0, failedAt: 0, lastLine: n })
-  noteRestart(all, queue, found.n, now)
+export function restartJob(allQueues: Queues, queue: Queue, found: Job, { n, now }: QueueEvent): void {
+  makeDue(allQueues, queue, found, 0, now, { attempt: 0, lease: 0, failedAt: 0, lastLine: n })
+  noteRestart(allQueues, queue, found.n, now)
 }
 
-/** @param doneAt the position of the line with its result. Without one, the job is dropped. */
-export function closeJob(all: Queues, queue: Queue, found: Job, now: number, doneAt = 0): void {
-  const job = isPacked(found) ? unpack(all, queue, found.n, now) : found
+/**
+ * Removes a job that is done or dropped, and unblocks the next job of its key.
+ * @param doneAt the position of the event with its result; 0 if the job is dropped
+ */
+export function closeJob(allQueues: Queues, queue: Queue, found: Job, now: number, doneAt = 0): void {
+  const job = isPacked(found) ? unpack(allQueues, queue, found.n, now) : found
   const { after, key } = job
   move(queue, job, CLOSED)
-  leaveMemory(all, queue, job)
-  noteClosed(all, queue, job.n, doneAt)
+  leaveMemory(allQueues, queue, job)
+  noteClosed(allQueues, queue, job.n, doneAt)
   if (key === 0 || queue.keySlots !== undefined) return
   if (after?.state === BLOCKED) letWait(queue, after, after.due, now)
   wakeKey(queue, key)
 }
 
-/** The jobs whose time has not come. */
+/** The number of jobs that are not due yet. */
 export function countDelayed({ timers, jobs }: Queue, now: number): number {
   let count = timers.size + (jobs.packed?.countDueAfter(now) ?? 0)
   timers.upTo(now, () => count--)
   return count
 }
 
+/** Records when a named worker was last heard. The map keeps the most recent one last. */
 export function noteWorker({ workers }: Queue, worker: string, now: number): void {
   if (worker === '') return
   workers.delete(worker)

@@ -1,4 +1,9 @@
-/** Which channels accept a job with both a key and a priority. No event depends on this. */
+/**
+ * Checks whether a new job may have both a key and a priority. Jobs with the same *key* normally run one at a time in
+ * their order, so a priority could not let one overtake. It is accepted only if a queue of the channel has the setting
+ * `per_key`, which limits a key's concurrency without keeping that order. Only requests are checked; applying a stored
+ * event never depends on this.
+ */
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { LEVELS, type LevelState } from '../../protocol/levels.ts'
 
@@ -6,7 +11,11 @@ export type KeyPriorityState = LevelState & {
   queues: { channels: ReadonlyMap<string, { queues: readonly { settings: { per_key?: number } }[] }> }
 }
 
-/** The refusal below the level is final, so that no worker repeats a `finish` with such a follow-up. */
+/**
+ * Returns null if the channel accepts such a job. While the cluster's feature level is too low, the refusal is final
+ * rather than retriable, so that no worker keeps repeating a `queue.finish` that sends such a job.
+ * @param path where the job is in its request, for the error text
+ */
 export function checkKeyPriority({ level, queues }: KeyPriorityState, channel: string, path = ''): Refusal | null {
   const hasPerKey = queues.channels.get(channel)?.queues.some(({ settings }) => settings.per_key !== undefined)
   if (hasPerKey && level >= LEVELS.postponing) return null

@@ -1,24 +1,27 @@
 /**
- * Q77: the answer to a drop names the jobs that a worker may still be running. Only the event's `apply` knows them, so
- * it leaves a note for the answer. No event depends on these notes, and no snapshot has them.
+ * Remembers which jobs were leased when `queue.drop` closed them, because the reply to a drop names the jobs that a
+ * worker may still be running (Q77). That is known only while the drop's event is applied, and the reply is made
+ * afterwards. So applying the event leaves a note under the event's position. The notes are local to a server and are
+ * not stored, and no event depends on them.
  */
 import { type Job, LEASED, type Queue, type Queues } from './types.ts'
 
-const MOST_NOTES = 1000
+const MAX_NOTES = 1000
 
-/** `leased` has the drops with such jobs, by position. It lacks none from the position `from` on. */
+/** `leased` maps the position of a drop to its leased jobs, if it had any. It is complete from position `from` on. */
 type Notes = { from: number; leased: Map<number, number[]> }
 
 const notesByState = new WeakMap<Queues, Notes>()
 
-/** Whether the job is leased, or one of its steps at any depth. */
-function isRunning({ byName }: Queues, own: Queue, { n: root }: Job): boolean {
-  const reached: [Queue, number][] = [[own, root]]
+/** Whether the job or any of its descendants is leased. A job's *steps* are the child jobs that it has added. */
+function isRunning({ byName }: Queues, rootQueue: Queue, { n: root }: Job): boolean {
+  const reached: [Queue, number][] = [[rootQueue, root]]
   for (const [queue, n] of reached) {
     if (queue.jobs.get(n)?.state === LEASED) return true
     for (const step of queue.workflows.get(n)?.steps.values() ?? []) {
       const target = byName.get(step.queue)
-      // A job adopts even its own ancestor if the `dedupe` matches. A true step is younger than its parent.
+      // A matching `dedupe` name can link a job even to its own ancestor. Following only younger steps avoids that
+      // cycle.
       if (step.n > n && target?.steps.has(step.n)) reached.push([target, step.n])
     }
   }
@@ -26,19 +29,19 @@ function isRunning({ byName }: Queues, own: Queue, { n: root }: Job): boolean {
 }
 
 /** Call this before the jobs are closed. */
-export function noteDrop(all: Queues, queue: Queue, jobs: readonly Job[], position: number): void {
-  const notes = notesByState.get(all) ?? { from: position, leased: new Map<number, number[]>() }
-  notesByState.set(all, notes)
-  const leased = jobs.filter((job) => isRunning(all, queue, job)).map(({ n }) => n)
+export function noteDrop(allQueues: Queues, queue: Queue, jobs: readonly Job[], position: number): void {
+  const notes = notesByState.get(allQueues) ?? { from: position, leased: new Map<number, number[]>() }
+  notesByState.set(allQueues, notes)
+  const leased = jobs.filter((job) => isRunning(allQueues, queue, job)).map(({ n }) => n)
   if (leased.length > 0) notes.leased.set(position, leased)
-  if (notes.leased.size <= MOST_NOTES) return
+  if (notes.leased.size <= MAX_NOTES) return
   const oldest = notes.leased.keys().next().value!
   notes.leased.delete(oldest)
   notes.from = oldest + 1
 }
 
 /** @returns nothing if this server has not applied that drop itself, or has forgotten it */
-export function leasedAtDrop(all: Queues, position: number): { leased?: number[] } {
-  const notes = notesByState.get(all)
+export function leasedAtDrop(allQueues: Queues, position: number): { leased?: number[] } {
+  const notes = notesByState.get(allQueues)
   return notes === undefined || position < notes.from ? {} : { leased: notes.leased.get(position) ?? [] }
 }

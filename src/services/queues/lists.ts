@@ -1,6 +1,7 @@
 /**
- * Checks long lists of jobs. For each item, zod visits every field that it could have, and makes about 1 KB of garbage.
- * This visits only the fields that the item has, with the same schemas.
+ * A fast path for validating long lists of jobs in requests. For each item, zod visits every field that the item could
+ * have, and makes about 1 KB of garbage. `quickListOf` visits only the fields that the item has, with the same schemas.
+ * It gives no error messages, so `parseEither` runs the ordinary schema again for a request that fails.
  */
 import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
@@ -27,7 +28,7 @@ export function quickListOf<Shape extends Record<string, z.ZodType>>(
   const readItem = (item: unknown): Data | null => {
     if (!isMap(item)) return null
     for (const name of required) if (item[name] === undefined) return null
-    let read = item
+    let parsed = item
     for (const name in item) {
       const schema = schemas.get(name)
       if (schema === undefined) return null
@@ -35,11 +36,11 @@ export function quickListOf<Shape extends Record<string, z.ZodType>>(
       const { success, data } = schema.safeParse(item[name])
       if (!success) return null
       if (data === item[name]) continue
-      // The request may be checked again, so it must stay as it is.
-      if (read === item) read = { ...item }
-      read[name] = data
+      // The schema has converted the value. The request may be checked again, so only a copy of the item is changed.
+      if (parsed === item) parsed = { ...item }
+      parsed[name] = data
     }
-    return read
+    return parsed
   }
   return z.any().transform((list: unknown, { issues }) => {
     const items = Array.isArray(list) && list.length <= LIMITS.leaseJobs ? list.map(readItem) : null

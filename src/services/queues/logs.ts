@@ -1,3 +1,9 @@
+/**
+ * Describes the two *logs* of the queues to the storage layer. A log is a file with one line of JSON for each event:
+ * `queues.jsonl` has the takes, outcomes and settings, and the log of *pieces* has the parts of large values that were
+ * uploaded. Retention, erasure and the file indexes know nothing of queues. They learn from these declarations which
+ * fields of a line name a job, queue, channel or user. protocol/logs.ts explains each member.
+ */
 import type { Data } from '../../protocol/envelope.ts'
 import { PIECES_LOG } from '../../protocol/large.ts'
 import type { JobLines, LogDeclaration, NamedValue, PieceLines } from '../../protocol/logs.ts'
@@ -5,6 +11,7 @@ import { RESULTS } from '../../protocol/payload/fields.ts'
 
 export const QUEUES_LOG = 'queues'
 
+/** How to tell which jobs and which queue a line of `queues.jsonl` is about. */
 export const JOB_LINES: JobLines = {
   lists: ['done', 'failed', 'released', 'jobs', 'progress'],
   kind: 'op',
@@ -15,12 +22,14 @@ export const JOB_LINES: JobLines = {
   hasResults: ({ op, progress }) => op === 'finish' || op === 'signal' || op === 'wait' || progress !== undefined,
 }
 
+/** How to tell which upload a line belongs to. An upload is known by the position at which it began. */
 export const PIECE_LINES: PieceLines = {
   log: PIECES_LOG,
-  // A claim or commit has no content, so it may go with any of its uploads.
+  // A line that claims or commits several uploads has no content, so it may be removed with any of them.
   uploadOf: (n, { began, uploads }) => began ?? (Array.isArray(uploads) ? uploads[0] : n),
 }
 
+/** The results in a `finish` event that are stored in pieces, each with its job's number. */
 function largeResultsIn({ uploads, done }: Data): NamedValue[] | undefined {
   if (uploads === undefined || !Array.isArray(done)) return undefined
   return done.flatMap((job) => (job?.large == null ? [] : { ...job.large, job: job.n }))

@@ -1,4 +1,12 @@
-/** What an operator does: give jobs a new start, drop them, or delete a queue. No message is removed by it. */
+/**
+ * The services with which an operator manages jobs: `queue.retry` gives jobs a new start, `queue.drop` closes them
+ * without running them, and `queue.delete` deletes a queue. None of them removes a stored message.
+ *
+ * For each, `prepare` checks the request on the server that got it and makes an event, and an `apply…` function runs
+ * that event on every server. A retry or drop changes all its jobs or none. It may also name jobs of the *backlog*,
+ * which are only on disk. A job is *open* until it is done or dropped, and *dead* if it is open but has failed for
+ * good.
+ */
 
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
@@ -32,26 +40,35 @@ const schema = z.object({
   ),
 })
 
-/** A dead job comes to life only by a line that names it, or in a new queue. Both raise this position. @internal */
+/**
+ * The position of the last event that may have changed a job. A dead job comes to life only by an event that names it,
+ * or in a new queue of the same name, and both raise this position.
+ * @internal
+ */
 export const changedAt = (queue: Queue, job: Job): number => Math.max(queue.since, job.lastLine, job.lease)
 
-const notDead = (queue: string): string => `a job of queue ${quote(queue)} has not stayed dead; nothing was changed`
+const describeNotDead = (queue: string): string =>
+  `a job of queue ${quote(queue)} has not stayed dead; nothing was changed`
 
-function notOpen(queue: Queue, n: number, level: number): string {
+function describeNotOpen(queue: Queue, n: number, level: number): string {
   const job = `job ${n} of queue ${quote(queue.name)}`
   const why =
     level < LEVELS.ageing && n > queue.loaded && queue.unloaded > 0 ? 'is too far back in the queue' : 'is not open'
   return `${job} ${why}; nothing was changed`
 }
 
-/** Q93: a revived parent that is not open is done, because a drop forgets it. */
-const isDoneSinceRevival = (all: Queues, queue: Queue, n: number): boolean =>
-  wasRevived(all, queue, n) && !queue.jobs.has(n)
+/**
+ * The retry of a child job *revives* a parent that has died of it. The first retry of that parent then succeeds even if
+ * the parent is done by now (Q93). A revived parent that is not open must be done, because a drop forgets the revival.
+ */
+const isDoneSinceRevival = (allQueues: Queues, queue: Queue, n: number): boolean =>
+  wasRevived(allQueues, queue, n) && !queue.jobs.has(n)
 
-const forJobs = <const Op extends 'retry' | 'drop', Reply extends { status: 'OK' }>(
+/** Defines `queue.retry` or `queue.drop`, which have the same request and the same checks. */
+const retryOrDropService = <const Op extends 'retry' | 'drop', Reply extends { status: 'OK' }>(
   op: Op,
   summary: string,
-  replyAt: (n: number, all: Queues) => Reply,
+  replyAt: (n: number, allQueues: Queues) => Reply,
 ) =>
   orderedService({
     name: `queue.${op}` as const,
@@ -62,31 +79,34 @@ const forJobs = <const Op extends 'retry' | 'drop', Reply extends { status: 'OK'
     prepare(request, state: QueueState, { id, now }) {
       const queue = findQueue(state, request.queue)
       if (queue === undefined) return lacksQueue(request.queue)
-      const since = request.dead_since
+      const deadSince = request.dead_since
       const named = new Set(request.jobs)
       const revived =
-        op === 'retry' && since == null ? [...named].filter((n) => isDoneSinceRevival(state.queues, queue, n)) : []
-      // The history of a job has every line whose `jobs` name it.
+        op === 'retry' && deadSince == null ? [...named].filter((n) => isDoneSinceRevival(state.queues, queue, n)) : []
+      // They are left out of the event's `jobs`, because a job's history shows every event that names it there.
       for (const n of revived) named.delete(n)
       const numbers = [...named]
       const backlog = numbers.filter((n) => !queue.jobs.has(n))
-      const reachesBacklog = state.level >= LEVELS.ageing && since == null && isBehind(queue)
+      const reachesBacklog = state.level >= LEVELS.ageing && deadSince == null && isBehind(queue)
       const found = confirmedFor(state.queues, { id, queue, numbers })
       const missing = backlog.find((n) => !reachesBacklog || !mayBeInBacklog(queue, n) || found?.has(n) === false)
-      if (missing !== undefined) return { refusal: refuse('not_found', notOpen(queue, missing, state.level)) }
+      if (missing !== undefined) return { refusal: refuse('not_found', describeNotOpen(queue, missing, state.level)) }
+      // The server looks for these jobs in its files, and then calls `prepare` again.
       if (backlog.length > 0 && found === undefined) return askFiles(state.queues, { id, queue, numbers }, backlog)
       const jobs = numbers.flatMap((n) => queue.jobs.get(n) ?? [])
       const ends = leasesToReport(queue, jobs, now)
       const body: Data = { op, queue: queue.name, now, jobs: numbers, ...(ends.length > 0 && { ends }) }
       if (backlog.length > 0) Object.assign(body, { backlog, made: queue.since })
       if (revived.length > 0) body.revived = revived
-      if (since == null) return { body }
-      if (!jobs.every((job) => isDead(queue, job, now, 'server') && changedAt(queue, job) <= since))
-        return { refusal: refuse('not_found', notDead(queue.name)) }
-      return { body: state.level < LEVELS.fairJobs ? body : { ...body, dead_since: since } }
+      if (deadSince == null) return { body }
+      if (!jobs.every((job) => isDead(queue, job, now, 'server') && changedAt(queue, job) <= deadSince))
+        return { refusal: refuse('not_found', describeNotDead(queue.name)) }
+      return { body: state.level < LEVELS.fairJobs ? body : { ...body, dead_since: deadSince } }
     },
     describe: (_, { queue, dead_since: since }) =>
-      since != null ? notDead(queue) : `one of these jobs is not open in queue ${quote(queue)}; nothing was changed`,
+      since != null
+        ? describeNotDead(queue)
+        : `one of these jobs is not open in queue ${quote(queue)}; nothing was changed`,
     successAt: (n, _, state: QueueState): Reply => replyAt(n, state.queues),
   })
 
@@ -98,19 +118,24 @@ const forJobs = <const Op extends 'retry' | 'drop', Reply extends { status: 'OK'
  * A parked job ends its sleeps, and goes on waiting for signals. Without `dead_since`, the first retry of a parent that
  * its step has revived also succeeds if that parent is done, and does not run it again.
  */
-export const retry = forJobs('retry', 'Makes open jobs due at once, with all their attempts.', () => ({ status: 'OK' }))
+export const retry = retryOrDropService('retry', 'Makes open jobs due at once, with all their attempts.', () => ({
+  status: 'OK',
+}))
 /**
  * @contract queue.drop
  * If one of the jobs is not open, the answer is `not_found`, and nothing changes. `leased` has the jobs that were
  * leased, or had a leased step at any depth: their handlers may have begun. It may be missing if the request is
  * repeated after a restart of the server, or a thousand drops later.
  */
-export const drop = forJobs('drop', 'Closes open jobs without running them.', (n, all) => ({
+export const drop = retryOrDropService('drop', 'Closes open jobs without running them.', (n, allQueues) => ({
   status: 'OK',
-  ...leasedAtDrop(all, n),
+  ...leasedAtDrop(allQueues, n),
 }))
 
-/** @returns null unless all are open, each is named once, and the condition holds */
+/**
+ * The loaded jobs and the jobs of the backlog that an event names.
+ * @returns null unless all are open, each is named once, and all have stayed dead if the event has `dead_since`
+ */
 function jobsOf({ now, body }: QueueEvent, queue: Queue, level: number): { jobs: Job[]; backlog: number[] } | null {
   const { jobs: numbers, dead_since: since } = body
   if (!Array.isArray(numbers) || new Set(numbers).size < numbers.length) return null
@@ -124,47 +149,50 @@ function jobsOf({ now, body }: QueueEvent, queue: Queue, level: number): { jobs:
     : null
 }
 
-export function applyRetry(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+export function applyRetry(event: QueueEvent, queue: Queue, allQueues: Queues, level: number): ErrorCode | null {
   const { jobs: numbers, revived, dead_since: since } = event.body
   if (!Array.isArray(numbers)) return 'not_found'
   // A revived parent may have become done while the event was on its way.
-  const others = since === undefined ? numbers.filter((n) => !isDoneSinceRevival(all, queue, n)) : numbers
+  const others = since === undefined ? numbers.filter((n) => !isDoneSinceRevival(allQueues, queue, n)) : numbers
   const named = jobsOf({ ...event, body: { ...event.body, jobs: others } }, queue, level)
   if (named === null) return 'not_found'
   const { jobs, backlog } = named
   endLeases(queue, event.body.ends, event.now, level)
   for (const n of backlog) markRetried(queue, n, event.n)
   for (const job of jobs) {
-    if (runsSinceRevival(all, queue, job, event.now)) continue
-    restartJob(all, queue, job, event)
-    retrySteps(all, queue, job, event)
+    if (runsSinceRevival(allQueues, queue, job, event.now)) continue
+    restartJob(allQueues, queue, job, event)
+    retrySteps(allQueues, queue, job, event)
   }
-  for (const n of [...numbers, ...(Array.isArray(revived) ? revived : [])]) forgetRevival(all, queue, n)
-  afterRetry(all, queue, jobs, event, level)
+  for (const n of [...numbers, ...(Array.isArray(revived) ? revived : [])]) forgetRevival(allQueues, queue, n)
+  afterRetry(allQueues, queue, jobs, event, level)
   return null
 }
 
 const expiresDeadJobs = (queue: Queue): boolean =>
   queue.settings.dead_keep_ms !== undefined || countExhausted(queue) > 0
 
-/** Q60: the ages end with the last dead job that may expire. An overdue lease may have one. */
-function forgetUnusedAges(all: Queues, now: number): void {
+/**
+ * Clears the list by which dead jobs expire (ages.ts) once no queue has a dead job that may expire. An overdue lease
+ * may contain such a job.
+ */
+function forgetUnusedAges(allQueues: Queues, now: number): void {
   const needsAges = (queue: Queue): boolean =>
     expiresDeadJobs(queue) && (queue.dead > 0 || (queue.deadlines.first?.until ?? Infinity) <= now)
-  if (all.ages.length > 0 && ![...all.byName.values()].some(needsAges)) all.ages = []
+  if (allQueues.ages.length > 0 && ![...allQueues.byName.values()].some(needsAges)) allQueues.ages = []
 }
 
-export function applyDrop(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+export function applyDrop(event: QueueEvent, queue: Queue, allQueues: Queues, level: number): ErrorCode | null {
   const named = jobsOf(event, queue, level)
   if (named === null) return 'not_found'
   const { jobs, backlog } = named
   endLeases(queue, event.body.ends, event.now, level)
-  noteDrop(all, queue, jobs, event.n)
+  noteDrop(allQueues, queue, jobs, event.n)
   const mayExpire = expiresDeadJobs(queue)
-  for (const n of backlog) markDropped(all, queue, n)
-  for (const job of jobs) closeJob(all, queue, job, event.now)
+  for (const n of backlog) markDropped(allQueues, queue, n)
+  for (const job of jobs) closeJob(allQueues, queue, job, event.now)
   queue.dropped += jobs.length + backlog.length
-  if (queue.dead === 0 && mayExpire) forgetUnusedAges(all, event.now)
+  if (queue.dead === 0 && mayExpire) forgetUnusedAges(allQueues, event.now)
   return null
 }
 
@@ -187,15 +215,15 @@ export const deleteQueue = orderedService({
     code === 'already_exists' ? `queue ${quote(queue)} has jobs or workers, and stays` : noQueue(queue),
 })
 
-export function applyDelete(queue: Queue, all: Queues): null {
+export function applyDelete(queue: Queue, allQueues: Queues): null {
   const { channel } = queue
-  noteDeleted(all, queue)
-  all.byName.delete(queue.name)
-  noteDeletion(all, queue)
-  if (all.waiting.queues.delete(queue)) all.waiting.rows -= queue.waits!.counted
-  all.entries -= queue.jobs.sizeInMemory
-  all.packed -= queue.jobs.packed?.size ?? 0
+  noteDeleted(allQueues, queue)
+  allQueues.byName.delete(queue.name)
+  noteDeletion(allQueues, queue)
+  if (allQueues.waiting.queues.delete(queue)) allQueues.waiting.rows -= queue.waits!.counted
+  allQueues.entries -= queue.jobs.sizeInMemory
+  allQueues.packed -= queue.jobs.packed?.size ?? 0
   channel.queues.splice(channel.queues.indexOf(queue), 1)
-  if (channel.queues.length === 0) all.channels.delete(channel.name)
+  if (channel.queues.length === 0) allQueues.channels.delete(channel.name)
   return null
 }

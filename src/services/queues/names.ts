@@ -1,4 +1,9 @@
-/** The names that senders give their jobs with `dedupe`. Q45: with `dedupe_until`, a name ends with its job. */
+/**
+ * Says whether a `dedupe` name is in use. A sender can give a job such a name, and the channel then refuses a second
+ * job with it. The latest names are kept as hashes in a ring buffer (dedupe.ts). Normally a name is in use for as long
+ * as the ring remembers it. With `dedupe_until`, it is free again once its job is taken or closed (Q45). That changes
+ * no entry: `jobUsingName` looks at the job instead.
+ */
 import type { Data } from '../../protocol/envelope.ts'
 import { hashOf } from '../../protocol/hash.ts'
 import { LEVELS } from '../../protocol/levels.ts'
@@ -8,33 +13,44 @@ import { Dedupe } from './dedupe.ts'
 import { isUrgentLine } from './message.ts'
 import type { Queue, QueueState, Queues } from './types.ts'
 
-/** The ring has these flags as eighths of a job's number, so a name without an end is stored as that number. */
-const TAKEN = 1
-const CLOSED = 2
+/**
+ * An entry of the ring is one float: the job's number, plus these flags as eighths. The first two are the value of
+ * `dedupe_until`, so the entry of an ordinary name is just the number. URGENT marks a job with a priority and no key,
+ * which a queue gets at once, ahead of the messages that it has not loaded.
+ */
+const UNTIL_TAKEN = 1
+const UNTIL_CLOSED = 2
 const URGENT = 4
 const EIGHTHS = 8
 
+/** The newest entry for a name; 0 if there is none, or if the channel was erased since. */
 function entryOf({ dedupe }: Queues, channel: string, name: string): number {
   const entry = dedupe?.find(hashOf(`${channel}\n${name}`)) ?? 0
   return entry !== 0 && entry > dedupe!.find(hashOf(channel)) ? entry : 0
 }
 
 /** @returns the newest message of a channel that has had this name, or 0 */
-export const findDedupe = (all: Queues, channel: string, name: string): number =>
-  Math.floor(entryOf(all, channel, name))
+export const findDedupe = (allQueues: Queues, channel: string, name: string): number =>
+  Math.floor(entryOf(allQueues, channel, name))
 
-/** The hashes do not show their channel. So an entry for the channel itself ends all its earlier ones. */
+/**
+ * Frees all names of an erased channel. The hashes do not show their channel, so this adds an entry for the channel
+ * itself, which invalidates its earlier ones.
+ */
 export function forgetDedupes({ dedupe }: Queues, channel: string): void {
   dedupe?.add(hashOf(channel), dedupe.last)
 }
 
-/** @param fields those of a line with a `dedupe` */
-export function addName({ queues: all, level }: QueueState, n: number, fields: Data): void {
+/**
+ * Records the name of the new job `n`.
+ * @param fields those of its stored message, which has a `dedupe`
+ */
+export function addName({ queues: allQueues, level }: QueueState, n: number, fields: Data): void {
   const until = level >= LEVELS.fairJobs ? fields.dedupe_until : undefined
-  const end = until === 'taken' ? TAKEN : until === 'closed' ? CLOSED : 0
+  const end = until === 'taken' ? UNTIL_TAKEN : until === 'closed' ? UNTIL_CLOSED : 0
   const flags = end !== 0 && isUrgentLine(fields) ? end | URGENT : end
-  all.dedupe ??= new Dedupe(all.sizes.dedupe)
-  all.dedupe.add(hashOf(`${fields.channel}\n${fields.dedupe}`), n + flags / EIGHTHS)
+  allQueues.dedupe ??= new Dedupe(allQueues.sizes.dedupe)
+  allQueues.dedupe.add(hashOf(`${fields.channel}\n${fields.dedupe}`), n + flags / EIGHTHS)
 }
 
 /** @returns the job that keeps a new one from having this name, or 0 */
@@ -45,13 +61,14 @@ export function jobUsingName(state: Pick<QueueState, 'queues' | 'storage'>, chan
   if (flags === 0) return n
   const queues = state.queues.channels.get(channel)?.queues ?? []
   const stages = queues.map((queue) => stageOf(queue, n, (flags & URGENT) !== 0, state.storage))
-  // A queue that has taken the job would miss whatever a duplicate stands for.
-  if ((flags & TAKEN) !== 0 && stages.some((stage) => stage !== 'waiting')) return 0
+  // One queue that has taken the job frees the name, or that queue would miss the work that a new job stands for.
+  if ((flags & UNTIL_TAKEN) !== 0 && stages.some((stage) => stage !== 'waiting')) return 0
   return stages.some((stage) => stage !== 'closed') ? n : 0
 }
 
+/** How far a job has come in one queue, whether the queue has loaded it or it is still only in the files. */
 function stageOf(queue: Queue, n: number, isUrgent: boolean, storage: Storage): 'waiting' | 'taken' | 'closed' {
-  // Q94: an exhausted job blocks no name.
+  // An AMQP message that has exhausted its deliveries is kept as a dead job, but blocks no name (Q94).
   if (queue.lineup?.exhausted.sizes.has(n)) return 'closed'
   const job = queue.jobs.get(n)
   if (job !== undefined) return job.attempt === 0 && job.lastLine === 0 ? 'waiting' : 'taken'
@@ -59,6 +76,9 @@ function stageOf(queue: Queue, n: number, isUrgent: boolean, storage: Storage): 
   return mayBeErased(storage, n) ? 'closed' : retriedAt(queue, n) > 0 ? 'taken' : 'waiting'
 }
 
-/** Only the files know whether a job of a backlog is erased. A second run does less harm than none. */
+/**
+ * Only the files know whether a job that is not loaded has been erased, so any later erasure frees its name. Running a
+ * job twice does less harm than refusing its replacement.
+ */
 const mayBeErased = ({ open, receipts }: Storage, job: number): boolean =>
   [open, receipts].some((list) => list.some(({ n, kind }) => n > job && kind !== 'channel'))

@@ -1,35 +1,42 @@
 /**
- * Q13: a worker cannot extend its lease during an outage, so the clock alone ends no lease. While a lease is near its
- * end, each server *probes* the cluster: it makes a read that needs all members, and pings its brokers. A lease has run
- * out only if a probe has succeeded about then. A probe that fails or is late shows an outage, and the leases that it
- * has touched get a *grace*, in which their workers find the cluster again.
+ * Keeps leases from expiring because of an outage of the cluster. A *lease* is a worker's right to run some jobs until
+ * a certain time, and a worker cannot extend it during an outage. So the clock alone ends no lease (Q13). While a lease
+ * is near its end, each server *probes* the cluster: it makes a read that needs all servers, and pings its brokers,
+ * through which workers reach it. A lease has run out only if a probe has succeeded at about its end. A failed or late
+ * probe shows an outage, and the leases that it has touched get a *grace* period in which their workers can reconnect.
  *
- * Workers extend after a third of a lease, so a healthy cluster is not probed. No event or snapshot has what a server
- * has seen: the line of a `take` names the leases that it ends. All times are agreed times, in ms.
+ * Workers extend after a third of a lease, so a healthy cluster is not probed. These observations are local to a
+ * server, so the event of a `take` names the leases that it ends. All times are in ms, by the cluster's agreed clock.
  */
 import { leasingQueues } from './activity.ts'
 import type { Lease, Queue, Queues, Uptime } from './types.ts'
 
-/** The time between two probes, and how long a probe vouches for the cluster. */
+/** The time between two probes. */
 export const PROBE_MS = 150
-const VOUCHES_MS = 500
+/** A successful probe shows that the cluster is up for this long after the probe was sent. */
+const PROBE_VALID_MS = 500
 /** Probing begins at half of a lease, but no earlier than this before its end. */
 const LEAD_MS = 5000
 /** Clients retry less often the longer they have waited, so the grace grows with the outage. */
-const GRACE = { factor: 3, leastMs: 1500, mostMs: 8000 }
-/** A cluster that stays slow, or lacks a broker, must end leases too: after so many successful probes. */
-const MOST_PROBES = 60
+const GRACE = { factor: 3, minMs: 1500, maxMs: 8000 }
+/**
+ * In a cluster that stays slow or lacks a broker, the grace never ends. Leases must still expire there, so a lease has
+ * run out once this many further probes have succeeded after its end.
+ */
+const MAX_GRACE_PROBES = 60
 
 export const createUptime = (): Uptime => ({ provenAt: 0, settledAt: 0, outageAt: 0, graceUntil: 0 })
 
+/** Whether a lease has expired, and no outage can have kept its worker from extending it. */
 export function hasRunOut({ uptime, settings }: Queue, { until }: Lease, now: number): boolean {
   if (until > now) return false
   if (until <= uptime.settledAt) return true
-  const end = until - settings.lease_ms <= uptime.outageAt ? Math.max(until, uptime.graceUntil) : until
-  return end <= Math.min(now, uptime.provenAt + VOUCHES_MS)
+  const isTouchedByOutage = until - settings.lease_ms <= uptime.outageAt
+  const end = isTouchedByOutage ? Math.max(until, uptime.graceUntil) : until
+  return end <= Math.min(now, uptime.provenAt + PROBE_VALID_MS)
 }
 
-/** The numbers of the leases whose time is over. */
+/** The numbers of the leases whose time is over: those that have run out, and those that are spared for now. */
 export function overdueLeases(queue: Queue, now: number): Record<'runOut' | 'spared', number[]> {
   const runOut: number[] = []
   const spared: number[] = []
@@ -49,12 +56,12 @@ export function watchForOutages({ queues, now, probe }: ProbeHost): () => void {
   /** When the successful probes of the current grace were sent. */
   let inGrace: number[] = []
 
-  const noteSuccess = (sentAt: number, isWhole: boolean): void => {
+  const noteSuccess = (sentAt: number, haveAllBrokersAnswered: boolean): void => {
     const { uptime } = queues()
     const at = now()
-    const unprovenMs = at - Math.max(uptime.provenAt, Math.min(sentAt, wantedSince(queues(), at)))
-    if (hasFailed || !isWhole || unprovenMs > VOUCHES_MS) {
-      const graceMs = Math.min(Math.max(GRACE.factor * unprovenMs, GRACE.leastMs), GRACE.mostMs)
+    const unprovenMs = at - Math.max(uptime.provenAt, Math.min(sentAt, probesNeededSince(queues(), at)))
+    if (hasFailed || !haveAllBrokersAnswered || unprovenMs > PROBE_VALID_MS) {
+      const graceMs = Math.min(Math.max(GRACE.factor * unprovenMs, GRACE.minMs), GRACE.maxMs)
       uptime.outageAt = at
       uptime.graceUntil = Math.max(uptime.graceUntil, at + graceMs)
     }
@@ -62,13 +69,13 @@ export function watchForOutages({ queues, now, probe }: ProbeHost): () => void {
     if (sentAt >= uptime.graceUntil) {
       uptime.settledAt = sentAt
       inGrace = []
-    } else if (inGrace.push(sentAt) > MOST_PROBES) uptime.settledAt = inGrace.shift()!
+    } else if (inGrace.push(sentAt) > MAX_GRACE_PROBES) uptime.settledAt = inGrace.shift()!
   }
   return () => {
     const sentAt = now()
     followClockBack(queues().uptime, sentAt)
     if (isProbing) return
-    if (wantedSince(queues(), sentAt) > sentAt) {
+    if (probesNeededSince(queues(), sentAt) > sentAt) {
       hasFailed = false
       return
     }
@@ -81,19 +88,20 @@ export function watchForOutages({ queues, now, probe }: ProbeHost): () => void {
   }
 }
 
-/** Since when some lease has needed probes. */
-function wantedSince(all: Queues, now: number): number {
+/** The time from which some lease has needed probes; infinity if none needs them now. */
+function probesNeededSince(allQueues: Queues, now: number): number {
   let since = Number.POSITIVE_INFINITY
-  for (const { deadlines, settings } of leasingQueues(all)) {
+  for (const { deadlines, settings } of leasingQueues(allQueues)) {
     const leadMs = Math.min(settings.lease_ms / 2, LEAD_MS)
     deadlines.upTo(now + leadMs, ({ until }) => {
-      if (until > all.uptime.settledAt) since = Math.min(since, until - leadMs)
+      if (until > allQueues.uptime.settledAt) since = Math.min(since, until - leadMs)
     })
   }
   return since
 }
 
+/** If the clock was set back, the recorded times must not stay in the future. */
 function followClockBack(uptime: Uptime, now: number): void {
   for (const time of ['provenAt', 'settledAt', 'outageAt'] as const) uptime[time] = Math.min(uptime[time], now)
-  uptime.graceUntil = Math.min(uptime.graceUntil, now + GRACE.mostMs)
+  uptime.graceUntil = Math.min(uptime.graceUntil, now + GRACE.maxMs)
 }

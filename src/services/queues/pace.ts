@@ -1,29 +1,35 @@
 /**
- * Q15: how many jobs a queue's `rate` and `concurrency` let out. A queue remembers when it has handed out how many.
- * Takes that are close together share the time of the last one, so the list stays short, and errs towards waiting.
+ * Enforces two settings of a queue (Q15): `concurrency`, the maximum number of leased jobs, and `rate`, which lets at
+ * most `max` jobs be handed out in any sliding window of `per_ms`. For the rate, `queue.recentTakes` records when
+ * workers have taken how many jobs. Takes that are close together are merged under the time of the last one, so the
+ * list stays short, and any error makes a worker wait longer rather than exceed the rate.
  */
 import type { Queue } from './types.ts'
 
-/** The parts of a window that the list tells apart. */
-const SLOTS = 100
-/** The times of takes may differ this much without a wrong clock, ms. */
-const LAG_MS = 10_000
+/** A window is divided into this many slots, and the takes of one slot are merged. */
+const SLOTS_PER_WINDOW = 100
+/** Takes come from different servers, so their times may be out of order by this much without a wrong clock. */
+const MAX_LAG_MS = 10_000
 
-/** A clock that is a little behind must not open a window again. One that was far ahead must not stop the queue. */
+/**
+ * The takes in the current window, and the `time` at which that ends. A clock that is a little behind must not open a
+ * window again, so the time does not go back. But a clock that was far ahead must not stop the queue, so takes from the
+ * distant future are forgotten.
+ */
 function inWindow({ recentTakes }: Queue, perMs: number, now: number): { time: number; takes: Queue['recentTakes'] } {
   const last = recentTakes.at(-1)?.[0] ?? now
-  if (last - now >= Math.max(perMs, LAG_MS)) return { time: now, takes: [] }
+  if (last - now >= Math.max(perMs, MAX_LAG_MS)) return { time: now, takes: [] }
   const time = Math.max(now, last)
   return { time, takes: recentTakes.filter(([at]) => at > time - perMs) }
 }
 
-const countOf = (takes: Queue['recentTakes']): number => takes.reduce((sum, [, count]) => sum + count, 0)
+const countJobs = (takes: Queue['recentTakes']): number => takes.reduce((sum, [, count]) => sum + count, 0)
 
 /** How many jobs a `take` may get now. It may be negative after a setting was lowered. */
 export function allowance(queue: Queue, now: number): number {
   const { rate, concurrency = Number.POSITIVE_INFINITY } = queue.settings
   const free = concurrency - queue.leased
-  return rate === undefined ? free : Math.min(free, rate.max - countOf(inWindow(queue, rate.per_ms, now).takes))
+  return rate === undefined ? free : Math.min(free, rate.max - countJobs(inWindow(queue, rate.per_ms, now).takes))
 }
 
 /** The earliest time at which a `take` may get a job: 0 if it may now, and infinity if a lease must end first. */
@@ -32,21 +38,22 @@ export function nextAllowed(queue: Queue, now: number): number {
   if (queue.leased >= concurrency) return Number.POSITIVE_INFINITY
   if (rate === undefined) return 0
   const { takes } = inWindow(queue, rate.per_ms, now)
-  let left = countOf(takes)
-  let from = 0
+  let left = countJobs(takes)
+  let allowedAt = 0
   for (const [at, count] of takes) {
     if (left < rate.max) break
     left -= count
-    from = at + rate.per_ms
+    allowedAt = at + rate.per_ms
   }
-  return from
+  return allowedAt
 }
 
+/** Records that a take has got `count` jobs. */
 export function noteTake(queue: Queue, now: number, count: number): void {
   const { rate } = queue.settings
   if (rate === undefined || count === 0) return
   const { time, takes } = inWindow(queue, rate.per_ms, now)
-  const slotOf = (at: number): number => Math.floor((at * SLOTS) / rate.per_ms)
+  const slotOf = (at: number): number => Math.floor((at * SLOTS_PER_WINDOW) / rate.per_ms)
   const shared = takes.length > 0 && slotOf(takes.at(-1)![0]) === slotOf(time) ? takes.pop()![1] : 0
   queue.recentTakes = [...takes, [time, shared + count]]
 }

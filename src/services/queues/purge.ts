@@ -1,4 +1,9 @@
-/** Closes all jobs of a queue that no worker has, also those that are only in the files, with one event. */
+/**
+ * The service `queue.purge`, which drops all jobs of a queue that are not leased to a worker. One event does that
+ * however many they are: the queue closes the jobs that it has loaded, and skips those that are only in the files by
+ * moving its read position to the purge itself. `prepare` makes the event on the server that got the request, and every
+ * server runs `applyPurge`. A request with a `term` comes from the *listener*, the process that serves AMQP clients.
+ */
 import { z } from 'zod'
 import { LEVELS } from '../../protocol/levels.ts'
 import { orderedService } from '../define.ts'
@@ -38,31 +43,32 @@ export const purge = orderedService({
   describe: (_, { queue }) => noQueue(queue),
 })
 
-/** Only steps and parents need to be visited. */
-function purgePacked(all: Queues, queue: Queue): void {
+/** Drops the idle jobs that are packed into rows, all at once. Only those that belong to a workflow are visited. */
+function purgePacked(allQueues: Queues, queue: Queue): void {
   const { packed } = queue.jobs
   if (packed === undefined) return
   queue.dropped += packed.size
   for (const n of [...queue.steps.keys(), ...queue.workflows.keys()].sort((a, b) => a - b))
-    if (packed.get(n) !== undefined) noteClosed(all, queue, n, 0)
+    if (packed.get(n) !== undefined) noteClosed(allQueues, queue, n, 0)
   queue.dead -= packed.count(DEAD)
-  all.packed -= packed.size
+  allQueues.packed -= packed.size
   queue.jobs.packed = undefined
 }
 
-export function applyPurge({ n, now, body }: QueueEvent, queue: Queue, all: Queues, level: number): null {
+export function applyPurge({ n, now, body }: QueueEvent, queue: Queue, allQueues: Queues, level: number): null {
   if (level >= LEVELS.fences && body.made !== undefined) keepLeasesOfTerm(queue, now)
   endLeases(queue, body.ends, now, level)
-  // A listener releases its stock before its own purge.
+  // After anybody else's purge, the listener's prefetched jobs are dropped when it releases them (Q43). Before a purge
+  // of its own, the listener has released them already.
   if (level >= LEVELS.fewerCommits && body.term === undefined)
     for (const lease of queue.leases.values()) lease.isPurged = lease.isOfTerm
-  purgePacked(all, queue)
-  // From the last, so that no job becomes ready because the one before it with its key is closed.
+  purgePacked(allQueues, queue)
+  // The newest job is closed first, so that no job becomes ready because the one before it with its key is closed.
   const jobs = queue.jobs
     .inMemory()
     .filter(({ state }) => state !== LEASED)
     .reverse()
-  for (const job of jobs) closeJob(all, queue, job, now)
+  for (const job of jobs) closeJob(allQueues, queue, job, now)
   queue.dropped += jobs.length + backlogSize(queue)
   queue.waits?.forgetWhere((job) => !queue.jobs.has(job))
   queue.lineup?.notePurge()

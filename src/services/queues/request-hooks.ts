@@ -1,6 +1,8 @@
 /**
- * The hooks of requests: what the heart's services, such as `queue.take` and `queue.finish`, call in the features. Most
- * belong to a field that a feature adds to such a request. job-hooks.ts explains the three files of hooks.
+ * The calls from the queues' basic services, such as `queue.take` and `queue.finish`, into the optional features. Most
+ * of these *hooks* belong to a field that a feature adds to such a request. The services import them from here, and
+ * never from a feature's folder; job-hooks.ts explains why there are three such files. A *listener* is the process that
+ * serves AMQP clients, and a *step* is a job that another job, its parent, adds and awaits.
  */
 import { endKeyHold } from './keys/postpone.ts'
 import type { MemoryState } from './room.ts'
@@ -48,10 +50,16 @@ export { deadStepsIn, noteCauses, runsSinceRevival } from './workflows/revival.t
 export { LeasedSpans, stepIn } from './workflows/search.ts'
 
 /** Runs at the end of a retry, when the jobs and their dead steps have been restarted. */
-export function afterRetry(all: Queues, queue: Queue, jobs: readonly Job[], event: QueueEvent, level: number): void {
+export function afterRetry(
+  allQueues: Queues,
+  queue: Queue,
+  jobs: readonly Job[],
+  event: QueueEvent,
+  level: number,
+): void {
   for (const { key } of jobs) endKeyHold(queue, key, event.now)
   // This must follow `retrySteps`, which would pass over a revived job.
-  for (const { n } of jobs) if (queue.steps.has(n)) reviveAncestors(all, n, event, level)
+  for (const { n } of jobs) if (queue.steps.has(n)) reviveAncestors(allQueues, n, event, level)
 }
 
 /** Runs when an erasure or the deletion of a queue has dropped jobs, whose steps and parents may be in any queue. */

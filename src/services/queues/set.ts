@@ -129,17 +129,12 @@ export const setQueue = orderedService({
     if (refusal !== null) return { refusal }
     // On a full disk, a request that changes nothing makes no event. Otherwise programs that start again and again
     // would use up the space that is reserved for finishing jobs (F2).
-    if (
-      disk === 'full' &&
-      existing !== undefined &&
-      state.channels.has(channel) &&
-      !lengthens(state, channel, requested)
-    )
-      if (
-        JSON.stringify(mergeSettings(existing.settings, settings)) ===
-        JSON.stringify(mergeSettings(existing.settings, {}))
-      )
-        return { data: replyTo(request, state) }
+    if (disk === 'full' && existing !== undefined) {
+      const keepsChannel = state.channels.has(channel) && !lengthens(state, channel, requested)
+      const newSettings = JSON.stringify(mergeSettings(existing.settings, settings))
+      const oldSettings = JSON.stringify(mergeSettings(existing.settings, {}))
+      if (keepsChannel && newSettings === oldSettings) return { data: replyTo(request, state) }
+    }
     const { from } = request
     if (existing === undefined && typeof from === 'number' && from > 0 && mayExpire(state.storage, channel, from))
       return { refusal: refuse('unavailable', 'old messages of this channel are being removed just now; try again') }

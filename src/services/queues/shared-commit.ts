@@ -1,6 +1,10 @@
 /**
- * Lets a `take` share the commit of the event before it, which is not ordered yet. This only decides whether the take
- * becomes an event now. Its jobs are chosen when it is applied, so a mistake here costs a line, and breaks no promise.
+ * Predicts whether a job will be available once the server's previous event is applied. A worker's `take` often follows
+ * directly on an `enqueue` or a `finish` that is still being replicated. If that event will free a job, the take
+ * becomes an event at once, and both share one round of replication, or *commit*.
+ *
+ * A take's jobs are chosen only when its event is applied. So a wrong prediction costs at most a useless event or a
+ * short wait, and breaks no guarantee.
  */
 
 import type { Data } from '../../protocol/envelope.ts'
@@ -20,27 +24,32 @@ export function isOpen(queue: Queue, now: number): boolean {
   return !paused && !isBehind(queue) && !(serial && queue.jobs.size > 0) && allowance(queue, now) > 0
 }
 
-/** Whether a job of the queue will be free after an event. */
+/** Whether a take will find a job after this event, which is not applied yet. */
 export function freesJob(event: Occasion['previous'], queue: Queue, now: number): boolean {
   if (event?.log === PUBLICATIONS) return addsJob(event.body, queue, now)
   const isFinish = event?.log === QUEUES_LOG && event.body.op === 'finish' && event.body.queue === queue.name
-  return isFinish && makesWay((event.body.done ?? []) as { n: number }[], queue, now)
+  return isFinish && unblocksJob((event.body.done ?? []) as { n: number }[], queue, now)
 }
 
+/** Whether a new message becomes a job of this queue that can be taken at once. */
 function addsJob({ channel, key, due = 0, dedupe }: Data, queue: Queue, now: number): boolean {
-  // A job of a list is an event even if its `dedupe` is in use.
+  // A message with a `dedupe` name may turn out to be a duplicate, and then adds no job.
   if (channel !== queue.channel.name || (due as number) > now || dedupe !== undefined) return false
   if (isKeyHeld(queue, keyOf(key))) return false
   return isOpen(queue, now) && (queue.keySlots?.hasFree(keyOf(key)) ?? !hasJobOfKey(queue, keyOf(key)))
 }
 
-/** Whether a job waits only for those that are done, because of its key, a serial queue or the concurrency. */
-function makesWay(done: readonly { n: number }[], queue: Queue, now: number): boolean {
+/**
+ * Whether a job waits only for the jobs in `done`: because of its key, the setting `concurrency`, or because the queue
+ * is *serial* and runs all its jobs in order.
+ */
+function unblocksJob(done: readonly { n: number }[], queue: Queue, now: number): boolean {
   const { settings, jobs, leased, ready } = queue
   if (done.length === 0 || settings.paused || allowance({ ...queue, leased: leased - done.length }, now) <= 0)
     return false
   if (!settings.serial)
     return ready.size > 0 || done.some(({ n }) => jobs.has(n) && blocksDueJob(queue, jobs.get(n)!, now))
+  // In a serial queue, the done jobs are the first ones, so only the job after them can be next.
   let passed = 0
   for (const job of jobs.loaded.values())
     if (passed++ === done.length) return leased === done.length && isWaiting(job) && job.due <= now

@@ -1,7 +1,12 @@
 /**
- * Q58: which new jobs a server refuses, so that no queue or key uses up what the others need. No event depends on this.
+ * Admission control: decides which new jobs a server refuses for lack of memory, so that no queue or key uses up what
+ * the others need (Q58). Ready jobs can wait on disk, so this is about the jobs that must stay in memory: delayed ones,
+ * dead ones, those that are blocked behind another job with their key, and *urgent* ones, which have a priority and no
+ * key.
  *
- * A share is a multiple of the room that is still free. So the largest user is refused first, and leaves some room.
+ * All queues have one *budget*, counted in jobs that are *packed* into compact rows. A queue's *share* is a multiple of
+ * what is still free, so the largest user is refused first, and leaves some capacity to the others. Only requests are
+ * checked, so servers may have different limits; `accepted` is this server's setting JOBS_IN_MEMORY.
  */
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
@@ -21,58 +26,65 @@ import {
 } from './room.ts'
 import { BLOCKED, type JobState, type Queue, type Queues, TIMED } from './types.ts'
 
-/** So much more is kept for the small queues or keys, when a large one has reached a limit. */
+/** When a large queue or key has reached a limit, the small ones may still exceed it by this fraction. */
 const RESERVE = 1 / 8
 /** However full the server is, each of up to 1,000 queues may have this part of a limit. More queues get less. */
-const LEAST = 1 / 10_000
-/** One queue's backlog can fill the whole budget. So this part of the room up to the overdraft counts as free. */
-const OF_OVERDRAFT = 1 / 16
-/** The jobs in memory use up to this part of the budget, because a compaction copies both kinds. */
-const IN_MEMORY = 1 / 6
+const GUARANTEED_FRACTION = 1 / 10_000
+/** One queue's backlog can fill the whole budget. So this fraction of what is left of the overdraft counts as free. */
+const FREE_FRACTION_OF_OVERDRAFT = 1 / 16
+/** Unpacked jobs use up to this fraction of the budget, because a compaction copies both kinds of jobs. */
+const UNPACKED_FRACTION = 1 / 6
 /** Delayed jobs beyond `accepted` may fill this part of the budget. With all of it, a compaction outgrows 256 MiB. */
-const FOR_EXTRA_DELAYED = 1 / 4
+const EXTRA_DELAYED_FRACTION = 1 / 4
 /** A key with less than this part of its queue's limit is small. */
-const SMALL_KEY = 1 / 200
+const SMALL_KEY_FRACTION = 1 / 200
 
-/** The jobs of the same request that come before a job. */
+/** How many earlier jobs of the same request are delayed, urgent, or either. They will need memory too. */
 export type Earlier = { delayed: number; urgent: number; either: number }
 
 export const noneEarlier = (): Earlier => ({ delayed: 0, urgent: 0, either: 0 })
 
-const leastOf = ({ byName }: Queues, limit: number): number => limit * LEAST * Math.min(1, 1000 / byName.size)
+/** The part of a limit that a queue may always have. */
+const guaranteedOf = ({ byName }: Queues, limit: number): number =>
+  limit * GUARANTEED_FRACTION * Math.min(1, 1000 / byName.size)
 
-function budgetOf(all: Queues): number {
-  return all.sizes.packed ?? Math.max(packedBudget(all) * all.memoryShare, 1.5 * all.accepted)
+/** The budget in packed jobs. It is smaller on a server with little memory, and grows with JOBS_IN_MEMORY. */
+function budgetOf(allQueues: Queues): number {
+  return allQueues.sizes.packed ?? Math.max(packedBudget(allQueues) * allQueues.memoryShare, 1.5 * allQueues.accepted)
 }
 
-function usedOf(all: Queues, budget: number): number {
-  const inMemory = IN_MEMORY * budget * Math.min(1, all.entries / FROZEN.jobsInMemory)
-  return inMemory + all.packed * Math.max(1, budget * all.sharePerPackedJob)
+/** How much of the budget is in use. A packed job counts for more than one if the rows take more bytes than planned. */
+function usedOf(allQueues: Queues, budget: number): number {
+  const inMemory = UNPACKED_FRACTION * budget * Math.min(1, allQueues.entries / FROZEN.jobsInMemory)
+  return inMemory + allQueues.packed * Math.max(1, budget * allQueues.sharePerPackedJob)
 }
 
-function shareOf(all: Queues, most: number, ofFree = SHARE_OF_FREE): number {
-  const budget = budgetOf(all)
-  const used = usedOf(all, budget)
-  const free = Math.max(budget - used, OF_OVERDRAFT * (OVERDRAFT * budget - used))
-  return Math.ceil(Math.min(most, Math.max(ofFree * free, leastOf(all, budget))))
+/** How many jobs of one kind a queue may have now: a multiple of the free budget, but at most `limit`. */
+function shareOf(allQueues: Queues, limit: number, multipleOfFree = SHARE_OF_FREE): number {
+  const budget = budgetOf(allQueues)
+  const used = usedOf(allQueues, budget)
+  const free = Math.max(budget - used, FREE_FRACTION_OF_OVERDRAFT * (OVERDRAFT * budget - used))
+  return Math.ceil(Math.min(limit, Math.max(multipleOfFree * free, guaranteedOf(allQueues, budget))))
 }
 
-/** The most dead jobs of a queue, and the most jobs behind its keys. */
-export const maxIdle = (all: Queues): number => shareOf(all, budgetOf(all) / 2)
+/** The maximum number of dead jobs in a queue, which is also that of its blocked jobs. */
+export const maxIdle = (allQueues: Queues): number => shareOf(allQueues, budgetOf(allQueues) / 2)
 
-function delayedLimit(all: Queues): number {
-  const { accepted, extraDelayed } = all
+/** The limit for a queue's delayed jobs: `accepted`, and up to `extraDelayed` more while the budget is mostly free. */
+function delayedLimit(allQueues: Queues): number {
+  const { accepted, extraDelayed } = allQueues
   if (extraDelayed === 0) return accepted
-  const budget = budgetOf(all)
-  const share = SHARE_OF_FREE * (FOR_EXTRA_DELAYED * budget - usedOf(all, budget))
+  const budget = budgetOf(allQueues)
+  const share = SHARE_OF_FREE * (EXTRA_DELAYED_FRACTION * budget - usedOf(allQueues, budget))
   return Math.max(accepted, Math.min(accepted + extraDelayed, share))
 }
 
-export const maxDelayed = (all: Queues): number => shareOf(all, delayedLimit(all))
+/** The maximum number of delayed jobs in a queue. */
+export const maxDelayed = (allQueues: Queues): number => shareOf(allQueues, delayedLimit(allQueues))
 
 const countTimed = ({ timers, jobs }: Queue): number => timers.size + (jobs.packed?.count(TIMED) ?? 0)
 
-/** Parked jobs have a cap of their own. */
+/** The delayed jobs, without those that are parked in a workflow's wait, which have a limit of their own. */
 export const countUnparkedTimers = (queue: Queue): number =>
   Math.max(0, countTimed(queue) - (queue.waits?.countParked(0) ?? 0))
 
@@ -81,48 +93,53 @@ export const countBlocked = (queue: Queue): number =>
 
 /** Whether a job with a priority fits. It stays in memory, however long the backlog before it is. */
 export function hasCapacityForUrgent(state: MemoryState, channel: string, earlier = 0): boolean {
-  const all = state.queues
-  const queues = all.channels.get(channel)?.queues ?? []
+  const allQueues = state.queues
+  const queues = allQueues.channels.get(channel)?.queues ?? []
   const limit = othersFullAt(state)
-  const entries = all.entries + earlier * queues.length
+  const entries = allQueues.entries + earlier * queues.length
   if (entries < limit || state.level < LEVELS.ageing) return entries < limit
-  // Events decide how many jobs are ready, so those alone may exceed a low JOBS_IN_MEMORY.
-  const free = Math.max(limit, Math.min(FROZEN.jobsInMemory, all.sizes.entries)) * (1 + RESERVE) - entries
-  const share = Math.max(Math.min(free, limit * RESERVE), leastOf(all, limit))
+  // The number of ready jobs is the same on all servers, so those alone may exceed a low JOBS_IN_MEMORY.
+  const free = Math.max(limit, Math.min(FROZEN.jobsInMemory, allQueues.sizes.entries)) * (1 + RESERVE) - entries
+  const share = Math.max(Math.min(free, limit * RESERVE), guaranteedOf(allQueues, limit))
   return queues.every(({ jobs }) => jobs.urgent + earlier < share)
 }
 
 /** Whether a queue has reached a limit for this key. Small keys may use the reserve. */
-function isFullFor(all: Queues, { jobs }: Queue, key: number, state: JobState, count: number): boolean {
-  const most = state === TIMED ? delayedLimit(all) : budgetOf(all) / 2
-  if (count < shareOf(all, most)) return false
-  if (key === 0 || count >= shareOf(all, most * (1 + RESERVE), 4 * SHARE_OF_FREE)) return true
-  return (jobs.packed?.countOfKey(key, state) ?? 0) >= most * SMALL_KEY
+function isFullFor(allQueues: Queues, { jobs }: Queue, key: number, state: JobState, count: number): boolean {
+  const limit = state === TIMED ? delayedLimit(allQueues) : budgetOf(allQueues) / 2
+  if (count < shareOf(allQueues, limit)) return false
+  if (key === 0 || count >= shareOf(allQueues, limit * (1 + RESERVE), 4 * SHARE_OF_FREE)) return true
+  return (jobs.packed?.countOfKey(key, state) ?? 0) >= limit * SMALL_KEY_FRACTION
 }
 
-function excessOf(
-  all: Queues,
+/**
+ * Says which of a queue's shares a new job would exceed, or returns null if it fits.
+ * @param delayedBefore null unless the job is delayed; then the number of delayed jobs before it in its request
+ * @param isStep whether a running job adds it as a child
+ */
+function describeExcess(
+  allQueues: Queues,
   queue: Queue,
   key: number,
   delayedBefore: number | null,
   isStep: boolean,
 ): string | null {
-  const own = (): string => `queue ${quote(queue.name)}`
-  if (queue.dead - countExhausted(queue) >= maxIdle(all))
-    return `another job in ${own()}: it has ${queue.dead} dead jobs; retry or drop them, or set dead_keep_ms`
-  // Q72: the jobs that fill this share may need their steps to finish.
-  if (!isStep && !isWithinShare(all, queue)) return `another job in ${own()}: ${TOO_MANY_WAITS}`
-  if (!hasCapacityToPack(all, queue))
-    return `another job in ${own()}: too many of its jobs are delayed, dead or behind a key; run or drop some`
-  if (key !== 0 && isFullFor(all, queue, key, BLOCKED, countBlocked(queue)) && hasJobOfKey(queue, key))
-    return `a job behind others with its key: ${own()} has ${countBlocked(queue)} such jobs; run or drop some`
-  if (delayedBefore !== null && isFullFor(all, queue, key, TIMED, countUnparkedTimers(queue) + delayedBefore))
-    return `a delayed job: ${own()} may have ${maxDelayed(all)} (see JOBS_IN_MEMORY)`
+  const queueLabel = (): string => `queue ${quote(queue.name)}`
+  if (queue.dead - countExhausted(queue) >= maxIdle(allQueues))
+    return `another job in ${queueLabel()}: it has ${queue.dead} dead jobs; retry or drop them, or set dead_keep_ms`
+  // A step is exempt, because the waiting jobs that fill this share may need their steps in order to finish (Q72).
+  if (!isStep && !isWithinShare(allQueues, queue)) return `another job in ${queueLabel()}: ${TOO_MANY_WAITS}`
+  if (!hasCapacityToPack(allQueues, queue))
+    return `another job in ${queueLabel()}: too many of its jobs are delayed, dead or behind a key; run or drop some`
+  if (key !== 0 && isFullFor(allQueues, queue, key, BLOCKED, countBlocked(queue)) && hasJobOfKey(queue, key))
+    return `a job behind others with its key: ${queueLabel()} has ${countBlocked(queue)} such jobs; run or drop some`
+  if (delayedBefore !== null && isFullFor(allQueues, queue, key, TIMED, countUnparkedTimers(queue) + delayedBefore))
+    return `a delayed job: ${queueLabel()} may have ${maxDelayed(allQueues)} (see JOBS_IN_MEMORY)`
   return null
 }
 
-/** Below level 17, all queues have one budget. */
-function lackInCommon(
+/** The check for feature levels below 17, at which the queues have one common limit and no shares. */
+function describeCommonShortage(
   state: MemoryState,
   queues: readonly Queue[],
   line: LineFields,
@@ -133,11 +150,17 @@ function lackInCommon(
   if (earlier > 0) memory.queues = { ...state.queues, entries: state.queues.entries + earlier * queues.length }
   if (line.priority !== undefined && memory.queues.entries >= othersFullAt(state))
     return 'a job with a priority: too many jobs have one, or are delayed, dead or behind a key'
-  const lack = lackOfCapacity(memory, queues, isDelayed, keyOf(line.key))
-  return lack && `${lack}: too many jobs are delayed, dead or behind a key${isDelayed ? ' (see JOBS_IN_MEMORY)' : ''}`
+  const shortage = lackOfCapacity(memory, queues, isDelayed, keyOf(line.key))
+  return (
+    shortage &&
+    `${shortage}: too many jobs are delayed, dead or behind a key${isDelayed ? ' (see JOBS_IN_MEMORY)' : ''}`
+  )
 }
 
-/** @param earlier counts the job if it fits */
+/**
+ * Refuses a new job if any queue of its channel has no memory for it.
+ * @param earlier the earlier jobs of its request; this job is added to these counts if it fits
+ */
 export function refuseForMemory(
   state: MemoryState,
   channel: string,
@@ -149,14 +172,14 @@ export function refuseForMemory(
   const { queues } = state.queues.channels.get(channel)!
   const isDelayed = (line.due ?? 0) > now
   const isUrgent = isUrgentLine(line)
-  let lack: string | null = null
-  if (state.level < LEVELS.ageing) lack = lackInCommon(state, queues, line, isDelayed, earlier.either)
+  let shortage: string | null = null
+  if (state.level < LEVELS.ageing) shortage = describeCommonShortage(state, queues, line, isDelayed, earlier.either)
   else if (isUrgent && !hasCapacityForUrgent(state, channel, earlier.urgent))
-    lack = `a job with a priority: too many jobs of channel ${quote(channel)} have one; run or drop some`
+    shortage = `a job with a priority: too many jobs of channel ${quote(channel)} have one; run or drop some`
   else
     for (const queue of queues)
-      lack ??= excessOf(state.queues, queue, keyOf(line.key), isDelayed ? earlier.delayed : null, isStep)
-  if (lack !== null) return refuse('full', `the servers have no memory for ${lack}`, 'no_memory')
+      shortage ??= describeExcess(state.queues, queue, keyOf(line.key), isDelayed ? earlier.delayed : null, isStep)
+  if (shortage !== null) return refuse('full', `the servers have no memory for ${shortage}`, 'no_memory')
   earlier.delayed += Number(isDelayed)
   earlier.urgent += Number(isUrgent)
   earlier.either += Number(isDelayed || isUrgent)

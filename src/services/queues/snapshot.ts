@@ -1,7 +1,11 @@
 /**
- * The state of all queues as bytes. Equal states have equal bytes, however their heaps are arranged. What later levels
- * have added takes no bytes until it is used, so a state without it has those of earlier releases (Q17). This file
- * encodes the heart of the queues, and asks each feature for its own part (feature.ts).
+ * Encodes the state of all queues as bytes for a *snapshot*, from which a server starts without replaying all events,
+ * and reads it back. The format is one line of JSON (`Head`), followed by binary parts: the jobs, the features'
+ * numbers, the tables of compactly stored rows, and the `dedupe` names. Each optional feature, such as schedules,
+ * encodes its own part (feature.ts).
+ *
+ * Equal states have equal bytes, however their heaps are arranged. What later releases have added takes no bytes until
+ * it is used, so a state without it has the bytes of earlier releases (Q17).
  */
 
 import { FROZEN } from '../../protocol/frozen.ts'
@@ -20,10 +24,7 @@ import { type Channel, type Counts, DEAD, type Queue, type Queues, type Settings
 
 export const SIZES: Sizes = { ready: 10_000, tail: 2000, load: 1000, entries: 2_000_000, dedupe: 1_000_000 }
 
-/**
- * The JSON with which a snapshot begins, without the features' fields. The jobs, the features' numbers and the dedupe
- * names follow as 64-bit floats, with the tables before the names.
- */
+/** The JSON with which a snapshot begins, without the features' fields. Its names are the stored format. */
 type Head = {
   sizes: Sizes
   channels: Pick<Channel, 'name' | 'tail' | 'tailAfter'>[]
@@ -34,12 +35,15 @@ type Head = {
     counts: StoredCounts
     workers: [string, number][]
     leases: [n: number, until: number, worker: string, deadline?: number][]
+    /** How many rows of jobs the queue has in the binary part. */
     jobs: number
+    /** The queue's `recentTakes`, for its rate limit. */
     handed?: Queue['recentTakes']
-    /** The leases that belong to a listener's term. */
+    /** The leases of the active AMQP listener. */
     ofTerm?: number[] | undefined
     /** With `per_key`: the `readyOrder` of each ready job, and then the last one that was given. */
     turns?: number[] | undefined
+    /** Whether the tables of packed jobs follow, and those of the marks of its backlog (backlog.ts). */
     isPacked?: true | undefined
     isMarked?: true | undefined
   }[]
@@ -51,7 +55,7 @@ type Head = {
 const FEATURE_PARTS = FEATURE_LIST.flatMap(({ snapshot }) => snapshot ?? [])
 
 export function createQueues(sizes: Sizes = SIZES): Queues {
-  const all: Queues = {
+  const allQueues: Queues = {
     sizes,
     byName: new Map(),
     channels: new Map(),
@@ -71,23 +75,23 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     activity: createActivity(),
     uptime: createUptime(),
   }
-  // Jobs refer to each other, so states are compared by this.
+  // Jobs refer to each other in cycles, so `JSON.stringify`, by which states are compared, needs this plain form.
   const toJSON = (): unknown => {
-    const { fields, numbers } = encodeFeatures(all)
-    const tables = tablesOf(all).map((table) => Buffer.concat(table.encode()).toString('base64'))
+    const { fields, numbers } = encodeFeatures(allQueues)
+    const tables = tablesOf(allQueues).map((table) => Buffer.concat(table.encode()).toString('base64'))
     return [
-      headOf(all, fields),
-      [...encodeJobs(all), ...numbers.flatMap((part) => [...part])],
-      [...(all.dedupe?.encode() ?? [])],
+      headOf(allQueues, fields),
+      [...encodeJobs(allQueues), ...numbers.flatMap((part) => [...part])],
+      [...(allQueues.dedupe?.encode() ?? [])],
       ...tables,
     ]
   }
-  return Object.defineProperty(all, 'toJSON', { value: toJSON })
+  return Object.defineProperty(allQueues, 'toJSON', { value: toJSON })
 }
 
 /** What the features store once for all queues. */
-function encodeFeatures(all: Queues): { fields: object; numbers: Float64Array[] } {
-  const parts = FEATURE_PARTS.flatMap((part) => part.encodeShared?.(all) ?? [])
+function encodeFeatures(allQueues: Queues): { fields: object; numbers: Float64Array[] } {
+  const parts = FEATURE_PARTS.flatMap((part) => part.encodeShared?.(allQueues) ?? [])
   return {
     fields: Object.assign({}, ...parts.map(({ fields }) => fields)),
     numbers: parts.flatMap(({ numbers }) => numbers ?? []),
@@ -155,6 +159,7 @@ function readCounts({ appetite, stirredAt, stirredBy, loadedBy, urgentAt, ...oth
   return urgentAt === undefined ? counts : { ...counts, urgentAt }
 }
 
+/** The order of these keys is part of the stored bytes. */
 function countsOf(queue: Queue): StoredCounts {
   const { since, loaded, unloaded, done, failed, dropped, loadedBy } = queue
   const { lastTakeMax: appetite, lastEventAt: stirredAt, lastEventBy: stirredBy } = queue
@@ -170,46 +175,52 @@ const tablesOf = ({ byName }: Queues): Table[] =>
   ])
 
 /** @returns a copy, in parts that are to be joined */
-export const encodeQueues = (all: Queues): Uint8Array[] => encodeQueueParts(all).flat()
+export const encodeQueues = (allQueues: Queues): Uint8Array[] => encodeQueueParts(allQueues).flat()
 
 /** The same, with the many small parts of the tables in a list. */
-export function encodeQueueParts(all: Queues): (Uint8Array | Uint8Array[])[] {
-  const { fields, numbers } = encodeFeatures(all)
+export function encodeQueueParts(allQueues: Queues): (Uint8Array | Uint8Array[])[] {
+  const { fields, numbers } = encodeFeatures(allQueues)
   const bytesOf = ({ buffer }: Float64Array): Uint8Array => new Uint8Array(buffer)
   return [
-    Buffer.from(`${JSON.stringify(headOf(all, fields))}\n`),
-    bytesOf(encodeJobs(all)),
+    Buffer.from(`${JSON.stringify(headOf(allQueues, fields))}\n`),
+    bytesOf(encodeJobs(allQueues)),
     ...numbers.map(bytesOf),
-    tablesOf(all).flatMap((table) => table.encode()),
-    bytesOf(all.dedupe?.encode() ?? new Float64Array()),
+    tablesOf(allQueues).flatMap((table) => table.encode()),
+    bytesOf(allQueues.dedupe?.encode() ?? new Float64Array()),
   ]
 }
 
 /** @param pieces the bytes of `encodeQueues`, split anywhere but inside a number; no piece may be empty */
 export function readQueues(pieces: readonly Buffer[]): Queues {
+  // The read position is the offset `at` in the piece with this index.
   let index = pieces.findIndex((piece) => piece.includes('\n'))
   let at = pieces[index]!.indexOf('\n') + 1
   const head = JSON.parse(`${Buffer.concat([...pieces.slice(0, index), pieces[index]!.subarray(0, at)])}`) as Head
   const hasMore = (): boolean => at < pieces[index]!.length || index + 1 < pieces.length
-  const next = (): number => {
-    if (at === pieces[index]!.length) [index, at] = [index + 1, 0]
+  const skipFinishedPiece = (): void => {
+    if (at !== pieces[index]!.length) return
+    index++
+    at = 0
+  }
+  const nextNumber = (): number => {
+    skipFinishedPiece()
     const number = pieces[index]!.readDoubleLE(at)
-    at += 8
+    at += Float64Array.BYTES_PER_ELEMENT
     // V8 would keep a small integer that was read as a float in 16 more bytes.
     return (number | 0) === number ? number | 0 : number
   }
-  const bytes = (length: number): Buffer => {
+  const nextBytes = (length: number): Buffer => {
     const copy = Buffer.alloc(length)
     for (let filled = 0; filled < length; ) {
-      if (at === pieces[index]!.length) [index, at] = [index + 1, 0]
+      skipFinishedPiece()
       const copied = pieces[index]!.copy(copy, filled, at)
       filled += copied
       at += copied
     }
     return copy
   }
-  const all = createQueues(head.sizes)
-  all.ages = head.ages ?? []
+  const allQueues = createQueues(head.sizes)
+  allQueues.ages = head.ages ?? []
   const channels = new Map(
     head.channels.map(({ name, tail, tailAfter }): [string, Channel] => [
       name,
@@ -218,30 +229,31 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
   )
   for (const stored of head.queues) {
     const { name, channel, settings, counts, workers, leases, jobs, handed = [] } = stored
-    const queue = addQueue(all, name, channels.get(channel)!, settings, readCounts(counts))
+    const queue = addQueue(allQueues, name, channels.get(channel)!, settings, readCounts(counts))
     queue.workers = new Map(workers)
     queue.recentTakes = handed
     for (const lease of leases) addLease(queue, ...lease)
     for (const n of stored.ofTerm ?? []) queue.leases.get(n)!.isOfTerm = true
     for (const part of FEATURE_PARTS) part.restoreQueue?.(queue, stored)
     const readyOrders = stored.turns?.reverse() ?? []
-    for (let left = jobs; left > 0; left--) restoreJob(all, queue, next, head.extensionColumns ?? 0, readyOrders)
+    for (let left = jobs; left > 0; left--)
+      restoreJob(allQueues, queue, nextNumber, head.extensionColumns ?? 0, readyOrders)
     if (queue.keySlots !== undefined) queue.keySlots.lastReadyOrder = readyOrders.pop()!
     if (stored.isPacked) queue.jobs.packed = new PackedJobs()
     if (stored.isMarked) queue.marks = createMarks()
   }
-  for (const part of FEATURE_PARTS) part.restoreShared?.(all, head, next)
-  readTables(all, { number: next, bytes })
-  if (hasMore()) all.dedupe = new Dedupe(head.sizes.dedupe)
-  while (hasMore()) all.dedupe!.add(next(), next())
-  return all
+  for (const part of FEATURE_PARTS) part.restoreShared?.(allQueues, head, nextNumber)
+  readTables(allQueues, { number: nextNumber, bytes: nextBytes })
+  if (hasMore()) allQueues.dedupe = new Dedupe(head.sizes.dedupe)
+  while (hasMore()) allQueues.dedupe!.add(nextNumber(), nextNumber())
+  return allQueues
 }
 
-function readTables(all: Queues, reader: Reader): void {
-  for (const table of tablesOf(all)) table.restore(reader)
-  for (const queue of all.byName.values()) {
-    all.packed += queue.jobs.packed?.size ?? 0
+function readTables(allQueues: Queues, reader: Reader): void {
+  for (const table of tablesOf(allQueues)) table.restore(reader)
+  for (const queue of allQueues.byName.values()) {
+    allQueues.packed += queue.jobs.packed?.size ?? 0
     queue.dead += queue.jobs.packed?.count(DEAD) ?? 0
-    for (const part of FEATURE_PARTS) part.afterRestore?.(all, queue)
+    for (const part of FEATURE_PARTS) part.afterRestore?.(allQueues, queue)
   }
 }

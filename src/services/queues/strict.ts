@@ -1,4 +1,8 @@
-/** A misspelt field such as `delay` would silently change what happens to a job, so writes refuse unknown fields. */
+/**
+ * Makes a service refuse requests with unknown fields. Most services ignore them, but in a write to a queue, a misspelt
+ * field such as `delay` for `delay_ms` would silently change what happens to a job. `strict` wraps a service's schema
+ * with that check. An unknown field whose value is null is still ignored.
+ */
 import type { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
@@ -10,7 +14,7 @@ export const OF_ANY_REQUEST = ['timestamp', 'clock', 'token', 'user']
 export const unknownField = (field: string, known: readonly string[]): string =>
   `unknown field ${quote(field)}; there are ${known.join(', ')}`
 
-/** @param service its schema must be that of a map */
+/** @param service its schema must describe a zod object */
 export function strict<Service extends { schema: Schema }>(service: Service): Service {
   const { schema } = service
   const described = describedBy(schema)

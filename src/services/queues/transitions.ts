@@ -1,8 +1,12 @@
 /**
- * The state machine of a job. Only this file changes a job's state, and with it the containers and counts of its queue.
- * A new state needs a row in NEXT_STATES, and a case in `leave` and in `enter`.
+ * The state machine of a job. Only this file changes a job's state, and with it the heaps and counts of its queue. A
+ * job is READY for a worker, TIMED until it is due, BLOCKED behind jobs with the same key, LEASED to a worker, DEAD
+ * after its last failure, or CLOSED once it is done or dropped. It is DETACHED for a moment between two states. A new
+ * state needs a row in NEXT_STATES, and a case in `leave` and in `enter`.
  *
- * No event can make an assertion fail, not even that of a faulty server: its `apply` refuses such an event first.
+ * With the setting `per_key`, each key has that many *slots* for ready or leased jobs, which this file also hands on.
+ * No event can make an assertion here fail, not even that of a faulty server, because its `apply` refuses such an event
+ * first.
  */
 
 import { inMemoryOfKey, isKeyHeld, updateLinks, wakeKey } from './job-hooks.ts'
@@ -23,8 +27,9 @@ import {
   TIMED,
 } from './types.ts'
 
-const NAMES = { READY, TIMED, BLOCKED, LEASED, DEAD, CLOSED, DETACHED }
+const STATES_BY_NAME = { READY, TIMED, BLOCKED, LEASED, DEAD, CLOSED, DETACHED }
 
+/** A set of states as a bit mask. */
 const anyOf = (...states: JobState[]): number => states.reduce<number>((bits, state) => bits | (1 << state), 0)
 
 /**
@@ -44,21 +49,23 @@ const NEXT_STATES: Record<JobState, number> = {
   [CLOSED]: anyOf(),
 }
 
+/** `Job.state` is read-only everywhere else. */
 function setState(job: { state: JobState }, state: JobState): void {
   job.state = state
 }
 
-const nameOf = (state: JobState): string => Object.entries(NAMES).find(([, one]) => one === state)?.[0] ?? `${state}`
+const nameOf = (state: JobState): string =>
+  Object.entries(STATES_BY_NAME).find(([, value]) => value === state)?.[0] ?? `${state}`
 
-function broken({ name }: Queue, { n, state }: Job, what: string): never {
-  throw new Error(`job ${n} of queue ${JSON.stringify(name)} is ${nameOf(state)}, and ${what}`)
+function throwBrokenInvariant({ name }: Queue, { n, state }: Job, problem: string): never {
+  throw new Error(`job ${n} of queue ${JSON.stringify(name)} is ${nameOf(state)}, and ${problem}`)
 }
 
 /** Changes one job, and no other. To become LEASED, it must have the number of its lease. */
 export function transition(queue: Queue, job: Job, to: JobState): void {
   const isAllowed = (NEXT_STATES[job.state] & (1 << to)) !== 0
-  if (!isAllowed) broken(queue, job, `cannot become ${nameOf(to)}`)
-  if (isPacked(job)) broken(queue, job, 'is moved while it is packed')
+  if (!isAllowed) throwBrokenInvariant(queue, job, `cannot become ${nameOf(to)}`)
+  if (isPacked(job)) throwBrokenInvariant(queue, job, 'is moved while it is packed')
   if (job.state === DEAD || to === DEAD) updateLinks(queue, job, to === DEAD)
   leave(queue, job)
   setState(job, to)
@@ -74,7 +81,7 @@ export function move(queue: Queue, job: Job, to: JobState): void {
   passKeySlots(queue, keySlots, job.key)
 }
 
-/** Q80: a ready job gives up its slot to a job of its key with a higher priority. */
+/** Takes the slot of the key's ready job with the lowest priority, if that is lower than this job's (Q80). */
 function freeSlotFor(queue: Queue, job: Job): void {
   let lowest = job
   for (const other of inMemoryOfKey(queue, job.key))
@@ -82,23 +89,30 @@ function freeSlotFor(queue: Queue, job: Job): void {
   if (lowest !== job) transition(queue, lowest, BLOCKED)
 }
 
-/** Makes the copy of a packed job the job itself. A dead one stays dead, as `queue.dead` counts packed jobs too. */
+/**
+ * Idle jobs may be *packed* into rows of numbers, and reading a row gives a copy. This makes such a copy the job
+ * itself. A dead one stays DEAD, because `queue.dead` counts packed jobs too.
+ */
 export function adoptCopy(job: Job): Job {
   job.heapIndex = 0
   if (job.state !== DEAD) setState(job, DETACHED)
   return job
 }
 
-/** Q47: with `per_key`, a ready or leased job has one of its key's slots, and a blocked one waits for one. */
+/** With `per_key`, a ready or leased job has one of its key's slots, and a blocked one waits for one (Q47). */
 export const needsKeySlot = ({ key, state }: Job): boolean =>
   key !== 0 && (state === READY || state === BLOCKED || state === LEASED)
 
+/** Whether a packed job of the same key has a better claim to the next slot. */
 function isBehindPacked({ jobs }: Queue, { key, n, priority }: Job): boolean {
   const packed = jobs.packed?.nextForSlot(key)
   return packed !== undefined && (packed.priority - priority || n - packed.n) > 0
 }
 
-/** Slots go by priority, and then by age. A slot stays free while its job is packed, or its key is held. */
+/**
+ * Gives a key's free slots to its blocked jobs, by priority and then by age. A slot stays free while the job that is
+ * next is packed, or while a postponed job holds the key.
+ */
 export function passKeySlots(queue: Queue, keySlots: KeySlots<Job>, key: number): void {
   if (isKeyHeld(queue, key)) return
   while (keySlots.hasFree(key)) {
@@ -150,9 +164,9 @@ function enter(queue: Queue, job: Job): void {
   }
 }
 
-/** For a LEASED job. A lease exists for as long as it holds a job. */
+/** The lease of a LEASED job. A lease exists for as long as it has a job. */
 export const leaseOf = (queue: Queue, job: Job): Lease =>
-  queue.leases.get(job.lease) ?? broken(queue, job, `its lease ${job.lease} does not exist`)
+  queue.leases.get(job.lease) ?? throwBrokenInvariant(queue, job, `its lease ${job.lease} does not exist`)
 
 function enterLease(queue: Queue, lease: Lease, job: Job): void {
   lease.jobs.push(job)

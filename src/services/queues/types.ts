@@ -1,4 +1,13 @@
-/** The state of all queues. It follows from `queues.jsonl`, and from the publications since the first queue. */
+/**
+ * The types of the queues' state, which every server builds by applying the same events in the same order: those of
+ * `queues.jsonl`, and the published messages. A *position* is an event's number in that order, and a field `n` is
+ * always one. A *channel* is a named stream of messages, and a *queue* turns the messages of one channel into jobs,
+ * which are *open* until they are done or dropped. A queue *loads* only some of its jobs into memory, and leaves the
+ * rest on disk.
+ *
+ * A *step* is a job that another job, its parent, adds and awaits. The *listener* is the process that serves AMQP
+ * clients, and a *term* is the time for which one listener is active. Begin with `Queues` and `Queue`.
+ */
 
 import type { Data } from '../../protocol/envelope.ts'
 import type { Large } from '../../protocol/large.ts'
@@ -22,35 +31,42 @@ export type { Settings } from '../../protocol/queue-settings.ts'
 export { BLOCKED, CLOSED, DEAD, DETACHED, EXPIRED, type Job, type JobState, LEASED, READY, TIMED } from './job.ts'
 
 /**
- * `n` is the position of its `take`. Its jobs are in their order, and `held` counts those that it still holds. No
- * extension reaches beyond `deadline`, which is the time limit of its attempts.
+ * A worker's right to run some jobs until the time `until`. `n` is the position of its take. No extension reaches
+ * beyond `deadline`, which is the time limit of its attempts.
  */
 export type Lease = {
   n: number
   until: number
   deadline: number
   worker: string
+  /** All jobs that the take got, in order, including those that have left the lease since. */
   jobs: Job[]
+  /** How many of them are still in the lease. */
   held: number
   /** Whether it belongs to the current term (listeners/leases.ts). */
   isOfTerm: boolean
-  /** Q43: whether it belongs to the term, and a native purge has come since its take. */
+  /** Whether it belongs to the term, and somebody other than the listener has purged the queue since its take (Q43). */
   isPurged: boolean
   /** From level 18 on: whether its take had `waits`, which no worker before version 0.4.0 sends (Q78). */
   hasWaits: boolean
   heapIndex: number
 }
 
-/** The rows of `dropped` have a job's number, and those of `retried` also that of its last retry. @internal */
+/**
+ * The jobs that were dropped or retried before they were loaded. The rows of `dropped` have a job's number, and those
+ * of `retried` also the position of its last retry.
+ * @internal
+ */
 export type Marks = { dropped: Table; retried: Table }
 
+/** A dead job that is still to be reported, and the position of its error. */
 export type Death = [job: number, failedAt: number]
 
 /** The numbers of a queue that a snapshot stores as they are. */
 export type Counts = {
-  /** The position at which it was made. */
+  /** The position at which the queue was created. */
   since: number
-  /** All messages of the channel up to this position are jobs, or were, or came before its beginning. */
+  /** The queue's read position: the messages up to here have become jobs, or came before the queue's beginning. */
   loaded: number
   /** The position of the last message that became a job at once, because of its priority. */
   urgentAt?: number
@@ -59,6 +75,7 @@ export type Counts = {
   done: number
   failed: number
   dropped: number
+  /** How many jobs the last take asked for. It decides how many waiting workers are woken. */
   lastTakeMax: number
   /** The position of the last event that concerned it, and the rank of the server that made that event. */
   lastEventAt: number
@@ -80,33 +97,34 @@ export type Uptime = {
 
 export type Queue = Counts & {
   name: string
-  /** All queues share it. */
+  /** This server's record of outages, which all queues share. */
   uptime: Uptime
   channel: Channel
   settings: Settings
   /** @internal The open jobs up to `loaded`, and the later ones with a priority. */
   jobs: OpenJobs
-  /** @internal */
+  /** @internal The READY jobs, in the order in which takes get them. */
   ready: Ranking<Job>
-  /** @internal It is also `ready`, unless the queue has `per_key`. */
+  /** @internal The delivery order that a listener has asked for. It is also `ready`, unless the queue has `per_key`. */
   lineup: DeliveryOrder | undefined
-  /** @internal */
+  /** @internal The TIMED jobs, by due time. */
   timers: Heap<Job>
-  /** How many of the timers' jobs are urgent. */
+  /** How many of those are *urgent*: they have a priority and no key. */
   urgentTimers: number
-  /** Only with `rate` (pace.ts). */
+  /** When how many jobs were handed out. Only with the setting `rate` (rate-limits.ts). */
   recentTakes: [time: number, jobs: number][]
   /** The last job of each key, among those in memory. */
   lastOfKey: Map<number, Job>
-  /** @internal Only with `per_key`. */
+  /** @internal Which jobs use or await the slots of each key. Only with `per_key`. */
   keySlots: KeySlots<Job> | undefined
-  /** @internal Only while a key is held. */
+  /** @internal The keys that are held, because a worker has postponed all their jobs. Only while there is one. */
   keyHolds: KeyHolds | undefined
   /** Only with `dead_to`. `n` is the position of the last report, or of the last change of that setting. */
   deaths: { n: number; unreported: Death[] } | undefined
   leases: Map<number, Lease>
-  /** @internal */
+  /** @internal The same leases, by the time at which they expire. */
   deadlines: Heap<Lease>
+  /** The numbers of leased and of dead jobs. */
   leased: number
   dead: number
   /** When each of the last workers was heard. */
@@ -115,20 +133,21 @@ export type Queue = Counts & {
   lastTake: { n: number; turn: number; isPeek: boolean; isByDue?: true; earlierPeeks?: number[] } | undefined
   /** The position from which a listener watches the queue, and whether a native worker has used it since. */
   watch: { n: number; isUsed: boolean } | undefined
-  /** The steps of each of its open jobs that has any, unless they are shelved (waits/shelving.ts). */
+  /** The steps of each of its open jobs that has any, unless they are stored as compact rows (waits/README.md). */
   workflows: Map<number, Workflow>
   /** Its own open jobs that are steps of an open parent, also those that it has not loaded. */
   steps: Map<number, Step>
-  /** The steps that it has not passed yet, in rising order; and those of them whose parent has been dropped. */
+  /** The steps that it has not loaded yet, in rising order. */
   unloadedSteps: Set<number>
+  /** Those of them whose parent has been dropped, and which are dropped when they are loaded. */
   cancelled: Set<number>
   /** @internal Only while any of its jobs has waited, or has a signal. */
   waits: Waits | undefined
   /** @internal `Workflows.ended`, which all queues share. */
   endedSteps: Step[]
-  /** @internal See backlog.ts. */
+  /** @internal Only while a job that is not loaded has been dropped or retried (backlog.ts). */
   marks: Marks | undefined
-  /** @internal By key; see keys/overtakers.ts. */
+  /** @internal By key, the jobs that run out of their key's order after a change of settings (keys/overtakers.ts). */
   overtakers: Map<number, number[]> | undefined
 }
 
@@ -151,6 +170,7 @@ export type Step = {
   end: number
 }
 
+/** A parent job and its steps. */
 export type Workflow = {
   /** The parent's queue and number. */
   queue: string
@@ -168,11 +188,14 @@ export type Workflow = {
 export type Workflows = {
   /** The steps of all open jobs, by their numbers. */
   steps: Map<number, Step>
-  /** Those of the jobs that the current event has dropped, and the dead ones of those that it has made done. */
+  /**
+   * The workflows whose steps must still be dropped: those of the jobs that the current event has dropped, and the dead
+   * steps of the jobs that it has made done.
+   */
   dropped: Workflow[]
   /** @internal The steps that the current event has ended, and whose parents it has still to wake. */
   ended: Step[]
-  /** The position of the first line with a lineage, or 0 (erased.ts). */
+  /** The position of the first step that has recorded its ancestors, or 0 (erased.ts). */
   firstStep: number
   /** @internal The revived parents that nobody has retried since, oldest first (workflows/first-retry.ts). */
   revived: Set<string>
@@ -182,7 +205,7 @@ export type Workflows = {
 export type Channel = {
   name: string
   queues: Queue[]
-  /** From `skip` on, its last messages that some queue has not loaded yet. */
+  /** A buffer of its latest messages that some queue has not loaded yet. It begins at the index `skip`. */
   tail: Message[]
   skip: number
   /** The tail has every message after this position. Earlier ones are only in the files. */
@@ -191,13 +214,15 @@ export type Channel = {
 
 /** How much is kept in memory. The simulator uses small numbers. */
 export type Sizes = {
-  /** A queue loads messages until so many jobs are ready. */
+  /** A queue loads messages until this many jobs are ready. */
   ready: number
+  /** The maximum number of messages in a channel's tail. */
   tail: number
-  /** The most messages in one `load`. A queue with fewer jobs may always load. */
+  /** The maximum number of messages in one `load` event. A queue with fewer jobs may usually load even at the limit. */
   load: number
-  /** The jobs of all queues together. room.ts changes it. */
+  /** The limit for the unpacked jobs of all queues together. memory-limits.ts changes it. */
   entries: number
+  /** How many `dedupe` names are remembered. */
   dedupe: number
   /** The packed jobs of all queues, if not the usual number. */
   packed?: number
@@ -222,15 +247,16 @@ export type Upload = Omit<Large, 'preview'> & {
 /** `open` is by name. `abandonedAt` is the position at which the last upload was abandoned, or 0. @internal */
 export type Uploads = { open: Map<string, Upload>; abandonedAt: number }
 
+/** The state of all queues. */
 export type Queues = {
   sizes: Sizes
   byName: Map<string, Queue>
   channels: Map<string, Channel>
-  /** The jobs in memory, and the packed ones. */
+  /** The number of jobs that are objects in memory. */
   entries: number
-  /** @internal */
+  /** @internal The number of idle jobs that are *packed* into compact rows instead. */
   packed: number
-  /** @internal */
+  /** @internal How old earlier events are, for the expiry of dead jobs. */
   ages: Ages
   workflows: Workflows
   /** @internal The queues that have `waits`, in no particular order, and the sum of their rows. */
@@ -243,7 +269,7 @@ export type Queues = {
   uploads: Uploads
   /** The last erasure for which this server has dropped the leased jobs (erased.ts). No event or snapshot has it. */
   swept: number
-  /** This server's JOBS_IN_MEMORY. */
+  /** This server's setting JOBS_IN_MEMORY, from which it refuses new jobs that must stay in memory. */
   accepted: number
   /** @internal How many delayed jobs a queue may have beyond `accepted`, as far as their bytes fit. */
   extraDelayed: number
@@ -256,7 +282,10 @@ export type Queues = {
   uptime: Uptime
 }
 
-/** The time of the active listener. `n` is the position at which it began, or 0. `challengedAt` is a time, or 0. */
+/**
+ * The term of the active listener. `n` is the position at which it began, or 0. `challengedAt` is the time at which
+ * another listener asked to take over, or 0.
+ */
 export type Term = {
   n: number
   name: string
@@ -266,7 +295,10 @@ export type Term = {
   closing?: number[]
 }
 
-/** `n` is the position of the event that has set it, and `json` its value. It goes when its channel is erased. */
+/**
+ * A named value that a listener stores, such as an AMQP exchange or binding. `n` is the position of the event that has
+ * set it, and `json` its value. It is removed when its channel is erased.
+ */
 export type Route = { n: number; json: string; channel?: string }
 
 export type RouteState = {

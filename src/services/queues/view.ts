@@ -1,4 +1,9 @@
-/** What clients see of a queue. A lease that has run out counts as ended, although no `take` has ended it. */
+/**
+ * Describes queues and jobs for clients: the types of the replies to reads, and the functions that fill them from the
+ * state in memory. Clients see an unfinished job as `waiting`, `delayed`, `leased` or `dead`, and `viewJob` derives
+ * that from its internal state and the time. A *lease* is a worker's right to run a job until a certain time. One that
+ * has expired is shown as ended, even if no event has ended it yet. Nothing here changes a queue.
+ */
 
 import { type ExtensionsInReply, SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
 import { backoffOf, isDead } from './attempts.ts'
@@ -25,12 +30,14 @@ export type FinishedJob = {
   preview?: string
 }
 
+/** A job that a search has found. */
 export type FoundJob = Pick<OpenJob, 'n' | 'attempt' | 'timestamp' | 'error'> & {
   state: OpenState | FinishedJob['state']
   preview: string
 }
 export type FoundPage = { jobs: FoundJob[]; next: string | null; searched: number }
 
+/** Dead jobs whose errors are alike. */
 export type DeadGroup = { group: string; pattern: string; error: string; jobs: number[] }
 export type DeadPage = { groups: DeadGroup[]; dead_since: number; next: number | null }
 
@@ -66,7 +73,7 @@ export type QueueDetails = {
 export const LEASE_RAN_OUT = 'the lease ran out: the worker has died, or is too slow'
 
 /** A worker without a lease is listed for this long after its last job, ms. */
-const WORKER_MS = 60_000
+const WORKER_LISTED_MS = 60_000
 
 /** What a parked job waits for. Only a step that the reader may see has `queue` and `n`. */
 export type WaitedFor = {
@@ -104,30 +111,31 @@ export type OpenJob = {
   meta?: Record<string, unknown>
 } & ExtensionsInReply
 
+/** Describes a loaded job. The first case that applies decides: leased, dead, parked, blocked, delayed, or waiting. */
 export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
   const { n, attempt, time: timestamp, state } = job
   const lease = state === LEASED ? queue.leases.get(job.lease) : undefined
-  const isOver = lease !== undefined && hasRunOut(queue, lease, now)
-  const seen: OpenJob = { n, state: 'waiting', attempt, timestamp }
-  if (job.priority > 0) seen.priority = job.priority
-  for (const { field, name } of SENDER_EXTENSIONS) if (job[field] !== 0) Object.assign(seen, { [name]: job[field] })
-  if (isOver || job.failedAt === EXPIRED) seen.error = LEASE_RAN_OUT
-  if (lease !== undefined && !isOver)
-    return { ...seen, state: 'leased', until: lease.until, ...(lease.worker !== '' && { worker: lease.worker }) }
-  if (isDead(queue, job, now, 'server')) return { ...seen, state: 'dead' }
+  const hasLeaseExpired = lease !== undefined && hasRunOut(queue, lease, now)
+  const view: OpenJob = { n, state: 'waiting', attempt, timestamp }
+  if (job.priority > 0) view.priority = job.priority
+  for (const { field, name } of SENDER_EXTENSIONS) if (job[field] !== 0) Object.assign(view, { [name]: job[field] })
+  if (hasLeaseExpired || job.failedAt === EXPIRED) view.error = LEASE_RAN_OUT
+  if (lease !== undefined && !hasLeaseExpired)
+    return { ...view, state: 'leased', until: lease.until, ...(lease.worker !== '' && { worker: lease.worker }) }
+  if (isDead(queue, job, now, 'server')) return { ...view, state: 'dead' }
   const heldUntil = keyHeldUntil(queue, job.key)
-  if (heldUntil > now) seen.key_held_until = heldUntil
+  if (heldUntil > now) view.key_held_until = heldUntil
   const parking = parkingAt(queue, n, now)
   if (parking !== undefined)
-    return { ...seen, state: 'delayed', parked: parking.since, ...(parking.until < NEVER && { due: parking.until }) }
+    return { ...view, state: 'delayed', parked: parking.since, ...(parking.until < NEVER && { due: parking.until }) }
   if (state === BLOCKED && !queue.settings.serial) {
     const previous = queue.keySlots === undefined ? previousOfKey(queue, job) : undefined
-    return previous === undefined ? seen : { ...seen, behind: previous.n }
+    return previous === undefined ? view : { ...view, behind: previous.n }
   }
-  const due = isOver ? lease.until + backoffOf(queue, job) : job.due
-  if (due > now && (isOver || state === TIMED)) return { ...seen, state: 'delayed', due }
+  const due = hasLeaseExpired ? lease.until + backoffOf(queue, job) : job.due
+  if (due > now && (hasLeaseExpired || state === TIMED)) return { ...view, state: 'delayed', due }
   const first = queue.settings.serial ? (queue.jobs.first ?? job) : job
-  return first === job || (isWaiting(first) && first.due <= now) ? seen : { ...seen, behind: first.n }
+  return first === job || (isWaiting(first) && first.due <= now) ? view : { ...view, behind: first.n }
 }
 
 export type QueueView = Settings &
@@ -136,7 +144,7 @@ export type QueueView = Settings &
     channel: string
     /** How many of the delayed jobs are parked, if any are. */
     parked?: number
-    /** The oldest dead job that holds others back. */
+    /** The oldest dead job that blocks others. */
     held_by?: number
     /** How many keys a postponement holds, if any. */
     held_keys?: number
@@ -151,7 +159,7 @@ export type QueueView = Settings &
     n?: number
   }
 
-/** A view takes long if very many timers have run out, so the reads of one step share it. */
+/** Making a view is slow if very many timers are due, so reads at the same time and of the same state share one. */
 const lastViews = new WeakMap<Queue, { now: number; lastEventAt: number; open: number; view: QueueView }>()
 
 export function viewQueue(queue: Queue, now: number): QueueView {
@@ -166,15 +174,17 @@ export function viewQueue(queue: Queue, now: number): QueueView {
 
 function makeView(queue: Queue, now: number): QueueView {
   const counts = { waiting: 0, delayed: countDelayed(queue, now), leased: queue.leased, dead: queue.dead }
+  // The jobs of overdue leases are counted one by one, as clients see them.
   queue.deadlines.upTo(now, (lease) => {
     counts.leased -= lease.held
     for (const job of heldBy(lease)) counts[viewJob(queue, job, now).state]++
   })
   counts.waiting = openJobs(queue) - counts.delayed - counts.leased - counts.dead
-  const recent = Math.max(WORKER_MS, queue.settings.lease_ms)
+  const listedMs = Math.max(WORKER_LISTED_MS, queue.settings.lease_ms)
   const { name, channel, settings, done, failed, dropped } = queue
-  const [holder, held] = (counts.dead > 0 && findDeadBlocker(queue, (job) => isDead(queue, job, now, 'server'))) || []
-  const since = Math.min(freeSince(queue), held === undefined ? now : Math.max(held.time, held.due))
+  const [deadBlocker, blocked] =
+    (counts.dead > 0 && findDeadBlocker(queue, (job) => isDead(queue, job, now, 'server'))) || []
+  const since = Math.min(freeSince(queue), blocked === undefined ? now : Math.max(blocked.time, blocked.due))
   const heldKeys = queue.keyHolds?.countAfter(now) ?? 0
   const parked = Math.min(counts.delayed, queue.waits?.countParked(now) ?? 0)
   return {
@@ -186,17 +196,17 @@ function makeView(queue: Queue, now: number): QueueView {
     done,
     failed,
     dropped,
-    ...(holder !== undefined && { held_by: holder.n }),
+    ...(deadBlocker !== undefined && { held_by: deadBlocker.n }),
     ...(heldKeys > 0 && { held_keys: heldKeys }),
     oldest_ms: Math.max(0, now - since),
-    workers: [...queue.workers].flatMap(([worker, at]) => (now - at < recent ? [worker] : [])).sort(),
+    workers: [...queue.workers].flatMap(([worker, at]) => (now - at < listedMs ? [worker] : [])).sort(),
     counted: queue.loaded >= queue.since,
     n: queue.since,
   }
 }
 
 /**
- * Since when a `take` would find a job, or a lease to end. It may be in the future.
+ * The time from which a take would find a job, or a lease to end. It may be in the future.
  * @internal
  */
 export function freeSince(queue: Queue): number {
@@ -211,7 +221,7 @@ export function freeSince(queue: Queue): number {
   return Math.min(...times, deadlines.first?.until ?? Number.POSITIVE_INFINITY)
 }
 
-/** What `queues` adds with `listener`. */
+/** What `queues` adds with `listener`, for the process that serves AMQP clients. Its *term* is its time in office. */
 export type ListenerView = {
   /** Unlike `waiting`, it has no job of the term's leases, whatever the server's clock says. */
   ready: number
