@@ -6,8 +6,8 @@ const mutant = (name: string, file: string, find: string, replace: string): Muta
 }
 
 export const TENANT_MUTANTS: readonly Mutant[] = [
-  mutant('Q45: a running job keeps a name until taken', 'names', '(flags & UNTIL_TAKEN) !== 0', 'false'),
-  mutant('Q45: a take ends a name until closed', 'names', '(flags & UNTIL_TAKEN) !== 0', 'true'),
+  mutant('Q45: a running job keeps a name until taken', 'dedupe-names', '(flags & UNTIL_TAKEN) !== 0', 'false'),
+  mutant('Q45: a take ends a name until closed', 'dedupe-names', '(flags & UNTIL_TAKEN) !== 0', 'true'),
   mutant("Q46: two servers' reports both count", 'reports/report', 'deaths.n !== body.follows', 'false'),
   mutant('Q46: only a take finds a crash', 'reports/report', '?.filter(isFatal)', '?.filter(() => false)'),
   mutant('Q46: a quick drop hides a crash', 'manage', 'ends.length > 0', 'false'),

@@ -15,7 +15,7 @@ const ROWS: readonly Row[] = [
   [
     'dead jobs stop other queues',
     'defaults caps dead-jobs',
-    'services/queues/shares.js',
+    'services/queues/admission.js',
     'queue.dead - countExhausted(queue) >= maxIdle(allQueues)',
     '[...allQueues.byName.values()].some(({ dead }) => dead >= maxIdle(allQueues))',
   ],

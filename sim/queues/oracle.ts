@@ -6,7 +6,7 @@ import type { Data } from '../../src/protocol/envelope.ts'
 import { PIECES_LOG } from '../../src/protocol/large.ts'
 import { LEVELS } from '../../src/protocol/levels.ts'
 import { hasErased } from '../../src/services/queues/erased.ts'
-import { heldBy } from '../../src/services/queues/jobs.ts'
+import { jobsLeasedBy } from '../../src/services/queues/jobs.ts'
 import { ROUTES_LOG } from '../../src/services/queues/listeners/logs.ts'
 import { DEAD, LEASED, type Queue, type Queues } from '../../src/services/queues/types.ts'
 import type { Cluster } from '../cluster/types.ts'
@@ -236,7 +236,7 @@ export class Oracle {
       this.owed.set(id, [...((this.#calls.get(id)!.data.send as Data[] | undefined) ?? [])])
     } else if (op === 'take') {
       const lease = queue.leases.get(n)
-      const handed = lease === undefined ? [] : heldBy(lease).map(({ n, attempt }) => ({ n, attempt }))
+      const handed = lease === undefined ? [] : jobsLeasedBy(lease).map(({ n, attempt }) => ({ n, attempt }))
       this.leases.set(n, handed)
       this.#checkLarge(id, handed)
       ledger.take(line, handed, this.level)

@@ -5,7 +5,7 @@
 
 import { LEVELS } from '../../src/protocol/levels.ts'
 import type { State } from '../../src/services/index.ts'
-import { nextAllowed } from '../../src/services/queues/pace.ts'
+import { nextAllowed } from '../../src/services/queues/rate-limits.ts'
 import { showState } from '../checks/whole.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { checkAnswers } from './answers.ts'

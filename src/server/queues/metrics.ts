@@ -1,7 +1,7 @@
 /** The metrics of job queues. They are made from the state for each scrape, so a job costs nothing extra. */
 import { measure, type Readings } from '../../platform/metrics/measure.ts'
 import { isHidden } from '../../services/anonymous-clients.ts'
-import { fullAt } from '../../services/queues/room.ts'
+import { fullAt } from '../../services/queues/memory-limits.ts'
 import type { Watch } from '../../services/queues/troubles/watch.ts'
 import type { QueueState } from '../../services/queues/types.ts'
 import { type QueueView, viewQueue } from '../../services/queues/view.ts'

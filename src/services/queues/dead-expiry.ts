@@ -10,7 +10,7 @@
 import { LIMITS } from '../../protocol/limits.ts'
 import { isDead } from './attempts.ts'
 import { countExhausted } from './job-hooks.ts'
-import { heldBy } from './jobs.ts'
+import { jobsLeasedBy } from './jobs.ts'
 import { changedAt } from './manage.ts'
 import { DEAD, type Job, type Queue, type QueueState } from './types.ts'
 
@@ -35,7 +35,9 @@ export const deadKeepOf = (queue: Queue): number | undefined =>
  */
 export function deadInLeases(queue: Queue, time: number, now: number): Job[] {
   const jobs: Job[] = []
-  queue.deadlines.upTo(time, (lease) => jobs.push(...heldBy(lease).filter((job) => isDead(queue, job, now, 'server'))))
+  queue.deadlines.upTo(time, (lease) =>
+    jobs.push(...jobsLeasedBy(lease).filter((job) => isDead(queue, job, now, 'server'))),
+  )
   return jobs
 }
 

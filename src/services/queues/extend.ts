@@ -14,7 +14,7 @@ import { orderedService } from '../define.ts'
 import { ANY_TYPE, omissible, refusing } from '../schema.ts'
 import { awaitsSweep } from './erased.ts'
 import { findQueue, flag, jobField, lacksQueue, leaseField, listOf, mapOf, noQueue, queueField } from './fields.ts'
-import { heldBy, noteWorker, unpack } from './jobs.ts'
+import { jobsLeasedBy, noteWorker, unpack } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
 import type { Lease, Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
@@ -33,7 +33,7 @@ type LeaseView = { status: 'OK'; until: number | null; lease_ms: number | null; 
 
 function viewLease(queue: Queue | undefined, n: number): LeaseView {
   const lease = queue?.leases.get(n)
-  const jobs = lease === undefined ? [] : heldBy(lease).map((job) => job.n)
+  const jobs = lease === undefined ? [] : jobsLeasedBy(lease).map((job) => job.n)
   return { status: 'OK', until: lease?.until ?? null, lease_ms: queue?.settings.lease_ms ?? null, jobs }
 }
 

@@ -3,7 +3,7 @@
  * when a channel's message becomes a job (feed.ts), and for the end of each event of a queue. The common code imports
  * these *hooks* from here, and never from a feature's folder. job-hooks.ts explains why there are three such files.
  */
-import type { MemoryState } from './room.ts'
+import type { MemoryState } from './memory-limits.ts'
 import type { Queue } from './types.ts'
 import { forgetSkippedSignals, wakeParents } from './waits/parking.ts'
 import { recountWaits } from './waits/shares.ts'

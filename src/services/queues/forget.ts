@@ -5,11 +5,11 @@
  * jobs of an erased user in their files instead (erased.ts).
  */
 
+import { forgetDedupes } from './dedupe-names.ts'
 import { recount, refill } from './feed.ts'
 import { closeJob } from './jobs.ts'
 import { applyDelete } from './manage.ts'
 import type { Message } from './message.ts'
-import { forgetDedupes } from './names.ts'
 import type { Channel, Job, Queue, QueueState } from './types.ts'
 
 /** Drops the job with the number `n` from every queue that has it. */

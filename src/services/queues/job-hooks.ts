@@ -1,10 +1,11 @@
 /**
- * The hooks of a single job: what the heart of the queues calls in the features when a job changes its state, and what
- * it asks them about a job. Most run for every job, so they are direct calls and not loops over the features.
+ * The calls from the queues' common code into their optional features, such as keys and workflows, when a single job
+ * changes its state or is looked at. Most of these *hooks* run for every job, so they are re-exported for direct calls,
+ * and are not loops over the features.
  *
- * The heart reaches the features only through their entries (features.ts) and three files of hooks. There are three so
- * that no imports form a cycle: the hooks here never move a job, those in feed-hooks.ts may, and those in
- * request-hooks.ts may also refill a queue.
+ * The common code reaches the features only through their list (features.ts) and three files of hooks. There are three
+ * so that no imports form a cycle: the hooks here never change a job's state, those in feed-hooks.ts may, and those in
+ * request-hooks.ts may also make a queue load more jobs.
  */
 
 // Which jobs of its key a job waits for.

@@ -26,10 +26,10 @@ import {
   wakeKey,
 } from './job-hooks.ts'
 import type { StoredDeliveryOrder } from './listeners/delivery-order.ts'
+import { hasCapacityToUnpack } from './memory-limits.ts'
 import type { Message } from './message.ts'
 import { OpenJobs } from './open-jobs.ts'
 import { isPacked, PackedJobs } from './packing/packed-jobs.ts'
-import { hasCapacityToUnpack } from './room.ts'
 import { adoptCopy, move, needsKeySlot, passKeySlots, transition } from './transitions.ts'
 import {
   BLOCKED,
@@ -169,7 +169,7 @@ export function addLease(
 }
 
 /** The jobs that a lease still has. Its list `jobs` also keeps those that were finished or taken again. */
-export const heldBy = ({ n, jobs }: Lease): Job[] => jobs.filter((job) => job.state === LEASED && job.lease === n)
+export const jobsLeasedBy = ({ n, jobs }: Lease): Job[] => jobs.filter((job) => job.state === LEASED && job.lease === n)
 
 export const isWaiting = ({ state }: Job): boolean => state === READY || state === TIMED || state === BLOCKED
 

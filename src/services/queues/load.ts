@@ -16,8 +16,8 @@ import { orderedService } from '../define.ts'
 import { PUBLICATIONS } from '../publication.ts'
 import { admit, isBehind, setLoaded } from './feed.ts'
 import { QUEUES_LOG } from './logs.ts'
+import { countReady, freeCapacityFor, hasManyQueues, type MemoryState, maxReady, mayLoadMore } from './memory-limits.ts'
 import { LARGE_BYTES, loadRowTailOf, messageOfLoadRow } from './message.ts'
-import { countReady, freeCapacityFor, hasManyQueues, type MemoryState, maxReady, mayLoadMore } from './room.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
 /** A message in a `load`. Position and time are differences from the row before; message.ts has the other numbers. */

@@ -1,8 +1,8 @@
 /**
- * Lists the lines that the queues still need, so that no retention policy removes them in a compaction (Q8). Such a
- * line is *pinned*: the message of an open job, the lines with its last error and outcome, and what the features need.
- * For each channel, the result also says up to where all its queues have loaded it, because later messages must stay
- * too.
+ * Lists the stored events, or *lines*, that the queues still need, so that no retention policy removes them when the
+ * files are compacted (Q8). Such a line is *pinned*: the message of an unfinished job, the lines with its last error
+ * and outcome, and what workflows, reports and uploads need. The result has a sorted list of positions for each file.
+ * For each channel, it also says up to where all its queues have loaded it, because later messages must stay too.
  */
 
 import { PIECES_LOG } from '../../protocol/large.ts'
@@ -28,6 +28,7 @@ function visitJobs({ jobs }: Queue, visit: (n: number, failedAt: number, lastLin
 
 export function pinnedLinesOf({ queues }: QueueState): Holds {
   const loaded = new Map<string, number>()
+  // There may be millions of positions, so they go into typed arrays, whose sizes are computed first.
   const entries = queues.entries + queues.packed
   const waits = Array.from(queues.waiting.queues, (queue) => queue.waits!)
   const steps = waits.reduce((sum, { packedSteps }) => sum + packedSteps.size, queues.workflows.steps.size)
@@ -35,35 +36,35 @@ export function pinnedLinesOf({ queues }: QueueState): Holds {
   const others = steps + deaths.length
   const messages = new Float64Array(entries + others)
   const histories = new Float64Array(2 * entries + others + queues.waiting.rows)
-  let jobs = 0
-  let lines = 0
+  let messageCount = 0
+  let historyCount = 0
   for (const queue of queues.byName.values()) {
     const { name } = queue.channel
     loaded.set(name, Math.min(queue.loaded, loaded.get(name) ?? Number.POSITIVE_INFINITY))
     visitJobs(queue, (n, failedAt, lastLine) => {
-      messages[jobs++] = n
-      if (failedAt > 0) histories[lines++] = failedAt
-      if (lastLine > 0 && lastLine !== failedAt) histories[lines++] = lastLine
+      messages[messageCount++] = n
+      if (failedAt > 0) histories[historyCount++] = failedAt
+      if (lastLine > 0 && lastLine !== failedAt) histories[historyCount++] = lastLine
     })
   }
   // The next attempt of an open job needs the results of its steps (Q32).
   visitLinks(queues, (n, line) => {
-    messages[jobs++] = n
-    if (line > 0) histories[lines++] = line
+    messages[messageCount++] = n
+    if (line > 0) histories[historyCount++] = line
   })
   // The next attempt of a job needs the names of its waits, and the values of its signals (Q69).
   for (const positions of waits.flatMap((ofQueue) => ofQueue.lines))
-    for (const line of positions) histories[lines++] = line
+    for (const line of positions) histories[historyCount++] = line
   // A dead job may be dropped before its death is reported, and the report needs its message and error (Q46).
   for (const [n, failedAt] of deaths) {
-    messages[jobs++] = n
-    if (failedAt > 0) histories[lines++] = failedAt
+    messages[messageCount++] = n
+    if (failedAt > 0) histories[historyCount++] = failedAt
   }
   return {
     loaded,
     pinned: new Map([
       [PUBLICATIONS, messages.sort()],
-      [QUEUES_LOG, histories.subarray(0, lines).sort()],
+      [QUEUES_LOG, histories.subarray(0, historyCount).sort()],
       [PIECES_LOG, Float64Array.from(queues.uploads.open.values(), ({ began }) => began).sort()],
     ]),
   }

@@ -5,7 +5,7 @@
  * serves AMQP clients, and a *step* is a job that another job, its parent, adds and awaits.
  */
 import { endKeyHold } from './keys/postpone.ts'
-import type { MemoryState } from './room.ts'
+import type { MemoryState } from './memory-limits.ts'
 import type { Job, Queue, QueueEvent, Queues } from './types.ts'
 import { wakeParents } from './waits/parking.ts'
 import { dropOrphans } from './workflows/cascade.ts'

@@ -15,11 +15,11 @@ import { hasJobOfKey, isKeyHeld } from './job-hooks.ts'
 import { blocksDueJob, isWaiting } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { keyOf } from './message.ts'
-import { allowance } from './pace.ts'
+import { allowance } from './rate-limits.ts'
 import type { Queue } from './types.ts'
 
 /** Whether the queue would hand out a new job at once. */
-export function isOpen(queue: Queue, now: number): boolean {
+export function handsOutAtOnce(queue: Queue, now: number): boolean {
   const { paused, serial } = queue.settings
   return !paused && !isBehind(queue) && !(serial && queue.jobs.size > 0) && allowance(queue, now) > 0
 }
@@ -36,7 +36,7 @@ function addsJob({ channel, key, due = 0, dedupe }: Data, queue: Queue, now: num
   // A message with a `dedupe` name may turn out to be a duplicate, and then adds no job.
   if (channel !== queue.channel.name || (due as number) > now || dedupe !== undefined) return false
   if (isKeyHeld(queue, keyOf(key))) return false
-  return isOpen(queue, now) && (queue.keySlots?.hasFree(keyOf(key)) ?? !hasJobOfKey(queue, keyOf(key)))
+  return handsOutAtOnce(queue, now) && (queue.keySlots?.hasFree(keyOf(key)) ?? !hasJobOfKey(queue, keyOf(key)))
 }
 
 /**

@@ -10,7 +10,7 @@ import { backoffOf, isDead } from './attempts.ts'
 import { openJobs } from './feed.ts'
 import { NEVER } from './job.ts'
 import { findDeadBlocker, firstOfKey, keyHeldUntil, parkingAt, previousOfKey } from './job-hooks.ts'
-import { countDelayed, heldBy, isWaiting } from './jobs.ts'
+import { countDelayed, isWaiting, jobsLeasedBy } from './jobs.ts'
 import { hasRunOut } from './outages.ts'
 import { BLOCKED, EXPIRED, type Job, LEASED, type Queue, READY, type Settings, TIMED } from './types.ts'
 
@@ -177,7 +177,7 @@ function makeView(queue: Queue, now: number): QueueView {
   // The jobs of overdue leases are counted one by one, as clients see them.
   queue.deadlines.upTo(now, (lease) => {
     counts.leased -= lease.held
-    for (const job of heldBy(lease)) counts[viewJob(queue, job, now).state]++
+    for (const job of jobsLeasedBy(lease)) counts[viewJob(queue, job, now).state]++
   })
   counts.waiting = openJobs(queue) - counts.delayed - counts.leased - counts.dead
   const listedMs = Math.max(WORKER_LISTED_MS, queue.settings.lease_ms)

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { leasingQueues, nonEmptyQueues, takeChanged } from '../../../src/services/queues/activity.ts'
 import { queryOf } from '../../../src/services/queues/load.ts'
-import { freeCapacityFor } from '../../../src/services/queues/room.ts'
+import { freeCapacityFor } from '../../../src/services/queues/memory-limits.ts'
 import { createBench } from './harness.ts'
 
 function withQueues(count: number, level: number = LEVELS.manyQueues) {

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
-import { fullAt } from '../../../src/services/queues/room.ts'
+import { fullAt } from '../../../src/services/queues/memory-limits.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { fillingCaps } from '../../../src/protocol/caps.ts'
 import { createMemoryFitter, createRingFitter } from '../../../src/server/queues/memory.ts'
 import { STATE_CAPS } from '../../../src/services/caps.ts'
-import { maxDelayed, maxIdle } from '../../../src/services/queues/shares.ts'
+import { maxDelayed, maxIdle } from '../../../src/services/queues/admission.ts'
 import { LastLines } from '../../../src/store/files/last-lines.ts'
 import { createBench } from './harness.ts'
 

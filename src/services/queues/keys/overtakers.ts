@@ -4,7 +4,7 @@
  * key's other jobs wait until its overtakers have left their leases, so that two jobs of one key never run together
  * (Q61).
  */
-import { heldBy, resumeKey } from '../jobs.ts'
+import { jobsLeasedBy, resumeKey } from '../jobs.ts'
 import { LEASED, type Queue } from '../types.ts'
 import { isBehindKey } from './order.ts'
 
@@ -12,7 +12,7 @@ import { isBehindKey } from './order.ts'
 export function findOvertakers(queue: Queue): void {
   queue.overtakers = undefined
   if (queue.settings.serial || queue.settings.per_key !== undefined) return
-  const leased = [...queue.leases.values()].flatMap(heldBy).sort((a, b) => a.n - b.n)
+  const leased = [...queue.leases.values()].flatMap(jobsLeasedBy).sort((a, b) => a.n - b.n)
   for (const { n, key } of leased.filter((job) => isBehindKey(queue, job))) {
     queue.overtakers ??= new Map()
     if (!queue.overtakers.has(key)) queue.overtakers.set(key, [])

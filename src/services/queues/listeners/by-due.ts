@@ -5,8 +5,8 @@
  * from the timers, and makes no job ready.
  */
 import { isBehind } from '../feed.ts'
+import { hasCapacityToPack, type MemoryState, mayLoadMore } from '../memory-limits.ts'
 import { hasEarlierPackedTimer, unpackTimer } from '../packing/policy.ts'
-import { hasCapacityToPack, type MemoryState, mayLoadMore } from '../room.ts'
 import { move } from '../transitions.ts'
 import { type Job, type Queue, TIMED } from '../types.ts'
 

@@ -7,7 +7,7 @@
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { isCount } from '../../../protocol/replica.ts'
-import { maxIdle } from '../shares.ts'
+import { maxIdle } from '../admission.ts'
 import { DEAD, type Queue, type Queues } from '../types.ts'
 
 export const EXHAUSTED = 'the message has passed the default delivery limit of its AMQP queue'

@@ -19,7 +19,7 @@ import { withTerm } from '../../terms.ts'
 import { backlogSize } from '../backlog.ts'
 import { prolong } from '../extend.ts'
 import { findQueue, flag, lacksQueue } from '../fields.ts'
-import { countDelayed, heldBy, isWaiting, releaseJob } from '../jobs.ts'
+import { countDelayed, isWaiting, jobsLeasedBy, releaseJob } from '../jobs.ts'
 import { isKeyHeld, keyHeldUntil } from '../keys/held-keys.ts'
 import { hasRunOut } from '../outages.ts'
 import type { Job, Lease, Queue, QueueEvent, QueueState, Queues } from '../types.ts'
@@ -103,7 +103,7 @@ export function beginNumberedTake(
   { n, now, body: { turn, known, peek } }: QueueEvent,
 ): void {
   const stray = strayLeaseOf(queue, known)
-  for (const job of stray === undefined ? [] : heldBy(stray)) {
+  for (const job of stray === undefined ? [] : jobsLeasedBy(stray)) {
     releaseJob(allQueues, queue, job, now)
     job.lease = 0
   }
@@ -160,7 +160,10 @@ export function mustStay(queue: Queue, { known, if_empty, if_unused }: Data, now
 /** The jobs of native workers whose leases have run out, so that the next take would end them. */
 function abandonedJobs(queue: Queue, now: number): Job[] {
   const jobs: Job[] = []
-  queue.deadlines.upTo(now, (lease) => !lease.isOfTerm && hasRunOut(queue, lease, now) && jobs.push(...heldBy(lease)))
+  queue.deadlines.upTo(
+    now,
+    (lease) => !lease.isOfTerm && hasRunOut(queue, lease, now) && jobs.push(...jobsLeasedBy(lease)),
+  )
   return jobs
 }
 

@@ -7,7 +7,7 @@ import { leasingQueues } from '../activity.ts'
 import { failAttempt } from '../attempts.ts'
 import { prolong } from '../extend.ts'
 import { refill } from '../feed.ts'
-import { heldBy } from '../jobs.ts'
+import { jobsLeasedBy } from '../jobs.ts'
 import { EXPIRED, type Job, type QueueEvent, type QueueState } from '../types.ts'
 import { peeksOf } from './fences.ts'
 
@@ -25,7 +25,7 @@ export function endLeasesOfTerm(state: QueueState, { n, rank, now }: QueueEvent)
     const peekLeases = new Set(peeksOf(queue))
     const keepsDueTimes = queue.lastTake?.isByDue === true
     queue.lastTake = undefined
-    const jobs = [...queue.leases.values()].flatMap((lease) => (lease.isOfTerm ? heldBy(lease) : []))
+    const jobs = [...queue.leases.values()].flatMap((lease) => (lease.isOfTerm ? jobsLeasedBy(lease) : []))
     if (jobs.length === 0) continue
     // If a later event names a peeked job (in the field `held` of a `finish`), the listener may have forwarded its
     // message. That job's attempt counts, so that the next listener knows that such follow-ups may exist.

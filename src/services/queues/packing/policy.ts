@@ -8,8 +8,8 @@
 
 import { LEVELS } from '../../../protocol/levels.ts'
 import { pack, unpack } from '../jobs.ts'
+import { freeCapacityFor, hasCapacityToUnpack, idleInMemory, type MemoryState, maxReady } from '../memory-limits.ts'
 import { isUrgent } from '../message.ts'
-import { freeCapacityFor, hasCapacityToUnpack, idleInMemory, type MemoryState, maxReady } from '../room.ts'
 import { BLOCKED, DEAD, type Job, type Queue, type Queues, TIMED } from '../types.ts'
 import { NO_JOB } from './packed-jobs.ts'
 

@@ -4,10 +4,10 @@
  * request has `details`.
  */
 
-import { heldBy } from '../jobs.ts'
+import { jobsLeasedBy } from '../jobs.ts'
 import { isLarge } from '../message.ts'
 import { hasRunOut } from '../outages.ts'
-import { nextAllowed } from '../pace.ts'
+import { nextAllowed } from '../rate-limits.ts'
 import { nextJobOf } from '../take.ts'
 import type { Queue } from '../types.ts'
 import type { QueueDetails } from '../view.ts'
@@ -42,6 +42,6 @@ function whyWaiting(queue: Queue, { paused, waiting, leased, concurrency }: Queu
 
 function oldestLease(queue: Queue, now: number): QueueDetails {
   for (const lease of queue.leases.values())
-    if (!hasRunOut(queue, lease, now)) return { oldest_lease: { lease: lease.n, job: heldBy(lease)[0]!.n } }
+    if (!hasRunOut(queue, lease, now)) return { oldest_lease: { lease: lease.n, job: jobsLeasedBy(lease)[0]!.n } }
   return {}
 }

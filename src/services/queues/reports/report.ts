@@ -19,7 +19,7 @@ import { PUBLICATIONS } from '../../publication.ts'
 import { isDead } from '../attempts.ts'
 import { checkChain } from '../chain.ts'
 import { enqueue } from '../enqueue.ts'
-import { heldBy } from '../jobs.ts'
+import { jobsLeasedBy } from '../jobs.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { keyOf } from '../message.ts'
 import { metaInLine } from '../meta.ts'
@@ -56,7 +56,8 @@ export function reportOf({ channel }: Queue, n: number, line: Data, error: strin
  * crashed.
  */
 export function fatalLeases(queue: Queue, now: number): number[] {
-  const isFatal = (n: number): boolean => heldBy(queue.leases.get(n)!).some((job) => isDead(queue, job, now, 'server'))
+  const isFatal = (n: number): boolean =>
+    jobsLeasedBy(queue.leases.get(n)!).some((job) => isDead(queue, job, now, 'server'))
   return leasesToEnd(queue, now)?.filter(isFatal) ?? []
 }
 

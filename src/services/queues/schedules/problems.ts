@@ -6,8 +6,8 @@
  */
 import { quote } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
+import { jobUsingName } from '../dedupe-names.ts'
 import { firstOfKey } from '../keys/order.ts'
-import { jobUsingName } from '../names.ts'
 import { DEAD, type Job, type Queue, type QueueState } from '../types.ts'
 import { whyAmbiguous } from './dialects.ts'
 import { mayFire, standingOf } from './owners.ts'

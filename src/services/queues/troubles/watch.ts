@@ -10,8 +10,8 @@
 
 import { nonEmptyQueues } from '../activity.ts'
 import { inMemoryOfKey } from '../job-hooks.ts'
-import { blocksDueJob, heldBy } from '../jobs.ts'
-import { nextAllowed } from '../pace.ts'
+import { blocksDueJob, jobsLeasedBy } from '../jobs.ts'
+import { nextAllowed } from '../rate-limits.ts'
 import { countWaiting } from '../request-hooks.ts'
 import { nextJobOf } from '../take.ts'
 import { BLOCKED, type Lease, type Queue, type Queues } from '../types.ts'
@@ -200,7 +200,7 @@ export function createWatch(
       if (passedOver?.hasLasted) troubles.push({ kind: 'untaken_job', since: passedOver.since, job: passedOver.job })
       if (now - stalledAt >= toleratedMs) troubles.push({ kind: 'no_progress', since: stalledAt })
       if (now - silentAt >= toleratedMs)
-        troubles.push({ kind: 'old_lease', since: silentAt, job: heldBy(silent!)[0]!.n })
+        troubles.push({ kind: 'old_lease', since: silentAt, job: jobsLeasedBy(silent!)[0]!.n })
       if (rise.peakAt - rise.from >= LASTING_MS) troubles.push({ kind: 'growing_backlog', since: rise.from })
       if (deadAt < NEVER) troubles.push({ kind: 'dead_jobs', since: deadAt })
       return [...troubles, ...lasting]
@@ -221,12 +221,14 @@ export function createWatch(
  * Whether due jobs wait behind leased ones of their key. They use memory, so their growth ends in refusals (`full`).
  */
 const hasBusyKey = (queue: Queue, now: number): boolean =>
-  [...queue.leases.values()].some((lease) => heldBy(lease).some((job) => blocksDueJob(queue, job, now)))
+  [...queue.leases.values()].some((lease) => jobsLeasedBy(lease).some((job) => blocksDueJob(queue, job, now)))
 
 function leasesOnlyWaitingParents({ leases, workflows }: Queue, now: number): boolean {
   if (workflows.size === 0) return false
   const running = [...leases.values()].filter(({ until }) => until > now)
-  return running.length > 0 && running.every((lease) => heldBy(lease).every(({ n }) => workflows.get(n)?.open.size))
+  return (
+    running.length > 0 && running.every((lease) => jobsLeasedBy(lease).every(({ n }) => workflows.get(n)?.open.size))
+  )
 }
 
 /** The number of jobs that count as waiting, although a worker has postponed their key on purpose. */

@@ -5,7 +5,7 @@
  */
 import { quote, type Refusal, refuse } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { SHARE_OF_FREE } from '../room.ts'
+import { SHARE_OF_FREE } from '../memory-limits.ts'
 import type { Queue, Queues } from '../types.ts'
 import { withAncestors } from '../workflows/links.ts'
 

@@ -7,7 +7,7 @@ import { noteChange } from '../activity.ts'
 import { isDead, reportIfDeadInLease } from '../attempts.ts'
 import { refill } from '../feed.ts'
 import { closeJob, restartJob } from '../jobs.ts'
-import type { MemoryState } from '../room.ts'
+import type { MemoryState } from '../memory-limits.ts'
 import type { Job, Queue, QueueEvent, Queues } from '../types.ts'
 import { isInherited, unlink, voidIfLost } from './links.ts'
 

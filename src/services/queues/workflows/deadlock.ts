@@ -15,10 +15,10 @@
 import type { Deadlock } from '../../../protocol/steps.ts'
 import { isDead } from '../attempts.ts'
 import { NEVER } from '../job.ts'
-import { heldBy } from '../jobs.ts'
+import { jobsLeasedBy } from '../jobs.ts'
 import { keyHeldUntil } from '../keys/held-keys.ts'
 import { firstOfKey } from '../keys/order.ts'
-import { nextAllowed } from '../pace.ts'
+import { nextAllowed } from '../rate-limits.ts'
 import { BLOCKED, type Job, LEASED, type Queue, type Queues } from '../types.ts'
 
 /** A job, the one from which the search has reached it, and whether any job on that path waits for a slot. */
@@ -49,7 +49,7 @@ export function findDeadlock(allQueues: Queues, parentQueue: Queue, parent: Job,
     const { queue } = from
     if (visited.has(`${key} ${queue.name}`)) return
     visited.add(`${key} ${queue.name}`)
-    const leased = [...queue.leases.values()].flatMap((running) => (running.until > now ? heldBy(running) : []))
+    const leased = [...queue.leases.values()].flatMap((running) => (running.until > now ? jobsLeasedBy(running) : []))
     const ofKey = leased.filter((job) => job.key === key)
     for (const { n } of key !== 0 && ofKey.length >= queue.settings.per_key! ? ofKey : leased) yield { queue, n, from }
   }

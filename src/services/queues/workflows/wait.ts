@@ -17,7 +17,7 @@ import { orderedService, readService } from '../../define.ts'
 import { optional } from '../../schema.ts'
 import { isDead } from '../attempts.ts'
 import { findQueue, flag, lacksQueue, largeField, waitField } from '../fields.ts'
-import { heldBy } from '../jobs.ts'
+import { jobsLeasedBy } from '../jobs.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import type { Queue, QueueEvent, QueueState, Queues, Step, Workflow } from '../types.ts'
 import { LEASE_RAN_OUT } from '../view.ts'
@@ -61,7 +61,7 @@ function expiredSteps({ byName }: Queues, workflow: Workflow, now: number): Step
   for (const name of workflow.open.keys()) {
     const queue = byName.get(name)!
     queue.deadlines.upTo(now, (lease) => {
-      for (const job of heldBy(lease)) {
+      for (const job of jobsLeasedBy(lease)) {
         const step = queue.steps.get(job.n)
         if (step?.workflow === workflow && !isInherited(step) && isDead(queue, job, now, 'server')) steps.push(step)
       }

@@ -14,7 +14,6 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { isWithinShare, TOO_MANY_WAITS } from './feed-hooks.ts'
 import { countExhausted, hasJobOfKey } from './job-hooks.ts'
 import type { LineFields } from './job-request.ts'
-import { isUrgentLine, keyOf } from './message.ts'
 import {
   hasCapacityToPack,
   lackOfCapacity,
@@ -23,7 +22,8 @@ import {
   othersFullAt,
   packedBudget,
   SHARE_OF_FREE,
-} from './room.ts'
+} from './memory-limits.ts'
+import { isUrgentLine, keyOf } from './message.ts'
 import { BLOCKED, type JobState, type Queue, type Queues, TIMED } from './types.ts'
 
 /** When a large queue or key has reached a limit, the small ones may still exceed it by this fraction. */
