@@ -19,7 +19,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     '!canBeWoken || seenEnds !== countEnds(queue, n)',
     'false',
   ),
-  server('Q64: a step wakes no parent', 'waits/parking', 'wake(all, own, parent, now)', 'null'),
+  server('Q64: a step wakes no parent', 'waits/parking', 'wake(allQueues, parentQueue, parent, now)', 'null'),
   server('Q65: a wait ends early', 'waits/add', 'now + ms', 'now + Math.floor(ms / 2)'),
   server('Q65: a fatal time-out stays', 'waits/ending', 'state !== DEAD', 'true'),
   server('Q66: a late signal counts', 'waits/signal', 'endDueWaits(queue, n, event.now)', 'null'),
@@ -34,9 +34,9 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   server('Q69: the waits of a closed job stay', 'workflows/links', 'queue.waits?.forget(n)', 'null'),
   server(
     'Q70: the shelf loses results',
-    'waits/shelving',
-    'link(all, step)',
-    'link(all, { ...step, state: "void", end: 0 })',
+    'waits/step-packing',
+    'link(allQueues, step)',
+    'link(allQueues, { ...step, state: "void", end: 0 })',
   ),
   server("Q71: only a take ends a step's last lease", 'waits/expiry', 'waiting.rows === 0', 'true'),
   server(

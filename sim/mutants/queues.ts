@@ -285,8 +285,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: setting a schedule again begins it anew',
     file: 'services/queues/schedules/set.js',
-    find: 'const goesOn = old !== undefined &&',
-    replace: 'const goesOn = false &&',
+    find: 'const keepsTimes = old !== undefined &&',
+    replace: 'const keepsTimes = false &&',
     ...URGENT,
   },
   {
@@ -323,8 +323,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a schedule replaces its namesake on another channel',
     file: 'services/queues/schedules/state.js',
-    find: 'removeSchedule(all, name, channel);',
-    replace: 'forgetSchedule(all, name);',
+    find: 'removeSchedule(schedules, name, channel);',
+    replace: 'forgetSchedule(schedules, name);',
     ...URGENT,
   },
   {
@@ -344,7 +344,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a schedule outlives its key',
     file: 'services/queues/schedules/fire.js',
-    find: '!mayFire(standingOf(all.schedules, schedule))',
+    find: '!mayFire(standingOf(allQueues.schedules, schedule))',
     replace: 'false',
     ...URGENT,
   },

@@ -20,7 +20,7 @@ import { SpeltNames } from './look-alikes.ts'
 import { forgetDedupes } from './queues/dedupe-names.ts'
 import { removeRoute } from './queues/listeners/state.ts'
 import type { QueueState, RouteState } from './queues/types.ts'
-import { visitLinks } from './queues/waits/shelving.ts'
+import { visitLinks } from './queues/waits/step-packing.ts'
 
 /** Tells a compaction which channels exist and which are in use, and the oldest workflow step that each must keep. */
 export function channelFactsOf({ channels, queues, storage: { policies } }: QueueState): ChannelFacts {

@@ -14,7 +14,7 @@ export { findOvertakers, freeOvertaken } from './keys/overtakers.ts'
 // A message that a schedule has added.
 export { noteRun, scheduleOfJob, settleOwed } from './schedules/runs.ts'
 // Whether a queue's waits leave memory for a new job or step.
-export { isWithinShare, mayShelveMore, TOO_MANY_WAITS } from './waits/shares.ts'
+export { isWithinShare, mayPackMoreSteps, TOO_MANY_WAITS } from './waits/shares.ts'
 // A message that is a step of another job.
 export { linkLine } from './workflows/line.ts'
 

@@ -30,6 +30,6 @@ export { authorSchema } from './schedules/owners.ts'
 // Whether a job sleeps or waits for a signal, and what a take or a retry does to those waits.
 export { hasBegunWait, isParked, noteRestart, parkingAt, resume } from './waits/ending.ts'
 // The links between a parent and its steps, which follow a job when it dies or closes.
-export { findLink, hasLink, visitLinks } from './waits/shelving.ts'
-export { isJobInLease as holdsParent } from './workflows/line.ts'
+export { findLink, hasLink, visitLinks } from './waits/step-packing.ts'
+export { isJobInLease } from './workflows/line.ts'
 export { closeStep, countEnds, noteClosed, noteDeleted, updateLinks } from './workflows/links.ts'

@@ -94,8 +94,8 @@ const awaitsJobs = (state: QueueState, schedule: Schedule): boolean =>
 /** Whether a schedule may add no job now, whatever the time. */
 export function mustNotFire(state: QueueState, schedule: Schedule): boolean {
   if (schedule.next === UNPLANNED) return false
-  const all = state.queues
-  return !mayFire(standingOf(all.schedules, schedule)) || awaitsJobs(state, schedule)
+  const allQueues = state.queues
+  return !mayFire(standingOf(allQueues.schedules, schedule)) || awaitsJobs(state, schedule)
 }
 
 /**

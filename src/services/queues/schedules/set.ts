@@ -230,11 +230,11 @@ export function applySchedule({ n, now, body }: QueueEvent, state: QueueState): 
   const plan = planOf(line, old)
   const code = check(state, line, plan)
   if (code !== null) return code
-  const goesOn = old !== undefined && isSame(old.timing, plan.timing) && old.paused === plan.paused
+  const keepsTimes = old !== undefined && isSame(old.timing, plan.timing) && old.paused === plan.paused
   const keepsWork = old !== undefined && isSameWork(old, plan)
   const owner = old === undefined ? line.by : ownerAfter(line, old, keepsWork ? line.paused : null)
-  if (goesOn && keepsWork && isSame(owner, old.owner)) return null
-  const times = goesOn
+  if (keepsTimes && keepsWork && isSame(owner, old.owner)) return null
+  const times = keepsTimes
     ? { setAt: old.setAt, next: old.next, local: old.local, since: old.since, left: old.left, owed: old.owed }
     : { setAt: now, next: UNPLANNED }
   putSchedule(schedules, {

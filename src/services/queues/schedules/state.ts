@@ -141,16 +141,16 @@ export function removeSchedule(schedules: Schedules, name: string, channel: stri
   if (channels.size === 0) schedules.channelsByName.delete(name)
 }
 
-export function putSchedule(all: Schedules, given: Schedule): void {
+export function putSchedule(schedules: Schedules, given: Schedule): void {
   // A snapshot drops undefined fields, which would change the order of the fields in later ones.
   const schedule = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)) as Schedule
   const { name, channel } = schedule
-  removeSchedule(all, name, channel)
-  if (hasNextTime(schedule)) all.coming.add(schedule)
-  all.bytes += Buffer.byteLength(schedule.json)
-  all.size += schedule.json.length
-  all.byId.set(idOf(schedule), schedule)
-  all.channelsByName.set(name, (all.channelsByName.get(name) ?? new Set<string>()).add(channel))
+  removeSchedule(schedules, name, channel)
+  if (hasNextTime(schedule)) schedules.coming.add(schedule)
+  schedules.bytes += Buffer.byteLength(schedule.json)
+  schedules.size += schedule.json.length
+  schedules.byId.set(idOf(schedule), schedule)
+  schedules.channelsByName.set(name, (schedules.channelsByName.get(name) ?? new Set<string>()).add(channel))
 }
 
 /** Removes the schedules of an erased channel, or only those whose jobs have an erased `key`. */

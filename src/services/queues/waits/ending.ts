@@ -6,7 +6,7 @@
  */
 import { DEAD, type Job, type Queue, type Queues } from '../types.ts'
 import { countEnds, voidIfLost } from '../workflows/links.ts'
-import { changePackedSteps, unpackSteps } from './shelving.ts'
+import { changePackedSteps, unpackSteps } from './step-packing.ts'
 import type { Parking, Wait } from './tables.ts'
 
 export const openWaitsOf = ({ waits }: Queue, n: number): Wait[] =>

@@ -8,8 +8,8 @@ import { addWaits, applyWait } from './add.ts'
 import { applyExpire, expireLeases } from './expiry.ts'
 import type { Target } from './packed-steps.ts'
 import { recountWaits } from './shares.ts'
-import { eraseStepResult } from './shelving.ts'
 import { applySignal, signal } from './signal.ts'
+import { eraseStepResult } from './step-packing.ts'
 import { Waits } from './tables.ts'
 
 /** `shelved` is set if the queue has tables of waits. It names the queues of the packed steps in those tables. */

@@ -14,11 +14,11 @@ import { EXPIRED, type Job, type Queue, type Queues, type Step, type Workflow } 
 import { countEnds, setState } from '../workflows/links.ts'
 import { endDueWaits, openWaitsOf, voidFatalTimeout } from './ending.ts'
 import { recountWaits } from './shares.ts'
-import { packSteps } from './shelving.ts'
+import { packSteps } from './step-packing.ts'
 import { Waits } from './tables.ts'
 
 /** Call this at the end of a `finish`, which has already released the jobs that it parks. */
-export function applyParking(all: Queues, queue: Queue, body: Data, now: number): void {
+export function applyParking(allQueues: Queues, queue: Queue, body: Data, now: number): void {
   if (body.parked === undefined && queue.waits === undefined) return
   const { failed = [], released = [] } = body as { failed?: Data[]; released?: number[] }
   const seenEndsByJob = new Map(Array.isArray(body.parked) ? body.parked.map((entry) => [entry?.n, entry?.after]) : [])
@@ -28,7 +28,7 @@ export function applyParking(all: Queues, queue: Queue, body: Data, now: number)
     if (job === undefined) continue
     if (timeouts.has(n)) voidFatalTimeout(queue, job, timeouts.get(n))
     else if (seenEndsByJob.has(n)) park(queue, job, seenEndsByJob.get(n), now)
-    packSteps(all, queue, job)
+    packSteps(allQueues, queue, job)
   }
 }
 
@@ -52,32 +52,32 @@ function park(queue: Queue, job: Job, seenEnds: unknown, now: number): void {
 }
 
 /** Makes a parked job due. Its due time becomes `now`, so that its sleep does not look like time in a backlog. */
-export function wake(all: Queues, queue: Queue, n: number, now: number): void {
+export function wake(allQueues: Queues, queue: Queue, n: number, now: number): void {
   const job = queue.waits?.unpark(n) ? queue.jobs.get(n) : undefined
-  if (job !== undefined && job.due > now) makeDue(all, queue, job, now, now)
+  if (job !== undefined && job.due > now) makeDue(allQueues, queue, job, now, now)
 }
 
 /** Wakes the parents of the steps that have just ended. Call this at the end of each event that can end a step. */
 export function wakeParents(state: MemoryState, now: number): void {
-  const all = state.queues
-  if (all.workflows.ended.length === 0) return
+  const allQueues = state.queues
+  if (allQueues.workflows.ended.length === 0) return
   const changed = new Set<Queue>()
-  for (const [{ queue: name, parent }, steps] of takeEndedSteps(all)) {
-    const own = all.byName.get(name)!
+  for (const [{ queue: name, parent }, steps] of takeEndedSteps(allQueues)) {
+    const parentQueue = allQueues.byName.get(name)!
     // Waits whose deadlines have passed must end before these steps (Q66). No worker has seen the steps' ends yet, so
     // `setState` may give them later numbers.
-    if (endDueWaits(own, parent, now)) for (const step of steps) setState(step, step.state)
-    wake(all, own, parent, now)
-    packSteps(all, own, own.jobs.get(parent)!)
+    if (endDueWaits(parentQueue, parent, now)) for (const step of steps) setState(step, step.state)
+    wake(allQueues, parentQueue, parent, now)
+    packSteps(allQueues, parentQueue, parentQueue.jobs.get(parent)!)
     // The server that has made the event wakes the takes of the parent's queue.
-    const { lastEventAt, lastEventBy } = all.byName.get(steps[0]!.queue) ?? own
-    if (lastEventAt > own.lastEventAt) Object.assign(own, { lastEventAt, lastEventBy })
-    changed.add(own)
+    const { lastEventAt, lastEventBy } = allQueues.byName.get(steps[0]!.queue) ?? parentQueue
+    if (lastEventAt > parentQueue.lastEventAt) Object.assign(parentQueue, { lastEventAt, lastEventBy })
+    changed.add(parentQueue)
   }
-  for (const own of changed) {
-    noteChange(all, own)
-    repack(state, own, now)
-    recountWaits(all, own)
+  for (const parentQueue of changed) {
+    noteChange(allQueues, parentQueue)
+    repack(state, parentQueue, now)
+    recountWaits(allQueues, parentQueue)
   }
 }
 
@@ -86,9 +86,9 @@ function takeEndedSteps({ workflows, byName }: Queues): Map<Workflow, Step[]> {
   const byParent = new Map<Workflow, Step[]>()
   for (const step of workflows.ended.splice(0)) {
     const { workflow } = step
-    const own = byName.get(workflow.queue)
-    if (step.end === 0 || !own?.waits?.hasWaited(workflow.parent)) continue
-    if (own.workflows.get(workflow.parent) !== workflow) continue
+    const parentQueue = byName.get(workflow.queue)
+    if (step.end === 0 || !parentQueue?.waits?.hasWaited(workflow.parent)) continue
+    if (parentQueue.workflows.get(workflow.parent) !== workflow) continue
     if (!byParent.has(workflow)) byParent.set(workflow, [])
     byParent.get(workflow)!.push(step)
   }

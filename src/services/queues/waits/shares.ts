@@ -67,7 +67,7 @@ export function mayWait(allQueues: Queues, queue: Queue, n: number): boolean {
  * Whether a queue's jobs may add steps. Parking is never refused and may turn steps into rows, so new steps are refused
  * while the rows are far beyond the budget.
  */
-export const mayShelveMore = (allQueues: Queues, queue: Queue): boolean =>
+export const mayPackMoreSteps = (allQueues: Queues, queue: Queue): boolean =>
   allQueues.waiting.rows < 2 * budgetOf(allQueues) || isWithinShare(allQueues, queue)
 
 export const TOO_MANY_WAITS = 'its jobs have too many waits and signals; signal or drop some, or raise JOBS_IN_MEMORY'

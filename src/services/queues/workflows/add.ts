@@ -24,7 +24,7 @@ import { findDedupe } from '../dedupe-names.ts'
 import { applyAdd, noQueueOn, prepareMany } from '../enqueue.ts'
 import { awaitsSweep, SWEEPING } from '../erased.ts'
 import { refill } from '../feed.ts'
-import { mayShelveMore } from '../feed-hooks.ts'
+import { mayPackMoreSteps } from '../feed-hooks.ts'
 import { findQueue, jobField, lacksQueue, leaseField, listOf, mapOf } from '../fields.ts'
 import { jobFields, type SentJob } from '../job-request.ts'
 import { checkKeyPriority } from '../key-priority.ts'
@@ -124,7 +124,7 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
   if (asked.every(({ known }) => isStored(known))) return { data: replyOf(asked, () => true) }
   if (queueOfSteps(allQueues, to) === undefined)
     return allQueues.channels.has(to) ? lacksQueue(to) : { refusal: noQueueOn(to, allQueues) }
-  if (!mayLink(allQueues, parentQueue, n) || !mayShelveMore(allQueues, parentQueue)) return { refusal: NO_LINKS }
+  if (!mayLink(allQueues, parentQueue, n) || !mayPackMoreSteps(allQueues, parentQueue)) return { refusal: NO_LINKS }
   return prepareLines(request, parentQueue, asked, state, occasion)
 }
 

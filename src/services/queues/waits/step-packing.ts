@@ -9,7 +9,7 @@ import { isClosed, link, setState, unlink, workflowOf } from '../workflows/links
 import type { PackedStep } from './packed-steps.ts'
 
 /** Does nothing unless the job has waited, no lease could finish it, and none of its steps can still end. */
-export function packSteps(all: Queues, { waits, workflows }: Queue, { n, lease }: Job): void {
+export function packSteps(allQueues: Queues, { waits, workflows }: Queue, { n, lease }: Job): void {
   const workflow = waits && workflows.get(n)
   if (workflow === undefined || lease !== 0 || !waits?.hasWaited(n)) return
   if (workflow.open.size > 0 || workflow.diedOf !== undefined) return
@@ -18,39 +18,44 @@ export function packSteps(all: Queues, { waits, workflows }: Queue, { n, lease }
   waits.setEnds(n, workflow.ends.length)
   waits.packedSteps.add(n, steps as PackedStep[])
   workflows.delete(n)
-  unlink(all, workflow)
+  unlink(allQueues, workflow)
 }
 
 /** @returns undefined if the job has no packed steps */
-export function unpackSteps(all: Queues, parentQueue: Queue, parent: number): Workflow | undefined {
+export function unpackSteps(allQueues: Queues, parentQueue: Queue, parent: number): Workflow | undefined {
   const packed = parentQueue.waits?.packedSteps.stepsOf(parent) ?? []
   if (packed.length === 0) return undefined
   parentQueue.waits!.packedSteps.delete(parent)
   const workflow = workflowOf(parentQueue, parent)
   for (const { n, name, digest, queue, state, line, end } of packed) {
     const step: Step = { n, name, digest, queue, workflow, state, line, end }
-    link(all, step)
+    link(allQueues, step)
     // The erasure of a channel only clears its name in `targets`, because very many rows may refer to it.
     if (queue === '' && (state === 'done' || state === 'dropped')) setState(step, 'erased')
   }
   return workflow
 }
 
-export function changePackedSteps(all: Queues, parentQueue: Queue, parent: number, change: (step: Step) => void): void {
-  const workflow = unpackSteps(all, parentQueue, parent)
+export function changePackedSteps(
+  allQueues: Queues,
+  parentQueue: Queue,
+  parent: number,
+  change: (step: Step) => void,
+): void {
+  const workflow = unpackSteps(allQueues, parentQueue, parent)
   if (workflow === undefined) return
   for (const step of workflow.steps.values()) change(step)
-  packSteps(all, parentQueue, parentQueue.jobs.get(parent)!)
+  packSteps(allQueues, parentQueue, parentQueue.jobs.get(parent)!)
 }
 
 /** For the erasure of a message: if it is a step that is done, its parent loses the result, packed or not. */
-export function eraseStepResult(all: Queues, n: number): void {
+export function eraseStepResult(allQueues: Queues, n: number): void {
   const erase = (step: Step | undefined): void => {
     if (step?.n === n && step.state === 'done') setState(step, 'erased')
   }
-  const packed = findPackedStep(all, n)
-  if (packed === undefined) erase(all.workflows.steps.get(n))
-  else changePackedSteps(all, packed.parentQueue, packed.parent, erase)
+  const packed = findPackedStep(allQueues, n)
+  if (packed === undefined) erase(allQueues.workflows.steps.get(n))
+  else changePackedSteps(allQueues, packed.parentQueue, packed.parent, erase)
 }
 
 export function findPackedStep({ waiting }: Queues, step: number): { parentQueue: Queue; parent: number } | undefined {
@@ -62,20 +67,20 @@ export function findPackedStep({ waiting }: Queues, step: number): { parentQueue
 }
 
 /** Whether the job is a step of an open job. Unlike `findLink`, this does not read all packed steps of the parent. */
-export const hasLink = (all: Queues, n: number): boolean =>
-  all.workflows.steps.has(n) || findPackedStep(all, n) !== undefined
+export const hasLink = (allQueues: Queues, n: number): boolean =>
+  allQueues.workflows.steps.has(n) || findPackedStep(allQueues, n) !== undefined
 
 /** The step of an open job, whether it is packed or not. */
-export function findLink(all: Queues, n: number): Pick<Step, 'queue' | 'line'> | undefined {
-  const packed = findPackedStep(all, n)
+export function findLink(allQueues: Queues, n: number): Pick<Step, 'queue' | 'line'> | undefined {
+  const packed = findPackedStep(allQueues, n)
   return (
     packed?.parentQueue.waits?.packedSteps.stepsOf(packed.parent).find((step) => step.n === n) ??
-    all.workflows.steps.get(n)
+    allQueues.workflows.steps.get(n)
   )
 }
 
 /** Visits the steps of all open jobs, in no particular order. */
-export function visitLinks(all: Queues, visit: (n: number, line: number, queue: string) => void): void {
-  for (const { n, line, queue } of all.workflows.steps.values()) visit(n, line, queue)
-  for (const { waits } of all.waiting.queues) waits!.packedSteps.visit(visit)
+export function visitLinks(allQueues: Queues, visit: (n: number, line: number, queue: string) => void): void {
+  for (const { n, line, queue } of allQueues.workflows.steps.values()) visit(n, line, queue)
+  for (const { waits } of allQueues.waiting.queues) waits!.packedSteps.visit(visit)
 }
