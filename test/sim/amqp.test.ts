@@ -30,6 +30,9 @@ test('a queue that is made after a compaction loads its backlog', () => check(35
 
 test('a takeover at level 10 costs waiting messages no delivery', () => check(100470, 'amqp backlog+topology, mixed'))
 
+test('neither does one during the removal of expired messages', () =>
+  check(940110, 'amqp readBack+topology, nodes, mixed'))
+
 test('a long poll from level 10 ends no lease after the rise', () => check(100520, 'amqp polling+hungConsumer, mixed'))
 
 test('a waiting dead letter that is purged does not count as sent', () => check(100721, 'amqp republishing+topology'))

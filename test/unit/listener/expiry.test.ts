@@ -14,6 +14,7 @@ function setUp(t: TestContext, ...ttls: number[]) {
   const queue: ExpiringQueue = {
     head: async () => ready[0] ?? null,
     peek: async (max) => ready.splice(0, max),
+    mayPeekBeyondHead: () => true,
     endOf: ({ ttl }) => ttl,
     hasExpired: ({ ttl }) => ttl <= now,
     drop: async ({ n }) => seen.dropped.push(n),
@@ -63,6 +64,13 @@ test('an expired message behind a fresh one goes back', async (t) => {
   const { seen, check } = setUp(t, 0, 0, 500, 0)
   assert.equal(await check(), 'scheduled')
   assert.deepEqual(seen, { dropped: [0, 1], released: [2, 3], passes: 1 })
+})
+
+test('a fresh message is not taken if that could count for its delivery limit', async (t) => {
+  const { queue, seen, check } = setUp(t, 0, 0, 500, 0)
+  queue.mayPeekBeyondHead = () => false
+  assert.equal(await check(), 'scheduled')
+  assert.deepEqual(seen, { dropped: [0, 1], released: [], passes: 1 })
 })
 
 for (const [what, note, ttls, state] of [

@@ -23,6 +23,8 @@ export type ExpiringQueue = {
   head: Store['head']
   /** Takes messages for no consumer. It may give fewer than there are. */
   peek(max: number): Promise<Entry[]>
+  /** False if the listener's death would count such a take for the delivery limit of a message that has not expired. */
+  mayPeekBeyondHead(): boolean
   /** When a message's TTL is over, and whether it has expired. */
   endOf(message: Dated): number
   hasExpired(message: Dated): boolean
@@ -114,8 +116,9 @@ export class Expiry {
     const queue = this.#queue
     let count = 0
     let drops: Promise<unknown> | undefined
+    const mayGoOn = queue.mayPeekBeyondHead()
     for (let work = 0; ; ) {
-      const entries = await queue.peek(this.#batch)
+      const entries = await queue.peek(mayGoOn ? this.#batch : 1)
       await drops
       const firstFresh = entries.findIndex((entry) => !queue.hasExpired(entry))
       const others = firstFresh === -1 ? [] : entries.splice(firstFresh)
@@ -124,7 +127,7 @@ export class Expiry {
       count += entries.length
       work += entries[0]?.large === undefined ? entries.length : LARGE_WORK
       this.#batch = Math.min(2 * count + 1, LIMITS.leaseJobs)
-      if (others.length === 0 && entries.length > 0 && work < 4 * LIMITS.leaseJobs) continue
+      if (mayGoOn && others.length === 0 && entries.length > 0 && work < 4 * LIMITS.leaseJobs) continue
       await drops
       return { count, fresh: others[0] }
     }

@@ -131,6 +131,10 @@ export class MemoryStore implements LocalStore {
     return null
   }
 
+  get countsPeeks(): boolean {
+    return false
+  }
+
   /** Nothing needs it, because these messages end with their listener. */
   async canTakeTried(): Promise<boolean> {
     return false
