@@ -86,7 +86,7 @@ export async function readHead(folder: string): Promise<Head | null> {
   const newer = (what: string, known: number): StartError =>
     new StartError(`the backup in ${folder} has ${what}, and this version knows those up to ${known}; upgrade Compasso`)
   if (Number(value.format) > BACKUP_FORMAT) throw newer(`format ${value.format}`, BACKUP_FORMAT)
-  if (Number(value.level) > NEWEST_LEVEL) throw newer(`feature level ${value.level}`, NEWEST_LEVEL)
+  if (Number(value.level) > NEWEST_LEVEL) throw newer(`level ${value.level}`, NEWEST_LEVEL)
   const { data, error } = HEAD.safeParse(value)
   if (data === undefined) throw damaged(folder, `${error.issues[0]!.path.join('.')} in ${HEAD_FILE} is invalid`)
   return data

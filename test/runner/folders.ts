@@ -11,7 +11,7 @@ export const TESTS_OF: Readonly<Record<string, readonly string[]>> = {
   'src/client/': ['e2e/clients/', 'e2e/hosts/', 'e2e/queues/', 'e2e/runtimes/node', 'sim/workflows/'],
   'src/cluster/': ['e2e/processes/'],
   'src/compaction/': ['e2e/storage/', 'sim/cuts', 'sim/year/'],
-  'src/course/conformance/': ['e2e/commands/conformance'],
+  'src/course/': ['e2e/commands/conformance'],
   'src/console/': ['e2e/console/', 'docker/lab'],
   'src/core/': ['sim/', 'e2e/faults/'],
   'src/gateway/': ['e2e/clients/gateway', 'e2e/overload/gateway', 'e2e/security/'],

@@ -85,7 +85,7 @@ function readPem(variable: string, path: string): PemFile {
     .slice(1)
     .map((rest): Block => {
       const [, label, body = ''] = /^([A-Z\d ]+)-----(.*?)-----END \1-----/s.exec(rest) ?? []
-      return label === undefined ? refuse('is truncated or damaged: a BEGIN line has no END line') : { label, body }
+      return label === undefined ? refuse('is cut off or damaged: a BEGIN line has no END line') : { label, body }
     })
   if (blocks.length === 0) refuse('is not PEM: it has no line "-----BEGIN …"; convert DER or PKCS #12 with openssl')
   return { blocks, refuse }
