@@ -1,8 +1,11 @@
 /**
  * Decides what an anonymous client may do. With ACCESS=passwords, that is a client from beyond loopback without a
  * login. It has every right, except for *declared* names, which are the channels and queues that store the messages of
- * AMQP queues (A12 of server/accounts). A name may become declared while a request is on its way. So a request is
- * checked when it arrives (rights.ts), again when it runs, and for some events once more when they are applied.
+ * AMQP queues (invariant A12 in server/accounts/README.md). A service's function `needs` says which rights a request
+ * requires for which names, and a *line* is an event in a log file.
+ *
+ * A name may become declared while a request is on its way. So a request is checked when it arrives (rights.ts), again
+ * when it runs, and for some events once more when they are applied.
  */
 import type { Data } from '../protocol/envelope.ts'
 import type { Refusal } from '../protocol/errors.ts'
@@ -18,14 +21,14 @@ import { ROUTES_LOG } from './queues/listeners/logs.ts'
 import { QUEUES_LOG } from './queues/logs.ts'
 import type { QueueState } from './queues/types.ts'
 
-/** The refusal names no channel, because the request may concern one whose name its sender does not know. */
+/** The refusal names no channel, because the sender may not know the name of the channel that is concerned. */
 export const NEEDS_LOGIN = noRight(
   'with ACCESS=passwords, only AMQP users and programs on a host of the cluster may use what AMQP clients have declared',
 )
 
 /**
- * These services reveal nothing that is declared, and so are open, although they have no `needs` that says which names
- * a request uses. Any other service without `needs` is refused.
+ * These services reveal nothing that is declared, and so are open, although they have no `needs`. Any other service
+ * without `needs` is refused.
  */
 const OPEN_SERVICES: ReadonlySet<string> = new Set([
   ...['login', 'account', 'account.erase', 'users', 'online', 'message', 'private_history', 'service:forget'],
@@ -36,8 +39,9 @@ const OPEN_SERVICES: ReadonlySet<string> = new Set([
 ])
 
 /**
- * The events with these operations get the mark `outsider`, by which `apply` checks them again. Any other event only
- * adds or ends a job, as the client could have done just before the name became declared.
+ * An anonymous client's event with one of these queue operations gets the mark `outsider`, which makes `apply` check
+ * its names again. Other events only add or end a job. They need no third check, because the client could have done the
+ * same just before the name became declared.
  */
 const RECHECKED_OPERATIONS: readonly unknown[] = [
   'set',
@@ -77,10 +81,10 @@ export function checkAnonymous<State>(
   state: State,
   rights: Rights,
 ): Refusal | null {
-  // Only the AMQP listener writes with a term.
+  // A `term` says that a write comes from the active AMQP listener, which an anonymous client must not pose as.
   if ('log' in service && request.term != null) return NEEDS_LOGIN
-  // Null means that a limited key is refused. Without a term, that happens only for direct messages, which are open
-  // here.
+  // `needs` returns null to refuse every limited access key. Without a term, it does so only for reading direct
+  // messages, which anonymous clients may do. So null counts as no needs here.
   const needs = service.needs!(request, state, rights) ?? {}
   return RIGHTS.every((right) => needs[right]?.every((name) => allows(rights, right, name)) ?? true)
     ? null
@@ -89,7 +93,7 @@ export function checkAnonymous<State>(
 
 /**
  * Wraps a service so that an anonymous client's request is checked against the state in which it runs. That state may
- * be newer than the one of its first check.
+ * be newer than it was when the request arrived.
  */
 export function withAnonymousCheck<State>(service: Service<State>): Service<State> {
   if (service.needs === undefined || service.ack === 'stateless') return service
@@ -115,6 +119,7 @@ export function withAnonymousCheck<State>(service: Service<State>): Service<Stat
   return { ...service, prepare }
 }
 
+/** These logs may name declared channels anywhere, so they are hidden entirely. The next ones are filtered by line. */
 const HIDDEN_LOGS: readonly string[] = [ROUTES_LOG, CUTS_LOG, 'skipped']
 const FILTERED_LOGS: readonly string[] = [PUBLICATIONS, QUEUES_LOG, PIECES_LOG, 'channels']
 

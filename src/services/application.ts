@@ -2,7 +2,8 @@
  * Joins Compasso's built-in services (listed in index.ts) and the user's plug-ins into one `Application`, which is all
  * that the replication core knows of them. A write service appends events to a log, which is a public `.jsonl` file,
  * and its `apply` changes the replicated state. This file settles clashes of names between plug-ins and built-in
- * services, and wraps each built-in service in the checks that all of them share.
+ * services, and wraps each built-in service in the checks that all of them share. The *feature level* is the version of
+ * behaviour that is in force in the cluster, and a service exists from the level in its `since` on.
  */
 
 import { LEVELS, NEWEST_LEVEL } from '../protocol/levels.ts'
@@ -29,8 +30,8 @@ type StateWithPlugins = OwnState & { plugins: Record<string, unknown> }
 type OptionalGroup<State> = {
   group: { name: string; services: readonly Service<State>[]; watch?: Watch<State> }
   /**
-   * A plug-in may be older than the services that the group has gained from this feature level on. If it has the name
-   * of such a service, it replaces only that service, and the group stays on.
+   * A feature level. Services that the group has gained from this level on may be newer than a user's plug-in. So a
+   * plug-in with the name of such a service replaces only that service, and the group stays on.
    */
   replaceableSince?: number
 }
@@ -69,13 +70,16 @@ export function assembleApplication<State extends StateWithPlugins>(
   const groups = optional.filter((entry) => whySwitchedOff(entry, pluginServices) === null).map(({ group }) => group)
   const hasStorage = groups.includes(STORAGE)
   const besideStorage = [...fixed, ...groups.flatMap((group) => (group === STORAGE ? [] : group.services))]
-  // With storage, writes must wait for erasures. Without it, a queue cannot ask for a retention policy.
+  // `STORAGE` has the erasures and retention policies. With it, `unlessClosed` refuses writes that name something which
+  // is being erased. Without it, `withoutPolicies` refuses a queue that asks for a retention policy.
   const enabled: readonly Service<State>[] = hasStorage
     ? [...besideStorage.map(unlessClosed), ...STORAGE.services]
     : besideStorage.map(withoutPolicies)
+  // Refuse each service below its feature level, and keep anonymous clients away from the channels of AMQP queues.
   const builtIn: Service<State>[] = [...enabled.map(fromItsLevel).map(withAnonymousCheck), raiseLevel]
   const allServices = [...builtIn, ...pluginServices]
 
+  // Of two services with one name the later wins, so a plug-in replaces a built-in service.
   const services = new Map(allServices.map((service): [string, Service<State>] => [service.name, service]))
   for (const [alias, service] of Object.entries(aliases)) services.set(alias, services.get(service.name)!)
   for (const service of replaceable)
@@ -84,8 +88,8 @@ export function assembleApplication<State extends StateWithPlugins>(
   for (const { name } of internal) services.delete(name)
 
   const applying = allServices.filter(isWriter).filter((service) => service.apply !== undefined)
-  // Servers compare this list to see whether they can work together. It has only the writes of the first feature level,
-  // and so never changes, because the level in force says which later services a server has.
+  // Servers compare this list to see whether they can work together. It must stay the same across releases, so it has
+  // only the writes of the first feature level. The level in force says which later services a server has.
   const firstWriters = enabled.filter(isWriter).filter((service) => sinceOf(service) === LEVELS.first)
   const builtInWrites = [levelEntry(LEVELS.first), ...firstWriters.map(describeWriter)].sort()
   return {
@@ -98,10 +102,13 @@ export function assembleApplication<State extends StateWithPlugins>(
     watch: groups.find(({ watch }) => watch !== undefined)?.watch,
     logs: logsOf(allServices),
     catalog: CATALOG,
+    // For each log, the service whose `apply` handles its events.
     folds: new Map(applying.map((service) => [service.log, service])),
     writes: [...builtInWrites, ...plugins.flatMap(describeWriters)].sort(),
+    // The newest feature level that this release knows. `holds` would keep the cluster from raising its level.
     rules: { knows: NEWEST_LEVEL, holds: false },
     stateCodec: { format: SNAPSHOT_FORMAT, rules: builtInWrites, capture: captureState, restore: restoreState },
+    // What a compaction of the log files reads from the state. `holds` gives the lines that queues still need.
     compactable: hasStorage
       ? {
           storage: ({ storage }) => storage,

@@ -7,15 +7,15 @@
 import { FROZEN } from '../protocol/frozen.ts'
 import { LEVELS, type LevelState } from '../protocol/levels.ts'
 
-/** `askedPolicies` is the number of policies from which programs can add none, so that an operator still can. */
+/** Programs can add no policy once the cluster has `askedPolicies`. The slots up to `policies` are for operators. */
 type Capacity = Record<'queues' | 'policies' | 'askedPolicies', number>
 
 export const EARLIER_CAPACITY: Capacity = { queues: 1000, policies: 10_000, askedPolicies: 9000 }
 const MANY_QUEUES_CAPACITY: Capacity = { ...FROZEN.storage, queues: FROZEN.queues }
 
 /**
- * It has ten times the policies, because a deleted queue keeps its policy until its lines have expired, which may take
- * a month.
+ * This allows ten times as many policies, because a deleted queue keeps its policy until its lines have expired, which
+ * may take a month.
  */
 const CURRENT_CAPACITY: Capacity = {
   ...MANY_QUEUES_CAPACITY,

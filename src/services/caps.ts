@@ -2,7 +2,8 @@
  * The list of the caps of the replicated state. A cap is a limit that fills up over time, such as the number of queues.
  * Each entry says how to measure its use and its limit, who uses how much of it (`users`), and what an operator can do.
  * The server's warnings, its metrics, `compasso doctor` and the reference are made from this list, while the services
- * themselves enforce the limits. server/caps.ts and amqp/listener/caps.ts have the other caps.
+ * themselves enforce the limits. `queues.accepted` is the setting JOBS_IN_MEMORY, from which most limits on jobs are
+ * derived. server/caps.ts and amqp/listener/caps.ts have the other caps.
  */
 import { byPattern, type Cap } from '../protocol/caps.ts'
 import { FROZEN } from '../protocol/frozen.ts'
@@ -24,15 +25,16 @@ const byQueue =
   ({ queues }: State): [string, number][] =>
     Array.from(queues.byName, ([name, queue]) => [`queue ${name}`, amountOf(queue)])
 
-/** Measures a limit that applies to each queue apart, by the queue that uses most of it. */
+/** For a limit that applies to each queue separately: the use is that of the fullest queue. */
 const ofLargestQueue = (amountOf: (queue: Queue) => number): Pick<Cap<State>, 'used' | 'users'> => ({
   used: ({ queues }) => Math.max(0, ...Array.from(nonEmptyQueues(queues), amountOf)),
   users: byQueue(amountOf),
 })
 
 /**
- * Counts the jobs in memory, without the ready jobs of ordinary priority. A queue leaves those in the files as memory
- * fills, so they are no reason for a warning.
+ * Counts the jobs in memory (`entries`). From the feature level `ageing` on, ready jobs count only if they have a
+ * priority (`urgent`). When memory fills, a queue leaves its other ready jobs on disk, so they are no reason for a
+ * warning.
  */
 function countInMemory({ queues, level }: State): number {
   let count = queues.entries
@@ -63,6 +65,7 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     remedy: 'use compasso queue retry or drop with --dead, or let them expire with queue set --dead-keep',
   },
   {
+    // A blocked job waits for an earlier job with the same key.
     name: 'blocked_jobs',
     what: 'jobs behind the keys of one queue',
     ...ofLargestQueue(countBlocked),
@@ -77,6 +80,7 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     remedy: 'use compasso queue drop, or raise JOBS_IN_MEMORY',
   },
   {
+    // A step is a job that a parent job has added and awaits, and a link is the record that ties the two together.
     name: 'links',
     what: 'links of steps',
     used: ({ queues }) => countLinks(queues),
@@ -137,6 +141,7 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     remedy: DELETE_SCHEDULES,
   },
   {
+    // A route is something that the AMQP listener has stored, such as an exchange or a binding.
     name: 'routes',
     what: 'stored AMQP routes',
     used: ({ routes }) => routes.size,
@@ -163,7 +168,7 @@ export const STATE_CAPS: readonly Cap<State>[] = [
   {
     name: 'erasures',
     what: 'open erasures',
-    // The limit applies to the erasures of operators and to those of users apart, so the larger count matters.
+    // The limit applies to the erasures of operators and to those of users separately, so the larger count matters.
     used({ storage: { open } }) {
       const byUsers = open.filter(({ byUser }) => byUser).length
       return Math.max(byUsers, open.length - byUsers)

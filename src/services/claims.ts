@@ -1,11 +1,12 @@
 /**
  * Records since when a user name has had its password. Anybody can write under a name without a password, and anybody
- * can give it one. A *claim* has the positions in the order of events from which the name's lines are certainly its
- * owner's, and a user who erases the account may erase only those (K13).
+ * can give it a password. A *claim* has the positions in the order of events from which the name's lines are certainly
+ * its owner's, and a user who erases the account may erase only those lines of the log files (invariant K13 in
+ * compaction/INVARIANTS.md).
  *
  * A claim takes three events: a login that is marked `claim`, the password's hash, and the same hash again as a
- * confirmation. The server makes the third when no server accepts writes without the password any more, and gives no
- * token before it. A position of 0 means that the event has not happened.
+ * confirmation. The server writes the confirmation when no server accepts writes without the password any more, and
+ * gives no token before that. A position of 0 means that the event has not happened.
  */
 import type { Belonging, Claim, ClaimState, Own, StorageState } from '../protocol/storage.ts'
 
@@ -19,7 +20,7 @@ const newClaim = (login: number, isNew: boolean): Claim => ({
 
 /**
  * Records the login of a name without a password at position `n`. Only the last login before the hash can be the
- * owner's, so each one replaces the claim of an earlier one.
+ * owner's, so each login replaces the claim of the previous login.
  * @param isMarked whether the login is about to set a password
  * @param isNew whether the login creates the user
  */
@@ -46,12 +47,14 @@ export function noteHash(state: ClaimState & StorageState, n: number, change: Ha
   const { user, hash, replaces, found } = change
   const { claims } = state
   const claim = claims.get(user)
+  // The four cases: the password is removed; a first password continues the claim of its login, or else starts a claim;
+  // an old password gets its reconstructed claim; a hash that replaces itself is the confirmation.
   if (hash === null) claims.delete(user)
   else if (replaces === null) claims.set(user, { ...(claim?.hash === 0 ? claim : newClaim(n, false)), hash: n })
   else if (claim === undefined && found != null) claims.set(user, { ...found, confirmed: found.hash })
   else if (hash === replaces && claim?.confirmed === 0) {
     claims.set(user, { ...claim, confirmed: n, changed: [] })
-    // From here on, an event counts only if its server knew of the password.
+    // An event counts only if its server had reached the position `barrier`, and so from here on knew of the password.
     state.barrier = Math.max(state.barrier, claim.hash)
   }
 }

@@ -1,9 +1,9 @@
 /**
- * Refuses writes whose lines would be deleted right after they were confirmed. An erasure removes all lines that name
- * its subject (a user, channel, key or schedule) up to the start of the next compaction. Until that compaction is
- * proposed, the subject is *closed*, and writes that name it are answered `unavailable`, so that clients try again. The
- * same applies to a channel that the AMQP listener is about to delete. application.ts wraps the built-in services in
- * this check.
+ * Refuses writes whose lines would be deleted right after they were confirmed. A line is an event in a log file. An
+ * erasure removes all lines that name its subject (a user, channel, key or schedule), including those written until the
+ * next compaction of the files begins. Until that compaction is proposed, the subject is *closed*, and writes that name
+ * it are answered `unavailable`, so that clients try again. The same applies to a channel that the AMQP listener is
+ * about to delete. application.ts wraps the built-in services in this check.
  */
 
 import type { Data } from '../protocol/envelope.ts'
@@ -30,14 +30,16 @@ export function isClosed({ open }: Storage, log: string, fields: Data): boolean 
     // `upTo` is 0 until a compaction includes the erasure. The erasure of one message closes no name.
     if (subject === null || upTo !== 0 || subject.kind === 'message') return false
     if (subject.kind === 'user') return users.includes(subject.user)
+    // The erasure of a schedule without a channel covers the schedules of that name in all channels.
     if (subject.kind === 'schedule') return schedule === subject.schedule && channel === (subject.channel ?? channel)
     return channel === subject.channel && (subject.kind === 'channel' || key === subject.key)
   })
 }
 
 /**
- * Whether a line is a message for a channel that the AMQP listener has announced it will delete. The listener deletes
- * the channel only if it finds no new message, so none may arrive after that check (Q26).
+ * Whether a line is a message for a channel without a queue that the AMQP listener is about to delete. `term.closing`
+ * has the hashes of those channels' names. The listener deletes a channel only if it finds no new message, so none may
+ * arrive after that check (invariant Q26 in queues/README.md).
  */
 function isClosing({ term, queues }: QueueState, log: string, { channel }: Data): boolean {
   if (log !== CATALOG.publications || typeof channel !== 'string' || queues.channels.has(channel)) return false
@@ -49,6 +51,7 @@ export function unlessClosed<State extends QueueState>(service: Service<State>):
   if (!('log' in service)) return service
   const prepare = (request: Data, state: State, occasion: Occasion): Prepared => {
     const prepared = service.prepare(request, state, occasion)
+    // Nearly always, no erasure is open and no channel is closing.
     if (state.storage.open.length === 0 && !state.term.closing?.length) return prepared
     const lines = linesOf(service.log, request, prepared)
     return lines.some(({ log, body }) => isClosed(state.storage, log, body) || isClosing(state, log, body))
@@ -60,8 +63,9 @@ export function unlessClosed<State extends QueueState>(service: Service<State>):
 
 /**
  * Returns the lines that a request would write, including follow-ups, which are further events of the same request. A
- * request that was refused, perhaps because its subject is gone, has no lines. Its own fields are then checked instead,
- * with the messages in `send` of a `queue.finish`.
+ * request that was refused, perhaps because its subject is gone, has no lines. The request's own fields are then
+ * checked instead, and so are the messages that a `queue.finish` has in `send`. The client thus gets `unavailable`, and
+ * not a final refusal.
  */
 function linesOf(log: string, request: Data, prepared: Prepared): readonly FollowUp[] {
   if ('body' in prepared) return [{ log, body: prepared.body }, ...(prepared.followUps ?? [])]

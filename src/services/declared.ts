@@ -1,9 +1,10 @@
 /**
- * Tracks which channels are *declared*, which means that they store the messages of an AMQP queue (A11 of
- * server/accounts). With ACCESS=passwords, anonymous clients may use every name except the declared ones. Nearly all
- * declared channels are recognised by their retention policy, which the AMQP listener has set. The set
+ * Tracks which channels are *declared*, which means that they store the messages of an AMQP queue (invariant A11 in
+ * server/accounts/README.md). With ACCESS=passwords, anonymous clients may use every name except the declared ones.
+ * Nearly all declared channels are recognised by their retention policy, which the AMQP listener has set. The set
  * `policies.declared` has the others: those that a native (non-AMQP) program had first, and those whose policy an
- * operator has replaced. In stored fields, an anonymous client is called `outsider`.
+ * operator has replaced. The *listener* is the process that serves AMQP clients. An anonymous client comes from beyond
+ * loopback without a login, and stored fields call it `outsider`.
  */
 import type { Data } from '../protocol/envelope.ts'
 import { LEVELS } from '../protocol/levels.ts'
@@ -15,6 +16,7 @@ import type { QueueState } from './queues/types.ts'
 const HASHED_NAME = /^amqp\..*~[0-9a-f]{16}$/
 
 export function isDeclaredChannel({ storage: { policies } }: StorageState, channel: string): boolean {
+  // A channel that was just removed as unused (`ended`) still counts, because a late message may bring it back.
   const policy = policies.channels.get(channel) ?? policies.ended?.channels.get(channel)
   return policy?.byListener === true || policies.declared?.has(channel) === true || HASHED_NAME.test(channel)
 }
@@ -26,8 +28,8 @@ export function isDeclared(state: QueueState, name: string): boolean {
     return isDeclaredChannel(state, spelling) || (queue !== undefined && isDeclaredChannel(state, queue.channel.name))
   }
   if (isDeclaredAsSpelt(name) || isDeclaredAsSpelt(state.channels.spelt(name))) return true
-  // A name that only looks like a hashed one counts too, because a channel with it would keep the listener from
-  // creating the real one.
+  // A name that only looks like a hashed one counts too, because a channel with that name would keep the listener from
+  // creating the real channel.
   return (
     !isPlain(name) && ([name.normalize(), spellingOf(name)].some(isDeclaredAsSpelt) || HASHED_NAME.test(lookOf(name)))
   )
@@ -43,9 +45,12 @@ export function noteDeclared(state: Pick<QueueState, 'channels'> & StorageState,
 }
 
 /**
- * Call this when an event has set up a queue or a schedule on a channel. If an anonymous client did that, the channel
- * is marked so that AMQP never shares it, because that queue or schedule would go on reading or feeding it. Any other
- * channel becomes declared when the listener, whose events have a `term`, sets its queue without asking for a policy.
+ * Call this when an event has set up a queue or a schedule on a channel.
+ * - If an anonymous client did that, the channel goes into `ofOutsiders`, and so does the channel that gets the reports
+ *   of its dead jobs (`dead_to`). AMQP never shares these, because the client's queue or schedule would go on reading
+ *   or feeding them.
+ * - If the listener did that (only its events have a `term`) and asked for no policy (`keep_ms`), no policy marks the
+ *   channel. So it is recorded as declared, unless it is in `ofOutsiders`.
  */
 export function noteSetUp(state: QueueState, channel: unknown, { outsider, dead_to, term, keep_ms }: Data): void {
   if (state.level < LEVELS.declaredChannels || typeof channel !== 'string') return

@@ -1,17 +1,19 @@
 /**
  * Removes the channels of deleted queues from the replicated state, so that temporary queues leave nothing behind. A
- * channel *ends* when a queue has created it, nothing uses it any more, and all its lines have expired (K22). That
- * happens during a compaction, which rewrites the log files, and must not lose a message that arrives meanwhile (K23):
+ * channel *ends* when a queue has created it, nothing uses it any more, and all its lines (its events in the log files)
+ * have expired (invariant K22 in compaction/INVARIANTS.md). That happens during a compaction, which one server proposes
+ * and a majority agrees on, and which rewrites the files. A message that arrives meanwhile must not be lost (K23):
  *
  * 1. The compaction finds the channels that may end (compaction/channels.ts). Its events name them by their indexes in
  *    `channels`, so that these lines contain no name that might have to be erased.
  * 2. When the servers agree on the compaction, the channels that nobody has used since its proposal move to
  *    `policies.ended`.
- * 3. A server that did not know of that may have accepted a message. It brings the channel back, with its policy.
+ * 3. A server that had not seen step 2 may have accepted a message. That message brings the channel back, with its
+ *    policy.
  * 4. When a later proposal says that all servers know of the end, the state forgets the channels.
  *
- * A `publish` after the last queue was deleted shows that a program uses the channel without a queue. The channel then
- * moves from the set `queueless` to `published`, and never ends.
+ * A channel whose last queue was deleted is in the set `queueless`. A `publish` after that shows that a program uses
+ * the channel without a queue. The channel then moves to the set `published`, and never ends.
  */
 import { LEVELS } from '../protocol/levels.ts'
 import type { ChannelFacts, PendingCompaction, StorageState } from '../protocol/storage.ts'
@@ -22,7 +24,10 @@ import { removeRoute } from './queues/listeners/state.ts'
 import type { QueueState, RouteState } from './queues/types.ts'
 import { visitLinks } from './queues/waits/step-packing.ts'
 
-/** Tells a compaction which channels exist and which are in use, and the oldest workflow step that each must keep. */
+/**
+ * Tells a compaction which channels exist and which are in use, and the oldest step that each must keep. A step is a
+ * job whose parent job may still need its result, and `visitLinks` visits all of them.
+ */
 export function channelFactsOf({ channels, queues, storage: { policies } }: QueueState): ChannelFacts {
   const firstSteps = new Map<string, number>()
   visitLinks(queues, (n, _, queue) => {
@@ -33,7 +38,7 @@ export function channelFactsOf({ channels, queues, storage: { policies } }: Queu
   for (const { settings } of queues.byName.values()) if (settings.dead_to) inUse.add(settings.dead_to)
   for (const { channel } of queues.schedules.byId.values()) inUse.add(channel)
   for (const { channel } of queues.uploads.open.values()) inUse.add(channel)
-  // A policy that no program has asked for is an operator's.
+  // A retention policy without `asked` is an operator's, and shows that the operator wants the channel.
   for (const [channel, { asked }] of policies.channels) if (!asked) inUse.add(channel)
   for (const channel of policies.published ?? []) inUse.add(channel)
   return {
@@ -53,6 +58,7 @@ export const mayEndChannels = ({ level, storage }: StorageState): boolean =>
 export const hasJustEnded = ({ storage }: StorageState, channel: string): boolean =>
   storage.policies.ended?.channels.has(channel) === true
 
+/** Takes a channel out of `queueless` and `published`. An empty set becomes undefined, so that snapshots omit it. */
 function forgetDeletion({ storage: { policies } }: StorageState, channel: string): void {
   for (const marks of ['queueless', 'published'] as const)
     if (policies[marks]?.delete(channel) && policies[marks].size === 0) policies[marks] = undefined
@@ -64,7 +70,7 @@ export function forgetEnd(state: StorageState, channel: string): void {
   forgetDeletion(state, channel)
 }
 
-/** Call this when a queue of the channel has been deleted. */
+/** Call this when a queue of the channel has been deleted. It does nothing while the channel has other queues. */
 export function noteDeletedQueue({ level, queues, storage: { policies } }: QueueState, channel: string): void {
   if (level < LEVELS.publishedChannels || queues.channels.has(channel)) return
   policies.queueless ??= new Set()
@@ -95,6 +101,7 @@ export function noteMessage(state: QueueState, channel: unknown, isFollowUp: boo
   if (typeof channel !== 'string') return
   const { policies } = state.storage
   const policy = policies.ended?.channels.get(channel)
+  // Undefined means that the channel has not ended, and null that it has ended and had no policy.
   if (policy !== undefined) state.channels.add(channel)
   if (policy != null) policies.channels.set(channel, policy)
   cancelEnd(state, channel)
@@ -128,6 +135,7 @@ export function endChannels(
     policies.channels.delete(name)
     forgetDedupes(state.queues, name)
   }
+  // A route is something that the AMQP listener has stored, such as a binding. It goes with the channel that it names.
   for (const [route, { channel }] of state.routes) if (names.has(channel!)) removeRoute(state, route)
   // The set is replaced and not changed, because a snapshot may be reading it.
   state.channels = new SpeltNames()
@@ -141,6 +149,7 @@ export function endChannels(
 export function settleEnds(state: StorageState, known: number): void {
   const { policies } = state.storage
   if (policies.ended === undefined || policies.ended.n > known) return
+  // From here on, an event counts only if its server had reached `barrier`, and so knew that these channels have ended.
   state.barrier = Math.max(state.barrier, policies.ended.n)
   for (const channel of policies.ended.channels.keys()) {
     forgetDeclared(state, channel)

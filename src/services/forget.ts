@@ -19,16 +19,18 @@ import type { QueueState, RouteState } from './queues/types.ts'
 export type ErasableState = AccountState & ChannelState & MusicState & QueueState & RouteState
 
 /**
- * This is deterministic, and a repetition changes nothing. Sets of names are replaced and not changed, so a snapshot
- * that is being written keeps the old ones.
- * @param byUser whether a program has asked for the erasure, rather than an operator
+ * Removes the subject. This is deterministic, and a repetition changes nothing. Sets of names are replaced and not
+ * changed, so a snapshot that is being written keeps the old ones.
+ * @param byUser whether a user or a program has asked for the erasure, rather than an operator
  */
 export function forget(state: ErasableState, subject: Subject, now: number, byUser = false): void {
   forgetInQueues(state, subject, now, byUser)
   if (subject.kind === 'user') {
     const { user, own } = subject
-    // Users who erase themselves (`own`) leave what others made under the name before it had a password (K13). The
-    // claim says whether the user created the name, and what the user has changed since.
+    // Users who erase themselves (`own`) must leave what others made under the name before it had a password (invariant
+    // K13 in compaction/INVARIANTS.md). So the name stays in the list unless the user created it (`isNew`), and only
+    // the belongings (playlists, profile) that the user has changed go. The user's *claim* records both facts. It stays
+    // until `forgetAgain`, which needs it too.
     const claim = own && state.claims.get(user)
     forgetAccount(state, user, claim?.isNew === false)
     forgetMusic(state, user, claim?.changed ?? BELONGINGS)
@@ -51,8 +53,8 @@ export function forgetAgain(state: ErasableState, subject: Subject, now: number,
 }
 
 /**
- * Trims each channel's tail, which is its newest messages in memory. A queue that is created later must not get a
- * message from there that the compaction may remove from the files (K6).
+ * Call this when a compaction is proposed. It trims each channel's tail, which is its newest messages in memory. A
+ * queue that is created later must not get a message from the tail that the compaction may remove from the files (K6).
  */
 export function beginCompaction(state: ErasableState): void {
   for (const channel of state.queues.channels.values()) trimTail(state, channel)

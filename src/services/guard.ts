@@ -3,6 +3,10 @@
  * service is wrapped, so that it sees only the plug-in's own state, and its result is checked and copied. If it throws,
  * or returns something that cannot be sent or stored, the request is refused with the code `internal`. A function that
  * never returns still blocks the server.
+ *
+ * A service has `answer` if it is stateless, and `read` if it reads the state. A write service has `prepare`, which
+ * makes an event's body, `apply`, which every server runs on that event, and perhaps a `publication` for subscribers.
+ * The helper `returned` passes a result on, and keeps a rejected promise from ending the process.
  */
 
 import { z } from 'zod'
@@ -16,7 +20,7 @@ import { type Answer, firstLine, type Prepared, type Service, type WriteService 
 import type { PluginService, PluginWrite } from './kit.ts'
 import { returned } from './plugins.ts'
 
-/** The fields of a public line that belong to Compasso, not to the service. */
+/** The fields that Compasso itself writes into an event's line in the log file, so that a body must not have them. */
 const RESERVED_FIELDS = ['n', 'clock', 'origin', 'seq', 'id', 'time', 'log', 'skipped']
 const position = z.number().int().min(0).nullable()
 const QUERY = z.strictObject({
@@ -36,7 +40,10 @@ const NEEDS = z.partialRecord(z.enum(RIGHTS), z.array(z.string())).nullable()
 export const guard = <State>(service: PluginService, stateOf: (state: State) => unknown): Service<State> =>
   Object.assign(wrap(service, stateOf), { [OF_PLUGIN]: true }, service.needs && { needs: guardNeeds(service) })
 
-/** Checks what `needs` returns. A misspelt right, or a promise, would otherwise count as needing no rights. */
+/**
+ * Checks what `needs` returns, which is the rights that a request requires of an access key. A misspelt right, or a
+ * promise, would otherwise count as needing no rights.
+ */
 const guardNeeds =
   ({ needs }: PluginService) =>
   (request: Data): Needs | null => {

@@ -1,6 +1,7 @@
 /**
  * The service `key:rights`, which tells a client the rights of the access key with which it has connected. The reply
- * has null unless that key is limited. That includes an anonymous client under ACCESS=passwords, which has no key.
+ * has null if the key has all rights. It also has null for an anonymous client under ACCESS=passwords, which has no
+ * key.
  */
 import { z } from 'zod'
 import { isAnonymous, KEY_RIGHTS } from '../protocol/rights.ts'

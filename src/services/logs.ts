@@ -34,6 +34,7 @@ export const CATALOG: LogCatalog = {
   publications: PUBLICATIONS,
   jobs: { ...JOB_LINES, log: QUEUES_LOG },
   pieces: PIECE_LINES,
+  // `with` marks a line that another request has caused. In this log, that is a request which creates a queue.
   channels: { log: 'channels', isMadeByQueue: (fields) => fields.with !== undefined },
   messageLogs: [...[...DECLARED_LOGS].flatMap(([log, { messages }]) => (messages ? log : [])), 'skipped'],
 }

@@ -5,6 +5,9 @@
  * with a Latin and a Cyrillic "a", and the twin of an existing name cannot be created. A name that exists always means
  * itself.
  *
+ * Names are compared by three keys: `spellingOf` is equal for spellings, `lookOf` also for twins, and `skeletonOf` even
+ * for ASCII names such as `bot-1` and `bot-l`.
+ *
  * All servers must decide alike, but each version of Node has its own Unicode tables. So this file uses a fixed table
  * and fixed ranges, and never `\p{…}`.
  */
@@ -92,6 +95,7 @@ export class SpeltNames extends Names {
   override add(name: string): number {
     const { size } = this
     const index = super.add(name)
+    // The name is new if it got the next free index.
     if (index === size) this.#noteLook(name)
     return index
   }
@@ -100,6 +104,8 @@ export class SpeltNames extends Names {
   override without(name: string): SpeltNames {
     if (!this.has(name)) return this
     const copy = new SpeltNames().copyWithout(this, name)
+    // Other names may share the removed name's spelling or look, so the three indexes are rebuilt. A plain name is in
+    // none of them, so then they are copied.
     if (!isPlain(name)) for (let index = 0; index < copy.size; index++) copy.#noteLook(copy.at(index))
     else
       for (const [listIndex, list] of this.lists.entries())
@@ -114,7 +120,7 @@ export class SpeltNames extends Names {
     this.#looks.add(lookOf(name))
   }
 
-  /** Finds a name: as it is, or else in another spelling. */
+  /** Finds a name: as it is, else in a standard form, or else as the first stored name with the same spelling. */
   find(name: string): string | undefined {
     if (this.has(name)) return name
     const spelling = spellingOf(name)
@@ -136,8 +142,8 @@ export class SpeltNames extends Names {
 }
 
 /**
- * Returns the mark for the event that creates this name. Old logs may contain twins, and all their events must keep
- * their effect. So `apply` looks for twins only from a log's first marked event on.
+ * Returns the mark `first` for the event that creates this name, unless the name is plain. Old logs may contain twins,
+ * and all their events must keep their effect. So `apply` looks for twins only from a log's first marked event on.
  */
 export const markOf = (name: string): { first?: true } => (isPlain(name) ? {} : { first: true })
 

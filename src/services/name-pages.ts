@@ -23,8 +23,8 @@ const MAX_BYTES = 1_000_000
 const HEADER_BYTES = 2
 
 /**
- * A cache of first pages, which nearly every client asks for. A set of names only grows. So a page that was full stays
- * valid, and any other page is valid until a name is added.
+ * A cache of first pages, which nearly every client asks for. A set of names only grows. So a page that was full (it
+ * has a `next`) stays valid, and any other page is valid while the set has the same `size`.
  */
 const firstPages = new WeakMap<Names, NamesPage & { size: number }>()
 
@@ -42,6 +42,7 @@ export function readNames(
   isVisible?: (name: string) => boolean,
 ): NamesPage | null {
   const from = after == null ? 0 : names.indexOf(after) + 1
+  // A name that the caller may not see counts as unknown, so that the answer does not reveal that it exists.
   if (after != null && (from === 0 || isVisible?.(after) === false)) return null
   const isFirst = from === 0 && limit == null && isVisible === undefined
   const cached = isFirst ? firstPages.get(names) : undefined

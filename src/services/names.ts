@@ -12,7 +12,11 @@ const INITIAL_CAPACITY = 64
 const INITIAL_TABLE_SIZE = 8
 const unitsOf = (bytes: number): number => Math.ceil(bytes / UNIT_BYTES)
 
-/** A list of texts. They can be changed but not removed. None may be larger than a block. */
+/**
+ * A list of texts. They can be changed but not removed. None may be larger than a block. The blocks form one address
+ * space, counted in units, and a text's *place* is its run of units. A text of 20 bytes takes 3 units. If it grows to
+ * 30 bytes, it moves to a place of 4 units, and its old place is kept for the next text of 3 units.
+ */
 export class Texts {
   readonly #blocks: Buffer[] = []
   /** The beginning of each text, in units, and its length in bytes. */
@@ -62,7 +66,7 @@ export class Texts {
     this.set(this.#size, text)
   }
 
-  /** Makes this empty list a copy of another one without the text at an index. */
+  /** Fills this empty list with a copy of `from`, without the text at `index`. Later texts move down by one index. */
   copyWithout(from: Texts, index: number): void {
     for (const block of from.#blocks) this.#blocks.push(Buffer.from(block))
     for (const [units, places] of from.#freePlaces) this.#freePlaces.set(units, [...places])
@@ -119,7 +123,11 @@ type Table = { places: Uint32Array; used: number }
  */
 const TABLE_COUNT = 64
 
-/** A set of names in the order in which they were added. It only grows, and its readers rely on that. */
+/**
+ * A set of names in the order in which they were added. It only grows, so a snapshot can note its size and read that
+ * many names later. A name's hash picks one of the tables and a first entry there. A lookup goes on from that entry
+ * until it finds the name or an empty entry (linear probing).
+ */
 export class Names {
   readonly #names = new Texts()
   #hashes = new Uint32Array(INITIAL_CAPACITY)
@@ -168,6 +176,7 @@ export class Names {
     const index = from.indexOf(name)
     this.#names.copyWithout(from.#names, index)
     this.#hashes = from.#hashes.slice().copyWithin(index, index + 1)
+    // The later names have new indexes, so the tables are filled again from the stored hashes.
     for (const [at, { places }] of from.#tables.entries()) this.#tables[at]!.places = new Uint32Array(places.length)
     for (let at = 0; at < this.size; at++) {
       const table = this.#tableOf(this.#hashes[at]!)

@@ -76,6 +76,7 @@ export function readPlugins(
   taken: { services: Iterable<string>; logs: Iterable<string> },
 ): Plugin[] {
   const services = new Map([...taken.services].map((name) => [name, 'Compasso']))
+  // Compasso itself uses the files `skipped` and `refusals`, although no service writes them.
   const logs = new Map([...taken.logs, 'skipped', 'refusals'].map((name) => [name, 'Compasso']))
   const names = new Map<string, string>()
   return modules.map((module) => {
@@ -85,6 +86,7 @@ export function readPlugins(
     for (const [index, service] of plugin.services.entries()) {
       claim(services, service.name, file, `services.${index}.name: service ${quote(service.name)}`)
       if (!('log' in service)) continue
+      // Services of one plug-in may share a log. A log has only one `apply`, so they must then share that too.
       if (logs.get(service.log) !== file)
         claim(logs, service.log, file, `services.${index}.log: file ${quote(service.log)}`)
       const firstWriter = plugin.services.find((other) => 'log' in other && other.log === service.log)
@@ -122,6 +124,7 @@ function readPlugin({ file, sha256, exports }: Module): Plugin {
   }
   const { services, create = () => null } = checked.data
   try {
+    // `create` is tried once here, so that its failure is reported at the start, with the file's name.
     if (returned(create()) instanceof Promise) throw new Error('it must not be asynchronous')
   } catch (error) {
     throw new PluginError(`${file}: plugin.create: ${firstLine(error)}`)
@@ -130,8 +133,8 @@ function readPlugin({ file, sha256, exports }: Module): Plugin {
 }
 
 /**
- * Passes on what a plug-in's function returned. Plug-ins must not return promises, and nobody waits for one. But a
- * rejected promise that nobody handles would end the server.
+ * Passes on what a plug-in's function returned. Plug-ins must not return promises, and nobody awaits them. But a
+ * rejected promise that nobody handles would end the server, so it gets an empty handler.
  */
 export function returned<T>(value: T): T {
   if (value instanceof Promise) value.catch(() => {})

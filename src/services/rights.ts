@@ -1,8 +1,9 @@
 /**
  * Decides whether a caller may make a request, before the server passes it on. A caller has all rights, has an access
- * key with limited rights, or is an anonymous client under ACCESS=passwords. Each service has a function `needs`, which
- * says which rights a request requires for which names. This file compares those with the caller's, and refuses a
- * limited key if the service has no such function.
+ * key with limited rights, or is an anonymous client under ACCESS=passwords. An anonymous client comes from beyond
+ * loopback without a login, and may use nearly everything except AMQP's queues. A service's function `needs` says which
+ * rights (send, work, read, manage) a request requires for which names. This file compares those with the caller's
+ * rights, and refuses a limited key if the service has no such function.
  */
 
 import type { Data } from '../protocol/envelope.ts'
@@ -37,11 +38,12 @@ export type Asked = { service: string; data: Data; checked?: Data | undefined }
  */
 export function checkRights(app: Application, caller: Caller, asked: Asked, state: State): Refusal | null {
   const { service: name, data } = asked
+  // Null stands for all rights.
   if (caller.rights === null) return null
   if (isAnonymous(caller.rights)) return checkWithoutLogin(app, caller.rights, asked, state)
   const service = app.services.get(name)
-  // The name may be that of a worker's RPC service, for which a broker checks the same right. Any other name is refused
-  // later, as unknown.
+  // The name may be that of an RPC service which a user's worker offers. Calling it needs the right `send`, as at the
+  // broker. Any other name is refused later, as unknown.
   if (service === undefined)
     return findServed(state, name) === undefined ? null : refuseLacking(caller, { send: [name] })
   const notForLimited = (): Refusal =>
@@ -51,6 +53,7 @@ export function checkRights(app: Application, caller: Caller, asked: Asked, stat
   if ('refusal' in checked) return checked.refusal
   try {
     const needs = service.needs(checked.request, state, caller.rights)
+    // `implied` returns the names that `needs` took from the state, such as the channel of an existing queue.
     if ('log' in service && service.implied !== undefined)
       Object.assign(data, service.implied(checked.request, state, caller.rights))
     else if (!isOfPlugin(service)) asked.checked = checked.request
@@ -62,6 +65,7 @@ export function checkRights(app: Application, caller: Caller, asked: Asked, stat
 
 /** Checks an anonymous client's request. It needs no names from the state, because it is checked again when it runs. */
 function checkWithoutLogin(app: Application, rights: Rights, asked: Asked, state: State): Refusal | null {
+  // Below this feature level, the state does not know which channels belong to AMQP queues, and cannot protect them.
   const tooEarly = untilLevel(state, LEVELS.declaredChannels, 'a request without a login under ACCESS=passwords')
   if (tooEarly !== null) return tooEarly.refusal
   const service = app.services.get(asked.service)

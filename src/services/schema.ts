@@ -22,7 +22,7 @@ export const name = (field: string, description: string) =>
 export const text = (field: string, description: string) =>
   checked((value) => checkText(value, field)).meta({ description, maxLength: LIMITS.messageBytes })
 
-/** A text that must pass one of the protocol's checks. A refusal becomes an issue with the same code. */
+/** A text that must pass one of the protocol's checks. A refusal becomes a zod issue with the same error code. */
 export function checked(check: (value: unknown) => Refusal | null) {
   return z.string({ error: ({ input }) => check(input)?.description ?? null }).check(({ value, issues }) => {
     const refusal = check(value)
@@ -45,8 +45,9 @@ export const refusing =
   }
 
 /**
- * A field with a payload, which is any value, including nil. A server has usually made a `Payload` from the request's
- * bytes already. Any other value is encoded here.
+ * A field with a payload, which is any value, including nil. A server has usually turned the request's bytes into a
+ * `Payload` (the value as JSON) already, or into a `BadPayload` (a refusal) if that failed. Any other value is encoded
+ * here.
  */
 export const payloadField = (field: string, description: string, maxBytes: number = LIMITS.payloadBytes) =>
   z
@@ -111,7 +112,7 @@ export const optionalText = (maxLength: number, description: string) =>
 
 const isWellFormed = (value: string): boolean => value.isWellFormed()
 
-/** An optional text from a list, in any spelling. */
+/** An optional text from a list. Another Unicode spelling of a listed text is accepted, and replaced by that text. */
 export const oneOf = <const Texts extends readonly string[]>(texts: Texts, description: string) =>
   (
     z.preprocess(
@@ -156,7 +157,8 @@ type Renamed<Input, Names extends Record<string, string>> = Omit<Input, Names[ke
 }
 
 /**
- * A map whose fields have alternative names, which existing clients use. Error messages use the name that was sent.
+ * A map whose fields have alternative names, which existing clients use. For example, `message` reads a request's
+ * `from` as its `src`. Error messages use the name that was sent.
  * @param others alternative name → the field's own name; if both are sent, the own name counts
  */
 export function alsoNamed<Shape extends z.ZodRawShape, const Names extends Record<string, keyof Shape & string>>(

@@ -111,6 +111,7 @@ export const speltNames: Codec<SpeltNames> = {
     const { lists } = names
     let listIndex = 0
     readRows<string>(pieces, (text) => {
+      // The rows of all lists follow each other, so move on when a list has its stored length.
       while (lists[listIndex]!.size === sizes[listIndex]) listIndex++
       lists[listIndex]!.push(text)
     })

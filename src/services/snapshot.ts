@@ -20,8 +20,10 @@ import { type Codec, encoded, list, map, names, small, speltNames } from './snap
 import { encodeStorage, readStorage } from './storage/snapshot.ts'
 
 /**
- * The format follows the cluster's feature level and not the release, so that all servers make the same bytes (U4).
- * Each format has the fields up to `last`. No format is ever removed, because an old snapshot cannot be made again.
+ * The format follows the cluster's feature level and not the release, so that all servers make the same bytes
+ * (invariant U4 in protocol/levels.ts). The feature level is the version of behaviour that is in force in the cluster.
+ * Formats count from 1, and each has the fields of `FIELDS` up to `last`. No format is ever removed, because an old
+ * snapshot cannot be made again.
  */
 const FORMATS: readonly { since: number; last: keyof OwnState }[] = [
   { since: LEVELS.first, last: 'storage' },
@@ -87,7 +89,7 @@ export function captureState(state: OwnState): Capture {
   }
 }
 
-/** The payloads of schedules count as one entry for this many bytes. */
+/** In `countEntries`, this many bytes of schedules' payloads count as one entry. */
 const ENTRY_BYTES = 100
 
 /** Estimates the work of `captureState`, as the number of jobs, names and other entries in the state. */
@@ -96,6 +98,7 @@ export function countEntries(state: OwnState): number {
   let count = entries + state.queues.packed + byName.size + (dedupe?.size ?? 0) + workflows.steps.size
   count += schedules.byId.size + schedules.bytes / ENTRY_BYTES + state.storage.policies.channels.size
   for (const { pieces } of state.queues.uploads.open.values()) count += 1 + pieces.length
+  // A channel's `tail` has its newest messages in memory, of which the first `skip` are already discarded.
   for (const { tail, skip } of channels.values()) count += tail.length - skip
   for (const field of SNAPSHOT_FIELDS) {
     const { size, length }: { size?: number; length?: number } = Object(state[field])
@@ -104,6 +107,7 @@ export function countEntries(state: OwnState): number {
   return count
 }
 
+/** Puts the lengths around the pieces. @param mayEndEarly true for format 1, which omits an empty last field */
 function* framed(fields: readonly Iterable<Uint8Array>[], mayEndEarly: boolean): Generator<Uint8Array> {
   for (const pieces of fields) {
     if (mayEndEarly && pieces === fields.at(-1) && Array.isArray(pieces) && pieces.length === 0) return
@@ -140,8 +144,8 @@ export function restoreState(stored: Uint8Array, state: OwnState): void {
     state[field] = FIELDS[field].read(pieces, state[field])
   }
   for (const field of SNAPSHOT_FIELDS) {
-    // The bytes of format 1 end before `storage` or `level`. In later formats, the level says which further fields
-    // follow.
+    // The bytes of format 1 end before `storage` or `level`. In later formats, the stored `level` has been read by
+    // then, and says which further fields follow.
     const isStored = field === 'storage' || field === 'level' ? offset < bytes.length : fieldsOf(state).includes(field)
     if (!isStored) break
     readField(field)

@@ -18,7 +18,7 @@ import type { AccountState } from './state.ts'
 /**
  * The prefix of the hash of an account that an anonymous client has made. That is a client from beyond loopback without
  * a login, which the stored and public names call an outsider. Unless ACCESS is `open`, such an account opens neither
- * the console nor the AMQP listener (A14 of server/accounts).
+ * the console nor the AMQP listener (invariant A14 in server/accounts/README.md).
  */
 export const ANONYMOUS_HASH_PREFIX = 'outsider:'
 
@@ -48,7 +48,8 @@ export const account = readService({
 })
 
 /**
- * Since when the user has had the password, for a password that was set before the state recorded that (../claims.ts).
+ * For a password that was set before the state recorded such things: the positions of its login and hash events, which
+ * a server has looked up in its files (../claims.ts).
  */
 const found = z.object({ login: z.int(), hash: z.int(), isNew: z.boolean(), changed: z.array(z.enum(BELONGINGS)) })
 
@@ -72,8 +73,10 @@ export const storeHash = writeService({
   apply(event, state) {
     const { user, hash, replaces } = event.body
     if (!isStoredName(user) || (hash !== null && typeof hash !== 'string')) return 'bad_request'
-    // The second of two racing changes has no effect, but is no error. Its login then checks the hash that has won.
+    // The second of two racing changes has no effect, but is no error. The losing login then checks its password
+    // against the hash that has won.
     if (!state.users.has(user) || (state.passwords.get(user) ?? null) !== replaces) return null
+    // From this feature level on, the state records since when the name has had a password, for the user's own erasure.
     if (state.level >= LEVELS.safeDeletion) {
       noteHash(state, event.n, event.body)
       if (hash === replaces) return null
@@ -81,6 +84,7 @@ export const storeHash = writeService({
     if (hash === null) state.passwords.delete(user)
     else state.passwords.set(user, hash)
     state.passwordChanges++
+    // Names that look alike have the same skeleton. Recording it keeps new users from imitating this name.
     state.skeletons.add(skeletonOf(user))
     return null
   },

@@ -63,7 +63,7 @@ export const login = writeService({
     const isNew = !state.users.has(user)
     if (isNew && state.users.hasTwin(user)) return { refusal: refuse('already_exists', looksTaken(user)) }
     // `apply` checks the look of a name only if the event is marked `first`, so that the names in older files stay
-    // valid. A malformed name comes this far only if such a file has it, and so its event gets no mark.
+    // valid. A malformed name (`bad_request`) comes this far only if such a file has it, and so its event gets no mark.
     const needsLookCheck = isNew && !isAscii(user) && checkLook(user, state)?.code !== 'bad_request'
     const body: { user: string; first?: true; claim?: true } = needsLookCheck ? { user, first: true } : { user }
     // The mark `claim` says that this login is about to give the name its first password (../claims.ts).
@@ -74,8 +74,10 @@ export const login = writeService({
     const { user, first, claim } = event.body
     if (typeof user !== 'string') return 'bad_request'
     if (first === true && checkLook(user, state) !== null) return 'already_exists'
+    // If a password follows, its owner may later erase the lines from this login on. So the login's position is noted.
     if (!state.passwords.has(user)) noteLogin(state, user, event.n, claim === true, !state.users.has(user))
     state.users.add(user)
+    // Names that look alike have the same skeleton. Recording it keeps new users from imitating this name.
     if (!isAscii(user) && user.length <= FROZEN.nameLength) state.skeletons.add(skeletonOf(user))
     return null
   },

@@ -21,7 +21,8 @@ const MAX_PAGES = 50
 const MAX_USERS = 4000
 
 /**
- * It is recognised by its identity. A plug-in cannot return this object, because the queries of plug-ins are copied.
+ * The special query, which is recognised by its identity. A plug-in cannot return this object, because the queries of
+ * plug-ins are copied.
  */
 const ONLINE_QUERY: Query = { log: 'logins', anyOf: [{}], limit: LIMITS.historyItems, before: null, after: null }
 
@@ -65,6 +66,7 @@ export async function findOnline(readPage: (query: Query) => Promise<Data>, now:
           lastSeen.set(user, timestamp)
       const oldest = items[0]?.timestamp ?? windowStart
       if (typeof page.next !== 'number' || oldest <= windowStart) break
+      // Older lines stay unread, so the answer covers only the time after the oldest line that was read.
       if (pages === MAX_PAGES) {
         since = Math.max(since, oldest)
         break
@@ -73,6 +75,7 @@ export async function findOnline(readPage: (query: Query) => Promise<Data>, now:
     }
   }
   const latestFirst = [...lastSeen].map(([user, seen]) => ({ user, seen })).sort((a, b) => b.seen - a.seen)
+  // If there are too many users, the answer covers only the time after the newest user who is left out.
   since = Math.max(since, latestFirst[MAX_USERS]?.seen ?? windowStart)
   const users = latestFirst.slice(0, MAX_USERS).sort((a, b) => (a.user < b.user ? -1 : 1))
   return { users, since, complete: since === windowStart, stale }

@@ -16,11 +16,14 @@ const MIXED_ALPHABETS = /[a-zA-Z\xc0-\u024f][\u0370-\u052f]|[\u0370-\u052f][a-zA
  * logins pass this check again whenever a log is replayed, so it must never become stricter.
  */
 export function checkLook(name: string, { users, skeletons }: AccountState): Refusal | null {
+  // `skeletons` covers the users who have a password or a name outside ASCII. While there are none, a plain name (ASCII
+  // without stray spaces) imitates nobody who is protected.
   if ((skeletons.size === 0 && isPlain(name)) || users.has(name)) return null
   if (!isPlain(name) && visible(name) !== name)
     return refuse('bad_request', `the name ${quote(name)} has an invisible character or a stray space`)
   if (MIXED_ALPHABETS.test(name))
     return refuse('bad_request', `the name ${quote(name)} mixes Latin with Greek or Cyrillic letters in one word`)
+  // The second test finds an ASCII user without a password, whom this name imitates with letters of another alphabet.
   const isTaken = skeletons.has(skeletonOf(name)) || users.has(withPrototypes(name))
   return isTaken ? refuse('already_exists', looksTaken(name)) : null
 }

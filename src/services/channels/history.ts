@@ -68,7 +68,8 @@ export function readHistory(
     return { query: { log: 'publications', anyOf: [{ channel }], ...pageOf(request) } }
   }
   const user = request.user && state.users.find(request.user)
-  // The reader's token was checked for this name, so it may differ from the stored one only in its Unicode normal form.
+  // The reader's token was checked for this name, so it may differ from the stored name only in its Unicode normal
+  // form.
   if (user == null || user.normalize() !== request.user?.normalize())
     return { refusal: refuse('unknown_user', `there is no user ${quote(request.user)}`) }
   // A sender need not have logged in, so a plain ASCII name is used as it is, and is never taken for another user's.

@@ -2,8 +2,8 @@
  * The servers' half of the service `serve`, by which a user's program becomes a worker of an RPC service. The broker
  * does the actual work: it passes calls to the worker and answers back, and reads the fields from `wait_ms` on. The
  * servers get only the first `serve` of a connection, and only if the broker allows it. They record the service's name,
- * summary and JSON Schema in the replicated state, so that clients can list it. A request that changes nothing makes no
- * event.
+ * summary and JSON Schema in the replicated state, so that clients can list it. `prepare` turns a request into an
+ * event, unless it changes nothing, and every server runs `apply` on that event.
  */
 import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
@@ -103,6 +103,8 @@ export const serve = orderedService({
     return isSame ? { data: SUCCESS } : { body: { name, summary, schema } }
   },
   apply({ body: { name, summary, schema, forget } }, state) {
+    // `service:forget` writes to the same log, and a log has only one `apply`. Below its feature level, `forget` is
+    // ignored.
     if (forget !== undefined && levelOf(state) >= LEVELS.ageing) return applyForget(forget, state)
     if (!isStoredServiceName(name) || typeof summary !== 'string' || summary.length > FROZEN.served.summaryLength)
       return 'bad_request'

@@ -16,9 +16,7 @@ import { canOpenErasure, describeErase, eraseEvent } from './erase.ts'
 /** Unlike other errors, this one never quotes the value, which is a secret. */
 const token = z.string('must be text').nullish().describe("the user's token, from `login`")
 
-/**
- * Every reply has this note, because only the compaction, which reads all files, finds out whether such lines exist.
- */
+/** Every reply has this note, because only the compaction, which reads all files, learns whether any lines stay. */
 const NOTE =
   'lines from before the password, and those that others have written, stay; the receipt counts them as kept, ' +
   'and they need an operator: compasso erase --user'
@@ -32,7 +30,8 @@ const describe = (code: ErrorCode, { user }: { user: string }): string =>
 
 /**
  * The server has checked the token before `prepare` runs. If the name has no password, the server removes the token
- * instead, so that the request erases nothing (A9 of server/accounts). A retry gets the stored answer for its id.
+ * instead, so that the request erases nothing (invariant A9 in server/accounts/README.md). A retry gets the stored
+ * answer for its id.
  *
  * @contract account.erase
  * The reply has the number for [`erasure`](#erasure), and a `note` on [the lines that only an operator can
@@ -50,6 +49,8 @@ export const eraseAccount = orderedService({
   prepare({ user, token }, state: StorageState & ClaimState & { passwords: Map<string, string> }, { now }) {
     if (token == null || !state.passwords.has(user))
       return { refusal: refuse('unauthorised', describe('unauthorised', { user }), 'operator_only') }
+    // From this feature level on, the event has `own`: the positions from which the name's lines are certainly this
+    // user's. Below it, the event is the same as for an operator's erasure of the user.
     const erasesOnlyOwnLines = state.level >= LEVELS.safeDeletion
     if (!canOpenErasure(state.storage, erasesOnlyOwnLines)) return { refusal: TOO_MANY_ERASURES }
     return {

@@ -1,7 +1,8 @@
 /**
  * The internal service by which a finished backup leaves a mark in the replicated state. A mark has the digest of the
  * events that the backup contains, and the backup's time. Its event is ordered after the last event of the backup. So a
- * cluster that has the mark is known to have had every write of that backup (E3 of src/backup).
+ * cluster that has the mark is known to have had every write of that backup (invariant E3 in src/backup/README.md). The
+ * next backup into the same folder can use that as proof that the cluster continues the old backup.
  */
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
@@ -14,7 +15,7 @@ const MAX_MARKS = 100
 
 /**
  * `replaces` is the digest of the previous backup in the same folder. Its mark is dropped, so that a frequent backup
- * does not push out the mark of a rare one.
+ * does not push out the mark of a rare backup.
  */
 const markEvent = z.object({ digest: z.string(), replaces: z.string().optional(), now: z.int().min(0) })
 

@@ -1,9 +1,13 @@
 /**
  * How the servers agree on a compaction, which rewrites the log files without their expired and erased lines and yields
- * a snapshot. Compactions are numbered, and the stored fields call a compaction `cut` and its snapshot a base. One
- * server proposes a compaction with the event `cut`, which makes it pending. Each server then builds the snapshot, and
- * reports its SHA-256 with the event `built`. The compaction is agreed when a majority has reported the same hash. An
- * event that comes too late has no effect, but is no error, because errors are written to `skipped.jsonl`.
+ * a snapshot. In stored fields, `cut` is a compaction's number, `bases` lists the agreed snapshots, `n` is an event's
+ * position in the cluster's order of events, and a `rank` is a server's number.
+ *
+ * 1. One server proposes a compaction with the event `cut`, which makes it *pending*.
+ * 2. Each server builds the snapshot, and reports its SHA-256 with the event `built`.
+ * 3. The compaction is *agreed* when a majority has reported the same hash.
+ *
+ * An event that comes too late has no effect, but is no error, because errors are written to `skipped.jsonl`.
  */
 
 import { z } from 'zod'
@@ -17,14 +21,12 @@ import { endChannels, settleEnds } from '../ends.ts'
 import { beginCompaction, type ErasableState, forgetAgain } from '../forget.ts'
 import { giveReceipts } from './receipts.ts'
 
-/**
- * The state lists this many agreed snapshots. A server that is fewer behind builds them itself, and need not fetch one.
- */
+/** The state lists this many agreed snapshots. A server that lags by fewer can build them, and need not fetch any. */
 const KEPT_SNAPSHOTS = 16
 
 const count = z.int().min(0)
 const ranks = z.array(z.int().min(1)).min(1)
-/** `Proposal` in protocol/storage.ts describes these fields. A rank is the number of a server. */
+/** `Proposal` in protocol/storage.ts describes these fields. Every server that can write has reached `known`. */
 const proposalEvent = z.object({
   cut: count,
   after: count,
@@ -48,7 +50,7 @@ const builtEvent = z.object({
   ending: z.array(count).optional(),
 })
 
-/** Whether a proposal has the next number, and starts from the newest agreed snapshot. */
+/** Whether a proposal has the next number, and is built on (`after`) the newest agreed snapshot. */
 const isNext = ({ cuts, bases }: Storage, { cut, after }: Data): boolean =>
   cut === cuts + 1 && after === (bases.at(-1)?.cut ?? 0)
 
@@ -58,24 +60,31 @@ export const compact = orderedService({
   schema: z.custom<Data>(),
   log: CUTS_LOG,
   prepare(body, { storage }: StorageState) {
+    // A stale proposal, or a report on a compaction that is no longer pending, is answered without making an event.
     const isLate = body.op === 'cut' ? !isNext(storage, body) : body.op === 'built' && storage.pending?.cut !== body.cut
     return isLate ? { data: {} } : { body: { ...body, now: Math.floor(Number(body.now)) } }
   },
 })
 
-/** Makes the proposed compaction the pending one, in place of any other. @param n the position of the event */
+/**
+ * Makes the proposed compaction the pending one, in place of any other.
+ * @param n the position of the event
+ */
 export function applyProposal(n: number, body: Data, state: ErasableState): ErrorCode | null {
   const { data } = proposalEvent.safeParse(body)
   if (data === undefined) return 'bad_request'
   const { storage } = state
   if (!isNext(storage, data)) return null
+  // The replaced compaction was not agreed in time. Each such miss gives the next compaction more time.
   if (storage.pending !== null) storage.misses++
   storage.cuts = data.cut
   storage.pending = { ...data, n, built: [] }
+  // Trim the messages that channels buffer in memory, and forget the removed channels that all servers know are gone.
   beginCompaction(state)
   settleEnds(state, data.known)
-  // The compaction includes each waiting erasure that all servers know of, and removes its lines up to this position.
-  // The barrier then refuses events from a server that had not yet seen the erasure.
+  // The compaction includes each erasure that still waits (`upTo` is 0) and that all servers know of, and removes its
+  // lines up to this position. From here on, an event counts only if its server had reached `barrier`, and so had seen
+  // the erasure. Earlier events may have brought the subject back, so it is removed from the state again.
   for (const erasure of storage.open) {
     if (erasure.upTo !== 0 || erasure.n > data.known) continue
     erasure.upTo = n
@@ -94,6 +103,7 @@ export function applyBuilt(position: number, rank: number, body: Data, state: Er
   if (pending?.cut !== data.cut || pending.built.some((report) => report.rank === rank)) return null
   const { sha256, now: time } = data
   pending.built.push({ rank, sha256, time })
+  // Only the servers that the proposal lists may vote.
   const agreeing = pending.built.filter((report) => report.sha256 === sha256 && pending.ranks.includes(report.rank))
   if (2 * agreeing.length <= pending.ranks.length) return null
   const times = agreeing.map((report) => report.time)
@@ -101,6 +111,7 @@ export function applyBuilt(position: number, rank: number, body: Data, state: Er
   storage.pending = null
   storage.misses = 0
   storage.bases = [...storage.bases, { cut, after, n, sha256, time: Math.max(...times) }].slice(-KEPT_SNAPSHOTS)
+  // Record the compaction's time, from which retention policies tell the age of the lines before it.
   dateCompaction(state, pending, times)
   if (data.ending !== undefined && state.level >= LEVELS.ageing) endChannels(state, pending, data.ending, position)
   giveReceipts(state, pending, new Map(data.erasures), new Map(data.kept))

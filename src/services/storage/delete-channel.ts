@@ -2,8 +2,8 @@
  * The service `channel.delete`, by which a program erases a channel with all its messages, so that temporary queues
  * leave nothing behind. Erasing is normally for operators. So the channel must have been created as `deletable`, must
  * have no queue, and must not be covered by an operator's retention policy. A channel that the AMQP listener has made
- * can be deleted only by the active listener, whose requests carry its term. This file makes the event, and erase.ts
- * applies it.
+ * can be deleted only by the active listener. Its requests carry its *term*, a number that rises whenever another
+ * listener takes over. This file makes the event, and erase.ts applies it.
  */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
@@ -25,8 +25,9 @@ function describe(code: ErrorCode, { channel }: { channel: string }): string {
 
 /**
  * Whether the AMQP listener has made the channel. No client has chosen that such a channel is deletable, and other
- * programs may have come to use it, so they must not erase it (K13). An old policy does not say who has set it, and is
- * recognised by its values and by an AMQP route to the channel.
+ * programs may have come to use it, so no program may erase it (invariant K13 in compaction/INVARIANTS.md). A policy
+ * from before `byListener` existed does not say who has set it, and is recognised by its values and by an AMQP route to
+ * the channel.
  */
 function isOfListener({ storage, routes }: ErasableState, channel: string): boolean {
   const policy = storage.policies.channels.get(channel)!
@@ -46,7 +47,7 @@ export const deleteChannel = withTerm(
     since: LEVELS.terms,
     schema: z.object({ channel: name('channel', 'the channel'), term: termField }),
     log: CUTS_LOG,
-    // A request with a term needs all rights, as a listener has them, because a term is easy to guess.
+    // A term is easy to guess, so a request with a term needs all rights (null), which a listener has.
     needs: ({ channel, term }, { channels }: ErasableState) =>
       term == null ? { manage: [channels.spelt(channel)] } : null,
     prepare(request, state: ErasableState, { now }) {
@@ -58,6 +59,7 @@ export const deleteChannel = withTerm(
         const why = `channel ${quote(channel)} was made by the AMQP listener, so it needs compasso erase`
         return { refusal: refuse('unauthorised', why, 'operator_only') }
       }
+      // This counts against the limit for users' erasures, and `asked` tells `apply` that no operator has made it.
       if (!canOpenErasure(state.storage, true)) return { refusal: refuse('unavailable', describeErase('full')) }
       return { body: { ...eraseEvent({ kind: 'channel', channel }, now), asked: true } }
     },

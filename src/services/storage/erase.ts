@@ -1,9 +1,12 @@
 /**
- * Opens erasures, and reports their progress. An erasure destroys everything about one subject: a message, a key of a
- * channel, a channel, a schedule or a user. Its event removes the subject from the replicated state and hides its lines
- * at once, and the event's position is the erasure's number. A later compaction removes the lines from the log files,
- * and turns the open erasure into a receipt. The internal service `(erase)` is for operators, and the public service
- * `erasure` returns the progress.
+ * Opens erasures, and reports their progress. An erasure destroys everything about one *subject*: a message, a key of a
+ * channel, a channel, a schedule or a user. The internal service `(erase)` is for operators, and the public service
+ * `erasure` returns the progress. An erasure's number `n` is the position of its event in the cluster's order.
+ *
+ * 1. The event removes the subject from the replicated state, and hides its lines in the log files. The erasure is
+ *    *open*.
+ * 2. A later compaction rewrites the files without those lines, and replaces the open erasure by a *receipt*.
+ * 3. Each server deletes its old files and reports itself *clean*. When all have done so, the erasure is complete.
  */
 
 import { z } from 'zod'
@@ -29,7 +32,7 @@ import { whole } from '../schema.ts'
 import { storedWhole } from '../stored-fields.ts'
 import { isOfOldTerm } from '../terms.ts'
 
-/** The files may have names that are no longer allowed, and those can be erased too. */
+/** A name or key. Only its length is checked, so that stored names which are no longer allowed can be erased too. */
 const text = z.string().min(1).max(Math.max(FROZEN.nameLength, FROZEN.keyLength))
 
 const namedKinds = [
@@ -38,6 +41,7 @@ const namedKinds = [
   z.object({ kind: z.literal('schedule'), schedule: text, channel: text.exactOptional() }),
 ] as const
 const user = z.object({ kind: z.literal('user'), user: text })
+/** Limits a user's own erasure to logins and hashes from position `from` on, and to other lines after `since`. */
 const own = z.object({ from: z.int().min(0), since: z.int().min(0) })
 
 /** The subject as an operator's command sends it to a server. */
@@ -55,7 +59,7 @@ const subjectOfEvent = z.discriminatedUnion('kind', [
 
 /**
  * Whether another erasure may be opened. Users and operators each have their own limit, so that users cannot delay an
- * operator's erasure (K13).
+ * operator's erasure (invariant K13 in compaction/INVARIANTS.md).
  */
 export const canOpenErasure = ({ open }: Storage, isByUser: boolean): boolean =>
   open.filter(({ byUser = false }) => byUser === isByUser).length < FROZEN.storage.openErasures
@@ -88,7 +92,8 @@ export const erase = orderedService({
 
 /**
  * Returns the code with which a program's `channel.delete` is refused, or null. A default retention policy is the
- * operator's promise to keep every channel's newest messages, so with one no program may erase a channel (K13).
+ * operator's promise to keep every channel's newest messages, so while a default exists, no program may erase a channel
+ * (K13).
  */
 export function whyNotDeletable({ channels, queues, storage }: ErasableState, channel: string): ErrorCode | null {
   if (!channels.has(channel)) return 'unknown_channel'
@@ -96,12 +101,18 @@ export function whyNotDeletable({ channels, queues, storage }: ErasableState, ch
   return queues.channels.has(channel) ? 'already_exists' : null
 }
 
-/** Opens the erasure of an operator, a user (`own`) or a program (`asked`). @param n the position of the event */
+/**
+ * Opens an erasure. An event with `own` is from a user's `account.erase`, an event with `asked` is from a program's
+ * `channel.delete`, and any other is an operator's. The state may have changed since the request, so the checks are
+ * repeated here.
+ * @param n the position of the event
+ */
 export function applyErase(n: number, now: number, body: Data, state: ErasableState): ErrorCode | null {
   const { data } = subjectOfEvent.safeParse(body)
   if (data === undefined || (data.kind === 'message' && data.message >= n)) return 'bad_request'
   if (untilErasable(state, data) !== null) return 'bad_request'
   const isByProgram = data.kind === 'channel' && body.asked === true && state.level >= LEVELS.terms
+  // An AMQP listener that has been replaced since its request (its term is over) must not delete a channel.
   const code = isOfOldTerm(body, state) ? 'lease_lost' : isByProgram ? whyNotDeletable(state, data.channel) : null
   if (code !== null) return code
   const isSelfErasure = data.kind === 'user' && data.own !== undefined
@@ -174,6 +185,7 @@ export const erasure = readService({
   read({ erasure: n }, { storage }: StorageState, _now, rights) {
     const data = statusOfErasure(storage, n)
     const hasLimitedKey = rights !== undefined && !isAnonymous(rights)
+    // A limited access key can erase only channels, with the right `manage`, so it may follow only such erasures.
     if (hasLimitedKey && data !== null && (data.kind !== 'channel' || rights.manage.length === 0))
       return { refusal: noRight('a limited key may read only the receipts of channels, and needs --manage for that') }
     const why = `there is no erasure ${n}; the last ${FROZEN.storage.receipts} receipts are kept`

@@ -24,6 +24,7 @@ export const STORAGE = {
 }
 
 function apply({ n, origin, body, time }: AppliedEvent, state: ErasableState): ErrorCode | null {
+  // The rank is the number of the server that has made the event, and `n` is the event's position in the order.
   const rank = readOrigin(origin)?.rank ?? 0
   const now = typeof body.now === 'number' ? body.now : time
   switch (body.op) {

@@ -2,7 +2,8 @@
  * The internal service `(keep)`, by which an operator sets or removes a retention policy. A policy limits the age of
  * lines (`ms`) and their total size (`bytes`), and 0 means no limit. It is for one of four targets: a channel, a log
  * file, the `default` for channels without their own policy, or the `fallback` for everything that no other policy
- * covers. The event only stores the policy in the replicated state, and later compactions remove the lines.
+ * covers. The event only stores the policy in the replicated state, and later compactions, which rewrite the log files,
+ * remove the lines.
  */
 import { z } from 'zod'
 import { beginPolicy } from '../../protocol/calendar.ts'
@@ -63,6 +64,7 @@ const event = z
   })
   .refine(hasOneTarget)
 
+/** Checks a request, and later its event. Only a channel's first policy needs a free slot below the cluster's limit. */
 function refusalOf(
   { channels, level, storage: { policies } }: State,
   { channel, fallback, unset }: z.output<typeof event>,
@@ -86,6 +88,7 @@ export const keep = orderedService({
   prepare(request, state: State, { now }) {
     const early = request.fallback && untilLevel(state, LEVELS.ageing, 'a fallback policy')
     if (early) return early
+    // The event has the Unicode spelling under which the channel is stored.
     const channel = request.channel && (state.channels.find(request.channel) ?? request.channel)
     const code = refusalOf(state, { ...request, channel })
     if (code !== null) return { refusal: refuse(code, describe(code, request)) }
@@ -95,12 +98,14 @@ export const keep = orderedService({
 })
 
 /**
- * Makes a policy the fallback. If the state does not know since when some user has had a password, only the oldest
- * lines of the files can tell, and that user's own erasure needs them. `sparesState` then exempts those logs.
+ * Makes a policy the fallback. Users may erase what they wrote since they set a password, and a *claim* records when
+ * that was. For a password without a claim, only the oldest lines of logs such as `logins.jsonl` can tell.
+ * `sparesState` then exempts those logs from the fallback.
  */
 export const asFallback = ({ passwords, claims }: State, policy: RetentionPolicy): RetentionPolicy =>
   [...passwords.keys()].every((user) => claims.has(user)) ? policy : { ...policy, sparesState: true }
 
+/** Sets or removes the policy. @param n the position of the event in the cluster's order of events */
 export function applyKeep(n: number, now: number, body: Data, state: State): ErrorCode | null {
   const { data } = event.safeParse(body)
   const code = data === undefined ? 'bad_request' : refusalOf(state, data)
@@ -108,16 +113,19 @@ export function applyKeep(n: number, now: number, body: Data, state: State): Err
   const { channel, file, ms, bytes, unset } = data
   const { storage } = state
   const { policies } = storage
+  // With `countsJobs`, the size also counts the lines that record what became of the channel's jobs.
   const policy: RetentionPolicy = { ms, bytes, ...(bytes > 0 && state.level >= LEVELS.ageing && { countsJobs: true }) }
   const wasDeclared = channel !== undefined && policies.channels.get(channel)?.byListener
+  // If no policy limits anything yet, the record of the lines' ages starts here.
   beginPolicy(state, n, now)
   if (channel !== undefined) unset ? policies.channels.delete(channel) : policies.channels.set(channel, policy)
   else if (data.fallback) policies.fallback = unset ? undefined : asFallback(state, policy)
   else if (file === undefined) policies.default = unset ? null : { ms, bytes }
   else if (unset) delete policies.files[file]
   else policies.files[file] = { ms, bytes }
-  // The old policy was the only sign that the channel belongs to an AMQP queue, so that is now recorded apart.
+  // The AMQP listener's policy, which is now gone, marked the channel as that of an AMQP queue. So mark it separately.
   if (wasDeclared) noteDeclared(state, channel)
+  // `ruledAt` tells the scheduler of compactions that a policy has changed.
   storage.ruledAt = n
   // A pending compaction is cancelled, because it may remove lines that the new policy keeps.
   storage.pending = null

@@ -1,8 +1,12 @@
 /**
  * The receipts of erasures, which let an operator prove that erased data is gone. An erasure gets its receipt when the
  * servers agree on the compaction that removes its lines from the log files. Each server then deletes its own old
- * files, and reports that with the event `clean`. A receipt is complete when no server is left in its list `waiting`. A
- * rank is the number of a server, and `cut` is the number of a compaction.
+ * files, and reports that with the event `clean`. `n` is the number of an erasure, `cut` that of a compaction, and a
+ * *rank* that of a server. A receipt sorts the ranks into three lists, and is complete when `waiting` is empty:
+ *
+ * - `clean`: the server has reported that its files no longer have the lines.
+ * - `waiting`: the server has not reported yet.
+ * - `forgotten`: the server was removed from the cluster before it reported.
  */
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
@@ -17,7 +21,7 @@ const cleanEvent = z.object({
   now: z.int().min(0),
   /** The servers that the cluster has now. */
   ranks: z.array(z.int().min(1)).min(1),
-  /** For each rank, the id of its running process, which changes with every start. */
+  /** For each running server, its rank and the id of its process, which changes with every start. */
   instances: z.array(z.tuple([z.int(), z.string()])).optional(),
 })
 
@@ -36,11 +40,12 @@ export function giveReceipts(
     const { n, time, kind, byUser } = erasure
     const receipt = { n, time, kind, cut, lines: lines.get(n)!, clean: [], waiting: [...ranks], forgotten: [] }
     storage.receipts.push(byUser ? { ...receipt, byUser, kept: kept.get(n) ?? 0 } : receipt)
-    // This server's own files still have the lines, so it must go on hiding them.
+    // This server's own files still have the lines, so it must go on hiding them. `lingering` does that.
     if (erasure.subject !== null) storage.lingering.push({ ...erasure, cut })
   }
   storage.open = storage.open.filter(({ n }) => !lines.has(n))
-  // Users and operators each have their own limit, so that the receipts of users push out none of an operator (K13).
+  // Users and operators each have their own limit, so that users' receipts never push out an operator's (invariant K13
+  // in compaction/INVARIANTS.md).
   const beyondLimit = (byUser?: true): Receipt[] =>
     storage.receipts.filter((receipt) => receipt.byUser === byUser).slice(0, -FROZEN.storage.receipts)
   const dropped = new Set([...beyondLimit(), ...beyondLimit(true)])
@@ -49,16 +54,19 @@ export function giveReceipts(
 
 /**
  * Records that the server `rank` is clean up to a compaction. A receipt then waits for all servers that the event
- * lists, because one that has joined since may have copied the lines. Servers that have left count as `forgotten`.
+ * lists, because a server that has joined since may have copied the lines.
  */
 export function applyClean(rank: number, body: Data, { storage }: StorageState): ErrorCode | null {
   const { data } = cleanEvent.safeParse(body)
   if (data === undefined) return 'bad_request'
   for (const receipt of storage.receipts) {
+    // A complete receipt is final, and the report says nothing about later compactions.
     if (receipt.waiting.length === 0 || receipt.cut > data.cut) continue
     const isClean = (other: number): boolean => receipt.clean.some(([clean]) => clean === other)
     if (!isClean(rank))
       receipt.clean = [...receipt.clean, [rank, data.now] as [number, number]].sort(([a], [b]) => a - b)
+    // `reporters` remembers which process made each report. Before the receipt completes, the reports of processes that
+    // have stopped since are dropped. Events of the first feature level have no `instances`.
     if (data.instances !== undefined) {
       const instances = new Map(data.instances)
       receipt.reporters = { ...receipt.reporters, [rank]: instances.get(rank) ?? '' }
@@ -78,8 +86,8 @@ export function applyClean(rank: number, body: Data, { storage }: StorageState):
 }
 
 /**
- * A server that has stopped since its report may have lost its disk, and copied the lines from one that was not clean
- * yet. So it must report again, and a receipt is complete only if all servers were clean at the same time (K15).
+ * A server that has stopped since its report may have lost its disk, and copied the lines from a server that was not
+ * clean yet. So it must report again, and a receipt is complete only if all servers were clean at the same time (K15).
  */
 function dropReportsOfStopped(
   receipt: Receipt,

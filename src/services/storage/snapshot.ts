@@ -2,17 +2,27 @@
  * Encodes the retention policies, erasures and compactions for a snapshot of the replicated state, and reads them back.
  * They are one JSON object, in which maps and sets are arrays, and the policies have the key `rules`. Servers compare
  * the hashes of their snapshots, so the keys and their order must never change. `lingering` is left out, because it
- * describes this server's own files.
+ * lists the erasures whose lines this particular server still has in its files.
+ *
+ * Beside the policies, `rules` has these collections of channels. Each is left out while it is undefined.
+ * - `declared`: channels of AMQP queues that their policy does not mark as such.
+ * - `ofOutsiders`: channels on which an anonymous client has set up a queue or a schedule, or which it named in
+ *   `dead_to`.
+ * - `queueless`: channels whose last queue was deleted. They move to `published` if a program publishes there
+ *   afterwards.
+ * - `ended`: unused channels that were removed up to position `n`, with their policies, until all servers know of that.
  */
 import { createStorage, type Storage } from '../../protocol/storage.ts'
 
-/** Returns no bytes for a cluster that has never had a policy, an erasure or the mark of a backup. */
+/** Returns no bytes while none of these features has been used, so that snapshot format 1 can leave the field out. */
 export function encodeStorage({ policies, lingering: _, backups, ...rest }: Storage): Uint8Array[] {
   const { fallback } = policies
   const declared = policies.declared && [...policies.declared].sort()
   const ofOutsiders = policies.ofOutsiders && [...policies.ofOutsiders].sort()
   const queueless = policies.queueless && [...policies.queueless]
   const published = policies.published && [...policies.published]
+  // `cuts` counts the compactions, `ruledAt` is the position of the last change of a policy, and `open` has the
+  // unfinished erasures.
   const isUnused = rest.cuts + rest.ruledAt + rest.open.length + policies.channels.size === 0
   if (isUnused && (fallback ?? declared ?? ofOutsiders ?? queueless ?? published ?? backups) === undefined) return []
   const files = Object.entries(policies.files).sort(([a], [b]) => (a < b ? -1 : 1))

@@ -19,7 +19,11 @@ export const confirmTime = orderedService({
   prepare: ({ time }, _: StorageState) => ({ body: { op: 'time', now: time } }),
 })
 
-/** Also cancels a pending compaction, which was proposed with the old ages. @param n the position of the event */
+/**
+ * Updates the recorded ages, if any policy limits anything. As with a changed policy, `ruledAt` then calls for a new
+ * compaction, and a pending compaction is cancelled, because it was proposed with the old ages.
+ * @param n the position of the event
+ */
 export function applyTime(n: number, now: number, { storage }: StorageState): null {
   if (hasLimits(storage.policies)) Object.assign(storage, confirmed(storage, n, now), { ruledAt: n, pending: null })
   return null

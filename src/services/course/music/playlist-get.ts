@@ -18,6 +18,7 @@ export const getPlaylist = readService({
     const user = findOwner(state, request.user)
     const name = findPlaylist(state, user, request.name)
     const playlist = state.playlists.get(user)?.get(name)
+    // Nothing is deleted here. The refusal only borrows the text that `playlist.delete` has for a missing playlist.
     if (playlist === undefined)
       return { refusal: refuse('not_found', describePlaylist('not_found', { operation: 'delete', user, name })) }
     const tracks = [...playlist.tracks].map(([id, note]) => ({ ...describeTrack(id), ...noteField(note) }))

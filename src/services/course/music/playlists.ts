@@ -88,6 +88,7 @@ export function findPlaylist({ playlists }: MusicState, user: string, name: stri
 function asStored(body: PlaylistBody, state: MusicState): PlaylistBody {
   const name = findPlaylist(state, body.user, body.name)
   const tracks = state.playlists.get(body.user)?.get(name)?.tracks
+  // Only the id of a track from outside the catalogue is free text, and so can have other spellings.
   if (!('track' in body) || !body.track.startsWith(EXTERNAL)) return { ...body, name }
   return { ...body, name, track: findAmong(tracks?.keys() ?? [], body.track) ?? body.track }
 }
@@ -121,6 +122,7 @@ function applyPlaylist({ body, time }: AppliedEvent<PlaylistBody>, state: MusicS
   const code = refusalOf(body, state, checksTwins)
   if (code !== null) return code
   state.checksPlaylists = checksTwins
+  // Remember the user's Unicode spelling, and that the user's own erasure must remove the playlists.
   noteWriter(state, user)
   noteChange(state, user, 'playlists')
   // A snapshot that is being written still needs the playlists as they were.

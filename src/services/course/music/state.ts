@@ -3,7 +3,7 @@
  * of each track. Every server computes it by applying `playlists.jsonl`, `profiles.jsonl` and `plays.jsonl` in the same
  * order. The size of a user's data is limited, and only tracks of the catalogue are counted, so the state grows with
  * the number of users and not with the number of plays. A snapshot is written bit by bit while the state changes, so
- * both collections keep the `old` values that it still needs.
+ * `Playlists` and `Profiles` keep the `old` values that it still needs.
  */
 
 import { FROZEN } from '../../../protocol/frozen.ts'
@@ -37,8 +37,8 @@ export type MusicState = ClaimState & {
    */
   writers: SpeltNames
   /**
-   * Whether a new playlist is refused if its name looks like an existing one. That begins with the first event marked
-   * `first`.
+   * Whether a new playlist is refused if its name looks like that of another playlist of the user. Old logs may have
+   * such pairs, so the check begins with the first event that has the mark `first`.
    */
   checksPlaylists: boolean
 }
