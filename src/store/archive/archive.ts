@@ -59,7 +59,7 @@ function asDamage(name: string, error: unknown): unknown {
 
 export class Archive implements ArchivedSegments {
   readonly directory: string
-  /** The names of the files in which a read has found damage. archive-guard.ts takes them out, and repairs them. */
+  /** The names of the files in which a read has found damage. archive-guard.ts checks and repairs them. */
   readonly suspects: Set<string> = new Set()
   /** Whether a switch is under way. Meanwhile a segment may be longer than the manifest says. */
   isSwitching = false
@@ -159,6 +159,7 @@ export class Archive implements ArchivedSegments {
         handle = await reading(displayName(name), () => open(archivePath(this.directory, name)))
         return await checkedFile(sums, displayName(name), handle.fd).read(start, end, buffer)
       } catch (thrown) {
+        // If the current snapshot no longer lists the file, a switch has removed it, which is no damage.
         if (!this.#checksums.has(name)) throw new MovedError(`${displayName(name)} was replaced by a compaction`)
         const error = asDamage(name, thrown)
         if (error instanceof DamageError) this.suspects.add(name)

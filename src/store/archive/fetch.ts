@@ -1,9 +1,13 @@
 /**
  * Downloads a snapshot, the files that a compaction has made, from the other servers. A server does this if it is new
- * or far behind, or if its own build differs from the one that the majority has agreed on. The files are "staged":
- * written to a private folder, from which switch.ts later moves them into place. A snapshot consists of a manifest, a
- * state file, segments with older lines, and the "head" of each live file, which is that file's lines up to the
- * compaction. Every byte is verified, and an interrupted download goes on where it stopped.
+ * or far behind, or if the snapshot that it has built differs from the majority's. The files are "staged": written to a
+ * private folder, from which switch.ts later moves them into place. A snapshot consists of a manifest, a state file,
+ * segments with older lines, and the "head" of each live file (the file to which a log's new lines are appended), which
+ * is that file's lines up to the compaction. Every byte is verified, and an interrupted download goes on where it
+ * stopped.
+ *
+ * A snapshot is identified by `cut`, the number of its compaction, and the SHA-256 of its manifest. The manifest lists
+ * the other files with their checksums, so it is fetched first.
  */
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, rename } from 'node:fs/promises'
@@ -22,14 +26,15 @@ import { archivePath, clearStaging, LIVE_ENDING, stagedLivePath, stagingFolder, 
 
 /**
  * A manifest has 6 bytes for each 16 KiB of the archive, and about 50 for each channel in each segment. No build can
- * write one above this limit, because V8 has no longer strings. So whatever the servers have agreed on can be fetched.
+ * write one above this limit, because V8 cannot make a longer string. So whatever the servers have agreed on can be
+ * fetched.
  */
 export const MAX_MANIFEST_BYTES: number = 512 << 20
 
 /** Gives a live file at its current length; null if there is none. */
 export type LiveFiles = (log: string) => Pick<Readable, 'length'> | null
 
-/** The logs that need a new live file under the next manifest: it begins later, or this server lacks lines of it. */
+/** The logs that need a new live file: it must begin after another position (`from`), or lacks part of the head. */
 export const logsNeedingNewFile = (archive: Archive, next: Manifest, live: LiveFiles): string[] =>
   Object.keys(next.files).filter((log) => {
     const { from, head } = archivedOf(next, log)
@@ -94,6 +99,7 @@ export async function fetchSnapshot(
     ...wanted.flatMap(([name]) => [name, `${name}.part`]),
     ...logsWithNewFile.map((log) => log + LIVE_ENDING),
   ]
+  // Takes over useful files from the staging folders of other compactions, before those folders are deleted.
   for (const name of names) {
     const leftover = earlierFolders.map((other) => join(other, name)).find((path) => existsSync(path))
     if (leftover !== undefined && !existsSync(join(folder, name))) await rename(leftover, join(folder, name))
@@ -115,6 +121,7 @@ export async function fetchSnapshot(
   return manifest
 }
 
+/** Stages the state file or a segment, unless a good copy is there. @returns false if nobody has some bytes now */
 async function stageFile(
   directory: string,
   folder: string,
@@ -126,7 +133,8 @@ async function stageFile(
   // A switch that was prepared and given up has moved the file already. A build that was ended has not fsynced it.
   const existingPath = existsSync(path) ? path : archivePath(directory, name)
   if (await matchesChecksums(existingPath, checksums, supply.signal)) return syncPath(existingPath).then(() => true)
-  // A file that a build has staged may be a link to a live file, so it is never written to.
+  // A file that a build has staged may be a hard link to a live file, so the download goes to a new `.part` file.
+  // Blocks with the right checksums are taken from the `nearby` files, and only the others are downloaded.
   const log = /^([a-z_]+)\./.exec(name)?.[1]
   const nearby = [existingPath, ...(log === undefined ? [] : [publicPath(directory, log)])]
   if (!(await assemble(`${path}.part`, wantedFile(name, checksums, nearby), supply))) return false

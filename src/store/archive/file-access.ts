@@ -6,6 +6,10 @@
  *
  *     const plan = await snapshots.planBuild(compaction)              // on the main thread; it can be posted
  *     const manifest = withFileAccess(plan, (access) => build(app, access, { previous: plan.previous, … }))
+ *
+ * A compaction removes old lines from the logs, and the snapshot is its result. Paths that are read are relative to the
+ * server's directory: `<log>.jsonl` is a live file, to which the server appends, and a path with a slash is in
+ * `archive/`.
  */
 import {
   closeSync,
@@ -78,6 +82,7 @@ class DiskAccess implements FileAccess {
   /** The open files: every `<log>.jsonl` that has been read, and the last file of the archive. */
   readonly #openForReading = new Map<string, { descriptor: number; sums: Sums }>()
   #writing: { name: string; descriptor: number; unsyncedBytes: number } | null = null
+  /** Every file that has been staged, and whether it is a hard link. Writing to a link would change the original. */
   readonly #isLinkByStagedName = new Map<string, boolean>()
   /** For reads whose bytes are needed only until the next such read. A chunk may begin and end inside a block. */
   readonly #sharedBuffer = Buffer.allocUnsafeSlow(CHUNK_BYTES + 2 * BLOCK_BYTES)
@@ -90,6 +95,7 @@ class DiskAccess implements FileAccess {
       this.#checksums.set(displayName(name), checksums)
   }
 
+  /** Reads and verifies the blocks around a range. With `isBorrowed`, the next such read may overwrite the result. */
   read(path: string, from: number, to: number, isBorrowed = false): Uint8Array {
     const length = this.#lengthOf(path)
     const stop = Math.min(to, length)
@@ -150,7 +156,7 @@ class DiskAccess implements FileAccess {
     try {
       linkSync(join(this.#plan.directory, path), staged)
     } catch {
-      // Some shared folders have no links. Any other cause makes the copy fail too.
+      // Some file systems have no hard links, so the bytes are copied. Any other cause makes the copy fail too.
       for (let offset = 0; offset < bytes; offset += COPY_BYTES)
         this.write(name, this.read(path, offset, Math.min(offset + COPY_BYTES, bytes)))
       return
@@ -176,6 +182,7 @@ class DiskAccess implements FileAccess {
 
   #lengthOf(path: string): number {
     const checksums = this.#checksums.get(path)
+    // A log without a live file counts as empty, but an unknown file of the archive is the caller's mistake.
     if (checksums === undefined && path.includes('/'))
       throw new Error(`${path} is not a file of this server's snapshot`)
     return checksums?.bytes ?? 0

@@ -4,6 +4,9 @@
  * lines up to the compaction that the manifest leaves in the live file, followed by this server's later lines. It is
  * written in the staging folder while the server goes on appending to the old file. Once the copy has caught up, it
  * collects further lines in memory until the switch.
+ *
+ * The caller runs `fill`, and then `activate` or `abandon`. A line's position is its event's number in the total order,
+ * and the compaction covers all lines up to one position.
  */
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
@@ -19,7 +22,7 @@ import { writeChunk } from '../files/source.ts'
 const CHUNK_BYTES = 1 << 20
 /** A line's position is within this many bytes of its beginning. */
 const POSITION_BYTES = 32
-/** Each portion waits for a few turns of the event loop. On a busy server, small ones would not overtake the writes. */
+/** The bytes copied at once. Each read and write waits for the event loop, so small portions would never catch up. */
 const PORTION_BYTES = 8 << 20
 /** At most this many bytes of lines wait in memory for the switch. Then they are written to the new file. */
 const MAX_WAITING_BYTES = 1 << 20
@@ -36,7 +39,7 @@ export class LiveCopy {
   #waitingBytes = 0
   #writtenBytesOfFirst = 0
 
-  /** @param position that of the compaction */
+  /** @param position the last position that the compaction covers */
   constructor(files: PublicFiles, log: string, position: number) {
     this.log = log
     this.#files = files
@@ -44,7 +47,7 @@ export class LiveCopy {
   }
 
   /**
-   * Makes the file, and all but its last lines durable. A head that was fetched into it is kept.
+   * Writes and fsyncs the new file, except for the lines that wait in memory. A head that was downloaded is kept.
    * @throws {DamageError} if the old file is damaged where it is needed, or lacks the head
    */
   async fill(path: string, archived: ArchivedLog, signal?: AbortSignal): Promise<void> {
@@ -99,6 +102,7 @@ export class LiveCopy {
     for (let isLast = false; !isLast; ) {
       const old = this.#files.find(this.log)
       isLast = old === null || old.length - offset <= PORTION_BYTES
+      // Before the last portion is copied, this subscribes to all further appends, in the same tick, so none is missed.
       if (isLast) this.#files.follow(this.log, (lines) => this.#onAppended(lines))
       if (old === null) return
       if (!isFound) offset = await offsetFromEnd(old, this.#compactionPosition)
@@ -120,6 +124,7 @@ export class LiveCopy {
 
   #onAppended(appended: Uint8Array): void {
     const lines = Buffer.from(appended)
+    // Lines up to the compaction are skipped, because the snapshot and the head already account for them.
     const start = offsetIn(lines, this.#compactionPosition)
     if (start === lines.length) return
     this.#waiting.push(lines.subarray(start))
@@ -146,8 +151,8 @@ export class LiveCopy {
 }
 
 /**
- * Like `offsetAfter`, but it searches backwards from the end. The blocks before the compaction's line are not needed,
- * and may be damaged.
+ * The offset of the first line after position `n`. Unlike `offsetAfter`, it searches backwards from the end, because
+ * the earlier blocks are not needed, and may be damaged.
  */
 async function offsetFromEnd(file: Readable, n: number): Promise<number> {
   let firstLaterOffset = file.length
@@ -157,11 +162,12 @@ async function offsetFromEnd(file: Readable, n: number): Promise<number> {
     const bytes = await file.read(start, end + POSITION_BYTES)
     for (let offset = end - start; offset > 0; ) {
       offset = offset < 2 ? 0 : bytes.lastIndexOf(NEWLINE, offset - 2) + 1
+      // The chunk may begin in the middle of a line.
       if (offset === 0 && start > 0) break
       if (positionAt(bytes, offset) <= n) return firstLaterOffset
       firstLaterOffset = start + offset
     }
-    // The line that ends just before `start` is not known to end there, so the next chunk has that byte too.
+    // A line may begin exactly at `start`, which only the byte before it shows. So the next chunk includes `start`.
     end = start === 0 ? 0 : start + 1
   }
   return firstLaterOffset

@@ -14,6 +14,9 @@
  * - W4: Segments and live files change for readers in one tick, so no line is missing or doubled.
  * - W5: If the snapshot completes an erasure, the file `private/unclean` is durable before the commit. It says that
  *   private files, such as the journal, must still be purged of the erased lines.
+ *
+ * A snapshot's manifest lists its files with their checksums, and `cut` is the number of its compaction. An erasure is
+ * a request to remove certain lines from every file, and `erasedAt` is the last compaction that has completed one.
  */
 import { existsSync } from 'node:fs'
 import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat, truncate } from 'node:fs/promises'
@@ -107,7 +110,8 @@ export class Switch {
     const folder = stagingFolder(directory, compaction)
     await mkdir(folder, { recursive: true })
     const logsWithNewFile = logsNeedingNewFile(this.#archive, manifest, (log) => this.#files.find(log))
-    // The server may have caught up since a live file was downloaded. That file must go, or it would count (W2).
+    // The server may have caught up since a live file was downloaded. That file must be deleted, or it would replace
+    // the current live file after the commit (W2).
     for (const log of await stagedLogs(folder))
       if (!logsWithNewFile.includes(log)) await rm(stagedLivePath(directory, compaction, log))
     for (const log of logsWithNewFile) {
@@ -120,7 +124,7 @@ export class Switch {
   }
 }
 
-/** Files with equal names have equal bytes, so nothing that the old manifest names is replaced (W1). */
+/** Files with equal names have equal bytes, so files that the old snapshot also has are left in place (W1). */
 async function moveIntoArchive(archive: Archive, { cut: compaction, manifest, bytes }: StoredManifest): Promise<void> {
   const { directory } = archive
   const lengths = [...filesOf(manifest)].map(([name, checksums]): [string, number] => [name, checksums.bytes])
@@ -129,6 +133,7 @@ async function moveIntoArchive(archive: Archive, { cut: compaction, manifest, by
     if (archive.checksums.has(name)) continue
     const from = join(stagingFolder(directory, compaction), name)
     const to = archivePath(directory, name)
+    // An earlier attempt may have moved the file. It may also be too long, as a hard link to a live file.
     if (existsSync(from)) await rename(from, to)
     const size = (await stat(to).catch(ifMissing(null)))?.size ?? -1
     if (size < length) throw new Error(`${name} is not staged`)
@@ -179,6 +184,7 @@ export async function tidyArchive(archive: Archive): Promise<void> {
     // A symbolic link is the operator's, and stays.
     if (names?.length === obsoleteNames.length && (await lstat(folder)).isDirectory()) await rmdir(folder)
   } else if (existsSync(stagingFolder(directory, snapshot.cut)))
+    // The staging folder is deleted last, so its existence shows that segments may still need truncating.
     for (const [name, { bytes }] of archive.checksums) await truncateIfLonger(archivePath(directory, name), bytes)
   await clearStaging(directory)
 }

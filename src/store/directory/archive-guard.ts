@@ -3,7 +3,12 @@
  * last compaction: unchanging files, and a manifest with their checksums. Each file is read once, slowly, and again
  * when its inode, length or time of change differs, or when a query has found damage in it. A damaged file is rebuilt
  * from its good blocks and from other servers. As for the files that guard.ts watches, every block of a repair must
- * match its checksum (G2), and the damaged copy is kept for a person to examine (G4).
+ * match its checksum (invariant G2 there), and the damaged copy is kept for a person to examine (G4).
+ *
+ * Each round of `check` has three steps:
+ * 1. `checkMetadata` reports missing files and wrong lengths, and puts files to read in `neverRead` or `suspects`.
+ * 2. `verify` reads those files. `neverRead` has its own loop, so that a long first reading delays no repair.
+ * 3. `repair` assembles a good copy of each `damaged` file, and renames the copy into place.
  */
 import { existsSync, lstatSync, mkdirSync, renameSync, type Stats } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
@@ -37,7 +42,7 @@ export type ArchiveWatch = {
   signal: AbortSignal
   /** The files that are known to be intact from earlier runs. */
   checked: CheckedFiles
-  /** Reads such files once more, much later and slowly. */
+  /** Reads the `checked` files once more, much later and slowly, because a disk can change bytes without any sign. */
   scrub: Scrub
   /** Whether files may be repaired: the server's folder is still its own, and it is not switching to a new snapshot. */
   isSettled(): boolean
@@ -53,7 +58,9 @@ export function guardArchive(options: RepairOptions, archive: Archive, watch: Ar
   const neverRead = new Set<string>()
   /** What is wrong with each damaged file. */
   const damaged = new Map<string, string>()
-  /** The files of the snapshot of this compaction, and which of them is checked next. */
+  /**
+   * The snapshot's files, the number (`cut`) of the compaction that made it, and the index of the next file to check.
+   */
   let names: string[] = []
   let compaction = 0
   let nextIndex = 0
@@ -82,6 +89,7 @@ export function guardArchive(options: RepairOptions, archive: Archive, watch: Ar
     if (fingerprintOf(stats) === previous) return
     fingerprints.set(name, fingerprintOf(stats))
     const { length } = archive.readable(name)!
+    // A file without a `previous` fingerprint is seen for the first time. If it has one, its metadata has changed.
     if (stats === undefined) reportDamage(name, `${displayName(name)} is missing`)
     else if (stats.size !== length)
       reportDamage(name, `${displayName(name)} has ${stats.size} bytes instead of ${length}`)
@@ -118,6 +126,7 @@ export function guardArchive(options: RepairOptions, archive: Archive, watch: Ar
     const repairCopy = repairCopyPath(directory, name)
     const checksums = archive.checksums.get(name)
     let donor = 'this server'
+    // The manifest is restored from memory. Other files are assembled from their good blocks and from other servers.
     if (checksums === undefined)
       await writeFile(repairCopy, await archive.readable(name)!.read(0, Infinity), { flush: true })
     else {
@@ -132,7 +141,7 @@ export function guardArchive(options: RepairOptions, archive: Archive, watch: Ar
     }
     const aside = statOf(name) === undefined ? null : await makeAside(directory)
     // Nothing is awaited until the file is in place, so the repair cannot bring back a file that a new snapshot has
-    // removed, with its erased lines (K8).
+    // removed, with its erased lines (invariant K8 in compaction/INVARIANTS.md).
     if (!isInSnapshot(name) || !watch.isSettled() || !existsSync(repairCopy)) return
     mkdirSync(archiveFolder(directory), { recursive: true })
     if (aside !== null) renameSync(path, join(aside, asideName(name)))
@@ -153,6 +162,7 @@ export function guardArchive(options: RepairOptions, archive: Archive, watch: Ar
       if (signal.aborted) return
       if (isInSnapshot(name) && watch.isSettled()) await repair(name).catch(logFailure)
       if (isInSnapshot(name) || !damaged.delete(name)) continue
+      // A new snapshot has dropped the damaged file, so nothing is left to repair.
       await rm(repairCopyPath(directory, name), { force: true })
       changes.repaired(displayName(name))
     }

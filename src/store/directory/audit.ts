@@ -71,6 +71,7 @@ const isLostFor = ({ snapshotId }: Folder, others: readonly Folder[]): boolean =
 async function checkLive(folder: Folder, others: readonly Folder[], lastBytes: number): Promise<ChangedFile[]> {
   const changed: ChangedFile[] = []
   for (const [log, state] of Object.entries(folder.liveFileStates)) {
+    // An old checkpoint has one hash for a whole file and no checksums of blocks. Such a file is not checked.
     if (!isLogName(log) || !('sums' in state)) continue
     const paths = [folder, ...others].map(({ live, path }) => live.get(log)?.path ?? publicPath(path, log))
     const result = await checkCopies(paths, folder.live.get(log)?.bytes ?? 0, state, lastBytes)
@@ -103,6 +104,7 @@ async function checkArchive(
     const file = `${ARCHIVE}/${name}`
     if (intactPaths.has(`${server}/${file}`)) continue
     const log = name.endsWith('.jsonl') ? name.slice(0, name.indexOf('.')) : ''
+    // `pieces` lists a log's segments, its files in the archive. A partial check reads only the newest segment.
     const isNewestOfLog = log === '' || archivedOf(manifest, log).pieces.at(-1)?.name === name
     const size = archive.get(name)?.bytes ?? 0
     const paths = [folder, ...others].map(({ path }) => `${path}/${file}`)
@@ -112,6 +114,7 @@ async function checkArchive(
       checksums,
       isNewestOfLog || lastBytes === Number.POSITIVE_INFINITY ? lastBytes : 0,
     )
+    // While a new snapshot is being put in place (`isStaging`), a segment may be longer than the manifest says.
     if (result === 'whole' && (size === checksums.bytes || isStaging)) intactPaths.add(`${server}/${file}`)
     else {
       const isLost = result === 'lost' && isLostFor(folder, others)
@@ -121,6 +124,7 @@ async function checkArchive(
   return changed
 }
 
+/** Finds files in `archive/` that the manifest does not list. Without a readable manifest, that cannot be told. */
 function findStrays(folder: Folder): ChangedFile[] {
   const { server, snapshotId, manifest, archive, isStaging } = folder
   if (snapshotId !== null && manifest === null) return []
@@ -139,6 +143,7 @@ async function checkCopies(
   lastBytes: number,
 ): Promise<Verdict> {
   const sums = BlockSums.from(checksums).snapshot()
+  // A file that is too short is checked completely, to learn whether the other copies have all that it needs.
   const from = size < sums.length ? 0 : Math.max(0, sums.length - lastBytes)
   let isChanged = false
   for (let offset = from - (from % BLOCK_BYTES); offset < sums.length; offset += CHUNK_BYTES) {

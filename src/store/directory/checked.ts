@@ -1,8 +1,8 @@
 /**
  * Keeps the file `private/checked`, which lists the data files that this server has read completely and found intact.
  * Each entry has the file's inode, length and time of modification. A start need not read such files again, so its
- * duration does not grow with the history (K19). The list only saves work: every read is still compared with the
- * checksums, and without the list all files are read.
+ * duration does not grow with the history (invariant K19 in compaction/INVARIANTS.md). The list only saves work: every
+ * read is still compared with the checksums, and without the list all files are read.
  */
 import { readFileSync, type Stats, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -24,7 +24,7 @@ export type CheckOptions = {
   checkedAtOnce?: number
 }
 
-/** It has the time of modification, and not the ctime, which a `chown` of the volume renews. */
+/** Identifies a version of a file. It uses the mtime, because a `chown` of the volume would change every ctime. */
 type Fingerprint = [inode: number, bytes: number, modifiedAt: number]
 /** By the name of a log, for its file `<log>.jsonl`, or by the name of a file in `archive/`. */
 type Fingerprints = Map<string, Fingerprint>
@@ -56,6 +56,7 @@ function readFingerprints(directory: string): Fingerprints {
 export class CheckedFiles {
   readonly #options: CheckOptions
   readonly #fingerprints: Fingerprints
+  /** Whether the list is kept on disk. That begins once the listed files exceed `checkedAtOnce` bytes in total. */
   #isStored: boolean
   #needsStoring = false
 
@@ -71,6 +72,7 @@ export class CheckedFiles {
 
   /** Lists a file as intact. @param stats from before the file was read */
   add(name: string, stats: Stats): void {
+    // Mere growth does not cause a rewrite of a stored list. Before that, growth may make the list worth storing.
     this.#needsStoring ||= !(this.#isStored ? isUnchangedOrGrown : isUnchanged)(this.#fingerprints.get(name), stats)
     this.#fingerprints.set(name, fingerprintOf(stats))
   }

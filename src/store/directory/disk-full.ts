@@ -1,8 +1,8 @@
 /**
  * Watches the free disk space, so that writes can be refused before they are half done. The state is `room` normally,
- * and `full` when only a reserve is left, which serves to finish open jobs and to compact the files. It is `exhausted`
- * when little more is left than a compaction needs. The space is read every second, and more often by a busy server
- * near a limit. src/server/disk decides what is refused in each state.
+ * and `full` when only a reserve is left, which serves to finish the jobs that were already accepted and to compact the
+ * files. It is `exhausted` when little more is left than a compaction needs. The space is read every second, and more
+ * often by a busy server near a limit. src/server/disk decides what is refused in each state.
  */
 
 import { everySecond } from '../../platform/base/every-second.ts'
@@ -12,11 +12,14 @@ import type { DiskState } from '../../protocol/disk.ts'
 
 /** The fixed part of the reserve, or a twentieth of a small disk. A quarter of it is only for compactions. */
 const FIXED_RESERVE_BYTES = 64 << 20
-/** No server writes faster. So a busy one reads the free space again before it can have reached the next limit. */
+/** An upper bound on a server's write rate. It gives the earliest time at which the next limit can be reached. */
 const MAX_WRITE_BYTES_PER_MS = 200_000
 const MIN_INTERVAL_MS = 50
 
-/** The bytes for finishing the open jobs and a compaction that is under way, and those for beginning a compaction. */
+/**
+ * The variable parts of the reserve, in bytes. `drain` is for finishing the accepted jobs and a compaction that is
+ * under way. `compaction` is for beginning a compaction, which writes new files before it deletes old ones.
+ */
 export type SpaceNeeds = { drain: number; compaction: number }
 export const NO_NEEDS: SpaceNeeds = { drain: 0, compaction: 0 }
 
@@ -41,8 +44,8 @@ export type SpaceWatch = {
 }
 
 /**
- * The numbers of free bytes below which the disk is `full` and `exhausted` (F2). Leaving a state takes a little more
- * free space than entering it, so that the state does not flap.
+ * The numbers of free bytes below which the disk is `full` and `exhausted` (invariant F2 in server/disk/README.md).
+ * Leaving a state takes a little more free space than entering it, so that the state does not flap.
  */
 export function spaceLimits(total: number, { drain, compaction }: SpaceNeeds, state: DiskState) {
   const fixedReserve = Math.min(FIXED_RESERVE_BYTES, total / 20)
@@ -102,7 +105,7 @@ export function watchSpace(
     stepDone() {
       if (performance.now() >= nextReadAt) void look()
     },
-    // The factor allows for one such file that was made since the free space was last read.
+    // Twice the size is required, because another such file may have been made since the free space was read.
     spare: (bytes) => 2 * bytes <= (headroom() ?? Number.POSITIVE_INFINITY),
     full: () => setState('exhausted', 0),
     pretendFull(isPretending) {

@@ -46,6 +46,10 @@ export type StoredCheckpoint = {
 const count = z.number().int().min(0)
 const sha256 = z.string().regex(/^[0-9a-f]{64}$/)
 export const SNAPSHOT_ID: z.ZodType<SnapshotId> = z.strictObject({ cut: z.int().min(1), sha256 })
+/**
+ * In `checkpoint`, `ordered` is the last ordered sequence number of each origin (a source of events), `digest` is a
+ * hash of the order up to `position`, and `clock` is the Lamport clock. `cut` is the number of a compaction.
+ */
 const STORED_CHECKPOINT = z.strictObject({
   format: z.int().min(1).max(FORMAT),
   rank: count,

@@ -3,6 +3,9 @@
  * written since the last compaction must be passed exactly once to `Growth`, which counts the bytes of each channel.
  * Nothing is counted until the scheduler first asks. From then on, the large logs are counted as they are written, and
  * only the byte ranges that this has missed, the "gaps", are read from the files in the background.
+ *
+ * A compaction removes old lines, and its manifest describes the result. In a log's file, the lines since the
+ * compaction begin at offset `head.bytes`.
  */
 import { asBuffer } from '../../compaction/file-access.ts'
 import { Growth } from '../../compaction/growth.ts'
@@ -44,8 +47,11 @@ class GrowthCounter {
 
   countWritten(log: string, offset: number, lines: Uint8Array): void {
     const end = this.#seenEndOf(log)
+    // Skips lines that are counted or in a gap already. Only the large logs (messages, jobs, and pieces of large
+    // values) are `isByChannel`; the others are left to `#readGaps`.
     if (offset < end || !this.#growth.isByChannel(log)) return
-    // Lines about jobs are counted in their order, because only the first one of a queue names its channel.
+    // Lines about jobs must be counted in order, because only a queue's first line names its channel. So while earlier
+    // lines of that log are uncounted, these lines are left for a later gap.
     const mustWait = log === this.#jobsLog && (offset > end || this.#gaps.some((gap) => gap.log === log))
     if (mustWait) return
     this.#addGapUpTo(log, offset)

@@ -12,6 +12,14 @@
  * - G5: An append makes no further system call, and a large file is read again only after a sign of a change.
  * - G6: When a compaction replaces a file, the check or repair of that file ends. The new file is checked afresh once
  *   it has been renamed into place.
+ *
+ * A round for one file (`examine`) goes like this:
+ * 1. If the path is missing, names another file, or has a wrong length, the file is repaired at once.
+ * 2. Otherwise `rangeToRead` decides what to read. A "suspect" file, one with a sign of a change, is read completely. A
+ *    small file is suspect after any change. For a large file, a watcher reports the writes of other programs.
+ * 3. Every read is compared with the checksums of the file's blocks, and a mismatch starts a repair (rebuild.ts).
+ *
+ * `changes` tracks the damage for the server's status. `checked` is a stored list of the files that were found intact.
  */
 import { type BigIntStats, type FSWatcher, fstatSync, rmSync, statSync } from 'node:fs'
 import { BLOCK_BYTES } from '../../core/records/sums.ts'
@@ -117,6 +125,7 @@ export function guardFiles(
 
   const watchOf = (log: string): FileWatch => {
     const old = watches.get(log)
+    // A file that a compaction has replaced gets a new watch, but only after the work on the old file has ended.
     if (old !== undefined && (!old.replaced.aborted || old.work !== null)) return old
     old?.watcher?.close()
     const replaced = files.file(log).replacement.signal
@@ -154,6 +163,7 @@ export function guardFiles(
   const examine = async (watch: FileWatch): Promise<void> => {
     const { log, path } = watch
     const file = files.file(log)
+    // A compaction's new file has not been renamed into place yet, so the path still names the old file (G6).
     if (file.isStaged) return
     if (!isOwnFolder()) {
       changes.found(log, `${log}.jsonl is gone with the server's folder`)
@@ -164,6 +174,7 @@ export function guardFiles(
     // If the folder was reported as gone, it is back.
     changes.repaired(log)
     watchIfLarge(watch)
+    // After a start with etcd or RabbitMQ, the file may end in lines that have no checksums yet.
     if (files.hasUnconfirmed(log)) return
     const openStats = fstatSync(file.descriptor, { bigint: true })
     const pathStats = statSync(path, { bigint: true, throwIfNoEntry: false })
@@ -172,6 +183,7 @@ export function guardFiles(
       return repairReplaced(watch, openStats, pathStats)
     const size = Number(openStats.size)
     if (size !== file.end) return repair(watch, `${log}.jsonl has ${size} bytes instead of ${file.end}`)
+    // The length is right, so the latest lines are at the right place, and their copies in memory can be dropped.
     files.resetRecentLines(log)
     const stats = fstatSync(file.descriptor)
     const damage = await findDamage(watch, ...rangeToRead(watch, openStats))
@@ -181,7 +193,7 @@ export function guardFiles(
 
   /**
    * Checks the bytes that the start has not read. Files that are unchanged since they were found intact are left to the
-   * scrub, which reads them much later (K19).
+   * scrub, which reads them much later (invariant K19 in compaction/INVARIANTS.md).
    */
   const checkOldParts = async (): Promise<void> => {
     const unchecked = files.logs.map((log) => ({
@@ -219,6 +231,7 @@ export function guardFiles(
       file.isSuspect = false
       return [0, end]
     }
+    // If the system offers no watcher, appends hide other programs' writes. So a growing file is read piece by piece.
     if (watch.watcher !== null || !hasGrown) return [0, 0]
     const from = watch.nextChunkOffset < end ? watch.nextChunkOffset : 0
     watch.nextChunkOffset = from + CHUNK_BYTES
@@ -257,6 +270,8 @@ export function guardFiles(
     const { signal } = watch.cancellation
     const openFile = files.find(log)!
     const size = Number(pathStats.size)
+    // A harmless copy has at least the bytes that the open file was seen to have before the copy was created. If the
+    // open file was not written since then, the copy must have all bytes.
     const createdAt = pathStats.birthtimeNs
     const observedBefore =
       openStats.mtimeNs < createdAt ? undefined : watch.growth.findLast(({ changedAt }) => changedAt <= createdAt)
@@ -294,6 +309,7 @@ export function guardFiles(
         } catch (error) {
           if (signal.aborted) return
           const { code = 'error', message } = error as NodeJS.ErrnoException
+          // Even a harmless replacement is reported once its repair fails. Damage that is reported keeps its text.
           changes.found(log, `${log}.jsonl was replaced`)
           if (code !== lastErrorCode) logger.error(`${log}.jsonl cannot be repaired yet: ${message}`)
           lastErrorCode = code
@@ -328,7 +344,7 @@ export function guardFiles(
   const allDone = (): Promise<unknown> => Promise.all([...watches.values()].map(({ work }) => work))
   const look = async (limitMs: number): Promise<void> => {
     const examineAgain = async (watch: FileWatch): Promise<void> => {
-      // A check that is running has begun before the caller's question.
+      // A check that is already running may have missed a change made just before this call, so another one follows.
       await watch.work
       examineAll()
       await watches.get(watch.log)!.work

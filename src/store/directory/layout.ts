@@ -12,6 +12,10 @@
  * 4. The checkpoint in `private/` gets the current format only when all moves are durable. A journal file that is at
  *    the top after that is from another time.
  * 5. Files from another time are set aside, never mixed with the others. Only files without data are deleted.
+ *
+ * The checkpoint file's name depends on the "engine" that orders the events: `server.json` for the built-in one, and
+ * `log.json` for etcd or RabbitMQ. To set a file aside is to move it to `private/damaged-<time>`, which no server
+ * reads.
  */
 import { existsSync, readdirSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
@@ -72,10 +76,13 @@ export function arrangeLayout(options: LayoutOptions, file: CheckpointFile): Pro
   return retryWhenFull(async () => {
     checkMounts(directory)
     const wasFlat = await isFlat(directory, file)
+    // `PLAIN_FORMAT` is 4, the first format with `private/`. A checkpoint of that format there marks a finished
+    // migration.
     const wasMigrated = !wasFlat && ((await readFormat(privatePath, file))?.format ?? 0) >= PLAIN_FORMAT
     await mkdir(privatePath, { recursive: true })
     await syncPath(directory)
     const otherEngineFile = file === BUILTIN_CHECKPOINT_FILE ? LOG_CHECKPOINT_FILE : BUILTIN_CHECKPOINT_FILE
+    // A refused start with the other engine may have left its marker, although that engine has no data here.
     if (hasMarker(directory, otherEngineFile) && !hasCheckpoint(directory, otherEngineFile))
       await rm(join(directory, otherEngineFile))
     if (wasFlat) await copyCheckpointToPrivate(options, file)
@@ -93,13 +100,14 @@ async function copyCheckpointToPrivate(options: LayoutOptions, file: CheckpointF
   const from = join(directory, file)
   const to = join(privatePath, file)
   const topFile = await readFormat(directory, file)
+  // An identical copy in `private/` comes from an interrupted migration, and is not from another time.
   const isCopied = topFile !== null && (await readFormat(privatePath, file))?.text === topFile.text
   const strays = (await privateDataPaths(directory)).filter((path) => path !== to || !isCopied)
   await setStraysAside(options, strays)
   if (!existsSync(from)) return
   logger.info(`${directory} has an older format; its private files move to ${privatePath}`)
   if (topFile !== null) return replaceFile(to, topFile.text)
-  // No version can use a damaged checkpoint, and the disk may be unable to read it.
+  // A damaged checkpoint is moved instead of copied: no version can use it, and the disk may be unable to read it.
   await rename(from, to)
   await syncPath(privatePath)
 }

@@ -4,6 +4,10 @@
  * and the write-ahead journal. If all is intact, the result has what the server starts with: the services' state, the
  * journal's later events, and the id window, which is the ids of recent requests by which duplicates are detected.
  * Otherwise it lists the damage, which repair.ts deals with.
+ *
+ * A position is an event's number in the total order. The checkpoint is the position up to which the log files are
+ * durable, and it names the snapshot as `base`. The snapshot's manifest lists its files, and its state file has the
+ * services' state at the compaction. To "fold" is to apply later events to that state. A rank is a server's number.
  */
 import { existsSync } from 'node:fs'
 import { open, readFile } from 'node:fs/promises'
@@ -50,7 +54,7 @@ export type FileLookup = (name: string) => Readable | null
 
 export type Recovered = { recovery: Recovery; folded: LoadedState }
 
-/** The log files and the snapshot, compared with a checkpoint of the built-in engine or of an external log. */
+/** The log files and the snapshot, after they have been compared with a checkpoint. */
 export type CheckedDirectory = {
   /** The public files that match. The caller closes them. */
   files: Map<string, CheckedFile>
@@ -95,12 +99,13 @@ export async function loadDirectory(
   try {
     if (damages.length === 0) Object.assign(loaded, await recoverFrom(directory, loaded, app, stateFile))
   } catch (error) {
+    // Every checksum matched, and still the content cannot be used, so no single file can be blamed and repaired.
     damages.push({ of: 'all', text: await messageOfDamage(error, files) })
   }
   return loaded
 }
 
-/** Checks the log files and the snapshot. A server with an external log, which has no journal, needs only this. */
+/** Checks the log files and the snapshot. A server that follows etcd or RabbitMQ has no journal, and needs no more. */
 export async function checkDirectory(
   directory: string,
   app: Application,
@@ -140,6 +145,7 @@ export async function openFilesForPeers({
   damages,
 }: Omit<CheckedDirectory, 'stateFile'>): Promise<FileLookup> {
   for (const damage of damages) {
+    // With only a whole-file hash from an old checkpoint, good blocks cannot be told from damaged ones.
     if (damage.of !== 'file' || 'sha256' in damage.state) continue
     const { log, state } = damage
     const handle = await open(publicPath(archive.directory, log)).catch(() => null)
@@ -175,6 +181,7 @@ async function loadCheckpoint(
   const path = join(directory, name)
   try {
     const saved = parseCheckpoint(await reading(name, () => readFile(path, 'utf8')), path)
+    // A folder that was restored from a backup belongs to whichever server takes it.
     if (saved.rank === ANY_RANK) return { ...saved, rank }
     return saved.rank === rank ? saved : { text: `${name} belongs to rank ${saved.rank}, not ${rank}` }
   } catch (error) {
@@ -182,6 +189,7 @@ async function loadCheckpoint(
     // `server.json` is written before any data, so only a directory without data may lack it.
     if (code === 'ENOENT')
       return (await isEmpty(directory, layout)) ? initialCheckpoint(rank) : { text: `${name} is missing` }
+    // A newer format, or a system error such as EACCES, is not damage, and must not start a repair.
     if (error instanceof StartError || code !== undefined) throw error
     return { text: error instanceof DamageError ? message : `${name} is damaged: ${message}` }
   }
@@ -201,6 +209,7 @@ async function recoverFrom(
   stateFile: SnapshotState | null,
 ): Promise<Recovered> {
   const { checkpoint } = saved
+  // A clean stop stores the id window. Without that file, the window is rebuilt from the log files.
   const storedWindow = saved.window === undefined ? null : await loadWindow(directory, saved.window, WINDOW_POSITIONS)
   const readable = [...files].map(([log, { handle, sums }]) => checkedFile(sums, log, handle.fd))
   const window = storedWindow ?? (await windowAt(readable, checkpoint.position, stateFile))

@@ -2,7 +2,8 @@
  * The marker is a small file at the top of a server's directory that keeps away versions which would misread the data.
  * It has the name under which old versions expect their checkpoint (`server.json` or `log.json`), so they read it and
  * refuse its format. It also records the feature level, the version of the cluster's behaviour, that a program must
- * know to use the directory. A server raises that level before it stores or sends anything of a new level (U2).
+ * know to use the directory. A server raises that level before it stores or sends anything of a new level (invariant U2
+ * in protocol/levels.ts).
  */
 import { readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
@@ -39,7 +40,7 @@ function markedLevelIn(directory: string, file: CheckpointFile): number | null {
   }
 }
 
-/** Whether a directory has the marker with this name. Each engine that orders events has its own. */
+/** Whether a directory has the marker with this name. The name is `log.json` if etcd or RabbitMQ orders the events. */
 export const hasMarker = (directory: string, file: CheckpointFile): boolean => markedLevelIn(directory, file) !== null
 
 /** The level that a version must know to use a directory. */

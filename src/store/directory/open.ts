@@ -3,6 +3,9 @@
  * migrates an old layout, completes an interrupted switch to a new snapshot, and checks the files against their
  * checksums. Damage is repaired with bytes from the other servers, and the directory is loaded again until it is
  * intact. Then the log files are brought into line with the write-ahead journal, and a new journal segment begins.
+ *
+ * The checkpoint file `server.json` records up to which position (an event's number) the log files are durable, and
+ * their checksums. The journal has the later events. A snapshot is the result of a compaction, which removes old lines.
  */
 import { existsSync } from 'node:fs'
 import { rm, stat, truncate } from 'node:fs/promises'
@@ -63,7 +66,11 @@ async function refuseDamagedFlatLayout({ directory, rank, app, others }: StoreOp
   if (damages.length > 0) throw await damageError(directory, damages)
 }
 
-/** Nobody can repair the files of a server that is alone, so it checks all of each file that it has never checked. */
+/**
+ * How many bytes at the end of each log file are checked before the server starts. If an old version has marked the
+ * directory as suspect, all are. A server that is alone cannot be repaired later, so it completely checks each file
+ * that it has not found intact before.
+ */
 async function bytesToCheckFirst(options: StoreOptions): Promise<BytesToCheck> {
   const { directory, others, checkedAtOnce = CHECKED_AT_ONCE } = options
   if (existsSync(suspectPath(directory))) return Number.POSITIVE_INFINITY
@@ -75,6 +82,7 @@ async function loadAndRepair(options: StoreOptions): Promise<Loaded & Recovered>
   for (let bytesToCheck = await bytesToCheckFirst(options); ; bytesToCheck = Number.POSITIVE_INFINITY) {
     const loaded = await loadDirectory(directory, rank, app, bytesToCheck)
     const { damages, recovery, folded } = loaded
+    // `recovery` (the replayed journal) and `folded` (the services' state) exist only if no damage was found.
     if (recovery !== null && folded !== null) return { ...loaded, recovery, folded }
     // After any damage, the files are checked completely, so that the repair knows all of it.
     if (bytesToCheck !== Number.POSITIVE_INFINITY) {
@@ -82,6 +90,8 @@ async function loadAndRepair(options: StoreOptions): Promise<Loaded & Recovered>
       continue
     }
     try {
+      // The remedies, in order: finish an interrupted repair from local files, set aside what cannot be repaired, or
+      // fetch the damaged bytes. During the fetch, `lend` lets the other servers read this server's good blocks.
       if (await resumeRepair(options, damages)) continue
       if (!(await others.areThere())) throw await damageError(directory, damages)
       if (await setAside(options, loaded)) continue
@@ -101,7 +111,11 @@ async function damageError(directory: string, damages: readonly Damage[]): Promi
   return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${reason}. To go on, ${recoveryAdvice()}`)
 }
 
-/** What a server under repair tells the others: its position, and the views (lists of members) in its journal. */
+/**
+ * What a server under repair tells the others: its position, and the views (numbered lists of members) in its journal.
+ * `known` is the newest view that it has heard of, and `recorded` is the number of the last view that it has installed.
+ * A `fresh` server has never installed a view, and counts for no quorum.
+ */
 function startupStateOf({ stored: saved, journal }: Loaded, readable: FileLookup): StartupState {
   const { cluster, position, digest } = saved.checkpoint
   let known: ViewId | null = null
@@ -137,6 +151,7 @@ async function openForWriting(
   const { number, bytes } = journal.segment
   const opened = { ...saved, journal: [...loaded.journal.expectedSegments, { segment: number, groups: 0, bytes }] }
   await storeCheckpoint(options, opened)
+  // These lines are in the journal, but were missing from the log files.
   for (const [log, lines] of recovery.append) files.append(log, lines)
   await rm(suspectPath(options.directory), { force: true })
   const { restored } = recovery

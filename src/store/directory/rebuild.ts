@@ -3,6 +3,10 @@
  * place. It first copies the open file, then replaces the blocks that do not match their checksums by those of other
  * servers, and takes the newest lines from memory. No line is lost or doubled, and a crash leaves the old file or the
  * whole new one. guard.ts decides when to do this.
+ *
+ * The copy has two parts. The older part must match `#sums`, the checksums of the file's 16 KiB blocks, and is
+ * processed in chunks of 512 KiB. The newer part is `#recent`, the lines that `PublicFiles` keeps in memory during the
+ * repair. The caller repeats `fill` until it returns true, and then calls `finish`.
  */
 import { closeSync, fdatasyncSync, linkSync, lstatSync, openSync, renameSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
@@ -20,7 +24,7 @@ export class Rebuild {
   readonly #options: RepairOptions
   readonly #files: PublicFiles
   readonly #log: string
-  /** The bytes that `#sums` covers must be found somewhere. The later ones come from memory. */
+  /** The checksums of the older part, whose bytes must come from the damaged file or from other servers. */
   readonly #sums: Sums
   readonly #recent: RecentLines
   #copy: FileHandle | null = null
@@ -71,7 +75,7 @@ export class Rebuild {
     await this.#copy!.datasync()
     const exists = lstatSync(path, { throwIfNoEntry: false }) !== undefined
     const aside = keepsAside && exists ? await makeAside(directory) : null
-    // Nothing is awaited from here on, so no line is appended in between (G3).
+    // Nothing is awaited from here on, so no line is appended in between (invariant G3 in guard.ts).
     signal.throwIfAborted()
     this.#appendRecentLines()
     fdatasyncSync(this.#copy!.fd)
@@ -85,6 +89,7 @@ export class Rebuild {
     }
     this.#files.continueInRepairedFile(this.#log, descriptor)
     try {
+      // The server already appends to the new file. If the rename cannot be made durable, the process must end.
       if (aside !== null) syncPathSync(aside)
       syncPathSync(directory)
     } catch (error) {
@@ -99,7 +104,8 @@ export class Rebuild {
   }
 
   /**
-   * All of the open file is copied before other servers are asked, because it may be deleted, and end with the process.
+   * The whole open file is copied before other servers are asked. If its name was deleted, its bytes exist only as long
+   * as this process runs.
    */
   async #copyNextChunk(copy: FileHandle): Promise<void> {
     const offset = this.#copiedBytes

@@ -12,6 +12,9 @@
  * - The manifest or state file of the snapshot (the result of the last compaction) is damaged: it is fetched by name.
  *   The snapshot's other files are repaired while the server runs.
  * - The other servers have a newer snapshot, and no longer have the damaged bytes: everything is moved aside.
+ *
+ * A repair builds a copy in `private/<name>.mended`, and renames the copy into place. `changes` tracks each file's
+ * damage for the server's status. Compactions are numbered, and a snapshot's `cut` is that number.
  */
 import { constants, existsSync } from 'node:fs'
 import { type FileHandle, mkdir, open, rename, writeFile } from 'node:fs/promises'
@@ -38,7 +41,7 @@ import { BUILTIN_CHECKPOINT_FILE, writeCheckpointFile } from './format.ts'
 import type { Damage, DamagedSnapshot, Loaded } from './load.ts'
 
 const RETRY_MS = 500
-/** After this many attempts without progress, a server that has the same snapshot would have answered. */
+/** After this many attempts without progress, the server asks whether the others have moved on to a newer snapshot. */
 const ATTEMPTS_BEFORE_OUTDATED = 4
 
 export type RepairOptions = { directory: string; logger: Logger; changes: DamageTracker; onFull(): void }
@@ -63,6 +66,7 @@ export async function setAside(options: RepairOptions, loaded: Loaded): Promise<
 /** Leaves an empty directory. @param totalDamage describes what is damaged */
 async function setAllAside({ directory, logger, changes }: RepairOptions, totalDamage: string): Promise<void> {
   for (const { log } of changes.list()) changes.repaired(log)
+  // The `server.json` at the top is only the marker that keeps old versions away. The checkpoint is in `private/`.
   const keptPaths = [privateFolder(directory), join(directory, BUILTIN_CHECKPOINT_FILE)]
   const paths = [...(await movablePaths(directory)), ...(await movablePaths(privateFolder(directory)))]
   const movedPaths = paths.filter((path) => !keptPaths.includes(path))
@@ -86,7 +90,10 @@ async function setJournalAside({ directory, logger }: RepairOptions, loaded: Loa
   )
 }
 
-/** Whether a server should stop waiting for bytes of its snapshot: a newer one exists, and nobody reports its own. */
+/**
+ * Whether a server should stop waiting for bytes of its snapshot: another server has a newer snapshot, and none reports
+ * having the same snapshot as this server.
+ */
 export async function isOutdated(
   source: RepairSource,
   snapshot: SnapshotId | undefined,
@@ -113,7 +120,7 @@ type Repair = {
 /**
  * Repairs the snapshot if it is damaged, and otherwise at least one public file, as soon as another server can supply
  * the bytes. Then the directory must be loaded again.
- * @param snapshot that of the checkpoint
+ * @param snapshot the snapshot that the checkpoint names, if any
  * @returns false if the other servers have a newer snapshot. Then everything was set aside.
  */
 export async function repairDamage(
@@ -140,6 +147,7 @@ export async function repairDamage(
       changes.stuck(name)
     }
     const totalProgress = repairs.reduce((sum, { progress }) => sum + progress, 0)
+    // Only attempts without progress count towards giving up.
     if (totalProgress > bestProgress) {
       attempts = 1
       bestProgress = totalProgress
@@ -205,6 +213,7 @@ function fileRepair({ directory, logger, changes, onFull }: RepairOptions, { log
     repair.progress++
     changes.advanced(log)
   }
+  // An old checkpoint has one SHA-256 for the whole file. A newer one has a checksum for each block of 16 KiB.
   const fill = 'sha256' in state ? fillByDigest(log, state) : fillByBlocks(wantedFile(log, state, [path]), onBytes)
   const attempt = async (source: RepairSource): Promise<boolean> => {
     let hasWarned = false
@@ -212,7 +221,7 @@ function fileRepair({ directory, logger, changes, onFull }: RepairOptions, { log
       source,
       onBytes,
       onWrongBytes() {
-        // With only a digest, the file begins again, and what has come so far is worth nothing.
+        // A wrong SHA-256 does not tell which bytes are wrong, so the download starts over.
         if ('sha256' in state) repair.progress = 0
         if (!hasWarned)
           logger.error(

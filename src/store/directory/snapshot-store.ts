@@ -1,7 +1,8 @@
 /**
  * Carries out the compaction scheduler's tasks on a server's directory, one at a time. A compaction removes expired and
- * erased lines, and its result is a snapshot: a manifest, a state file, and segments with the kept lines. A new
- * snapshot is first "staged" in a private folder, and the server then "switches" to it with one checkpoint.
+ * erased lines, and its result is a snapshot: a manifest, a state file, and segments with the kept lines. Compactions
+ * are numbered (`cut`). New lines are appended to each log's "live" file. A new snapshot is first "staged" in a private
+ * folder, and the server then "switches" to it with one checkpoint.
  *
  * - build: `planBuild` describes the files for a thread, which stages the snapshot (archive/file-access.ts). If that
  *   thread is ended, `discard` cleans up.
@@ -101,6 +102,7 @@ export class SnapshotStore {
   /** The snapshot, whether a purge is due, and how many bytes the log files have gained since the snapshot. */
   get schedulerInputs(): Pick<SchedulerInputs, 'snapshot' | 'isUnclean' | 'grown' | 'exceedsLimit'> {
     const { manifest, snapshotId: base } = this.archive
+    // `head` is the part of a live file up to the compaction. `CUTS_LOG` has the events about compactions themselves.
     const grownIn = (log: string): number => this.#files.file(log).end - archivedOf(manifest, log).head.bytes
     const grown = this.#files.logs.reduce((sum, log) => sum + (log === CUTS_LOG ? 0 : grownIn(log)), 0)
     return {
@@ -155,7 +157,7 @@ export class SnapshotStore {
     return { ...this.planSurvey(), cut: compaction }
   }
 
-  /** Has a file checked, and repaired if it is damaged. @param path that of a `DamagedFile` */
+  /** Marks a file, so that it is checked and repaired in the background. @param path from a `DamagedFile` error */
   suspect(path: string): void {
     const log = path.replace(/\.jsonl$/, '')
     if (path.startsWith(`${ARCHIVE}/`)) this.archive.suspects.add(path.slice(ARCHIVE.length + 1))
@@ -169,8 +171,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Stages an agreed snapshot from the other servers. What it has got is kept for the next attempt, also for a later
-   * compaction.
+   * Downloads and stages a snapshot that the cluster has agreed on. The downloaded bytes are kept for the next attempt,
+   * also for a later compaction.
    * @returns null if nobody has some of the bytes now: ask again which snapshot is the newest
    * @throws if the disk is full. Then nothing stays staged.
    */
@@ -197,6 +199,7 @@ export class SnapshotStore {
     const prepared = this.#prepared
     if (prepared === null) throw new Error('no switch is prepared')
     this.#prepared = null
+    // The state cache, a copy of the services' state that speeds up a start, is tied to the files being replaced.
     const dropped = this.#stateCache.drop()
     prepared.activate()
     this.#stateCache.countFrom(prepared.stored.manifest)
@@ -231,11 +234,13 @@ export class SnapshotStore {
     const { directory } = this.archive
     const privatePath = privateFolder(directory)
     await this.#stateCache.drop()
-    // A repair that is under way concerns a file of the new snapshot, which has no erased lines.
+    // Deletes the damaged files that were set aside, and the `.mended` copies that repairs have left. The copy of a
+    // running repair stays, because it belongs to a file of the new snapshot, which has no erased lines.
     const isInUse = (name: string): boolean => this.#files.isRepairing(name) || this.archive.readable(name) !== null
     const isStale = (name: string): boolean => name.endsWith('.mended') && !isInUse(name.slice(0, -'.mended'.length))
     for (const name of await readdir(privatePath))
       if (isAside(name) || isStale(name)) await rm(join(privatePath, name), { recursive: true, force: true })
+    // A killed process may have left a hard link to an old live file in this folder.
     rmSync(openingFolder(directory), { recursive: true, force: true })
     for (const folder of [directory, privatePath, indexFolder(directory)].filter(existsSync)) await syncPath(folder)
     await rm(purgeMarkerPath(directory), { force: true })
@@ -258,7 +263,7 @@ export class SnapshotStore {
   /** Runs work that writes to a snapshot's staging folder. If the disk is full, nothing stays staged. */
   async #stage<T>({ cut: compaction }: SnapshotId, work: () => Promise<T>): Promise<T> {
     this.#abandonPreparedSwitch()
-    // The staging folder of the server's own snapshot would count at the next start.
+    // Staging the current snapshot again is unsafe: the next start would rename the staged live files into place.
     const ownCompaction = this.archive.snapshotId?.cut ?? 0
     if (compaction <= ownCompaction)
       throw new Error(`compaction ${compaction} is not after that of this server's snapshot, ${ownCompaction}`)

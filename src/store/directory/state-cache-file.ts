@@ -21,12 +21,15 @@ const temporaryPath = (directory: string): string => `${stateCachePath(directory
 
 const SUM_BYTES = 4
 
-/** For each public file that has lines up to a position: their length and checksum. */
+/** For each log file that has lines up to a position: their length and checksum. */
 type SourceFiles = Record<string, [bytes: number, checksum: number]>
-/** The first line of the file. `rules` lists the write services that have made the state. */
+/**
+ * The first line of the file. `rules` lists the services whose events have made the state, and `position` is the number
+ * of the last event that the state includes.
+ */
 export type CacheHeader = { format: number; rules: readonly string[]; position: number; files: SourceFiles }
 
-/** The public files whose effects are in a state cache. */
+/** The logs whose events change the state ("are folded"), except those of plug-ins, whose state is not cached. */
 export const cachedLogs = (app: Application): string[] =>
   foldedLogs(app)
     .filter((log) => !app.pluginLogs?.includes(log))

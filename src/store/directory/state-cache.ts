@@ -11,6 +11,9 @@
  *   would use it. No failure with a state cache stops a server.
  * - S3: Making one does not block the event loop for long, and needs no second state in memory. Only the queues' jobs
  *   are copied at once, 80 bytes for each, which is slow if hundreds of thousands are delayed or dead.
+ *
+ * A position is an event's number in the total order, and a checkpoint is a position up to which the log files are
+ * durable. A state cache is captured in memory when a checkpoint begins, and written once that checkpoint is durable.
  */
 import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
 import type { SnapshotState } from '../../compaction/state-file.ts'
@@ -57,7 +60,7 @@ export type LoadedState = {
 /**
  * Finds the state at a checkpoint. Changes nothing in the directory.
  * @param files all live files, up to the checkpoint
- * @param stateFile that of the snapshot, if there is one. Its state is changed.
+ * @param stateFile the state that the last compaction has stored, if any. The fold may change it in place.
  * @throws {DamageError} if a line cannot be read
  */
 export async function loadState(
@@ -76,6 +79,7 @@ export async function loadState(
   let covered: CacheHeader['files'] = {}
   try {
     const stored = await readStateCache(directory, app, files, position)
+    // A state cache from before the last compaction is useless, because the snapshot's state is newer.
     if (stored !== null && stored.head.position >= from.position) {
       const { head, body } = stored
       const state = app.create()
@@ -89,7 +93,7 @@ export async function loadState(
   }
   const counted = files.map(countingReads)
   folded.state = await readState(app, counted, from)
-  // The search for a position reads bytes too, which are not folded.
+  // The bytes read include those of the search for the first line, so they are capped by the bytes after the cache.
   for (const { log, length, count } of counted)
     if (cachedLogs(app).includes(log)) folded.foldedBytes += Math.min(count.bytes, length - (covered[log]?.[0] ?? 0))
   return folded
@@ -116,7 +120,7 @@ export type StateCacheOptions = {
 export type StateCache = {
   /**
    * Captures the state if a state cache is due. Call this as a checkpoint begins.
-   * @param position the checkpoint's; the state must be there
+   * @param position the checkpoint's position; the state must include exactly the events up to it
    * @param lengths those of the public files at the checkpoint
    * @returns what to call when the checkpoint is durable
    */
@@ -129,7 +133,7 @@ export type StateCache = {
   close(): Promise<void>
 }
 
-/** Says what the start has found, and goes on from there. */
+/** Logs how the start has obtained the state, deletes an unusable state cache, and returns the writer of new ones. */
 export async function startStateCache(
   options: StateCacheOptions,
   files: PublicFiles,
@@ -169,6 +173,8 @@ export async function startStateCache(
       for (const log of cachedLogs(app)) {
         const bytes = currentLengths[log]?.bytes ?? 0
         const grownBytes = bytes - (lengths.get(log) ?? 0)
+        // Only lines that a start would apply count: those of logs that always change the state (`folds`), and those of
+        // a log that changes it only at times, while it does (`isWatched`).
         if (grownBytes > 0 && (app.folds.has(log) || isWatched({ app, state }, log))) bytesSinceCache += grownBytes
         lengths.set(log, bytes)
       }
@@ -178,8 +184,8 @@ export async function startStateCache(
         bytesSinceCache < Math.max(cacheAfterBytes, GROWTH_FACTOR * cacheBytes)
       )
         return () => {}
-      // A state cache cannot store the erasures whose lines are still in the files, so a start from it would show those
-      // lines again.
+      // `lingering` lists the erasures whose lines are still in this server's files. A state cache cannot store them,
+      // so a start from it would show the erased lines again.
       if (app.compactable?.storage(state).lingering.length) return () => {}
       bytesSinceCache = 0
       try {

@@ -1,9 +1,13 @@
 /**
- * A running server's data directory, to which the replication core's effects are applied (core/types.ts has their
+ * A running server's data directory, which does the I/O that the replication logic asks for (core/types.ts has the
  * contract). Events are first made durable in the journal, a write-ahead log, and are appended to the public files
  * `<log>.jsonl` once they are ordered. A checkpoint fsyncs those files and records their checksums in `server.json`, so
  * that the older journal can be deleted. A checkpoint also commits the "switch" to the snapshot of a new compaction,
  * and the "purge" of erased lines from private files. open.ts creates a `Store` at the start.
+ *
+ * A position is an event's number in the total order. A compaction removes old lines, and its result is a snapshot,
+ * which the checkpoint file calls `base`. The state cache is a disposable copy of the services' state that speeds up a
+ * start. The journal's "free files" are preallocated or recycled files for its next segments.
  */
 import type { SnapshotState } from '../../compaction/state-file.ts'
 import type { Checkpoint } from '../../core/types.ts'
@@ -78,7 +82,7 @@ export class Store {
     return this.#journal.append(records, done)
   }
 
-  /** Closes the directory to versions that do not know a feature level. That is durable when this returns. */
+  /** Durably bars older programs from the directory: those that do not know this version of the cluster's behaviour. */
   requireLevel(level: number): void {
     putMarker(this.#options.directory, BUILTIN_CHECKPOINT_FILE, level)
   }
@@ -99,6 +103,7 @@ export class Store {
     const { directory, onFailure } = this.#options
     const commit = switches ? this.#activateSwitch() : null
     const { files, sync } = this.#files.beginCheckpoint()
+    // The cached state must be exactly that of the checkpoint. A switch or a purge deletes the state cache anyway.
     const mayCacheState = position === checkpoint.position && !switches && !purges
     const writeStateCache = mayCacheState ? this.#stateCache.begin(position, files) : null
     // A recycled journal file still has its old records, which may be erased ones, so a purge keeps no such file.
@@ -110,6 +115,7 @@ export class Store {
     const { number, bytes } = this.#journal.segment
     const newSegment = { segment: number, groups: carry.length > 0 ? 1 : 0, bytes }
     const saved = this.#describeCheckpoint(checkpoint, files, [newSegment])
+    // The steps run in this order, each durable before the next. `server` writes `server.json`, and is the commit.
     const steps: Record<CheckpointStep, () => Promise<void>> = {
       journal: () => rotated,
       // The name of a new public file must be durable before a checkpoint lists it.
@@ -144,8 +150,7 @@ export class Store {
     const run = async (): Promise<SnapshotState> => {
       const snapshot = await this.snapshots.load()
       const { checkpoint: previous, journal } = this.#storedCheckpoint
-      // The Lamport clock must not go back, and events that were ordered here may have had a later one than the
-      // compaction.
+      // The Lamport clock must not go back, and this server's clock may be ahead of the snapshot's.
       const checkpoint = { ...snapshot.checkpoint, cluster, clock: Math.max(previous.clock, snapshot.checkpoint.clock) }
       await sync()
       await syncPath(directory)
@@ -178,7 +183,8 @@ export class Store {
     if (from < position) return { to: from, files: [], base: position }
     const hint = this.#copyHints.find((candidate) => candidate.position === from) ?? null
     const copied = await copyLines(this.#files.readable(), from, upTo, maxBytes, hint)
-    // If no line was found, these files may end before `from`, so there is no place to continue from.
+    // A hint is kept only if its offsets are valid. They are not if no line was found, since the files may end before
+    // `from`, nor if a switch has replaced the files during the read.
     if (copied.to > from && position === this.snapshots.archive.position)
       this.#copyHints = [copied.hint, ...this.#copyHints.filter((candidate) => candidate !== hint)].slice(
         0,
@@ -237,8 +243,8 @@ export class Store {
   }
 
   /**
-   * Records how many groups each journal file has, so that the next start notices a loss even at the end of the
-   * journal.
+   * Stores the ids of recent requests (the "window") if asked to. Also records how many groups each journal file has,
+   * so that the next start notices a loss even at the end of the journal.
    */
   async #recordJournalEnd(storesWindow: boolean): Promise<void> {
     const { directory } = this.#options
@@ -250,6 +256,7 @@ export class Store {
       if (storesWindow) updated.window = await storeWindow(directory, this.#window)
       await writeCheckpointFile(directory, updated)
     } catch (error) {
+      // The previous `server.json` is still valid, so a full disk does not make the stop fail.
       if (!isFull(error as Error)) throw error
     }
   }

@@ -88,6 +88,7 @@ export async function fillChunk(
   if (initiallyWrong.length === 0 && existing.length === chunk.length) return true
 
   let wrongOffsets = initiallyWrong
+  // Takes those of the offered blocks that match their checksums, and returns whether any wrong block was corrected.
   const acceptBlocks = (from: number, offered: Uint8Array): boolean => {
     if (offered.length === 0 || repairBlocks(sums, chunk.subarray(from - offset), from, offered) === 0) return false
     wrongOffsets = wrongBlocks(sums, chunk, offset)
@@ -100,6 +101,7 @@ export async function fillChunk(
     const first = wrongOffsets[0]!
     const last: number = hasFailed ? first : wrongOffsets.at(-1)!
     const received = await requestBytes(supply, name, first, Math.min(last + BLOCK_BYTES, end))
+    // Nobody has even this single block now, so the attempt ends.
     if (received === null && first === last) break
     hasFailed = received === null || !acceptBlocks(first, received)
     if (received === null) continue
@@ -114,6 +116,7 @@ export async function fillChunk(
     }
   }
 
+  // If the chunk is still incomplete, the corrected blocks are written anyway, for the next attempt.
   if (wrongOffsets.length === 0) await writeChunk(file, chunk, offset)
   else
     for (const correctedOffset of initiallyWrong.filter((blockOffset) => !wrongOffsets.includes(blockOffset)))

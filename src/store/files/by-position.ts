@@ -4,6 +4,9 @@
  * that contains a line: a range of about 64 KiB, with its first and last position. `planRuns` interpolates the line's
  * offset from these and groups nearby lines into runs, and `readRun` reads the likely blocks of a run, and more if the
  * estimate was wrong. Nothing is stored for this, so it works for every indexed file, also just after a start.
+ *
+ * For example, if a stretch of 64 KiB has positions 100 to 199, position 160 is expected near 38 KiB. Files are read
+ * and checksummed in blocks of 16 KiB, so the first read takes only the block around that offset.
  */
 import { lastPosition, NEWLINE, positionAt } from '../../core/records/lines.ts'
 import { BLOCK_BYTES } from '../../core/records/sums.ts'
@@ -14,7 +17,11 @@ import type { Range, Readable, Stretch } from './lines.ts'
 const MAX_GAP_BYTES = 2.5 * BLOCK_BYTES
 const MAX_RUN_BYTES = 512 * 1024
 
-/** Positions that are read together. Their lines are certainly in `bounds`, and probably in `likely`. */
+/**
+ * Positions that are read together. Their lines are certainly in the byte range `bounds`, and probably in `likely`. A
+ * log may consist of several files laid end to end; `fileStart` is where the run's file, and so its first block,
+ * begins.
+ */
 export type Run = { positions: number[]; bounds: Range; likely: Range; fileStart: number }
 
 /**
@@ -79,6 +86,7 @@ export function readRun(
     await fill(start, end)
     for (let reads = 1; ; reads++) {
       const bytes = buffer.subarray(start - bufferStart, end - bufferStart)
+      // `bounds` begins with a whole line. Anywhere else, the bytes up to the first newline may be part of a line.
       const firstWhole = start === bounds.start ? 0 : bytes.indexOf(NEWLINE) + 1
       const lines = bytes.subarray(firstWhole, bytes.lastIndexOf(NEWLINE) + 1)
       const lacksStart = start > bounds.start && (lines.length === 0 || positionAt(lines, 0) > positions[0]!)

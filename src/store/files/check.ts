@@ -68,6 +68,7 @@ export async function checkFiles(
         await checkFile(directory, log, state, typeof bytesToCheck === 'number' ? bytesToCheck : bytesToCheck(log)),
       )
     } catch (error) {
+      // Damage is returned for repair only if the checkpoint says what the file must contain.
       if (!(error instanceof DamageError) || state === undefined) {
         await closeFiles(intact)
         throw error
@@ -90,6 +91,7 @@ async function checkFile(
   bytesToCheck: number,
 ): Promise<CheckedFile> {
   const handle = await open(publicPath(directory, log))
+  // The file was created after the checkpoint, so there is nothing to compare it with.
   if (state === undefined) return { handle, bytes: 0, sums: new BlockSums(), uncheckedBytes: 0 }
   const { bytes } = state
   try {
@@ -139,7 +141,8 @@ async function checkRange(file: Readable, from: number, to: number, signal?: Abo
 }
 
 /**
- * Checks the part that `checkFiles` left out, slowly, while the server runs.
+ * Checks the part that `checkFiles` left out, slowly, while the server runs. Reading is enough, because a `Readable`
+ * compares every block that it reads with the block's checksum.
  * @param currentFile is called for each chunk, since a repair may replace the file
  * @param signal ends the check early
  * @throws {DamageError}

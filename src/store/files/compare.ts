@@ -60,6 +60,7 @@ async function compareLive(folders: readonly Folder[], log: string): Promise<Fil
     const copies = folders
       .filter((folder) => startPositionOf(folder) === from)
       .map(({ server, live }) => ({ server, file: live.get(log) }))
+    // A copy that begins earlier than others belongs to an older snapshot, so at best it is `behind`.
     for (const report of await compareCopies(copies))
       reports.push(from === Math.max(...startPositions) || differs(report) ? report : { ...report, result: 'behind' })
   }
@@ -73,6 +74,7 @@ async function compareArchived(
 ): Promise<FileReport[]> {
   const foldersWithFile = folders.filter((folder) => archiveNames(folder).includes(name))
   const copies = foldersWithFile.map(({ server, archive, manifest, isStaging }): Copy => {
+    // While a new snapshot is being put in place (`isStaging`), a file may still be longer than its manifest says.
     const maxBytes = isStaging && manifest !== null ? filesOf(manifest).get(name)?.bytes : undefined
     return { server, file: archive.get(name), ...(maxBytes !== undefined && { maxBytes }) }
   })
@@ -80,6 +82,7 @@ async function compareArchived(
   const reports = identical.get(key) ?? (await compareCopies(copies)).map(requireComplete)
   if (!reports.some(differs)) identical.set(key, reports)
   const compactionOf = ({ snapshotId }: Folder): number => snapshotId?.cut ?? 0
+  // A server whose snapshot is older than every snapshot that lists the file cannot have the file yet.
   const lacking = folders.filter((folder) =>
     foldersWithFile.every((other) => compactionOf(folder) < compactionOf(other)),
   )

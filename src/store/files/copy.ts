@@ -12,13 +12,14 @@ export type CopiedLines = { to: number; files: [log: string, lines: Uint8Array][
 /** The offset in each file after a position, so that the next chunk of a copy need not search for its beginning. */
 export type CopyOffsets = { position: number; offsets: Map<string, number> }
 
-/** No line is longer. The longest are a chain of events that count together, and a piece of a large value. */
+/** No line is longer. Each chunk has at least this size, so it contains at least one whole line. */
 const MAX_LINE_BYTES = 512 * 1024
 /** Enough for `{"n":9007199254740991,`. */
 const HEAD_BYTES = 24
 
 /**
- * Reads the lines after position `from`: about `maxBytes` from all files together, but at least one line.
+ * Reads the lines after position `from`: about `maxBytes` from all files together, but at least one line. No line is
+ * beyond position `upTo`. `hint` comes from the previous call's result, if there was one.
  * @returns the lines of positions from + 1 to `to`; `to` equals `from` if no file has the next line
  * @throws {DamageError} if the bytes read are damaged
  */

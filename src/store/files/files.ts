@@ -6,6 +6,14 @@
  * Two things replace an open file. The guard (directory/guard.ts) repairs a file that another program has changed. And
  * after a compaction, the server "switches" to the new snapshot, in which older lines are in unchanging segments in
  * `archive/`, and the "live" file, to which lines are appended, begins at a later line.
+ *
+ * Terms used here:
+ * - A file is "public" because its bytes are the same on all servers.
+ * - `pending` lines are not written yet. `recent` lines are written, and a copy is kept in case a repair needs them.
+ * - A switch has three steps. `follow` feeds new lines to the copy that will become the next live file, `switchFile`
+ *   moves reads and appends to that "staged" copy, and `completeSwitch` closes the old file after the rename.
+ * - An "external log" is etcd or RabbitMQ, if that orders the events. After a start it delivers the lines since the
+ *   checkpoint again, and so "confirms" those that a file already has.
  */
 import { closeSync, fdatasync, fstatSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
@@ -38,7 +46,7 @@ export type ArchivedSegments = { readonly manifest: Manifest | null; segments(lo
 
 type PublicFile = {
   descriptor: number
-  /** The descriptor for appending; see foreign-writes.ts. It is closed with the file. */
+  /** The descriptor for appending. The guard may set one whose writes do not trigger its watch (foreign-writes.ts). */
   appender: number
   /** The length that the file has unless somebody else has changed it. */
   end: number
@@ -108,7 +116,8 @@ export class PublicFiles {
   }
 
   /**
-   * Call this after the start has checked the directory, and in the tick in which the archive gets another snapshot.
+   * Updates the segments' indexes and the caches for the current snapshot. Call this after the start has checked the
+   * directory, and in the tick in which the archive gets another snapshot.
    */
   indexArchive(): void {
     const logs = Object.keys(this.archive.manifest?.files ?? {})
@@ -123,6 +132,7 @@ export class PublicFiles {
   #invalidateLastLines(): void {
     const { manifest } = this.archive
     if (manifest === null) return
+    // `cut` is the number of the manifest's compaction, and `erasedAt` that of the last one that completed an erasure.
     const hasSkippedCompactions = manifest.cut !== this.#lastCompaction + 1
     const mayHaveErased = hasSkippedCompactions || manifest.erasures.length > 0 || manifest.erasedAt === manifest.cut
     this.#lastCompaction = manifest.cut
@@ -206,6 +216,7 @@ export class PublicFiles {
       isSuspect: false,
       uncheckedBytes: 0,
     })
+    // The repaired file has only whole lines, so a partly written append begins again.
     if (file.pending[0] !== undefined) file.pending[0].written = 0
     this.resetRecentLines(log)
   }
@@ -272,6 +283,7 @@ export class PublicFiles {
     if (this.#followers.size > 0) this.#followers.get(log)?.(lines)
     const next = { lines, written: 0 }
     if (file.pending.push(next) === 1) this.#writePending(file)
+    // Lines that have to wait are copied, because the caller may reuse their memory.
     if (file.pending.length > 0) next.lines = Buffer.from(lines)
     else this.onWritten?.(log, file.sums.length - lines.length, lines)
   }
@@ -294,7 +306,7 @@ export class PublicFiles {
   /**
    * Reads a page of a log.
    * @param upTo the last position that the page may contain
-   * @param open gives the log's lines, again after each switch
+   * @param open looks up the log's files. It is called again if a switch interrupts the read.
    * @returns the page and the position up to which it is complete. While the disk is full, the file may lack lines;
    * then `stale` is true and the position is null.
    * @throws {DamageError} if the file is damaged there
@@ -355,8 +367,8 @@ export class PublicFiles {
     for (const file of unsynced) file.needsSync = false
     const sync = async (): Promise<void> => {
       if (unsynced.some((file) => file.pending.length > 0)) await this.#allWritten()
-      // On an overloaded machine, each round waits for the CPU anew, so several files are fsynced in one round. One of
-      // Node's four threads stays free for the journal.
+      // `slackMs()` is positive while the machine is short of CPU time. Each round then waits for the CPU anew, so
+      // several files are fsynced in one round. One of Node's four threads stays free for the journal.
       const parallelSyncs = slackMs() > 0 ? MAX_PARALLEL_SYNCS : 1
       for (let first = 0; first < unsynced.length; first += parallelSyncs)
         await Promise.all(unsynced.slice(first, first + parallelSyncs).map((file) => dataSync(file.descriptor)))
@@ -423,7 +435,7 @@ async function whileOpen<T>(log: string, file: PublicFile, read: () => Promise<T
   try {
     return await read()
   } catch (error) {
-    // The old file may be a segment now, and shorter.
+    // The switch may have truncated the old file to make a segment of it, so the failure is no sign of damage.
     throw file.isReplaced ? new MovedError(`${log}.jsonl was replaced by a compaction`) : error
   } finally {
     if (--file.activeReads === 0 && file.isReplaced) closeSync(file.descriptor)

@@ -51,6 +51,7 @@ export function keepPayloads(parsed: Data, line: string, { payloads }: LogDeclar
 function messageItemOf(textBeforePayload: string, payload: Payload, { payloads, besidePayload }: LogDeclaration): Data {
   const head = JSON.parse(`${textBeforePayload}}`) as Data
   const { n, clock, origin, seq, id, time } = head
+  // `besidePayload` has defaults for the fields that an item has even if its line lacks them.
   const item: Data = { n, clock, origin, seq, id, timestamp: time, ...besidePayload }
   for (const name in head) if (name !== 'time') item[name] = head[name]
   item.id = sentId(String(id))

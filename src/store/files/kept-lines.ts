@@ -26,6 +26,7 @@ export type KeptLines = {
 
 /** Reads the first chunk of the lines with positions in (after, to]. @throws {DamageError} if the bytes are damaged */
 export async function keptLines(file: WholeLog | null, after: number, to: number): Promise<KeptLines> {
+  // The live file begins after `archived.from`. No line will ever be added up to there, so that part is complete.
   const archivedUpTo = Math.min(to, file?.archived?.from ?? 0)
   const noLines = { bytes: Buffer.alloc(0), next: null, reached: archivedUpTo }
   if (file === null) return noLines
@@ -41,8 +42,9 @@ export async function keptLines(file: WholeLog | null, after: number, to: number
 }
 
 /**
- * A piece does not say whether its message is erased or has expired, so no reader may get its payload (H4). A piece in
- * `skipped.jsonl`, the log of events without effect, counts as expired, and is left out completely.
+ * A piece does not say whether its message is erased or has expired, so no reader may get its payload (invariant H4 in
+ * services/queues/uploads/README.md). A piece in `skipped.jsonl`, the log of events without effect, counts as expired,
+ * and is left out completely.
  */
 function withoutPieceContents(log: string, chunk: Buffer): Buffer {
   if (log !== PIECES_LOG && log !== SKIPPED) return chunk

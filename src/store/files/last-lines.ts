@@ -3,9 +3,9 @@
  * read of a file. It contains only whole lines, exactly as they were written, sorted by position (the event's number in
  * the total order). A line that it lacks may still be in the files.
  *
- * The ring outlasts a compaction, so up to the compaction's position it may contain lines that have expired. There,
- * callers may ask only for the lines of open jobs, which never expire. A compaction that may have erased a line empties
- * the ring.
+ * The ring outlasts a compaction, which removes old lines from the files, so up to the compaction's position it may
+ * contain lines that have expired. There, callers may ask only for the lines of unfinished jobs, which never expire. A
+ * compaction that may have erased a line empties the ring.
  */
 import { lastPosition, NEWLINE, positionAt } from '../../core/records/lines.ts'
 import { fitMemory } from '../../platform/base/memory.ts'
@@ -59,6 +59,7 @@ export class LastLines {
     }
     if (lines.length > this.#capacity) return this.clear()
     if (this.#ring === EMPTY) this.#ring = Buffer.allocUnsafeSlow(this.#capacity)
+    // The lines do not fit before the ring's end, so writing wraps around. A line is never split.
     if (this.#newer.length + lines.length > this.#capacity) {
       this.#older = this.#newer
       this.#newer = EMPTY
@@ -94,6 +95,7 @@ export class LastLines {
    */
   lend(positions: readonly number[]): (Buffer | null)[] {
     const newer = pickLines(this.#newer, positions)
+    // If the lowest position is in `#newer`, none of the positions can be in `#older`.
     if (newer[0] !== null) return newer
     return pickLines(this.#older, positions).map((line, index) => line ?? newer[index]!)
   }

@@ -4,6 +4,10 @@
  * parts that its index rules out, and only lines that contain the exact text of a wanted field are parsed. A page scans
  * a limited number of bytes; at that limit it returns the matches so far and where to continue. Lines that are erased
  * never match, nor do those up to their channel's low-water mark, the position of its newest expired line.
+ *
+ * A query matches a line that has all field values of any one alternative in `anyOf`. A query with `job` also requires
+ * that the line names that job. With `after`, pages go forwards from that position; without it, the first page has the
+ * newest lines, and pages go backwards.
  */
 
 import { lastPosition, NEWLINE, positionAt } from '../../core/records/lines.ts'
@@ -58,10 +62,12 @@ export async function queryLines(log: WholeLog | null, query: FileQuery, upTo: n
   if (log === null) return { items: [], next: null }
   const file = ('job' in query && cachedTailOf(log, query.after)) || log
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
-  // The lines of an open job are kept even below a low-water mark, so a query for a job ignores the marks.
+  // The lines of an unfinished job are kept even below a low-water mark, so a query for a job ignores the marks.
   const lowWaterMarks = 'job' in query ? NO_LOW_WATER_MARKS : lowWaterMarksOf(file.archived)
   const { lowest, highest } = lowWaterMarks.forChannels(query.anyOf.map((fields) => channelIn(file.declared, fields)))
+  // All lines of the queried channels up to `lowest` have expired, so the scan skips that part of the log.
   const after = Math.max(query.after ?? 0, lowest)
+  // For a job, a rough range saves the reads that exact bounds would cost. `isKept` drops the surplus lines.
   const range = await ('job' in query ? rangeAround : rangeBetween)(file, after, last)
   const isKept = ({ n, item }: Match): boolean =>
     n > after && n <= last && n > lowWaterMarks.of(channelIn(file.declared, item)) && file.isErased?.(n, item) !== true
@@ -103,10 +109,12 @@ async function scan(file: WholeLog, range: Range, query: FileQuery, isKept: (mat
   let unscanned = range
   let buffer: Buffer | undefined
   for (let size = FIRST_CHUNK_BYTES; unscanned.start < unscanned.end; size = Math.min(2 * size, CHUNK_BYTES)) {
+    // The index gives the next part that may contain a match, or null if no part is left.
     const part = file.index === undefined ? unscanned : await file.index.narrow(query, unscanned, isBackwards)
     if (part === null) break
     // The range that the index gives for a job may end in a long line, which growing chunks would read repeatedly.
     const isSingleRead = 'job' in query && part.end - part.start <= CHUNK_BYTES
+    // A long forward scan reuses one buffer. A short scan is not worth allocating it.
     if (scannedBytes >= CHUNK_BYTES && !isBackwards) buffer ??= bufferForChunks(CHUNK_BYTES)
     const chunk = await (isBackwards ? chunkBefore : chunkAfter)(file, part, isSingleRead ? CHUNK_BYTES : size, buffer)
     for (const match of matches(file.declared, chunk, query, isBackwards)) {

@@ -4,6 +4,10 @@
  * manifest lists its files. The server may be running, and may switch to another snapshot at any time, or may have died
  * in the middle of a switch. So `examineFolders` repeats an examination that has failed while files were being
  * replaced.
+ *
+ * A "switch" replaces a snapshot. The server prepares ("stages") the new files in `private/cut-<k>/`, where k is the
+ * compaction's number (`cut`), commits by writing its checkpoint file, and then renames the new live files into place.
+ * The checkpoint file records the live files' checksums (`files`) and the current snapshot (`base`).
  */
 import type { Stats } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
@@ -40,7 +44,7 @@ export type Folder = {
   archive: Map<string, FoundFile>
   /**
    * Whether the files of a new snapshot are being prepared in `private/cut-<k>/`. Meanwhile the archive may have files
-   * of two snapshots, and segments that are yet to be truncated.
+   * of two snapshots, and files that are still longer than the manifest says.
    */
   isStaging: boolean
 }
@@ -62,6 +66,7 @@ export async function serversIn(dataDir: string): Promise<string[]> {
 /** @throws {StartError} if a newer version wrote a manifest */
 export async function readFolders(dataDir: string, servers: readonly string[]): Promise<Folder[]> {
   const folders = await Promise.all(servers.map((server) => readFolder(server, join(dataDir, server))))
+  // If a server's manifest is damaged, that of another server with the same snapshot is used.
   for (const folder of folders)
     folder.manifest ??=
       folders.find((other) => other.manifest && other.snapshotId?.sha256 === folder.snapshotId?.sha256)?.manifest ??
@@ -86,6 +91,7 @@ async function readFolder(server: string, path: string): Promise<Folder> {
 }
 
 async function readCheckpoint(path: string): Promise<Pick<Folder, 'cluster' | 'liveFileStates' | 'snapshotId'>> {
+  // The checkpoint file is `log.json` if etcd or RabbitMQ orders the events, and otherwise `server.json`.
   for (const name of ['server.json', 'log.json']) {
     const stored = await readFile(join(privateFolder(path), name), 'utf8')
       .then(readChecked)

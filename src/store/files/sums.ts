@@ -28,6 +28,7 @@ export function checkedFile(sums: BlockSums, log: string, descriptor: number, on
       if (error instanceof DamageError) onDamage?.()
       throw error
     })
+  // One checksum of bytes [0, end), made from the known checksums of the earlier blocks and the last block's bytes.
   const checksum = async (end: number): Promise<number> => {
     if (end === 0 || length === 0) return 0
     const earlierBlocks = Math.floor((Math.min(end, length) - 1) / BLOCK_BYTES)
@@ -77,6 +78,7 @@ async function readChecked(
   const { length } = sums
   const stop = Math.min(end, length)
   if (start >= stop) return Buffer.alloc(0)
+  // Only whole blocks can be verified, so the range is widened to their boundaries.
   const from = start - (start % BLOCK_BYTES)
   const upTo = Math.min(Math.ceil(stop / BLOCK_BYTES) * BLOCK_BYTES, length)
   const bytes = await reading(`${fileName(log)}, bytes ${from} to ${upTo}`, () =>

@@ -1,8 +1,8 @@
 /**
  * The journal is a server's write-ahead log. It is a sequence of groups of records, each of which ends in a commit line
- * with a checksum, and is durable before anybody is told of its content. It is stored in numbered files, the journal
- * segments, which are made from preallocated "free files" where possible (segments.ts). The first files are short, so
- * that an idle server needs little disk space, and later ones are longer.
+ * with a checksum, and is durable before the server acknowledges its content. It is stored in numbered files, the
+ * journal segments, which are made from preallocated "free files" where possible (segments.ts). The first files are
+ * short, so that an idle server needs little disk space, and later ones are longer.
  *
  * A reader takes an invalid group at the end for a write that a crash has torn, and an invalid group before a valid one
  * for damage. So that damage to the last acknowledged group is detected too, the journal appends an empty group after a
@@ -21,15 +21,15 @@ const MAX_FREE_FILES = 3
 /** The length of the first files, bytes. */
 const FIRST_FILE_BYTES = 256 << 10
 /**
- * A new file is up to this many times as long as all that this run has written. So it is ready before the shorter files
- * are full, and the full length is reached after a few MiB.
+ * A new file's length is this multiple of the bytes that the process has written, rounded down to a power of two. For
+ * example, after 1 MiB it is 4 MiB. So a longer file is ready before the shorter files are full.
  */
 const GROWTH_FACTOR = 4
 /** The time without writes after which an empty group is appended. */
 const IDLE_MS = 100
 /**
- * The unit in which a disk loses data, bytes. The commit line of the empty group lies in another sector than the end of
- * the last group.
+ * The unit in which a disk loses data, bytes. The empty group is padded so that its commit line does not share a sector
+ * with the last group.
  */
 const SECTOR_BYTES = 4096
 /** Bytes reserved at the end of a segment for the note that closes it. */
@@ -107,6 +107,7 @@ export class Journal {
     if (this.#current.bytes === 0 && this.#freeFiles.length > 0 && this.#pendingDirectorySyncs === 0)
       this.#beginNextSegment()
     let group = groupPieces(pieces, this.#current.commits + 1, this.#current.number)
+    // A group never spans two segments. An empty segment takes a group of any size, and grows if it must.
     if (this.#current.end > 0 && this.#current.end + bytesOf(group) + CLOSING_NOTE_BYTES > this.#capacityBytes) {
       this.#beginNextSegment()
       group = groupPieces(pieces, 1, this.#current.number)
@@ -194,12 +195,13 @@ export class Journal {
     this.#prepareFreeFile()
   }
 
-  /** The segment's name is durable before any later group is written. */
+  /** Creates a segment. The file's name is made durable before any later group is written. */
   #makeSegment(number: number): JournalSegment {
     const { directory } = this.#options
     // No crash may leave a segment without the one before it.
     if (this.#pendingDirectorySyncs > 0) syncPathSync(directory)
     const segment = makeSegment(directory, number, this.#freeFiles.shift())
+    // On a slow disk, a thread fsyncs the directory, so that the event loop is not blocked.
     if (this.#writer.isSlow) {
       this.#pendingDirectorySyncs++
       this.#writer.waitFor(syncPath(directory).then(() => void this.#pendingDirectorySyncs--))
@@ -213,6 +215,7 @@ export class Journal {
     const bytes = this.#newFileBytes
     if (this.#preparing !== null || this.#isClosed || (this.#freeFiles.length > 0 && bytes <= this.#preparedBytes))
       return
+    // A free file only saves time, so none is made if the disk is short of space.
     if (this.#options.spare?.(bytes) === false) return
     const number = ++this.#lastFreeNumber
     this.#preparing = makeFree(this.#options.directory, number, bytes).then(
@@ -220,8 +223,8 @@ export class Journal {
         this.#preparing = null
         this.#preparedBytes = bytes
         this.#freeFiles.push(number)
-        // Nothing would reveal that a file has lost the bytes beyond the length with which it was made. So the journal
-        // soon leaves a segment that has outgrown that length, even if no further group comes.
+        // The next start knows only the length with which a segment was made, and could miss a truncation beyond that
+        // length. So if the segment has outgrown it, the idle timer is started, and moves on to the new file.
         if (this.#current.end > this.#current.bytes) this.#noteWrite()
       },
       (error: NodeJS.ErrnoException) => {

@@ -1,8 +1,9 @@
 /**
  * Reads the journal, a server's write-ahead log, at the start, and makes sure that nothing of it is missing. The
  * journal consists of numbered files, the segments, which contain checksummed groups of records. The checkpoint file
- * `server.json` lists the segments that existed when it was written, each with the least that it must contain. Each
- * later segment is announced by a note at the end of the one before it, so the loss of a whole file is noticed too.
+ * `server.json` lists the segments that existed when it was written, each with its minimum length and number of groups.
+ * Each later segment is announced by a note at the end of the one before it, so the loss of a whole file is noticed
+ * too.
  */
 
 import { readFile } from 'node:fs/promises'
@@ -29,7 +30,7 @@ export type JournalFound = {
   used: number[]
   /** The numbers of the free files, which are preallocated for later segments. */
   free: number[]
-  /** The number for the next segment. No free file contains groups with this number. */
+  /** The number for the next segment. No recycled file has old groups that bear this number. */
   next: number
   /** The damage, with file and place; null if there is none. */
   damage: string | null
@@ -63,9 +64,11 @@ async function readSegments(
   expectedSegments: readonly ExpectedSegment[],
   found: JournalFound,
 ): Promise<void> {
+  // Segments before the first listed one are covered by the checkpoint, and only wait to be deleted.
   const needed = found.used.filter((number) => number >= expectedSegments[0]!.segment)
   const expectedByNumber = new Map(expectedSegments.map((expectation) => [expectation.segment, expectation]))
   for (const { segment, groups, bytes } of expectedSegments) {
+    // A segment that is listed with no groups and no bytes was about to be made, so its file may be missing.
     if (groups + bytes > 0 && !needed.includes(segment)) throw missingError(nameOf(segment))
   }
   const lastListed = expectedSegments.at(-1)!.segment
@@ -74,6 +77,7 @@ async function readSegments(
     const bytes = await reading(nameOf(number), () => readFile(join(directory, nameOf(number))))
     const segment = readSegment(bytes, number)
     if (segment.unknown !== null) throw newerVersionError(join(directory, nameOf(number)), segment.unknown)
+    // `previous.next` is the closing note of the previous segment. It states this segment's number and minimum length.
     const announced: ExpectedSegment =
       previous?.next?.segment === number ? { groups: 0, ...previous.next } : NO_EXPECTATION
     checkSegment(nameOf(number), bytes.length, segment, expectedByNumber.get(number) ?? announced)
@@ -83,6 +87,7 @@ async function readSegments(
     for (const record of segment.records) found.records.push(record)
     found.expectedSegments.push({ segment: number, groups: segment.groups, bytes: bytes.length })
   }
+  // If the last segment ends in a note that announces a successor, the successor's file has been lost.
   if (previous !== null && previous.number >= lastListed && previous.next !== null)
     throw missingError(nameOf(previous.next.segment))
 }

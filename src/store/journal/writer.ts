@@ -10,8 +10,8 @@ import { isFull } from '../../platform/disk/full.ts'
 import { createHistogram, observe } from '../../platform/metrics/histogram.ts'
 
 /**
- * Groups with fewer bytes than this are fsynced in the event loop. That blocks it, but a small group means little other
- * work, and its requests are spared the way to a thread and back.
+ * Groups with fewer bytes than this are fsynced in the event loop. That blocks the loop, but a small group means that
+ * the server has little other work, and the group's requests are answered sooner.
  */
 const BLOCKING_SYNC_BYTES = 32 * 1024
 /** An fsync is slow if it takes longer than `SLOW_MS`, plus a millisecond for every `BYTES_PER_MS` bytes. */
@@ -83,6 +83,7 @@ export function createWriter({ onFailure, onFull }: WriterOptions, mayBlock = ()
         let written = writevSync(descriptor, pieces, group.offset)
         group.offset += written
         group.bytes += written
+        // A write may be partial, so only the bytes that it has written are dropped from `pieces`.
         let writtenPieces = 0
         for (; writtenPieces < pieces.length && pieces[writtenPieces]!.length <= written; writtenPieces++)
           written -= pieces[writtenPieces]!.length
@@ -143,6 +144,7 @@ export function createWriter({ onFailure, onFull }: WriterOptions, mayBlock = ()
     put(descriptor, pieces, offset, done) {
       const group = { descriptor, pieces: [...pieces], offset, bytes: 0, done }
       queue.push(group)
+      // A group that is not first in the queue, or has met a full disk, is written later by `writeNext`.
       if (queue.length > 1 || !writeToKernel(group)) return false
       if (group.bytes < BLOCKING_SYNC_BYTES && mayBlock() && !isSlow()) return syncBlocking(group)
       syncInThread(group)

@@ -2,11 +2,15 @@
  * Manages the indexes of a log's segments, the unchanging files in `archive/` that a compaction makes of older lines.
  * Each server builds its own indexes in `private/index/`, in the background and newest segment first. An index is a
  * tree (tree.ts) with an outline, a small summary by which most queries can skip the segment. A query has the same
- * result without an index, and a damaged index is rebuilt without any caller noticing (X1 and X3 in file-index.ts).
+ * result without an index, and a damaged index is rebuilt without any caller noticing (invariants X1 and X3 in
+ * file-index.ts).
  *
- * - X5: An index is used only with the bytes that it was made from. It is deleted when a new snapshot drops its
+ * - X5: An index is used only with the bytes that it was made from. It is deleted when a later compaction drops its
  *   segment.
  * - X6: A start reads no index. Only the outlines that queries have needed stay in memory, and a few trees.
+ *
+ * An index answers three lookups: `around` and `stretchOf` give a byte range for a position (an event's number in the
+ * total order), and `narrow` gives the next byte range that may match a query.
  */
 import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -69,6 +73,7 @@ export class ArchiveIndex {
   setSegments(files: readonly ReadableSegment[]): void {
     const { catalog } = this.#options.app
     const unusedPaths = new Set(this.#storedPaths())
+    // The log that stores the pieces of large values gets no index here.
     const keysByLog = new Map<string, IndexedFields | null>([[catalog.pieces.log, null]])
     const entries = new Map<string, IndexEntry>()
     for (const file of files.toSorted((a, b) => b.segment.last - a.segment.last)) {
@@ -81,6 +86,7 @@ export class ArchiveIndex {
       entries.set(name, Object.assign(entry, { file, isStored: unusedPaths.delete(path) }))
     }
     this.#replaceEntries(entries)
+    // The temporary file of the running build must stay.
     if (this.#currentStep?.entry) unusedPaths.delete(`${this.#currentStep.entry.path}.new`)
     for (const path of unusedPaths) this.#delete(path)
     this.#startBuilding()
@@ -126,6 +132,7 @@ export class ArchiveIndex {
   #replaceEntries(entries: Map<string, IndexEntry>): void {
     this.#entries = entries
     for (const entry of this.#trees.keys()) if (!this.#isCurrent(entry) || !entry.isStored) this.#closeTree(entry)
+    // Ends the build of a dropped segment's index, and also a pause, so that new segments need not wait for a retry.
     const building = this.#currentStep?.entry
     if (!building || !this.#isCurrent(building)) this.#currentStep?.abortion.abort()
   }
@@ -138,6 +145,7 @@ export class ArchiveIndex {
     try {
       return await lookUp(await outline)
     } catch (error) {
+      // Another lookup has already discarded this index, or the segment is gone, so there is nothing to rebuild.
       if (entry.outline !== outline || !this.#isCurrent(entry)) return withoutIndex
       this.#warn(entry, `is built again: ${(error as Error).message}`)
       Object.assign(entry, { isStored: false, outline: null })
@@ -160,6 +168,7 @@ export class ArchiveIndex {
       await open.opened
       return await search(open.tree)
     } finally {
+      // If the index was dropped or replaced during the search, its tree must not stay in the cache.
       if (!this.#isCurrent(entry) || !entry.isStored || entry.outline !== outline) this.#closeTree(entry)
       if (--open.searches === 0 && this.#trees.get(entry) !== open) open.tree.records.close()
     }
@@ -175,6 +184,7 @@ export class ArchiveIndex {
     this.#building ??= Promise.resolve().then(() => this.#buildAll())
   }
 
+  /** Builds the missing indexes in passes. A pass ends early when `setSegments` replaces `#entries`. */
   async #buildAll(): Promise<void> {
     const beginStep = (entry: IndexEntry | null): AbortSignal => {
       this.#currentStep = { entry, abortion: new AbortController() }
@@ -201,6 +211,7 @@ export class ArchiveIndex {
     const { file, keys, path } = entry
     try {
       const { free, total } = await readSpace(directory)
+      // An eighth of the segment's length is allowed for its index.
       if (free - file.length / 8 < Math.min(MIN_FREE_BYTES, total / 10)) throw new Error('the disk is nearly full')
       signal.throwIfAborted()
       mkdirSync(this.#folder, { recursive: true })

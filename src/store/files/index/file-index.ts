@@ -1,8 +1,9 @@
 /**
  * The index of a live log file, the one to which a server appends. It tells a query which ranges of the file can match,
- * and where the line of a position (an event's number in the total order) is. The data structure is in tree.ts; this
- * class keeps it up to date, and stores its full leaves in the background. Lines are indexed as they are appended, and
- * those that the index has missed are read from the file.
+ * and where the line of a position (an event's number in the total order) is. The data structure is in tree.ts. A leaf
+ * covers about 2 MiB of lines, and stays in memory until it is full. This class keeps it up to date, and stores its
+ * full leaves in the background. Lines are indexed as they are appended, and those that the index has missed are read
+ * from the file.
  *
  * - X1: A query has the same items with and without the index. What is not indexed yet counts as a possible match.
  * - X2: A stored part is used only if the file's checksum up to its end is the one that it was made from. While a file
@@ -78,6 +79,8 @@ export class FileIndex implements Index {
   appended(offset: number, lines: Uint8Array): void {
     const tree = this.#tree
     if (tree === null) return
+    // `tree.end` is how far the file is indexed, and the tree takes lines only in order. If the tree is slightly
+    // behind, the lines are buffered for `#readMissed`; otherwise they are read from the file later.
     if (offset === tree.end) this.#add(tree, Buffer.from(lines.buffer, lines.byteOffset, lines.length))
     else if (offset - tree.end < 2 * CHUNK_BYTES) this.#appendedMeanwhile?.push([offset, Buffer.from(lines)])
     if (tree.hasFullLeaf || tree.end < offset + lines.length) this.#startCatchingUp()
@@ -131,6 +134,7 @@ export class FileIndex implements Index {
     const failure = await tree.load(this.#file()).catch((error: NodeJS.ErrnoException) => error)
     if (this.#closing.signal.aborted) return tree.records.close()
     this.#tree = tree
+    // Damage is worth a warning. An index that is missing, or was made from other lines, is rebuilt silently.
     if (failure instanceof IndexDamage) this.#rebuild(tree, failure)
     else if (failure !== undefined) this.#rebuild(tree, null)
     else void this.#queryTree(() => tree.warmUp(), undefined)
@@ -140,7 +144,7 @@ export class FileIndex implements Index {
     await this.#loaded
     const tree = this.#tree
     if (tree === null) return withoutIndex
-    // With an external log, the file can gain lines without a call of `appended` (see `PublicFiles.confirm`).
+    // If etcd or RabbitMQ orders the events, the file can gain lines without `appended` (see `PublicFiles.confirm`).
     if (this.#catchingUp === null && tree.end < this.#file().length) this.#startCatchingUp()
     return lookUp(tree).catch((error: Error) => {
       this.#rebuild(tree, error)
@@ -183,6 +187,7 @@ export class FileIndex implements Index {
         } else if (tree.end < file.length) await this.#readMissed(tree, file, scratch)
         else break
       } catch (error) {
+        // The tree was closed or replaced meanwhile, so its error does not matter.
         if (tree !== this.#tree) continue
         // Damage of the log file itself is reported and repaired by directory/guard.ts.
         if (error instanceof IndexDamage) this.#rebuild(tree, error)
@@ -196,6 +201,7 @@ export class FileIndex implements Index {
     this.#catchingUp = null
   }
 
+  /** Reads and indexes the next chunk of the lines that the tree lacks. The chunk grows until it has a whole line. */
   async #readMissed(tree: Tree, file: Readable, scratch: { bytes: Buffer }): Promise<void> {
     const start = tree.end
     const isLast = file.length - start <= CHUNK_BYTES

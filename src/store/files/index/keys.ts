@@ -6,6 +6,11 @@
  *
  * Lines about jobs also have "fine" keys, for their kind and for single jobs. Index nodes that release 0.3 or an
  * earlier one has stored lack these, and are searched by the other, "coarse" keys alone.
+ *
+ * Lines are JSON, but are searched as bytes, because parsing every appended line would be too slow. For example, if
+ * `channel` is indexed, a line with `,"channel":"news"` gets the key of "news", and a query for that channel wants the
+ * same key. A job is identified by a position (an event's number), and a line about jobs names them in lists. A query
+ * has alternatives (`anyOf`), each a set of field values, and a line must match one alternative completely.
  */
 
 import { NEWLINE } from '../../../core/records/lines.ts'
@@ -15,13 +20,17 @@ import type { JobLines, LogDeclaration } from '../../../protocol/logs.ts'
 import type { JobQuery, Query } from '../../../protocol/service.ts'
 
 /**
- * For each alternative of a query, the keys of the fields that a matching line has: without fine keys, and with them.
+ * For each alternative of a query, the keys that a matching line must have. `coarse` is for nodes without fine keys,
+ * and `fine` for all others. `job` is the job that the line must name, if any.
  */
 export type WantedKeys = { coarse: number[][]; fine: number[][]; job: number | null }
 /** Receives the keys and the job numbers that are found in lines. `at` is the offset of the job's number. */
 export type KeySink = { key(key: number): void; job(job: number, at: number): void }
 
-/** An indexed field. `text` is how it begins in a line, and `skips` is the table of Horspool's search for that text. */
+/**
+ * An indexed field. `text` is how it begins in a line, and `skips` is the table of Horspool's search for that text.
+ * `seed` starts its hash, so that equal values of different fields get different keys.
+ */
 type Field = { name: string; text: Buffer; skips: Uint8Array; seed: number; isFine: boolean }
 /** What is indexed in one log. `lists` has the texts with which the lists of jobs begin in a line. */
 export type IndexedFields = { fields: readonly Field[]; lists: readonly Buffer[] | null }
@@ -63,6 +72,7 @@ export function wantedBy({ fields, lists }: IndexedFields, query: Query | JobQue
     )
   const coarse = keysIn(fields.filter(({ isFine }) => !isFine))
   const fine = keysIn(fields)
+  // An alternative without an indexed field can match any line, so the index cannot help unless a job is wanted.
   return job === null && fine.some((keys) => keys.length === 0) ? null : { coarse, fine, job }
 }
 
@@ -96,7 +106,8 @@ export function extractKeys(
     for (const field of fields)
       for (let at = nextValue(field, bytes, start, end); at !== -1; at = nextValue(field, bytes, at, end)) {
         sink.key(keyAt(field.seed, bytes, at, end))
-        // Before any inner map, this is the line's own field, and a payload need not be searched.
+        // A match before the first nested object is the line's own field, so the rest need not be searched. A later
+        // match may be inside a user's payload, so the search goes on, and every match is reported.
         if (at <= brace) break
       }
     if (lists !== null) noteJobs(lists, bytes, start, end, sink.job)
@@ -155,7 +166,7 @@ function noteJob(bytes: Buffer, start: number, note: KeySink['job']): void {
 }
 
 export const keyOfGroup = (job: number): number => mix(Math.floor(job / JOBS_PER_KEY))
-/** A leaf records this key for some jobs of a group, and `keyOfRest` for all others of that group (leaf.ts). */
+/** An index leaf records this key for a few jobs of a group, and `keyOfRest` for the group's other jobs (leaf.ts). */
 export const keyOfJob = (job: number): number => mix(-job)
 export const keyOfRest = (job: number): number => mix(keyOfGroup(job) ^ (1 << 30))
 const keyOfText = (seed: number, text: string): number => mix(Buffer.from(text).reduce(hashByte, seed))

@@ -54,7 +54,7 @@ export class Leaf implements Node, IndexedRange {
   /**
    * Takes whole lines from an offset on, which must be the next ones of the file.
    * @returns the offset of the first line that does not fit into this leaf
-   * @throws if they are not public lines
+   * @throws if they are not well-formed log lines
    */
   add(lines: Buffer, from: number): number {
     let at = from
@@ -63,6 +63,7 @@ export class Leaf implements Node, IndexedRange {
         this.children.push({ start: this.end, end: this.end, first: positionAt(lines, at) })
         this.#jobsByGroup.clear()
       }
+      // A stretch ends with the line that fills it, so no line is split between two stretches.
       const stop = lines.indexOf(NEWLINE, Math.min(at + this.#freeBytesInStretch(), lines.length) - 1) + 1
       if (stop === 0) throw new Error('a public file has a line without an end')
       extractKeys(this.#keys, lines, at, stop, this.#sink)
@@ -102,6 +103,9 @@ export class Leaf implements Node, IndexedRange {
     },
     job: (job, at) => {
       this.#observer?.job(job, at)
+      // A search finds a job by its group's key, together with either its own key or the group's "rest" key. In each
+      // stretch, a group's first three jobs get their own keys, and the fourth adds the rest key, which covers all
+      // further jobs. `jobs` is empty until the group's key has been recorded for this stretch.
       const group = keyOfGroup(job)
       const jobs = this.#jobsByGroup.get(group) ?? this.#jobsByGroup.set(group, []).get(group)!
       const isIsolated = at - this.#lastJobOffset >= ISOLATING_BYTES

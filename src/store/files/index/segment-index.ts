@@ -54,7 +54,8 @@ export async function writeSegmentIndex(
       oldestJob = Math.min(oldestJob, job)
     },
   })
-  // An abort deletes the file synchronously, so that no index of erased lines appears after the erasure has ended (K8).
+  // An abort deletes the file synchronously, so that no index of erased lines appears after the erasure has ended
+  // (invariant K8 in compaction/INVARIANTS.md).
   const discard = (): void => tree.records.discard()
   signal.throwIfAborted()
   signal.addEventListener('abort', discard)
@@ -64,6 +65,7 @@ export async function writeSegmentIndex(
     for (let start = 0; start < file.length; start = tree.end) {
       if (start > 0) await sleep(PAUSE_MS, undefined, { signal })
       const chunk = await chunkAfter(file, { start, end: file.length }, size, buffer)
+      // The tree keeps only a few leaves in memory, so it may take a chunk in several parts.
       while (tree.end < start + chunk.length) {
         tree.add(chunk.subarray(tree.end - start))
         while (tree.hasFullLeaf) await tree.storeLeaf(file)

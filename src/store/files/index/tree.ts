@@ -4,6 +4,10 @@
  * finds the byte ranges that may match a query, and the range that contains a position (an event's number). New lines
  * go into leaves in memory, and full leaves are stored. As soon as 32 stored nodes have the same level, they get a
  * parent, so only a few nodes have none; those are the roots.
+ *
+ * So a leaf covers 32 stretches (2 MiB), its parent 64 MiB, and so on. A file of 133 MiB has four roots, two of 64 MiB
+ * and two of 2 MiB, followed by a leaf in memory with the last 1 MiB. A `Branch` describes a stored node, a `Leaf` is
+ * still in memory, and `records` is the file in which the nodes are stored.
  */
 import type { Range, Readable, Stretch } from '../lines.ts'
 import { type IndexedFields, type KeySink, keyOfGroup, keyOfJob, keyOfRest, type WantedKeys } from './keys.ts'
@@ -55,12 +59,13 @@ export class Tree {
     const roots: Branch[] = []
     let branches: readonly IndexedRange[] = JSON.parse((await this.records.open()).toString())
     for (;;) {
-      // A checksum also covers all earlier bytes.
+      // A branch's checksum covers the file from byte 0, so if one branch matches, all earlier ones match too.
       const stored = branches.filter(isBranch)
       let matchingCount = stored.length
       while (matchingCount > 0 && !(await matchesFile(stored[matchingCount - 1]!, file))) matchingCount--
       roots.push(...stored.slice(0, matchingCount))
       if (matchingCount === stored.length) break
+      // The first branch that does not match may still begin with children that do.
       branches = (await readNode(this.records, stored[matchingCount]!)).children
     }
     if (roots.length === 0) throw new Error('it was made from other lines')
@@ -87,11 +92,13 @@ export class Tree {
     const leaf = this.#leaves[0]!
     const { start, end, first, last, children } = leaf
     const fanOut = this.#shape.children
+    // Drops what a failed earlier attempt has appended.
     records.rollBack()
     const sum = (await file.checksum?.(end)) ?? 0
     const node = await writeNode(records, this.#shape, children, [leaf.sortedEntries()])
     const branch: Branch = { start, end, first, last, level: 0, sum, node, ...(this.#keys.lists && { isFine: true }) }
     const roots = [...this.#roots, branch]
+    // Like a carry in counting: whenever the last `fanOut` roots have the same level, their parent replaces them.
     while (roots.at(-fanOut)?.level === roots.at(-1)!.level)
       roots.push(await writeParent(records, this.#shape, roots.splice(-fanOut)))
     await records.commit(Buffer.from(JSON.stringify(roots)))
@@ -99,7 +106,7 @@ export class Tree {
     this.#leaves.shift()
   }
 
-  /** Stores the rest of a file that will not grow. @returns the one root of all */
+  /** Stores the rest of a file that will not grow. @returns a single root that covers the whole file */
   async seal(file: Readable): Promise<Branch> {
     while (this.#leaves.length > 0) await this.storeLeaf(file)
     const roots = this.#roots
@@ -114,7 +121,7 @@ export class Tree {
     this.#roots = [root]
   }
 
-  /** A range with the offset of the first line after position `n`, perhaps as its end. @throws {IndexDamage} */
+  /** A range in which, or at whose end, the first line after position `n` begins. @throws {IndexDamage} */
   async around(n: number): Promise<Range> {
     if (n >= (this.#newest()?.last ?? 0)) return { start: this.end, end: Number.POSITIVE_INFINITY }
     const { start = 0, end = 0 } = (await this.#lastStretchFrom(n)) ?? {}
@@ -129,6 +136,7 @@ export class Tree {
 
   /** The first part of a range, or the last, that may have the wanted keys; null if none may. @throws {IndexDamage} */
   async narrow(wanted: WantedKeys, range: Range, isBackwards: boolean): Promise<Range | null> {
+    // The end of the file that is not indexed yet may always match. A backward search meets it first.
     const unindexed = overlap(range, { start: this.end, end: range.end })
     if (isBackwards && unindexed !== null) return unindexed
     const search = async (parts: readonly (Branch | Leaf)[]): Promise<Range | null> => {
@@ -138,6 +146,7 @@ export class Tree {
         const mask = await maskFor(node, wanted, part instanceof Leaf || part.isFine === true)
         if (mask === 0) continue
         const children = node.children.filter((child, index) => (mask >>> index) & 1 && overlap(child, range) !== null)
+        // Matching children are either nodes, which are searched in turn, or stretches, which are the answer.
         const found = children.every(isBranch)
           ? await search(children)
           : overlap(adjoiningRange(children, isBackwards), indexed)
@@ -145,7 +154,7 @@ export class Tree {
       }
       return null
     }
-    // Lines that a leaf takes during the search may be missing from its mask.
+    // Lines that are added during the search may be missing from a mask, so the result is clipped to the older lines.
     const indexed = { start: range.start, end: unindexed?.start ?? range.end }
     return (await search([...this.#roots, ...this.#leaves])) ?? unindexed
   }
@@ -178,8 +187,13 @@ export class Tree {
 const matchesFile = async ({ end, sum }: Branch, file: Readable): Promise<boolean> =>
   end <= file.length && (await file.checksum!(end)) === sum
 
-/** A bit mask of the children that have all keys of one of the query's alternatives, and may name its job. */
+/**
+ * A bit mask of the children that have all keys of one of the query's alternatives, and may name its job.
+ * @param isFine whether the node has the `fine` keys, such as those of single jobs. Old releases did not store them.
+ */
 async function maskFor(node: Node, { coarse, fine, job }: WantedKeys, isFine: boolean): Promise<number> {
+  // -1 has all bits set. A child that names a job has the key of the job's group of 64 neighbours. With fine keys, it
+  // also has either the job's own key, or the key that stands for the rest of the group.
   let jobMask = job === null ? -1 : await node.maskOf(keyOfGroup(job))
   if (job !== null && isFine && jobMask !== 0)
     jobMask &= (await node.maskOf(keyOfJob(job))) | (await node.maskOf(keyOfRest(job)))
