@@ -58,7 +58,10 @@ export const supports = (level: number, feature: Feature): boolean => level >= F
 export const levelNeededBy = (name: string): number | undefined =>
   LEVELS_OF_FIELDS.get(name) ?? Object.values<Row>(FEATURES).find(({ names }) => names?.test(name))?.level
 
-/** The lowest level that a reply proves. Servers of version 0.2.0 state only `stacks`, and earlier servers nothing. */
+/**
+ * The level that the cluster has at least, according to a reply. Servers of version 0.2.0 state only `stacks`, and
+ * earlier servers nothing.
+ */
 export function statedLevel({ level, stacks }: Data): number {
   if (typeof level === 'number') return level
   return stacks === true ? FEATURES.stacks.level : 0

@@ -83,8 +83,8 @@ export function firstDeadline(calls: readonly Call[]): number {
 }
 
 /**
- * Adds `waits: true` to a take if the server asks for it. A worker omits that field after an older server has refused
- * it.
+ * Adds `waits: true` (the worker can run jobs that sleep) to a take if the server asks for it. A worker omits that
+ * field after an older server has refused it.
  * @returns whether it was added, so that the take must be sent again
  */
 export function offerWaits({ envelope: { data }, options }: Call, { reason }: CallError): boolean {

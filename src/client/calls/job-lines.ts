@@ -28,6 +28,7 @@ const EMPTY_TEXT = encode('')
  */
 export function expandLines(reply: Data, readPayload: ReadPayload): void {
   const { lines, attempts } = reply
+  // This tests whether the client wants a text payload as a plain string.
   const keepsText = readPayload(EMPTY_TEXT, 0, EMPTY_TEXT.length) === KEEP
   // Decodes a line from its `head` (all before the payload, without the closing brace) and the payload's JSON.
   const decodeParts = (head: string, json: string | Buffer): Data => {
@@ -45,6 +46,8 @@ export function expandLines(reply: Data, readPayload: ReadPayload): void {
   const readLine = (line: string): Data => {
     const payloadAt = line.indexOf(PAYLOAD_KEY)
     const start = payloadAt + PAYLOAD_KEY.length
+    // `JSON.parse` is the fast path. It suffices without a payload, for a plain string, or if the client wants
+    // JavaScript values (`asValue`) and those are exact. Any other payload is converted through MessagePack.
     if (payloadAt === -1 || (line[start] === '"' && keepsText)) return JSON.parse(line)
     const json = line.slice(start, -1)
     if (readPayload === asValue && !INEXACT.test(json)) return JSON.parse(line)
@@ -76,7 +79,10 @@ function splitLines(bytes: Buffer): Buffer[] {
   return [...lines, bytes.subarray(start)]
 }
 
-/** Builds a job from a stored line. The fields up to `time` describe the event, and the later ones are the message. */
+/**
+ * Builds a job from a stored line. The fields up to `time` describe the stored event, such as its number `n`. The
+ * fields after `time` are the message, and are copied as they are.
+ */
 function jobOf(line: Data, attempt: number): Data {
   const { n, clock, origin, seq, time: timestamp, channel } = line
   const id = sentId(line.id as string)

@@ -1,14 +1,14 @@
 /**
  * Decides which long polls carry the field `large`, by which a client says that it can fetch large payloads and results
- * in pieces. A server refuses to hand such a value to a request without that field (H6), but older servers refuse the
- * field itself. So the client omits it until a server asks for it with `needs_large`, and remembers that queue for its
- * later requests.
+ * in pieces. A server refuses to hand such a value to a request without that field (invariant H6 in
+ * services/queues/uploads/README.md), but older servers refuse the field itself. So the client omits it until a server
+ * asks for it with `needs_large`, and remembers that queue for its later requests.
  */
 import type { Envelope } from '../../protocol/envelope.ts'
 import type { CallError } from '../error.ts'
 import { LONG_POLLS } from './waits.ts'
 
-/** When this many queues are remembered, all are forgotten. That costs each only one more refusal. */
+/** When this many queues are remembered, all are forgotten. That costs each queue only one more refusal. */
 const MAX_QUEUES = 1000
 
 export class LargeQueues {

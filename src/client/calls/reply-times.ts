@@ -10,7 +10,7 @@ import { Pace } from '../../protocol/pace.ts'
 export type ReplyTimes = {
   /** When any reply last arrived. */
   repliedAt: number
-  /** The same, without the replies to long polls and to batches that nobody waited for any more. */
+  /** When a reply last arrived, not counting replies to long polls and to batches that nobody waited for any more. */
   answeredAt: number
   /** When the newest batch that has been answered was sent. */
   answeredSentAt: number
@@ -47,8 +47,8 @@ export function isOverdue({ repliedAt, answeredSentAt, pace }: ReplyTimes, sentA
 }
 
 /**
- * The same for a piece of a large value. It may wait long behind earlier pieces, and copies of it would congest a slow
- * link. So it is not lost because of its age, as long as other answers keep arriving.
+ * Whether a batch with a piece of a large value is probably lost. A piece may wait long behind earlier pieces, and
+ * copies of it would congest a slow link. So it is not lost because of its age, as long as other answers keep arriving.
  */
 export function isPieceOverdue({ answeredAt, answeredSentAt, pace }: ReplyTimes, sentAt: number, now: number): boolean {
   const usualMs = pace.ms(now)

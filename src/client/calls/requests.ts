@@ -4,6 +4,9 @@
  * broker, to the timers that drive it, and to the callers' abort signals. Calls with large payloads are handed to
  * `LargeCalls`, which sends them in pieces. A *long poll* is a call that waits in the broker, such as a *take*, with
  * which a worker asks for jobs.
+ *
+ * A take *leases* its jobs, so that no other worker gets them. If nobody wants its answer any more, those jobs are
+ * *released*, which returns them to their queue. To *withdraw* a long poll is to make the broker answer it at once.
  */
 
 import { onAbort } from '../../platform/base/waiting.ts'
@@ -82,6 +85,7 @@ export function createRequests<Large extends LargeCalls>(
 ): Requests & { large: Large } {
   const { credentials, clock, warn, messages, readPayload } = shared
   const nextUlid = createUlids()
+  // A transfer's own requests bypass the check for `closed`, so that the transfer can end while the client closes.
   const large = createLarge(
     (service, data, options) => start(service, data, { ...options, isCopy: true, keepsLarge: true }),
     shared,
@@ -175,12 +179,14 @@ export function createRequests<Large extends LargeCalls>(
     const data = options.isCopy ? { timestamp: 0, clock: 0, ...given } : captureFields(service, given, large.beforeCopy)
     if (data instanceof CallError) return Promise.reject(data)
     const waitMs = waitOf(service, data)
+    // Long polls (`table.waiting`) and other calls each have the limit to themselves, so neither starves the other.
     if ((waitMs > 0 ? table.waiting.size : table.pending - table.waiting.size) >= MAX_PENDING)
       return Promise.reject(tooManyError())
     if (typeof deadlineMs !== 'number' || !(deadlineMs >= 0))
       return Promise.reject(new CallError('bad_request', 'deadlineMs must be a number of milliseconds', false))
     return new Promise((resolve, reject) => {
       const envelope: Call['envelope'] = { service, id: id ?? nextUlid(Date.now()), data }
+      // A user's RPC worker may have the name of one of these services. `builtin` selects the cluster's own service.
       if (options.builtIn && SHARED_NAMES.has(service)) envelope.builtin = true
       const uploaded = large.beforeSending(envelope, options)
       if (uploaded !== null) return resolve(uploaded)

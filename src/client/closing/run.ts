@@ -64,6 +64,7 @@ export class HandlerRun {
   end(thrown?: unknown): void {
     this.isCutShort ||= thrown === CLOSING
     this.#hasEnded = true
+    // The promise hooks slow every promise, so they are removed when the last interrupted run has ended.
     if (rejections === null || !interrupted.delete(this) || interrupted.size > 0) return
     rejections.stop()
     rejections = null
@@ -73,12 +74,15 @@ export class HandlerRun {
   interrupt(controller: AbortController): void {
     if (this.#hasEnded) return
     interrupted.add(this)
+    // Handlers may share a wait, as through a cache. `Rejections` calls this in each run that a rejection reaches.
     rejections ??= new Rejections(() => {
       const run = currentRun()
       if (run !== undefined && interrupted.has(run)) run.#markCutShort()
     })
     const { signal } = controller
+    // A finished `fetch` leaves a listener on the signal or on a derived signal, which must not count as noticing.
     if (this.openFetches === 0) [signal, ...(dependantsOf(signal) ?? [])].forEach(removeFetchListeners)
+    // The handler notices the abort if anything listens to the signal, or reads its state later.
     if (!signal.aborted) abortAndWatch(controller, CLOSING, () => this.#markCutShort())
     this.#waits ??= new AbortController()
     this.#waits.abort()
@@ -98,14 +102,15 @@ export class HandlerRun {
     const reject = (): void => {
       this.#markCutShort()
       if (rejections === null) ended.abort(CLOSING)
-      // The abort runs outside any run, because the current one may be a handler that has called `close`, and that this
-      // rejection does not reach.
+      // The abort runs outside any run. Otherwise a handler that has called `close` could be the current run, and would
+      // be cut short although this rejection does not reach it.
       else
         rejections.spread(() => {
           for (const run of interrupted) if (run.mayShareWaits) run.#markCutShort()
           outsideRuns(() => ended.abort(CLOSING))
         })
     }
+    // The caller may have passed a handler's signal, whose abort with `CLOSING` is an interruption too.
     const forgetSignal = onAbort(signal, () => (signal!.reason === CLOSING ? reject() : ended.abort(signal!.reason)))
     const forgetRun = onAbort(this.#waits.signal, reject)
     try {

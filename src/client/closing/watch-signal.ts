@@ -15,8 +15,8 @@ function listDependants(signal: AbortSignal): AbortSignal[] {
 
 /**
  * Returns the signals that `AbortSignal.any` has derived from this one, or null if the runtime hides them. Node 24.16
- * lists a derived signal only while it has a listener. That is enough, because reading an unlisted one reads its
- * source.
+ * lists a derived signal only while it has a listener. That is enough, because reading an unlisted signal also reads
+ * the signal from which it is derived.
  */
 export function dependantsOf(signal: AbortSignal): AbortSignal[] | null {
   const probe = new AbortController().signal

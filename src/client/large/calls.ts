@@ -3,6 +3,10 @@
  * one piece, so it is uploaded in pieces before its request, and a reply has only a reference to it, in the field
  * `large`. This file has the hooks that inspect each request and reply, and start an upload or a fetch where one is
  * needed. Ordinary calls pass through without being copied.
+ *
+ * A request is uploaded at once (`beforeSending`) only if a cheap bound shows that a value is large. Any other request
+ * is sent whole, and is uploaded if it is refused as too large (`afterTooLarge`). `afterReply` fetches the values that
+ * a reply refers to, unless the caller wants the references (`keepsLarge`).
  */
 import { type Data, type Envelope, isMap } from '../../protocol/envelope.ts'
 import type { Large } from '../../protocol/large.ts'
@@ -28,8 +32,8 @@ import { withLargeValues, write } from './writes.ts'
 export type FetchLarge = (source: Source, large: Large, options: WaitOptions) => Promise<unknown>
 
 /**
- * The services that support large values, each with the fields that may have one. Schedules do not, and neither do the
- * services whose names an RPC worker may have.
+ * The services that support large values, each with its payload fields. Schedules and signals (`WITHOUT_PIECES`) are
+ * excluded, and so are the services whose names a user's RPC worker may have too (`SHARED_NAMES`).
  */
 const withLargeSupport = (places: PayloadFields): ReadonlyMap<string, readonly PayloadField[]> =>
   new Map(Object.entries(places).filter(([service]) => !SHARED_NAMES.has(service) && !WITHOUT_PIECES.includes(service)))
@@ -91,6 +95,7 @@ export function createLargeCalls(
   return {
     transfers,
     beforeCopy(service, data) {
+      // A `publish` with a text in `message` ignores its payload.
       if (WRITES.has(service) && data.message == null) checkSize(data.payload, 'payload')
     },
     beforeSending(request, options) {

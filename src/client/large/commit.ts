@@ -27,14 +27,16 @@ const MAX_ATTEMPTS = 10
 const isExpired = (error: unknown): boolean => error instanceof CallError && error.code === 'expired'
 
 /**
- * A commit that is refused with `expired` has no effect (H7), so it is tried again with new uploads and a new id. That
- * id is derived from the previous one, so a caller who repeats the call with the same id causes no duplicate.
+ * A commit that is refused with `expired` has no effect (invariant H7 in services/queues/uploads/README.md), so it is
+ * tried again with new uploads and a new id. That id is derived from the previous one, so a caller who repeats the call
+ * with the same id causes no duplicate.
  */
 export async function callWithUploads(write: LargeWrite): Promise<Data> {
   const mustUpload = await needsUploads(write)
   let id = write.id
   for (let attempt = 1; ; attempt++, id = sha256Of(id).slice(0, 32)) {
     try {
+      // The check is only advice. If a commit without uploads is refused as `expired`, the next attempt uploads.
       return await tryOnce(write, id, mustUpload || attempt > 1)
     } catch (error) {
       if (!isExpired(error) || attempt === MAX_ATTEMPTS) throw error
@@ -43,8 +45,9 @@ export async function callWithUploads(write: LargeWrite): Promise<Data> {
 }
 
 /**
- * Asks the servers whether uploading is worthwhile. It is not if the queue is full, or all jobs exist already (H9). The
- * results and follow-up messages of a `queue.finish` are always uploaded, because no queue limit applies to them.
+ * Asks the servers whether uploading is worthwhile. It is not if the queue is full, or all jobs exist already
+ * (invariant H9). The results and follow-up messages of a `queue.finish` are always uploaded, because no queue limit
+ * applies to them.
  */
 async function needsUploads({ service, data, ask }: LargeWrite): Promise<boolean> {
   if (service === 'queue.finish') return true
@@ -74,14 +77,17 @@ function ownerOf({ service, data }: LargeWrite, container: Data, field: string):
 async function tryOnce(write: LargeWrite, id: string, mustUpload: boolean): Promise<Data> {
   const { service, ask } = write
   const uploads: { upload: string; value: LargeValue; owner: Data }[] = []
+  // `mapHolders` visits each payload field of the request. A large value there is replaced by a reference.
   const data = mapHolders(write.data, placesOf(IN_REQUESTS, service), (container, field) => {
     const { [field]: value, ...others } = container
     if (!(value instanceof LargeValue)) return container
     const upload = randomUUID()
     uploads.push({ upload, value, owner: ownerOf(write, container, field) })
+    // A workflow adds its steps again in each attempt, and the servers compare their payloads by this hash.
     const digest = service === 'step:add' ? digestOf(value) : undefined
     return { ...others, large: { upload, preview: value.preview, digest } }
   })
+  // The servers will refuse the write or find its jobs stored, and need no pieces for either answer.
   if (!mustUpload) return write.commit(data, id)
   const abandon = (): Promise<unknown> => Promise.allSettled(uploads.map(({ upload }) => ask('upload:end', { upload })))
   let refusal: CallError | undefined
@@ -97,6 +103,7 @@ async function tryOnce(write: LargeWrite, id: string, mustUpload: boolean): Prom
   try {
     return await write.commit(data, id)
   } catch (error) {
+    // After a refused upload, `expired` only says that the upload is missing. The upload's refusal is the real cause.
     throw isExpired(error) ? (refusal ?? error) : error
   } finally {
     // Even a success leaves the uploads open if it repeats an earlier answer, or has found a job with the same

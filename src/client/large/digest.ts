@@ -20,7 +20,7 @@ import type { LargeValue } from './value.ts'
 
 export const sha256Of = (data: string | Buffer): string => createHash('sha256').update(data).digest('hex')
 
-/** The digest ignores the order of a map's keys, and the difference between 1 and 1.0 (Q29). */
+/** The digest ignores the order of a map's keys, and the difference between 1 and 1.0, as neither changes a payload. */
 export const digestOf = ({ as, bytes }: LargeValue): string =>
   sha256Of(as === 'json' ? canonical(packJson(bytes)) : bytes)
 

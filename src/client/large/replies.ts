@@ -43,7 +43,8 @@ export const withoutPayload = (item: Data, { description }: CallError): Data => 
 
 /**
  * Fetches the payload of the one job in the reply. The caller does not know the lease yet, so this extends it
- * meanwhile. If the fetch fails, this releases the job, or fails it if its payload is invalid.
+ * meanwhile. If the fetch fails, this releases the job, or fails it if its payload is invalid. If the payload is
+ * invalid or gone, the caller gets a reply without jobs.
  */
 export async function completeTake(reading: Reading, { queue }: Data, reply: Data): Promise<Data> {
   const { lease, jobs } = reply as { lease: number; jobs: [Data & { n: number; large: Large }] }
@@ -68,10 +69,12 @@ export async function completeTake(reading: Reading, { queue }: Data, reply: Dat
 }
 
 /**
- * Fetches all values of a read's reply. If one has disappeared meanwhile, the read is repeated, because only its reply
- * can say whether that value was erased or has expired (K7).
+ * Fetches all values of a read's reply. If one has disappeared meanwhile, the read is repeated, because only the new
+ * reply can say whether that value was erased or has expired. A reader must get every message that was not erased, or
+ * else the error `expired` (invariant K7 in compaction/INVARIANTS.md).
  */
 export async function completeRead(reading: Reading, request: Envelope, firstReply: Data): Promise<Data> {
+  // The reply has one result in the field `name` (`inner` is null), or a list there: of messages, or of jobs' results.
   const { name, inner } = placesOf(IN_REPLIES, request.service)[0]!
   const isPage = inner?.[0]?.name === 'payload'
   const misses = new Map<string, number>()
@@ -86,9 +89,11 @@ export async function completeRead(reading: Reading, request: Envelope, firstRep
       return isPage ? withPayload(entry, value) : { ...others, result: value }
     } catch (error) {
       if (isGone(error)) {
+        // A `stale` reply is from a server that may not know of an erasure yet, so its miss does not count.
         const count = (misses.get(large.upload) ?? 0) + (reply.stale === true ? 0 : 1)
         misses.set(large.upload, count)
         pauseMs = FIRST_PAUSE_MS * 2 ** count
+        // The loop below catches this, and repeats the read.
         if (count < MAX_MISSES) throw error
       } else if (!(error instanceof InvalidValue)) throw error
       return isPage

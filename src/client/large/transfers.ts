@@ -24,7 +24,7 @@ export type Transfer = {
   ask: Requests['call']
   /** Makes a clean-up request, which is sent even after an abort or the deadline. It never fails. */
   cleanUp(service: string, data: Data): Promise<Data>
-  /** Runs `work` when it is among the first in its lane. */
+  /** Runs `work` as soon as fewer than `MAX_TRANSFERS_PER_LANE` earlier entries are left in its lane. */
   inTurn<Result>(lane: Lane, work: () => Promise<Result>): Promise<Result>
 }
 

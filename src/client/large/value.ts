@@ -83,7 +83,7 @@ export function captureValue(value: unknown, field: string): LargeValue | Encode
  * MessagePack up to this length is assumed to fit as JSON. If many escapes or numbers defeat that, the servers say so.
  */
 const MEASURE_ABOVE_BYTES = 0.75 * LIMITS.payloadBytes
-/** The most bytes of MessagePack for one byte of JSON. */
+/** MessagePack is at most this many times as long as the same value's JSON. */
 const MAX_MSGPACK_GROWTH = 3
 
 /**
@@ -114,6 +114,7 @@ export function prepareValue(
 export function toLarge(packed: Buffer, field: string): LargeValue | null {
   const as = isTextType(packed[0]!) ? 'text' : isBytesType(packed[0]!) ? 'bytes' : 'json'
   let bytes = as === 'json' ? packed : packed.subarray(contentAt(packed, 0))
+  // A text or bytes above the limit are large in any case. For other values, only the length of the JSON decides.
   if (as === 'json' || bytes.length <= LIMITS.payloadBytes) {
     checkBytes(Math.floor(packed.length / MAX_MSGPACK_GROWTH), field, ' or more')
     const json = toPayloadBytes(packed, 0, packed.length) as PayloadBytes | BadPayload
@@ -136,6 +137,7 @@ const INEXACT = /\{\s*"[$\\]|(?<![\d.])\d{16}/
 export function fromLarge({ as, bytes }: LargeValue, readPayload: ReadPayload): unknown {
   try {
     if (as !== 'bytes' && !isUtf8(bytes)) throw new Error('it is not UTF-8')
+    // This is the fast path for a client that wants plain JavaScript values. All else is converted through MessagePack.
     if (readPayload === asValue) {
       if (as === 'bytes') return bytes
       const text = bytes.toString()

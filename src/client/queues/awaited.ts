@@ -1,12 +1,13 @@
 /**
- * Waits until jobs have ended, which means that they are done, dead or dropped. `client.result` uses this, and so do
- * the steps of workflows. Each call of `endOf` creates a *reader*, and the readers that are created for one queue in
- * one turn of the event loop share a long poll (`queue:results`). On a cluster without that service, each reader polls
- * by itself with `queue.job`.
+ * Waits until jobs have ended, which means that they are done, dead (failed for good) or dropped. `client.result` uses
+ * this, and so do the steps of workflows. Each call of `endOf` creates a *reader*, and the readers that are created for
+ * one queue in one turn of the event loop share a long poll (`queue:results`). On a cluster without that service, each
+ * reader polls by itself with `queue.job`.
  *
- * A reader never joins a poll that is already under way, because that poll's answer may be older than an erasure that
- * the reader knows of (Q41). If two readers wait for one job, the request names the job twice, so that each reader gets
- * its own copy of the result.
+ * A reader never joins a poll that is already under way, because that poll's answer may be older than an erasure of the
+ * job. A wait that begins after an erasure must not get the erased result (invariant Q41 in services/queues/README.md).
+ * If two readers wait for one job, the request names the job twice, so that each reader gets its own copy of the
+ * result.
  */
 import { onAbort, pause } from '../../platform/base/waiting.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -80,6 +81,7 @@ export class AwaitedJobs {
       }
       reader.forgetSignal = onAbort(signal, () => {
         settle(reader).reject(signal!.reason)
+        // A shared poll is cancelled only when its last reader has left.
         if (reader.poll?.readers.every(({ isSettled }) => isSettled)) reader.poll.ended.abort()
       })
       this.#enlist(reader)
@@ -167,6 +169,7 @@ function settle(reader: Reader): Reader {
 function deliver(job: EndedJob, readers: readonly Reader[]): void {
   const reader = readers.find(({ n, isSettled }) => n === job.n && !isSettled)
   if (reader === undefined) return
+  // A shared poll reports a job that it cannot read as `missing`, with the error that `queue.job` would give.
   if (job.state === 'missing') settle(reader).reject(new CallError(job.code!, job.error!, false))
   else settle(reader).resolve(job as JobEnd)
 }

@@ -6,6 +6,10 @@
  *
  * In a *serial* queue, jobs must be done strictly in order. There, the jobs after a refused one are released, which
  * returns them to the queue.
+ *
+ * A worker *leases* jobs for a limited time, and `lease_lost` refuses a job that is no longer in its lease. A
+ * *follow-up* is a message that a handler sends together with its result. A *step* is a job that a *parent* job has
+ * added.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -28,9 +32,12 @@ export type Finishing = {
   finish(fields: Data): Promise<unknown>
   /** Whether the queue is serial, so that a job may be done only after all earlier jobs are. */
   isSerial: boolean
-  /** Whether the cluster knows the field `received`, which lists the dead steps whose errors the handlers got. */
+  /**
+   * Whether the cluster knows the field `received`, which lists the dead (finally failed) steps whose errors the
+   * handlers have caught.
+   */
   knowsReceived: boolean
-  /** Whether the job is known to be closed for good, as after a drop. */
+  /** Whether the job is known to be *closed*, which means done or dropped, so that it never runs again. */
   isClosed(job: Attempt): Promise<boolean>
   /** Called for each outcome that was refused. */
   onRefused(refusal: CallError, job: Attempt): void
@@ -44,6 +51,7 @@ export function countFitting(outcomes: readonly Outcome[], isSerial = false): nu
   let followUps = 0
   for (let i = 0; i < outcomes.length; i++) {
     const outcome = outcomes[i]!
+    // Steps of different parents need separate requests, and a serial queue must send those in order.
     if (isSerial && outcome.job.parent !== outcomes[0]!.job.parent) return i
     bytes += outcome.bytes
     if (outcome.kind === 'done') followUps += outcome.send.length
@@ -54,8 +62,8 @@ export function countFitting(outcomes: readonly Outcome[], isSerial = false): nu
 
 /**
  * Sends the outcomes, with a separate request for the steps of each parent job. The results of a request are stored in
- * one line, and erasing one of the jobs removes that whole line, so workflows must not share a request. For a serial
- * queue, `countFitting` has already separated the parents.
+ * one line of the servers' files, and erasing one of the jobs removes that whole line, so workflows must not share a
+ * request. For a serial queue, `countFitting` has already separated the parents.
  * @returns the same as `finishAll`
  */
 export function finishByParent(outcomes: readonly Outcome[], finishing: Finishing): Promise<boolean> {
@@ -75,11 +83,13 @@ export function finishByParent(outcomes: readonly Outcome[], finishing: Finishin
 export async function finishAll(outcomes: readonly Outcome[], finishing: Finishing): Promise<boolean> {
   const refusal = await tryFinish(outcomes, finishing)
   if (refusal === null) return true
+  // Halving would not help here. A refused release is not reported, because the job returns when its lease ends.
   if (concernsWholeRequest(refusal)) {
     for (const { kind, job } of outcomes) if (kind !== 'released') finishing.onRefused(refusal, job)
   } else if (outcomes.length === 1) {
     const only = outcomes[0]!
-    // Follow-ups are first tried again without their optional parts: an added trace, or a priority beside a key.
+    // Follow-ups are first tried again without their optional parts: a trace that the library has added, or a priority
+    // beside a key, which only some queues accept.
     if (refusal.code === 'too_large' && only.kind === 'done' && only.send.some(hasAddedTrace))
       return finishAll([{ ...only, send: only.send.map(withoutTrace) }], finishing)
     if (

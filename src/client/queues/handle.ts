@@ -72,6 +72,7 @@ export function createQueue<Payload, Result>(
     return client.result<Result>(name, n, options)
   }
   const { adding } = client
+  // `builtIn` makes a request reach the cluster's own service, even if a user's RPC worker has the same name.
   const call: Calls['call'] = (service, data, options) => client.call(service, data, { ...options, builtIn: true })
   const jobOf = ({ n, existed }: Added): AddedJob<Result> => ({ n, existed, result: (options) => result(n, options) })
   const add = async (payload: Payload, options: SendOptions, trace: Carrier | null): Promise<AddedJob<Result>> => {

@@ -6,6 +6,10 @@
  * When the attempt is over, the worker calls `done`, `failed`, `released`, `parked` or `postponed`, which return the
  * `Outcome` that is reported to the cluster. The last three return the job to its queue without using up an attempt: at
  * once, when a step or wait has ended, or after a delay.
+ *
+ * A job that has failed for good is *dead*. The getters `send`, `sendTo`, `step`, `sleep`, `waitFor`, `postpone` and
+ * `progress` return the functions that a handler calls, which types.ts documents. Older clusters lack some features,
+ * and `AttemptHost` says which features this cluster has.
  */
 
 import { types } from 'node:util'
@@ -82,7 +86,9 @@ export class Unstorable extends CallError {
 export const RELEASE_JOB = new Error('the job is given back')
 
 /**
- * How an attempt has ended. `bytes` estimates how much the outcome adds to a stored `queue.finish` request.
+ * How an attempt has ended. `bytes` estimates how much the outcome adds to a stored `queue.finish` request. `received`
+ * lists the dead steps whose errors the handler has caught, which the cluster then drops. `timedOut` identifies the
+ * wait whose time-out has caused a failure, so that a retry of the dead job begins that wait anew.
  * @internal
  */
 export type Outcome = { job: Attempt; bytes: number } & (
@@ -274,11 +280,13 @@ export class Attempt implements WorkflowJob {
 
   /** Begins a step or wait, unless the job is postponed or its handler has ended. */
   #begin(subject: 'step' | 'sleep' | 'wait', name: string, begin: (steps: Steps) => Promise<unknown>): Promise<never> {
+    // The cluster is too old for waits, so the job is tried again later, when the cluster may have been upgraded.
     if (subject !== 'step' && !this.#host.hasWaits) {
       const error = new JobError(needsLevel(`a ${subject}`, LEVELS.waits), { delayMs: UPGRADE_DELAY_MS })
       this.#postponement ??= { delayMs: UPGRADE_DELAY_MS, wholeKey: false, error }
     }
     if (this.#postponement !== null) return rejected(this.#unwind())
+    // A late call is the program's mistake, unless the worker has aborted the attempt while the handler still ran.
     if (this.#hasEnded && this.#aborted === null) {
       const error = new TypeError(
         `job ${this.n} cannot begin the ${subject} ${quote(name)} after its handler has ended`,
@@ -290,6 +298,8 @@ export class Attempt implements WorkflowJob {
       this.#steps = this.#host.createSteps(this)
       if (this.#aborted !== null) this.#steps.abort(this.#aborted.reason)
     }
+    // `close()` has disturbed the handler, so the job will run again. A step from its incomplete work is not stored,
+    // because the next attempt would reuse that step.
     if (this.handlerRun.isCutShort) this.#steps.withhold()
     return begin(this.#steps) as Promise<never>
   }
@@ -362,7 +372,7 @@ export class Attempt implements WorkflowJob {
     this.#steps?.abort(reason)
   }
 
-  /** Records the dead steps whose errors the handler has received, if it runs its steps through other processes. */
+  /** Records the dead steps whose errors the handler has received, for a script that runs `compasso step`. */
   noteReceived(steps: readonly number[]): void {
     this.#receivedElsewhere = steps
   }
@@ -387,6 +397,7 @@ export class Attempt implements WorkflowJob {
 
   failed(thrown: unknown): Outcome {
     this.#hasEnded = true
+    // A postponement overrides any error. `released` returns that postponement if the cluster supports it.
     if (this.#isPostponed || this.awaitsUpgrade) return this.released()
     this.#endSpan({ error: thrown })
     const text = thrown instanceof Unstorable ? textOf(thrown.description) : textOf(thrown)
@@ -397,6 +408,7 @@ export class Attempt implements WorkflowJob {
     const bytes = ENTRY_BYTES + Buffer.byteLength(error)
     const outcome = { job: this, bytes, kind: 'failed', error, timedOut: timeoutBehind(thrown) } as const
     if (thrown instanceof Unstorable) return { ...outcome, final: thrown.final || undefined }
+    // Another attempt would get the same error from its step or wait, so the job is dead at once.
     if (isFinalStepError(thrown)) return { ...outcome, final: true }
     if (!(thrown instanceof JobError)) return outcome
     // An invalid delay is corrected or left out, because a refusal of the request would lose the job's error.

@@ -11,7 +11,9 @@ import { perProcess } from '../../platform/base/per-process.ts'
 import type { Lease } from './lease/lease.ts'
 import type { TakeReply } from './lease/types.ts'
 
-/** A suspect waits at most this long for other jobs, and they for it, so that a hanging handler cannot stop a queue. */
+/**
+ * The longest time that a suspect waits for other jobs, or blocks them, so that a hanging handler cannot stop a queue.
+ */
 const ISOLATION_TIMEOUT_MS = 60_000
 
 /** The leases of all suspects that run in this process, also through other copies of the library. */
@@ -59,6 +61,7 @@ export class Suspects {
   admit({ alone }: TakeReply, lease: Lease | null): boolean {
     this.areKnown = alone !== undefined
     if (this.isRunning) return false
+    // A suspect is next, but the servers have withheld it from this busy worker, or the worker has become busy since.
     if (alone === true && (lease === null || this.isBusy)) {
       this.#waitingSince ??= performance.now()
       return false

@@ -1,8 +1,8 @@
 /**
  * An RPC worker's connection to one broker. The worker gets its calls by sending `serve` requests, each of which the
  * broker answers with the next call. Each request has a number in its first frame, by which its reply is found. The
- * connection is restored after each break, and each connected period is a `Session`. When one ends, the broker gives
- * its unanswered calls to other workers.
+ * connection is restored after each break, and each connected period is a `Session`. When a session ends, the broker
+ * gives that session's unanswered calls to other workers.
  */
 
 import type { Credentials } from '../../platform/keys/pair.ts'

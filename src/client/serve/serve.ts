@@ -4,6 +4,10 @@
  * loops for each connection. Each loop sends a `serve` request, which delivers the outcome of its previous call and
  * waits for the next one. With several brokers, the worker may thus get more calls than it may run, and those wait here
  * for a free slot.
+ *
+ * A *session* is one connection to one broker, until it breaks. In a `serve` request, `watch` asks the broker to report
+ * a caller that has given up, and `last` says that the worker wants no further call. A closing client *interrupts* slow
+ * handlers. A handler that may have noticed is *cut short*, and its caller gets the retriable error `CLOSING`.
  */
 import { onAbort, pause } from '../../platform/base/waiting.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
@@ -43,7 +47,7 @@ const WAIT_MS = 20_000
 const STOP_IDLE_SECONDS = 10
 /** The pause after a refusal. */
 const PAUSE_MS = 500
-/** It is retriable, so a caller that repeats the call has it run again. */
+/** The reason with which an abandoned call is aborted. It is retriable, so a repeated call runs again. */
 const ABANDONED = new CallError('unavailable', 'no caller waits for the reply any more', true)
 
 /** @throws {TypeError} if an argument is invalid */
@@ -78,8 +82,8 @@ export function startServing(
   })
 
   /**
-   * A final refusal ends a worker that was never accepted. Any other keeps trying, as the operator may be changing
-   * something.
+   * A final refusal ends a worker that no broker has ever accepted. A worker that was accepted keeps trying, because
+   * the operator may be changing something.
    */
   const handleRefusal = (error: CallError, broker: string, isFinal: boolean): void => {
     if (isReady || !isFinal)
@@ -133,6 +137,7 @@ export function startServing(
     }
     try {
       const reply = await withSlot(() => {
+        // While the call has waited for its slot, its session or caller may have gone, or the client begun to close.
         if (session.signal.aborted) abort(session.signal.reason)
         if (isAborted) throw ending.signal.reason
         if (isInterrupted) throw CLOSING
@@ -160,6 +165,7 @@ export function startServing(
       const isLast = stopping.signal.aborted
       if (isLast && outcome === null) return
       const next = isLast ? { last: true } : { wait_ms: WAIT_MS }
+      // If the handler's reply cannot be encoded or is too large, the caller gets an error in its place.
       reply = await callUntilAnswered(session, broker, { ...outcome, ...next }).catch(
         ({ code, description }: CallError) => {
           const error = {
@@ -221,6 +227,7 @@ export function startServing(
     let timer: NodeJS.Timeout | undefined
     let idleCheck: NodeJS.Timeout | undefined
     let idleSeconds = 0
+    // The stop waits for the loops, but at most `graceMs`. Without `graceMs`, it waits while callers want replies.
     const timeIsUp = new Promise<void>((resolve) => {
       idleCheck = setInterval(() => {
         idleSeconds = [...openCalls.values()].some(({ isWanted }) => isWanted()) ? 0 : idleSeconds + 1

@@ -1,8 +1,9 @@
 /**
  * Implements subscriptions with the option `from`, which deliver every message after a position once, in order, and
- * without gaps. The messages are read from the service `history`, one page at a time, at the reader's pace. All servers
- * store the same sequence of messages, or a prefix of it, so each page continues exactly where the last one ended,
- * whichever server answers. If the next messages have expired, the subscription ends with that error.
+ * without gaps. A *position* is a message's number in the order of all stored events. The messages are read from the
+ * service `history`, one page at a time, at the reader's pace. All servers store the same sequence of messages, or a
+ * prefix of it, so each page continues exactly where the last one ended, whichever server answers. If the next messages
+ * have expired, the subscription ends with that error.
  *
  * Live publications, which come through a proxy, only signal that there is something to read. The next read is sure to
  * contain such a message, because the request carries the Lamport clock of its publication. If publications are lost,
@@ -90,6 +91,7 @@ async function* follow(
   const bell = createBell(signal)
   context.listen(topicOf(source), signal, bell.ring)
   let pollMs = MIN_POLL_MS
+  // Whether the last wait has ended by its time-out, and not by a publication, which rings the bell.
   let polled = false
   let readAt = performance.now()
   try {
@@ -101,7 +103,8 @@ async function* follow(
         signal.throwIfAborted()
       }
       if (!page.more) {
-        // If a poll found messages, their publications were lost. A proxy may be down, so the next poll comes soon.
+        // The next poll comes soon if the server may be behind (`stale`), or publications cannot be relied on: there is
+        // no proxy, or a poll has found messages that no publication has announced.
         if (page.stale || context.hasNoProxy?.() || (polled && page.items.length > 0)) pollMs = MIN_POLL_MS
         else if (polled) pollMs = Math.min(2 * pollMs, MAX_POLL_MS)
         polled = !(await bell.wait(pollMs * (0.75 + Math.random() / 2)))

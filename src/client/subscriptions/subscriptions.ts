@@ -76,12 +76,14 @@ export function createSubscriptions(
   }
   // The cluster's own processes and commands check that each of several proxies belongs to their cluster.
   const checksProxies = hasOwnCluster() && urls.length > 1
-  // `keepConnected` is avoided if possible, because its monitor takes two more ZeroMQ sockets.
+  // `keepConnected` handles refused keys and host names whose address changes. It is avoided if possible, because its
+  // monitor takes two more ZeroMQ sockets.
   if (credentials === undefined && !urls.some(hasName) && !checksProxies) connectSocket(socket, urls, undefined)
   else {
     const use = keepConnected(socket, credentials, onRefused, undefined, false)
     if (checksProxies) followOwnProxies(urls, { credentials, signal: closed.signal, onRefused }, use)
     else use(urls)
+    // Every proxy refuses a key with limited rights, so the socket disconnects from all of them.
     onAbort(refusal.limited, () => use([]))
   }
   void readLoop(socket, receive)
@@ -91,12 +93,14 @@ export function createSubscriptions(
     const topic = topics.get(name)
     if (frames.length === 2) noteReceived(name, frames[1]!)
     if (topic === undefined) {
+      // A topic without readers may be the proxy's answer that the earlier subscriptions are active.
       confirmations.onPublication(name)
       return
     }
     if (frames.length !== 2) return
     let body: unknown
     try {
+      // Payloads are decoded in the form that the client wants. `readSimilar` is a fast path for similar publications.
       body = mayHavePayloads(frames[1]!)
         ? decodeAround(frames[1]!, PUBLICATIONS, readPayload, decode)
         : (readSimilar(frames[1]!) ?? decode(frames[1]!))
@@ -113,6 +117,7 @@ export function createSubscriptions(
     const sent = lastClock(body, 'sent')
     const carried = sent ?? firstClock(body)
     clock.merge(carried)
+    // Only the cluster's own messages have the clock `sent`, or the welcome topic. Others are from foreign publishers.
     const isOurs = sent !== null || name.startsWith(WELCOME_TOPIC)
     messages?.received(isOurs ? 'proxy>client' : 'publisher>client', body, carried, clock.now)
   }

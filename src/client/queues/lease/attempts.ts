@@ -24,7 +24,7 @@ const OBSTACLES: Record<Obstacle, string> = {
     'the library does not recognise the promises of this runtime; upgrade the library, and neither replace Promise nor freeze Error',
 }
 
-/** What the attempts need from their lease. */
+/** What the attempts need from their lease. `onGone` reports jobs that no longer belong to the lease. */
 export type AttemptsHost = Pick<AttemptHost, 'report'> &
   Pick<ParkingHost, 'onWaiting'> & {
     onGone: OnGone
@@ -40,6 +40,7 @@ export function createAttempts(
   const { lease, level = 0, alone: isSuspect = false } = reply
   const { queue, call, warn, strictSteps, linger, watching } = worker
   const hasWaits = supports(level, 'waits')
+  // Parking needs to watch the handlers' promises, which a worker otherwise does only during a short trial.
   if (worker.park) watching.keepOn()
   const warnOfKeptSlot = ({ n }: Attempt, obstacle: Obstacle | null): void =>
     warn(`a job is not parked, because ${obstacle === null ? OWN_WORK : OBSTACLES[obstacle]}`, { queue, n })
@@ -73,6 +74,7 @@ export function createAttempts(
     onLastUnknown: worker.onLastUnknown,
     createSteps: (job) => {
       const { channel, n, inherit } = job
+      // A lost lease is handled like any other loss of this job. Other errors only abort the handler.
       const onFailure = (error: unknown): void =>
         (error as CallError).code === 'lease_lost' ? onGone(error, (other) => other === job) : job.abort(error)
       return new Steps(
@@ -88,7 +90,8 @@ export function createAttempts(
 
 /**
  * Whether the leased jobs are in their last attempt, or undefined if the cluster is too old to say so. A job in its
- * last attempt always has a lease to itself, and only such a job is marked `alone`.
+ * last attempt always has a lease to itself, so in a lease of several jobs the answer is false. `alone` marks a job
+ * that may have crashed its previous worker, and implies the last attempt.
  */
 function isLastAttempt({ last, alone, jobs, level = 0 }: TakeReply): boolean | undefined {
   if (last || alone) return true

@@ -8,9 +8,7 @@ import { CallError } from '../../error.ts'
 import type { Attempt } from '../job.ts'
 import { processState } from '../yielding.ts'
 
-/**
- * The seconds between two checks of one lease. With many leases, they grow so that the process keeps to the rate below.
- */
+/** The seconds between two checks of one lease. With many leases, the interval grows to keep the process's rate. */
 const CHECK_SECONDS = 2
 const MAX_CHECKS_PER_SECOND = 50
 /** A job may begin without a check only for this long after the cluster has confirmed that it is still in its lease. */

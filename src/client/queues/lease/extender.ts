@@ -83,6 +83,7 @@ export class Extender {
       },
       (refusal) => {
         if (signal.aborted) return
+        // An internal error does not show that the lease has ended, so the next extension is still tried.
         if (refusal?.code === 'internal') return this.#whenDue(() => this.#extend())
         this.stop()
         this.#host.onRefused(refusal)

@@ -9,7 +9,8 @@ import { JobError } from '../job.ts'
 import { isRetriable } from '../polling.ts'
 
 /**
- * An erased job leaves its lease within this many tries. Any other job then fails, so that it cannot block its queue.
+ * The fetch fails after this many refusals, so that the job cannot block its queue. An erased job leaves its lease
+ * sooner, which ends the fetch without a failure.
  */
 const MAX_REFUSALS = 6
 const PAUSE_MS = 500

@@ -6,6 +6,11 @@
  *
  * The class itself decides what happens to each attempt when the worker stops, the queue's time limit is reached, or a
  * job is lost. To *release* a job is to return it to its queue without using up an attempt.
+ *
+ * - A *slot* runs one handler, and a worker has as many slots as its `concurrency`.
+ * - A running job is *lost* if the cluster no longer counts it in this lease, as after a drop or the lease's expiry.
+ * - The jobs of a *serial* queue must run strictly one after the other.
+ * - A job of a workflow awaits other jobs (*steps*). It is *parked* if it returns to the cluster meanwhile.
  */
 import { CallError } from '../../error.ts'
 import { supports } from '../../features.ts'
@@ -25,9 +30,12 @@ import type { LeaseOwner, TakeReply } from './types.ts'
 const PARKED = new CallError('timeout', 'the job waits without a worker, and will be replayed', true)
 
 export class Lease {
-  /** Set when a job waits for steps (other jobs) while it keeps its slot. If it had to run alone, that ends then. */
+  /** Set when a job waits for steps in its slot. If that job had to run alone, the worker may then run other jobs. */
   hasWaited = false
-  /** Whether a release of prefetched jobs is unanswered. A take that overtook it would get newer jobs before those. */
+  /**
+   * Whether a release of prefetched jobs is unanswered. The worker sends no take meanwhile, because that take could get
+   * newer jobs ahead of the released jobs.
+   */
   isReturningPrefetched = false
   readonly #worker: LeaseOwner
   /** How many jobs the take has asked for. Any further ones are prefetched. */
@@ -63,6 +71,7 @@ export class Lease {
         this.hasWaited = true
         worker.onChange()
       },
+      // Ends a waiting attempt, as for parking. In a serial queue, the later jobs must not overtake it.
       suspend: (outcome) => {
         outcome.job.steps!.suspend()
         this.#end(outcome.job, outcome)
@@ -92,6 +101,7 @@ export class Lease {
       onDrained: () => this.#onDrained(),
     })
     const check = (fields = {}) => worker.ask('queue.extend', { lease, check: true, ...fields }, worker.givenUp)
+    // Checks came with the same feature level as linked steps. An older cluster would take a check for an extension.
     this.#checker = new Checker(supports(level, 'linkedSteps') ? check : null, this.#onJobsGone)
     this.#extender = new Extender(takeReply.lease_ms, until - timestamp, {
       extend: (signal) =>
@@ -103,6 +113,7 @@ export class Lease {
       onOverdue: worker.onOverdue,
       onRefused: this.#onJobsGone,
     })
+    // `deadline` is the queue's time limit for these attempts. A lease that lasts until then needs no extension.
     if (until >= deadline) this.#extender.stop()
     if (Number.isFinite(deadline)) this.#cancelTimeLimit = startTimeLimit(deadline - timestamp, () => this.#timeOut())
     processState.openLeases.add(this)
@@ -287,13 +298,14 @@ export class Lease {
       this.#progress?.forget(job.n)
     }
     this.#worker.onChange()
+    // The worker decides from the duration of these jobs how many to prefetch next time.
     if (this.unfinished === 0) this.#runner.reportPace()
     if (outcome?.kind === 'postponed' && outcome.wholeKey) {
       this.#worker.onKeyHeld(job.key!, outcome.delayMs)
       // The postponement of the key must reach the servers before the take for the slot that has become free.
       void this.#outbox.send()
     }
-    // While jobs are prefetched, outcomes wait for theirs, so that all are sent in one request.
+    // While prefetched jobs remain, the outcomes are collected, so that all of them are sent in one request.
     if (!this.hasPrefetched) this.#outbox.sendSoon()
   }
 

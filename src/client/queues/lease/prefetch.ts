@@ -8,7 +8,10 @@
 import type { Attempt } from '../job.ts'
 import type { AttemptStates } from './states.ts'
 
-/** A prefetched job begins within this time, or is released. A worker asks for what it can run in half of it. */
+/**
+ * A prefetched job begins within this time, or is released. A worker prefetches only as many jobs as it can run in half
+ * this time.
+ */
 const MAX_BUFFERED_MS = 20
 const MAX_PREFETCHED_PER_SLOT = 16
 const MAX_PREFETCHED = 128

@@ -3,6 +3,9 @@
  * jobs whose state is `pending`, which means that they have a slot in the worker: all at once, or one after the other
  * if the queue is *serial*. Before a job begins, the runner fetches its payload if that is large, and checks that the
  * job is still leased if it has waited. To *release* a job is to return it to its queue without using up an attempt.
+ *
+ * A job is *lost* if it has left the lease while its handler runs. A job is *postponed* if its handler has asked to run
+ * again after a delay. `#afterHandler` decides the outcome.
  */
 import { pause } from '../../../platform/base/waiting.ts'
 import { type Attempt, JobError, type Outcome, RELEASE_JOB } from '../job.ts'
@@ -12,9 +15,7 @@ import { fetchPayload } from './fetching.ts'
 import type { AttemptStates } from './states.ts'
 import type { LeaseOwner } from './types.ts'
 
-/**
- * How long a job that needs a newer cluster keeps its slot before it is released. Otherwise it would return at once.
- */
+/** The pause before a job that needs a newer cluster is released. Without it, the job would be taken again at once. */
 const UPGRADE_PAUSE_MS = 3000
 
 export type RunnerHost = {
@@ -65,6 +66,7 @@ export class Runner {
     const first = this.#states.first('pending')
     if (first?.unfetched !== undefined) return void this.#fetchAndRun(first)
     const hasOtherJobs = this.#states.unsettled > 1 || processState.openLeases.size > 1
+    // Handlers that resume together could block the event loop until leases expire. A promise hook prevents that.
     if (hasOtherJobs) watchPromises()
     const callbacks = this.#host.isSerial ? 1 : this.#states.count('pending')
     for (let i = 1; i < callbacks; i++) setImmediate(this.#startNext)
@@ -98,6 +100,7 @@ export class Runner {
 
   readonly #startNext = (): void => {
     while (this.#states.count('pending') > 0 && !this.#isChecking) {
+      // `betweenHandlers` sends the leases' due requests. It returns false if handlers have run too long in this turn.
       if (!betweenHandlers()) return void setImmediate(this.#startNext)
       if (this.#host.isStale()) return void this.#checkAndRun()
       this.#start(this.#states.first('pending')!)
@@ -119,6 +122,7 @@ export class Runner {
     this.#pace!.begun++
     try {
       const result = job.run(this.#worker.queue, this.#worker.handler)
+      // A synchronous handler without steps or a postponement ends here, which saves a promise.
       if (!isThenable(result) && job.steps === null && job.postponedWith === undefined) {
         job.handlerRun.end()
         return this.#succeed(job, result)
@@ -140,7 +144,9 @@ export class Runner {
       this.#worker.warn('a handler has returned after close() interrupted it, so its job will run again', logFields)
     }
     const conclude = (failure: Failure | null): void => {
+      // The handler may have noticed that `close()` has interrupted it, so its work may be incomplete.
       if (job.handlerRun.isCutShort) return this.#fail(job, RELEASE_JOB)
+      // The cluster is too old to postpone the job, and a failure instead might use up its last attempt.
       if (job.awaitsUpgrade) return void this.#releaseLater(job)
       if (job.postponedWith !== undefined) return this.#fail(job, job.postponedWith)
       if (failure !== null) return this.#fail(job, failure.error)
@@ -172,12 +178,14 @@ export class Runner {
     }
   }
 
+  /** Ends an attempt without a result. `RELEASE_JOB` releases the job, and a postponed job stays postponed. */
   #fail(job: Attempt, error: unknown): void {
     if (this.#hasEnded(job)) return
     const outcome = error === RELEASE_JOB ? job.released() : job.failed(error)
     // The loss of the lease has probably caused this error. Nothing is sent, so the job's history shows that loss.
     const isCausedByLoss = this.#states.of(job) === 'lost' && !(error instanceof JobError)
     this.#host.end(job, isCausedByLoss ? null : outcome)
+    // The later jobs of a serial queue must not overtake this job.
     if (this.#host.isSerial) this.#host.release()
     if (outcome.kind === 'failed') this.#worker.onError(error, job)
     betweenHandlers()

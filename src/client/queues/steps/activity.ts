@@ -7,6 +7,14 @@
  * function needs what it awaits, a combinator such as `Promise.all` needs its members, and the result of `then` needs
  * its source. The handler only waits if every path from its own promise ends at a step, sleep or signal. Any other
  * pending promise counts as work, so in doubt the job is not parked.
+ *
+ * For `await Promise.all([job.sleep(…), fetch(…)])`, the graph has these paths, and the second one ends at work:
+ * - handler → its `await` → `Promise.all` → a `then` → the sleep
+ * - handler → its `await` → `Promise.all` → a `then` → the fetch
+ *
+ * `onMade` adds the nodes and edges, `onResolved` removes the edges of a promise, and the getters search the graph. The
+ * hooks do not say which async function or combinator is running, so the class keeps its own stacks of those calls. It
+ * empties the stacks at the start (`onResumed`) and the end (`onPaused`) of each promise callback.
  */
 import type { HandlerRun } from '../../closing/run.ts'
 import type { Maker, Origin, Wrapper } from './origin.ts'
@@ -18,6 +26,7 @@ class PromiseNode {
   /** Whether it is the promise of a step, a sleep or a wait for a signal. */
   isStep = false
   isResolved = false
+  /** Whether another promise has ever needed this promise. */
   hasListener = false
   /** Whether the callback of its `then` or `await` has yet to run. */
   hasCallback = false
@@ -28,7 +37,8 @@ class PromiseNode {
 }
 
 /**
- * An `await`: V8 has `made` a promise from the awaited `parent`. `owner` is the awaiting function's, if it is known.
+ * An `await`, for which V8 has created the promise `made` from the awaited promise `parent`. `owner` is the promise of
+ * the awaiting function, if that is known, and `site` is that function's place in the source.
  */
 type Await = { made: PromiseNode; parent: PromiseNode; owner: PromiseNode | undefined; site: string | undefined }
 
@@ -52,12 +62,16 @@ export class Activity implements RunWatcher {
   #combinators: PromiseNode[] = []
   /**
    * The newest `await`. It enters the graph only at the next hook, because it may be incomplete: if its operand is no
-   * plain promise, V8 first creates a wrapper promise, whose parent is that of the async function, and then awaits it.
+   * plain promise, V8 first creates a helper promise, with the async function's promise as its parent, and then awaits
+   * that helper.
    */
   #newestAwait: Await | null = null
   /** The promise that was resolved with a thenable, while V8 calls that thenable's `then`. */
   #adopting: PromiseNode | null = null
-  /** The pending waits that were begun inside a `Wrapper`, such as a `new Promise`. */
+  /**
+   * The pending *waits* (sleeps and signals) that were begun inside a `Wrapper`: a `new Promise`, or an async function
+   * that a compiler has rewritten. A wrapper settles its own promise by a callback, which leaves no edge in the graph.
+   */
   readonly #wrapped = new Map<PromiseNode, Wrapper>()
   /** The promise that the handler has returned. */
   #root = new PromiseNode()
@@ -90,9 +104,9 @@ export class Activity implements RunWatcher {
   }
 
   /**
-   * The wrapper that hides from the graph that the handler awaits a wait, or null if none is known. Such a wait was
-   * begun inside the wrapper, and only a `then` whose result nobody uses leads to it. Neither is true of a wait that
-   * the handler merely awaits later.
+   * The wrapper that makes a waiting handler look as if it worked, or null if none is known. The sign is a wait that
+   * was begun inside a wrapper, that the handler's promise does not reach, and that has a `then` whose result nobody
+   * uses. A wait that the handler merely awaits later lacks this sign.
    */
   get hidingWrapper(): Wrapper | null {
     if (this.#wrapped.size === 0 || !this.isWorking) return null
@@ -123,11 +137,13 @@ export class Activity implements RunWatcher {
 
   onMade(promise: object, parent: object | undefined, { origin, site }: Maker): void {
     if (!this.#mayContinue()) return this.stop()
+    // This is the second half of an `await` with a helper promise. The first half has revealed the awaiting function.
     const awaitsWrapper = parent !== undefined && this.#newestAwait?.made === this.#nodeOf(parent)
     const owner = awaitsWrapper ? this.#newestAwait!.parent : undefined
     if (awaitsWrapper) this.#newestAwait = null
     this.#linkAwait()
     const made = this.#nodeOf(promise)
+    // A promise without a parent may begin a call. With a parent, it comes from an `await` or else from a `then`.
     if (parent === undefined) {
       made.site = site
       if (origin === 'function') this.#functions.push(made)
@@ -140,6 +156,7 @@ export class Activity implements RunWatcher {
     this.onPaused()
     const node = this.#nodeOf(promise)
     if (node.resumes !== undefined) this.#functions.push(node.resumes)
+    // No callback is due, so V8 is about to call the `then` of a thenable. The promise will need only that `then`.
     if (!node.hasCallback) {
       this.#adopting = node
       node.needs = []
@@ -157,6 +174,7 @@ export class Activity implements RunWatcher {
 
   onResolved(promise: object): void {
     const node = this.#nodeOf(promise)
+    // If V8 resolves the helper promise of an `await`, the second half of that `await` is still to come.
     const isWrapper = this.#newestAwait?.made === node
     if (!isWrapper) this.#linkAwait()
     node.isResolved = true
@@ -171,6 +189,8 @@ export class Activity implements RunWatcher {
   #linkThen(made: PromiseNode, parent: PromiseNode, origin: Origin): void {
     this.#link(made, parent)
     made.hasCallback = true
+    // A combinator needs its members, and an adopting promise needs its thenable. A `then` inside Node that neither
+    // needs may stay pending for ever, so it does not count as background work.
     const owner = origin === 'member' ? this.#innermost(this.#combinators) : this.#adopting
     if (owner != null) this.#link(owner, made)
     else if (origin === 'node') this.#unawaited.delete(made)
@@ -184,6 +204,7 @@ export class Activity implements RunWatcher {
     made.hasCallback = true
     made.resumes = owner ?? this.#awaitingFunction(site)
     if (made.resumes === undefined) return
+    // The `await` suspends its function, so that function and all that it has called leave the stack.
     this.#functions.length = Math.max(0, this.#functions.lastIndexOf(made.resumes))
     made.resumes.needs = []
     this.#link(made.resumes, made)
@@ -227,6 +248,7 @@ export class Activity implements RunWatcher {
     for (const node of reached) {
       if (node.isStep) continue
       const pending = node.needs.filter(({ isResolved }) => !isResolved)
+      // The promise waits for no other promise, so something else must settle it, such as a socket or a timer.
       if (pending.length === 0) {
         this.#hasFoundWork = true
         return true

@@ -26,8 +26,8 @@ export const isVague = (refusal: string): boolean => PAYLOAD_OR_QUEUE_DIFFERS.te
 export type StoredStep = { payload: unknown; lease: unknown; field: string }
 
 /**
- * Reads stored step `n`, and compares it with `step`.
- * @returns null if it cannot be read, as without the right
+ * Reads the stored step with this job number, and compares it with `step`.
+ * @returns null if it cannot be read, for example because the access key may not read its channel
  */
 export async function readStored(ask: Ask, step: Step, stepNumber: number): Promise<StoredStep | null> {
   try {

@@ -1,9 +1,9 @@
 /**
  * Finds out which errors `Promise.all`, `race` and `any` (the *combinators*) pass on. A workflow's handler awaits other
  * jobs, its *steps*, and a step that has failed for good rejects its promise. When the workflow is done, the cluster
- * drops the failed steps whose errors the handler has received, and keeps the others for an operator (Q78). A
- * combinator listens to all its promises but passes on only some errors, so its listening alone does not count as
- * receiving.
+ * drops the failed steps whose errors the handler has received, and keeps the others for an operator (invariant Q78 in
+ * services/queues/README.md). A combinator listens to all its promises but passes on only some errors, so its listening
+ * alone does not count as receiving.
  */
 import { createHook } from '../../closing/create-hook.ts'
 

@@ -7,6 +7,10 @@
  * An ending is delivered only once the handler listens to its promise, because among promises that are already settled,
  * a race simply takes the first in its list. After a *gap* (a lower number that has not arrived), an ending is also
  * delayed while the handler may still get the missing one.
+ *
+ * For example, if the endings 1 and 3 have arrived, 1 is delivered at once. Ending 2 may belong to a step that this run
+ * of the handler has yet to begin. So 3 is delayed until 2 arrives, or until no begun step can have the number 2 and
+ * the handler does no work of its own.
  */
 import { firstWhere } from '../../../protocol/search.ts'
 import { outsideRuns } from '../../closing/run.ts'
@@ -60,6 +64,7 @@ export class EndOrder {
    * Schedules a callback for each ending that may be deliverable. Call this when the host's answers may have changed.
    */
   scheduleDeliveries(): void {
+    // Each ending before the first gap gets a callback. If there is none, one callback checks whether to skip the gap.
     const wanted = this.isIdle ? 0 : Math.max(1, this.#countUpTo(this.#completeUpTo))
     for (; this.#scheduledCallbacks < wanted; this.#scheduledCallbacks++)
       outsideRuns(() =>
@@ -80,6 +85,7 @@ export class EndOrder {
     if (this.isIdle) return
     const endNumber = endNumberOf(this.#deliverable[0]!)
     const followsGap = endNumber > this.#completeUpTo
+    // A step that has begun may still fill the gap. The cluster's answer will tell, so this wait has no time limit.
     if (followsGap && !this.#host.isKnownBefore(endNumber)) return this.#clearGapTimer()
     if (followsGap && waitsForWork && this.#host.isWorking()) {
       this.#gapTimer ??= setTimeout(() => this.#deliverNext(false), MAX_GAP_WAIT_MS)

@@ -57,6 +57,7 @@ const siteOf = (frame: NodeJS.CallSite): string =>
   `${frame.getFileName()}:${frame.getEnclosingLineNumber?.()}:${frame.getEnclosingColumnNumber?.()}`
 
 function originOf(builtin: string, caller: NodeJS.CallSite | undefined): Origin {
+  // The methods of an async generator create promises as an async function does.
   if (GENERATOR_METHODS.includes(builtin)) return 'function'
   if (COMBINATORS.includes(builtin)) return 'combinator'
   if (builtin !== 'then') return 'other'
@@ -64,7 +65,10 @@ function originOf(builtin: string, caller: NodeJS.CallSite | undefined): Origin 
   return caller?.getFileName()?.startsWith('node:') ? 'node' : 'other'
 }
 
-/** Whether `Promise.all`, `race` or `any` has invoked this running getter, directly or through `Promise.resolve`. */
+/**
+ * Whether `Promise.all`, `race` or `any` has invoked this running getter, directly or through `Promise.resolve`.
+ * `allSettled` is excluded, because it passes every error on to the handler.
+ */
 export function isReadByCombinator(getter: Hook): boolean {
   const reader = framesBelow(getter, 2)
     .map(builtinOf)

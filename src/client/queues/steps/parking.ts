@@ -1,9 +1,11 @@
 /**
  * Decides when to *park* a job of a workflow: the worker abandons the handler and frees its slot, and the cluster has
  * the handler run again from the start (a *replay*) when there is a reason to. A job is parked when its handler only
- * awaits *waits* (sleeps and signals), or with the worker's option `park` also *steps* (other jobs). It keeps its slot
- * while the handler does work of its own, which `Activity` detects, or if an *obstacle* prevents that detection. One
- * `Parking` serves one attempt, and `#decide` has the conditions.
+ * awaits *waits* (sleeps and signals), or with the worker's option `park` also *steps* (other jobs). The job keeps its
+ * slot (its share of the worker's concurrency) while the handler does work of its own, such as an HTTP request.
+ * `Activity` detects such work by *watching* the handler's promises. An *obstacle* prevents that detection, and so
+ * parking: the runtime is unsuitable, or the wait is inside a *wrapper* such as `new Promise`. One `Parking` serves one
+ * attempt, and `#decide` has the conditions.
  */
 import { type HandlerRun, outsideRuns } from '../../closing/run.ts'
 import type { Activity } from './activity.ts'
@@ -30,7 +32,9 @@ export type ParkingHost = {
   parksForSteps: boolean
   /** Whether the job runs alone in its worker, because it may have crashed its previous worker. */
   isSuspect: boolean
+  /** Says how long a job that awaits a step keeps its slot before it is parked. */
   linger: Linger
+  /** Decides which of the worker's handlers are watched. `activity` is null if this handler is not. */
   watching: Watching
   activity: Activity | null
   /**
@@ -43,7 +47,7 @@ export type ParkingHost = {
    * Called when the cluster has no capacity to store a wait, or a step's link to its parent. It must end the attempt.
    */
   onNoCapacity(refusal: Error): void
-  /** Called when the job has waited in its slot for a minute. The cause is the obstacle, or with null its own work. */
+  /** Called when the job has waited in its slot for a minute. Null means that its own work is the cause. */
   onKeptSlot(obstacle: Obstacle | null): void
   /** Called as soon as an obstacle is known, and perhaps again later. */
   onObstacle(obstacle: Obstacle): void
@@ -156,13 +160,16 @@ export class Parking {
     const waitCount = restState.awaited.filter((awaitable) => awaitable instanceof Wait).length
     const mayPark = restState.canBeWoken && (waitCount > 0 || parksForSteps)
     if (!mayPark) return onWaiting()
+    // Watching must begin with the handler, so a handler that was not watched must run again before it can be parked.
     if (this.#activity === null && canWatchPromises()) return this.#host.onUnwatched()
     const obstacle = wrapper ?? this.#obstacleOfRuntime()
     if (obstacle !== null) this.#host.onObstacle(obstacle)
+    // Parking might abandon the handler in the middle of its own work.
     if (obstacle !== null || this.isWorking) {
       this.#timer = setTimeout(() => this.#host.onKeptSlot(obstacle), WARN_AFTER_MS)
       return onWaiting()
     }
+    // Work that the handler has begun in the background gets a limited time to end.
     const unawaitedWorkMs = this.#msForUnawaitedWork()
     if (unawaitedWorkMs > 0) {
       this.#timer = setTimeout(() => this.#decide(false), unawaitedWorkMs)
@@ -179,6 +186,8 @@ export class Parking {
   #obstacleOfRuntime(): Obstacle | null {
     // Without hooks, only the user's option `park` promises that the handler does no work of its own beside a wait.
     if (!canWatchPromises()) return this.#host.parksForSteps ? null : 'no hooks'
+    // `probed` is the result of a self-test: whether `Activity` recognises work, and mere waiting, in this runtime. If
+    // it may mistake waiting for work, only its answer "not working" can be trusted.
     const isReadable = probed.seesWork && (probed.seesWaits || !this.isWorking)
     return isReadable ? null : 'unknown runtime'
   }

@@ -44,6 +44,7 @@ export function canWatchPromises(): boolean {
 
 const CALLBACKS: v8.HookCallbacks = {
   init(promise, parent) {
+    // A new promise belongs to the run that creates it. The other hooks find that run in `runsByPromise`.
     const run = currentRun()
     if (run === undefined || !watchers.has(run)) return
     runsByPromise.set(promise, run)
@@ -53,7 +54,7 @@ const CALLBACKS: v8.HookCallbacks = {
   after: (promise) => watchers.get(runsByPromise.get(promise)!)?.onPaused(),
   settled(promise) {
     watchers.get(runsByPromise.get(promise)!)?.onResolved(promise)
-    // This happens outside the run, because otherwise the promise that `then` creates would arrive here too, for ever.
+    // A `then` marks the promise as handled. It is added outside the run, or its own promise would arrive here too.
     if (ignoring.get(currentRun()!))
       outsideRuns(() => queueMicrotask(() => void Promise.prototype.then.call(promise, ignore, ignore)))
   },

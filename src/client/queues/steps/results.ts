@@ -6,6 +6,10 @@
  *
  * That poll covers only steps that the cluster has *linked* to their parent. An old or overloaded cluster makes no
  * links, and such steps are awaited like ordinary jobs.
+ *
+ * A step or wait is *open* until its ending is known here. The class is *caught up* when its cursor has reached the
+ * parent's newest ending. The worker needs to know that before it *parks* the job, which frees the job's slot. A
+ * *replay* is a later run of the handler, which begins the same steps and waits again, and gets their stored outcomes.
  */
 import { endedBy, pause } from '../../../platform/base/waiting.ts'
 import { quote } from '../../../protocol/errors.ts'
@@ -18,16 +22,12 @@ import { type Ask, type Awaitable, type Ending, FinalStepError, type Parent, typ
 import { keyOf, type Wait, WaitTimeout } from './wait.ts'
 
 /**
- * A poll asks for at least this many endings, because after the cursor has gone back, the first may be known already.
+ * A poll asks for at least this many endings, because a cursor that was moved back first yields known endings again.
  */
 const MIN_ENDINGS_PER_POLL = 16
-/**
- * A poll only for waits asks for this many. Their endings are kept for later calls, which saves a replay many requests.
- */
+/** A poll asks for this many if only waits are open. Endings that are read in advance save a replay many requests. */
 const WAIT_ENDINGS_PER_POLL = 100
-/**
- * The delay before a poll that has nothing to catch up. Most jobs give up their slot within it, and so need no poll.
- */
+/** The delay before the first poll, if the cursor is caught up. Most jobs are parked within it, and need no poll. */
 const POLL_DELAY_MS = 20
 /** A deadlock fails the attempt when this many consecutive answers have reported it, over at least this time. */
 const DEADLOCK = { answers: 5, ms: 5000 }
@@ -42,7 +42,7 @@ export type ResultsHost = {
   isWaiting(): boolean
   /** Whether the cluster supports waits, and so numbers the endings. */
   hasWaits: boolean
-  /** Whether the attempt must soon know if it is caught up. A poll then returns at once, until `isCaughtUp` is true. */
+  /** Whether the job may be parked, or must run alone. If so, polls return at once while the cursor is behind. */
   mustCatchUp(): boolean
   onEnd(item: Awaitable, ending: Ending): void
   /** Called when the cursor has moved, or has caught up. */
@@ -95,7 +95,7 @@ export class StepResults {
 
   /**
    * Ends a wait if its ending has been read already.
-   * @returns whether it has
+   * @returns whether the wait has ended
    */
   claim(wait: Wait): boolean {
     const key = keyOf(wait)
@@ -134,10 +134,14 @@ export class StepResults {
     this.#readFrom(after)
   }
 
-  /** Makes sure that a poll reads all endings after this cursor. A poll that is further ahead is restarted. */
+  /**
+   * Makes sure that a poll reads all endings after this cursor. A poll that is further ahead is restarted.
+   * @param ends the number of the job's newest ending, if the caller knows it
+   */
   #readFrom(after: number, ends = Number.POSITIVE_INFINITY): void {
     const isCovered = this.#poll !== null && after >= this.#after
     if (!isCovered) this.#after = after
+    // Without `ends`, the cursor stays caught up only if the new steps begin exactly at the running poll's cursor.
     const staysCaughtUp = this.#isCaughtUp && isCovered && after === this.#after
     this.#isCaughtUp = Number.isFinite(ends) ? this.#after >= ends : staysCaughtUp
     if (isCovered) return
@@ -164,10 +168,12 @@ export class StepResults {
       const reply = await ask('step:wait', fields, signal)
       signal.throwIfAborted()
       const { deadlock } = reply as EndedSteps
-      // A `stale` answer may report a step as dead although it has been retried since.
+      // A `stale` answer is from a server that may be behind, and may report a retried step as dead.
       const isUsable = reply.stale !== true
       if (isUsable) this.#handleReply(reply as EndedSteps)
+      // A handler that does not await its steps can still end, and so free what those steps need.
       this.#trackDeadlock(deadlock && isUsable && this.#host.isWaiting() ? deadlock : undefined)
+      // An overloaded broker answers long polls at once. Growing pauses keep this loop from spinning then.
       earlyAnswers = this.#after === after && isEarly(sentAt) ? earlyAnswers + 1 : 0
       if (pauseAfter(earlyAnswers) > 0) await pause(pauseAfter(earlyAnswers), signal)
       signal.throwIfAborted()
@@ -180,6 +186,7 @@ export class StepResults {
     const hasMoved = after !== this.#after
     const wasCaughtUp = this.#isCaughtUp
     this.#after = after
+    // Without `ends`, only an answer that does not move the cursor shows that nothing is left to read.
     this.#isCaughtUp = ends === undefined ? !hasMoved : after >= ends
     for (const item of ended) {
       const step = this.#linked.get(item.n)
@@ -194,7 +201,8 @@ export class StepResults {
   }
 
   /**
-   * Counts the consecutive reports of one deadlock.
+   * Counts the consecutive reports of one deadlock. Its `lease` changes when one of the waiting jobs has moved, and the
+   * count then begins again.
    * @throws {CallError} if it has lasted long enough
    */
   #trackDeadlock(found: Deadlock | undefined): void {

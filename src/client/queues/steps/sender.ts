@@ -4,8 +4,9 @@
  * refuse a request as a whole, so a refused one is halved until the step at fault is alone. If the target queue is
  * full, that step waits and is tried again.
  *
- * Steps are normally added with `step:add`, which *links* them to their parent. If the cluster is too old or has no
- * capacity for links, they are added as ordinary jobs.
+ * Steps are normally added with `step:add`, which *links* them to their parent. The cluster then keeps their results
+ * for that parent, and reports their *endings* in one list, which `step:wait` reads from a cursor. If the cluster is
+ * too old or has no capacity for links, they are added as ordinary jobs.
  */
 import { type Bell, createBell, pause } from '../../../platform/base/waiting.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -54,6 +55,7 @@ export class StepSender {
   constructor(queue: string, host: SenderHost) {
     this.#queue = queue
     this.#host = host
+    // `inherit` is null if the cluster is too old for links.
     this.#isLinked = host.parent.inherit !== null
     this.capacityFreed = createBell(host.signal)
   }
@@ -71,6 +73,7 @@ export class StepSender {
 
   async #sendAll(): Promise<void> {
     while (!this.isIdle && !this.#host.signal.aborted) {
+      // `part` is as many of the next steps as fit into one request. `hush` forgets the rings before this try.
       const part = partsOf(this.#unsent.slice(0, this.#batchSize))[0]!
       this.capacityFreed.hush()
       try {
@@ -94,6 +97,7 @@ export class StepSender {
     // The number 0 means that the servers have not stored that step, and want it again.
     const stored = part.filter((step) => step.n > 0)
     const toResend = part.filter((step) => step.n === 0)
+    // A stored step is not sent again, so its payload can be freed.
     for (const step of stored) step.fields = {}
     this.#unsent.splice(0, part.length, ...toResend)
     this.#batchSize = Math.min(2 * this.#batchSize, LIMITS.leaseJobs)
@@ -103,6 +107,13 @@ export class StepSender {
     else await pause(RETRY_PAUSE_MS, signal)
   }
 
+  /**
+   * Prepares the next try, or gives up. The cases are, in order:
+   * 1. The cluster has no capacity for links, so the steps are sent unlinked.
+   * 2. Only some steps may be at fault, so the request is halved.
+   * 3. The queue is full, so the step waits.
+   * 4. The refusal is final, unless only the step's payload has changed (`already_exists`).
+   */
   async #handleRefusal(part: readonly Step[], error: unknown): Promise<void> {
     const { code = '', reason, description: why } = error instanceof CallError ? error : ({} as Partial<CallError>)
     const { parent, warn } = this.#host
@@ -128,15 +139,17 @@ export class StepSender {
   }
 
   /**
-   * Handles a step whose payload differs from the one that an earlier attempt has stored, by using the stored step. The
-   * step is sent again with the stored payload, because only that reply has its cursor. If that payload cannot be read,
-   * the result is searched among all endings of the parent's steps.
+   * Handles a step whose payload differs from the payload that an earlier attempt has stored, by using the stored step.
+   * The step is sent again with the stored payload, because only an accepted request returns the cursor for its ending.
+   * If the stored payload cannot be read, the step is awaited from cursor 0.
    * @returns false if the step remains refused
    */
   async #useStored(step: Step, refusal: string): Promise<boolean> {
     const { ask, parent, signal, warn } = this.#host
+    // The answer to a repeated request may not say whether the payload or the queue differs. A new request finds out.
     if (isVague(refusal)) return pause(RETRY_PAUSE_MS, signal).then(() => true)
     const n = changedStepNumber(refusal)
+    // More than the payload differs, so the stored step cannot stand in for this step.
     if (n === 0) return false
     const stored = step.hasChanged ? null : await readStored(ask, step, n)
     if (signal.aborted) return true

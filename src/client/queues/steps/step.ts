@@ -2,7 +2,9 @@
  * The objects behind `job.step`. A *step* is a job that the handler of a *parent* job adds to another queue and awaits.
  * `Awaitable` is what a step has in common with a *wait* (a sleep, or a wait for a signal): a name, an outcome and a
  * promise. That promise is a `StepPromise`, which records whether the handler awaits it and catches its error. The
- * worker needs this to know when a job only waits, and which failed steps the handler has dealt with.
+ * worker needs this to know when a job only waits, and which failed steps the handler has dealt with. A job is *dead*
+ * when it has failed for good. The cluster drops the dead steps whose errors were caught when their parent is done, and
+ * keeps the other dead steps for an operator.
  */
 
 import type { Data } from '../../../protocol/envelope.ts'
@@ -16,8 +18,8 @@ import { isReadByCombinator } from './origin.ts'
 import { noteDerived } from './promise-hooks.ts'
 
 /**
- * The running job that adds steps. `inherit` has the fields that they get from it. It is null if the cluster is too old
- * to link steps to parents, and so recognises them only by their `dedupe` names.
+ * The running job that adds steps. `n` is its job number. `inherit` has the fields that the steps get from this job,
+ * and is null if the cluster is too old to link steps to parents, and so recognises them only by their `dedupe` names.
  */
 export type Parent = {
   queue: string
@@ -44,7 +46,7 @@ export const isFinalStepError = (thrown: unknown): boolean =>
   thrown instanceof FinalStepError ||
   (thrown instanceof AggregateError && thrown.errors.length > 0 && thrown.errors.every(isFinalStepError))
 
-/** For each error that a combinator such as `Promise.all` has got and may pass on, the step that it comes from. */
+/** Maps each error that a combinator such as `Promise.all` has received to the step that has failed with it. */
 const stepsByError = new WeakMap<object, Awaitable>()
 
 function notePassed(error: unknown): void {
@@ -68,6 +70,7 @@ export class StepPromise<Value> extends Promise<Value> {
         if (error instanceof FinalStepError) stepsByError.set(error, step)
         rejectMember(() => onError(error), notePassed)
       })
+      // `then` has just set `isCaught`. That is undone, and `notePassed` sets it if the combinator passes the error on.
       step.isCaught = isCaught
       return derived
     }
@@ -161,6 +164,7 @@ export class Awaitable {
 
 export class Step extends Awaitable implements Packed {
   readonly queue: string
+  /** The step as it is sent to the cluster. `bytes` is its estimated size. */
   fields: Data = {}
   bytes = 0
   /** Its job number, or 0 until it is stored. */

@@ -8,6 +8,10 @@
  * - An attempt whose pending steps were aborted has failed, even if its handler catches that error.
  * - Neither a worker's stop nor parking is a failure of a step. So the promises then stay pending for ever, and no
  *   `catch` of the handler runs.
+ *
+ * The cluster numbers the *endings* of a job's steps and waits, and to *deliver* an ending is to settle its promise. A
+ * step is *linked* if the cluster knows its parent job. The attempt ends in one of three ways: `close` after its
+ * handler has ended, `abort` with an error, or `suspend` when the job returns to the cluster.
  */
 import { createHash } from 'node:crypto'
 import { quote } from '../../../protocol/errors.ts'
@@ -78,9 +82,11 @@ export class Steps {
   #isParked = false
   /** Set when the cluster has refused to link further steps to this job, for lack of capacity. */
   #linkRefusal: Error | null = null
+  /** See `withhold`. */
   #isWithholding = false
   /** When the handler ended, or null while it runs. From then on, endings no longer settle its promises. */
   #closedAt: number | null = null
+  /** Wakes the caller of `stored`. */
   #resumeStored = (): void => {}
 
   constructor(parent: Parent, host: StepsHost) {
@@ -137,8 +143,9 @@ export class Steps {
   }
 
   /**
-   * Whether the handler awaits a step or wait. After the handler has ended: whether storing its steps is blocked by a
-   * full queue, or has taken too long.
+   * Whether the job only waits, so that a stopping worker may return it to its queue. While the handler runs, that
+   * means that it awaits a step or wait. Afterwards, it means that storing its steps is blocked by a full queue, or has
+   * taken too long.
    */
   get isWaiting(): boolean {
     if (this.#closedAt !== null)
@@ -180,11 +187,13 @@ export class Steps {
     const wait = new Wait(kind, name)
     return this.#begin(wait, () => {
       wait.ms = checkWait(kind, name, time)
+      // A name may repeat, as in a loop. A later attempt finds each wait again by its index among those of that name.
       const countKey = keyOf(wait)
       wait.index = this.#waitCounts.get(countKey) ?? 0
       this.#waitCounts.set(countKey, wait.index + 1)
       this.#parking!.enable()
       this.#parking!.noteWait(wait)
+      // A wait whose ending has been read already, from an earlier attempt, needs no request.
       if (!this.#results.claim(wait)) this.#waitSender.add(wait)
     })
   }
@@ -236,6 +245,7 @@ export class Steps {
     this.#deliverUnawaited()
     this.#closedAt = performance.now()
     if (this.#isParked && thrown === null) this.#warnOfWorkAfterParking()
+    // A refusal fails the attempt only if the handler has not listened for that error.
     for (const step of this.#refused.keys()) if (step.isHandled) this.#refused.delete(step)
     await this.stored(thrown === null)
     const [unhandledRefusal] = this.#refused.values()
@@ -259,6 +269,7 @@ export class Steps {
     this.#order.stop()
     this.#parking?.stop()
     this.#deliverUnawaited()
+    // The handler will not get these outcomes, so the attempt has failed. The rejections must not end the process.
     if (this.#pending.size > 0) {
       this.#failure ??= { error: reason }
       if (this.#host.parking) ignoreRejections(this.#host.parking.run, UNWINDING_MS)
@@ -312,6 +323,7 @@ export class Steps {
   readonly #onListener = (awaitable: Awaitable, awaits: boolean): void => {
     if (this.#ended.signal.aborted) return
     if (awaits) this.#parking?.noteAwaited()
+    // `EndOrder` delivers an ending only to a listener, so an ending that came earlier is offered to it again.
     const isFirst = awaitable.derived.length === 1
     if (isFirst && awaitable.ending?.end) this.#order.add(awaitable)
     this.#onChange()
@@ -351,6 +363,7 @@ export class Steps {
     return this.#waitSender.isIdle && [...this.#senders.values()].every(({ isIdle, isFull }) => isIdle || isFull)
   }
 
+  /** Describes the attempt for `Parking`. Null unless the handler waits, and no answer or delivery is outstanding. */
   #rest(): Rest | null {
     const isQuiet = this.#isAnswered && this.#results.isCaughtUp && this.#order.isIdle
     if (this.#ended.signal.aborted || this.#isWithholding || !isQuiet || !this.isWaiting) return null
@@ -386,11 +399,13 @@ export class Steps {
     // Nothing depends on the waits of a handler that has ended.
     if (this.#closedAt !== null || wait.ending !== null) return this.#onChange()
     const { code, reason, description } = refusal as CallError
+    // A full cluster may recover, so the job is postponed. A job with too many waits would fail in every attempt.
     if (code === 'full') this.#host.parking!.onNoCapacity(refusal as CallError)
     else if (reason === 'too_many_waits') this.#fail(new FinalStepError(code, description))
     else this.#refuse(wait, refusal)
   }
 
+  /** Rejects one step or wait. A lost lease, or a step that differs from the stored step, fails the whole attempt. */
   #refuse(awaitable: Awaitable, refusal: unknown): void {
     let error = refusal
     if (refusal instanceof CallError) {
@@ -407,6 +422,7 @@ export class Steps {
   #fail(error: unknown): void {
     if (this.#ended.signal.aborted) return
     this.#failure = { error }
+    // After the handler has ended, a rejection would have nobody to catch it.
     if (this.#closedAt !== null) this.#pending.clear()
     this.abort(error)
     this.#host.onFailure?.(error)

@@ -1,7 +1,7 @@
 /**
  * Stores the *waits* of one attempt at a workflow job in the cluster: its sleeps, and its waits for signals. They are
- * sent in batches with `wait:add`, one request at a time. Sending a wait again changes nothing but may end it, so a
- * wait that has a time limit is sent again when that time is over.
+ * sent in batches with `wait:add`, one request at a time. The servers notice that a wait's time is over only when they
+ * process a request. So such a wait is sent again at that time, which ends it and stores no second wait.
  */
 import { pause } from '../../../platform/base/waiting.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -58,14 +58,17 @@ export class WaitSender {
   }
 
   #noteStored(part: readonly Wait[], { waits, ends }: AddedWaits, serverNow: number): void {
+    // The reply lists no waits if the job is closed, which means done or dropped.
     if (waits.length === 0) throw new CallError('lease_lost', `job ${this.#host.parent.n} is closed`, false)
     for (const [index, { state, until }] of waits.entries())
       if (state === 'open' && until != null) void this.#sendAgain(part[index]!, until - serverNow)
+    // The cursor must lie before each wait's ending. An open wait has `end` 0, and will end after the newest ending.
     this.#host.onStored(part, Math.min(...waits.map(({ end }) => (end > 0 ? end - 1 : ends))), ends)
   }
 
   /**
-   * The servers end an expired wait only while they process a request. For a job that still runs, this is that request.
+   * Sends the wait again after `ms`, when its time is over, unless it has ended by then. For a job that still runs,
+   * this is that request.
    */
   async #sendAgain(wait: Wait, ms: number): Promise<void> {
     const { signal } = this.#host
