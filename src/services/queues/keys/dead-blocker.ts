@@ -1,7 +1,8 @@
 /**
  * Finds a dead job that blocks another one: a later job of its key, or the second job of a serial queue. The view of a
  * queue names that job as `held_by`, so that an operator can retry or drop it. The search is bounded, so it may miss
- * such a job in a very long queue.
+ * such a job in a very long queue. A job is *dead* when it has failed for good. Jobs with the same key run in order,
+ * and so do all jobs of a *serial* queue.
  */
 
 import { BLOCKED, type Job, type Queue } from '../types.ts'
@@ -17,6 +18,7 @@ export function findDeadBlocker(queue: Queue, isDead: (job: Job) => boolean): [d
     const [first, second] = jobs.loaded.values()
     return second !== undefined && isDead(first!) ? [first!, second] : null
   }
+  // With `per_key` (`keySlots`), a dead job blocks nothing. And if these counts cover all jobs, none is blocked.
   if (queue.keySlots !== undefined || jobs.size === ready.size + timers.size + leased + dead) return null
   if (jobs.packed !== undefined) return findAmongPacked(queue, isDead)
   let visited = 0

@@ -3,6 +3,9 @@
  * job is in `queue.lastOfKey`. Idle jobs may instead be *packed*, which means stored as compact rows; they are in no
  * list, but may lie between the linked ones, so most functions here ask both. A key is a hash, and 0 means that the job
  * has none.
+ *
+ * The order matters because a key's jobs normally run one at a time, oldest first, and the later ones are BLOCKED. A
+ * job is *open* until it is done or dropped. NO_JOB is infinity, and so comes after every job number.
  */
 
 import { NO_JOB } from '../packing/packed-jobs.ts'
@@ -68,10 +71,12 @@ export function previousOfKey(queue: Queue, { before, key, n }: Job): Job | unde
 
 /**
  * Marks the key's next packed job for unpacking if that job could run now, because it would otherwise stay blocked
- * (Q56). Call this whenever that job may have become free.
+ * (invariant Q56 in ../README.md). Call this whenever that job may have become free.
  */
 export function wakeKey(queue: Queue, key: number): void {
   const { keySlots, jobs } = queue
+  // With the setting `per_key` (`keySlots`), a job can run if its key has a free slot; otherwise only if it is the
+  // key's first. No job can run while its key is *held*, which means postponed by a worker.
   const n = keySlots?.hasFree(key) === false ? NO_JOB : firstPackedBlocked(queue, key)
   if (n === NO_JOB || isKeyHeld(queue, key)) return
   if (keySlots !== undefined) return jobs.packed!.wake(jobs.packed!.nextForSlot(key)!)

@@ -2,7 +2,7 @@
  * The jobs of a key normally run one at a time, in order. With the setting `per_key` or `serial`, a job may be leased
  * while an earlier job of its key is still open. If that setting is removed, such a leased job is an *overtaker*. The
  * key's other jobs wait until its overtakers have left their leases, so that two jobs of one key never run together
- * (Q61).
+ * (invariant Q61 in ../README.md).
  */
 import { jobsLeasedBy, resumeKey } from '../jobs.ts'
 import { LEASED, type Queue } from '../types.ts'

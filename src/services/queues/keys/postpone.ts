@@ -1,10 +1,11 @@
 /**
- * A worker *postpones* a job when it releases the job for a later time, without using up an attempt (Q75). The line of
- * its `finish` lists the job in `released` too, so all code that handles releases applies.
+ * A worker *postpones* a job when it releases the job for a later time, without using up an attempt (invariant Q75 in
+ * ../README.md). The stored event with the worker's report (`finish`) lists the job in `released` too, so all code that
+ * handles releases applies.
  *
  * With `whole_key`, the postponement also *holds* the job's key: no take gets any job of that key until the hold ends
  * (Q76). Outside a serial queue, no job of a held key is ready, and none that is packed (stored as a compact row) is
- * woken. So a hold visits only the key's jobs in memory, and its other jobs cost the other keys nothing.
+ * woken. So a hold needs to change only the key's jobs in memory, and takes never have to skip over held jobs.
  */
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -47,6 +48,7 @@ function holdKey(queue: Queue, key: number, until: number, now: number): void {
   if (!wasHeld) blockDueJobs(queue, key, now)
 }
 
+/** Makes the due jobs of a held key BLOCKED. A serial queue needs none of this, because its takes check the hold. */
 function blockDueJobs(queue: Queue, key: number, now: number): void {
   if (queue.settings.serial) return
   for (const job of inMemoryOfKey(queue, key)) {
@@ -58,7 +60,7 @@ function blockDueJobs(queue: Queue, key: number, now: number): void {
 /** Does nothing unless the key is held. */
 export function endKeyHold(queue: Queue, key: number, now: number): void {
   if (!isKeyHeld(queue, key)) return
-  // Otherwise younger jobs would get the key's slots before the postponed ones.
+  // The postponed jobs that have come due must first join the blocked ones, or younger jobs would overtake them.
   blockDueJobs(queue, key, now)
   queue.keyHolds!.delete(key)
   if (queue.keyHolds!.size === 0) queue.keyHolds = undefined

@@ -1,9 +1,9 @@
 /**
  * Counts the slots of each key in a queue with the setting `per_key`. A key has that many slots, and a job needs one of
- * them to be ready or leased; the key's other due jobs wait here for one (Q47).
+ * them to be ready or leased; the key's other due jobs wait here for one (invariant Q47 in ../README.md).
  *
  * Such a queue hands out its ready jobs in the order in which they became ready, which `lastReadyOrder` numbers (Q48).
- * If it went by age, the old backlog of one key would keep all workers busy, unless they had more slots than that key.
+ * If the oldest job went first, one key with an old backlog could keep all workers busy while the other keys starve.
  */
 import { Heap } from '../heap.ts'
 

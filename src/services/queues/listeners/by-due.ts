@@ -1,8 +1,9 @@
 /**
  * Chooses the jobs for a take with `by_due`, which the AMQP listener uses for delayed messages. Such a take gets jobs
- * in the order of their due times, and then of their numbers (Q82). The queue's *timers*, its jobs with a due time,
- * already have that order, whether they are in memory or *packed* (stored as compact rows). So the take leases directly
- * from the timers, and makes no job ready.
+ * in the order of their due times, and then of their numbers (invariant Q82 in ../README.md). The queue's *timers*, its
+ * jobs with a due time, already have that order, whether they are in memory or *packed* (stored as compact rows). So
+ * the take leases directly from the timers, and makes no job ready. A *take* is a request for jobs, and a *lease* is
+ * the right to run them.
  */
 import { isBehind } from '../feed.ts'
 import { hasCapacityToPack, type MemoryState, mayLoadMore } from '../memory-limits.ts'
@@ -24,8 +25,9 @@ const willLoad = (state: MemoryState, queue: Queue): boolean =>
 /** Yields the due jobs, earliest first. The caller must take each job out of the timers before it asks for the next. */
 export function* jobsByDue(state: MemoryState, queue: Queue, now: number): Generator<Job> {
   const { ready, timers } = queue
+  // Ready jobs are sorted by priority, so they go back among the timers.
   while (ready.first !== undefined) move(queue, ready.first, TIMED)
-  // A message that is about to be loaded may be due first.
+  // The queue has messages that are still only on disk, and one of those may be due first.
   if (isBehind(queue) && willLoad(state, queue)) return
   for (;;) {
     if (hasEarlierPackedTimer(queue) && !unpackTimer(state.queues, queue)) return

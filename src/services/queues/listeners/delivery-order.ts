@@ -4,7 +4,12 @@
  * snapshots and in the type `Queue`, its name is `lineup`.
  *
  * Jobs that have come back from a listener's consumers are first, in the order of their return. The others follow by
- * priority. If the order is `fair`, every third of those is the oldest, whatever its priority (Q91).
+ * priority. If the order is `fair`, every third of those is the oldest, whatever its priority (invariant Q91 in
+ * ../README.md).
+ *
+ * A *take* is a request for jobs, and its *lease* has the jobs that it got; the *listener* takes jobs for the
+ * consumers. The ready jobs are in three heaps: `#returned`, `#prioritised` and `#ordinary`. A `strict` order needs
+ * only the first two. Stored events must replay alike on all servers, so this class is part of the replicated state.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { Heap, type Ranking } from '../heap.ts'
@@ -34,7 +39,7 @@ export type StoredDeliveryOrder = {
   exhausted?: [n: number, bytes: number][]
 }
 
-/** The dead jobs of exhausted.ts, with their sizes. */
+/** The messages that are kept as dead jobs after passing their delivery limit, with their sizes in bytes. */
 class ExhaustedJobs {
   readonly sizes = new Map<number, number>()
   bytes = 0
@@ -72,7 +77,7 @@ export class DeliveryOrder implements Ranking<Job> {
   readonly #ordinary = new Heap(this.#placeOf)
   /** Where the queue is in the cycle of a fair order, counted from 0. */
   #turn: number
-  /** A listener makes one take at a time, so it asks for no earlier lease again. */
+  /** The order of the last lease's jobs, for its reply. A listener makes one take at a time, so one lease suffices. */
   #lastLease: StoredDeliveryOrder['lastLease']
 
   constructor({ kind, turn = 0, returns, lastLease, exhausted = [] }: StoredDeliveryOrder) {
@@ -140,9 +145,10 @@ export class DeliveryOrder implements Ranking<Job> {
   }
 
   /**
-   * Call this while the jobs are still leased. Afterwards they have used one attempt for each failure, and one if they
-   * have none. So `attempt` counts only failures, and still shows a possible delivery (Q92).
-   * @param lists `uncounted` and `to_back`, as a `finish` has them
+   * Records that jobs come back from consumers; call it while they are still leased. Each take has raised a job's
+   * `attempt`, and this refunds the deliveries that did not fail. Afterwards `attempt` is the number of failures, but
+   * at least 1, which shows that the job may have been delivered (Q92).
+   * @param lists `uncounted` has the jobs that have not failed, and `to_back` those that must not go to the front
    */
   noteReturns(jobs: readonly Job[], position: number, lists: Data): void {
     const uncounted = setOf(lists.uncounted)

@@ -1,8 +1,9 @@
 /**
- * Keeps AMQP messages that have used up their deliveries as dead jobs, called *exhausted* jobs (Q94). RabbitMQ 4
- * deletes a message at its default delivery limit, although no user has asked for that limit; Compasso keeps the
- * message for a while. Such a job must not hinder others, so the limits of its queue do not count it, and it is not
- * kept if it would block another job. The queue's delivery order (`queue.lineup`) has the list of these jobs.
+ * Keeps AMQP messages that have used up their deliveries as dead jobs, called *exhausted* jobs (invariant Q94 in
+ * ../README.md). RabbitMQ 4 deletes a message at its default delivery limit, although no user has asked for that limit;
+ * Compasso keeps the message for a while. Such a job must not hinder others, so the limits of its queue do not count
+ * it, and it is not kept if it would block another job. The queue's delivery order (`queue.lineup`) has the list of
+ * these jobs.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'

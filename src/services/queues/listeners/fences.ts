@@ -1,11 +1,14 @@
 /**
  * Checks the *fences* in the requests of the AMQP listener, the process that takes jobs for AMQP consumers. A listener
  * decides from what it has read, but its request may arrive much later. So the request states the facts on which the
- * decision rests, and the event has no effect if they have changed (Q22 to Q25). For example, `made` identifies the
- * queue, `turn` is the take's sequence number, and `known` is the newest lease that the listener has received.
+ * decision rests, and the event has no effect if they have changed (invariants Q22 to Q25 in ../README.md). For
+ * example, `made` identifies the queue, `turn` is the take's sequence number, and `known` is the newest lease that the
+ * listener has received.
  *
- * A *term* is the time for which one listener is active, and a *native* worker is one that uses Compasso's own
- * protocol. The end of this file computes the view of a queue from which the listener decides.
+ * A *take* is a request for jobs, and gets a *lease*, the right to run them for some time. Leases and queues are
+ * numbered by the *position* of the event that created them, in the order that all servers share. A *term* is the time
+ * for which one listener is active, and a *native* worker is one that uses Compasso's own protocol. The end of this
+ * file computes the view of a queue from which the listener decides.
  */
 
 import { z } from 'zod'
@@ -90,7 +93,10 @@ export function strayLeaseOf({ lastTake, leases }: Queue, known: unknown): Lease
 export const isOvertaken = ({ lastTake }: Queue, takeSeq: unknown): boolean =>
   typeof takeSeq === 'number' && lastTake !== undefined && takeSeq <= lastTake.turn
 
-/** The open leases that were taken with `peek`, whose jobs go to no consumer. One lasts while its dead letters wait. */
+/**
+ * The open leases that were taken with `peek`, whose jobs go to no consumer. There can be several, because such a lease
+ * lasts until the listener has forwarded its messages as dead letters.
+ */
 export function peeksOf({ lastTake, leases }: Queue): number[] {
   const { n = 0, isPeek = false, earlierPeeks = [] } = lastTake ?? {}
   return (isPeek ? [...earlierPeeks, n] : earlierPeeks).filter((lease) => leases.has(lease))
@@ -135,8 +141,9 @@ export const countWaiting = (queue: Queue, now: number): number =>
   queue.jobs.size + backlogSize(queue) - queue.leased - queue.dead - countDelayed(queue, now)
 
 /**
- * The number of ready jobs, and the position of the queue's last event.
- * @returns null if a job may become ready before the others without a request of the listener
+ * The number of ready jobs, and the position of the queue's last event, for the reply to a take.
+ * @returns null if a job may become ready without a request of the listener: the queue has delayed jobs, jobs with
+ * keys, packed (idle) jobs, or a native worker's lease
  */
 export function backlogOf(queue: Queue): Pick<ListenerView, 'ready' | 'changed'> | null {
   if (queue.timers.size > 0 || queue.lastOfKey.size > 0 || queue.keySlots !== undefined) return null
@@ -145,13 +152,17 @@ export function backlogOf(queue: Queue): Pick<ListenerView, 'ready' | 'changed'>
   return { ready: countWaiting(queue, 0), changed: queue.lastEventAt }
 }
 
+/** Whether a native worker has a running lease, or has used the queue since the listener began to `watch` it. */
 function isUsedNatively({ watch, leases }: Queue, now: number): boolean {
   if (watch?.isUsed) return true
   for (const { isOfTerm, until } of leases.values()) if (!isOfTerm && until > now) return true
   return false
 }
 
-/** Whether the conditions of a `queue.delete` forbid deleting the queue now (Q25). */
+/**
+ * Whether the conditions of a `queue.delete` forbid deleting the queue now (Q25). A stray lease does, because it hides
+ * jobs from the listener. `if_empty` ignores leased jobs, and *exhausted* ones, which have passed their delivery limit.
+ */
 export function mustStay(queue: Queue, { known, if_empty, if_unused }: Data, now: number): boolean {
   if (strayLeaseOf(queue, known) !== undefined || (if_unused === true && isUsedNatively(queue, now))) return true
   return if_empty === true && queue.jobs.size + queue.unloaded > queue.leased + countExhausted(queue)

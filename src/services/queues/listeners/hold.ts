@@ -6,6 +6,10 @@
  * A listener gets a new term at once if none is active, or if the active one has its name, as after a restart.
  * Otherwise its request is a *challenge*, which the active listener answers by renewing its term. So two listeners that
  * cannot reach each other do not keep replacing each other, and an idle listener makes no events.
+ *
+ * A *position* is an event's number in the order that all servers share. The listener's *leases*, its rights to run
+ * jobs, last as long as its term. A renewal may also carry `watch` and `closing`, with which the listener prepares to
+ * delete a queue or channel safely. `prepare` builds an event on one server, and the `apply` functions run on all.
  */
 
 import { z } from 'zod'
@@ -37,7 +41,8 @@ const viewOf = ({ n, name, address, challengedAt }: Term): ActiveListener =>
 
 /**
  * Whether the asking listener gets a new term. Another listener's term ends only if a challenge has gone unanswered
- * (Q21). The difference of the times is absolute, because the challenge may be dated by a clock that was far ahead.
+ * (invariant Q21 in ../README.md). The difference of the times is absolute, because the challenge may be dated by a
+ * clock that was far ahead.
  */
 function mayBegin({ n, name, challengedAt }: Term, asker: unknown, now: number): boolean {
   const isUnanswered = challengedAt !== 0 && Math.abs(now - challengedAt) >= FROZEN.challengeMs
@@ -111,6 +116,7 @@ export const hold = withTerm(
         closing: closing?.map((channel) => hashOf(state.channels.spelt(channel))),
       }
       if (term != null) return { body: { op: release ? 'release' : 'renew', now, ...fences } }
+      // A challenge is already recorded and has not timed out, so another event would change nothing.
       if (state.term.challengedAt !== 0 && !mayBegin(state.term, name, now))
         return { data: { status: 'OK', held: false, ...viewOf(state.term) } }
       return { body: { op: 'hold', now, name, address: address ?? '' } }
@@ -156,6 +162,7 @@ export function applyRenew({ n, rank, now, body }: QueueEvent, state: QueueState
   if (!Array.isArray(closing)) return null
   state.term.closing = closing
   // A server that is behind may have accepted a message for a closing channel, which must have no effect (Q26).
+  // `barrier` ensures that: every later event must come from a server that has applied this one.
   if (closing.length > 0) state.barrier = n
   return null
 }

@@ -1,8 +1,9 @@
 /**
  * The entry of the feature *listeners* (../feature.ts). A listener serves the clients of another protocol, such as
- * AMQP. Only one is active at a time, and its period of activity is a *term*. The feature has two parts, because a
- * plug-in that uses one of their names switches off only that part: what listeners add to the queues, and the services
- * of terms and routes, with the one `apply` for all events of `routes.jsonl`.
+ * AMQP. Only one is active at a time, and its period of activity is a *term*. LISTENER_QUEUES is what listeners add to
+ * the queues. LISTENERS has the services for terms and for *routes* (stored bindings and the like), and applies all
+ * events of `routes.jsonl`. The two are separate, because a plug-in that uses a name from one part switches off only
+ * that part.
  */
 import type { ErrorCode } from '../../../protocol/errors.ts'
 import { isCount, readOrigin } from '../../../protocol/replica.ts'
@@ -19,7 +20,10 @@ import { readRise } from './rises.ts'
 import { applyRoutes, listRoutes, setRoutes } from './routes.ts'
 import { forgetRoutes, type ListenerState } from './state.ts'
 
-/** `purged` lists the leases with the flag `isPurged`. `lineup` is the delivery order. */
+/**
+ * A queue's fields in a snapshot. `purged` lists the listener's leases whose queue was purged after they were taken,
+ * and `lineup` is the delivery order. `lastTake` and `watch` serve the checks in fences.ts.
+ */
 type StoredForListeners = Pick<Queue, 'lastTake' | 'watch'> & {
   purged?: number[] | undefined
   lineup?: StoredDeliveryOrder | undefined

@@ -18,11 +18,13 @@ export function extendLeasesOfTerm({ queues }: QueueState, now: number): void {
 
 /**
  * Returns the jobs of the term's leases to their queues. They are ready at once, in their old order, or dead if they
- * have no attempts left (Q20). A job that the listener has only *peeked* at, for no consumer, gets its attempt back.
+ * have no attempts left (invariant Q20 in ../README.md). A job that the listener has only *peeked* at, for no consumer,
+ * gets its attempt back.
  */
 export function endLeasesOfTerm(state: QueueState, { n, rank, now }: QueueEvent): void {
   for (const queue of state.queues.byName.values()) {
     const peekLeases = new Set(peeksOf(queue))
+    // A listener that takes delayed messages in the order of their due times needs those times to stay.
     const keepsDueTimes = queue.lastTake?.isByDue === true
     queue.lastTake = undefined
     const jobs = [...queue.leases.values()].flatMap((lease) => (lease.isOfTerm ? jobsLeasedBy(lease) : []))

@@ -40,7 +40,7 @@ export const readOverview = readService({
 function listDue(state: QueueState, now: number): Pick<Overview, 'queues'> {
   const queues: number[] = []
   for (const queue of nonEmptyQueues(state.queues)) {
-    // A take begins its queue's load at once, however many other queues are loading.
+    // A queue whose jobs are only on disk counts as due, because a take (request for jobs) makes it load them at once.
     const needsLoad = countReady(queue) === 0 && isBehind(queue) && mayLoadMore(state, queue)
     if (needsLoad || nextChange(queue, now) < now + LEAD_MS) queues.push(queue.since)
   }
@@ -55,7 +55,7 @@ function listAll(allQueues: Queues, now: number): Overview {
   }
   for (const queue of nonEmptyQueues(allQueues)) {
     const { ready, head, lease, changed } = viewForListener(queue, now)
-    // The jobs that a native worker has abandoned count as ready.
+    // `ready` includes the jobs in expired leases of ordinary (non-AMQP) workers, so they must not count as leased too.
     const leased = queue.leased - (ready - countWaiting(queue, now))
     overview.counts.push([queue.since, ready, leased, head, lease])
     overview.changed = Math.max(overview.changed, changed)

@@ -83,6 +83,7 @@ export function applyRoutes({ n, body: { channel, routes } }: QueueEvent, state:
   if (!Array.isArray(routes) || !routes.every(isChange)) return 'bad_request'
   const changed = jsonByName(routes)
   if (!fits(state, changed)) return 'full'
+  // Marks the channel as belonging to an AMQP queue, so that access control can protect it.
   noteDeclared(state, channel)
   for (const [name, json] of changed) {
     removeRoute(state, name)
@@ -112,7 +113,7 @@ export const listRoutes = readService({
     let bytes = 0
     for (const [name, { n, json, channel }] of state.routes) {
       if (n <= (after ?? 0)) continue
-      // A page has all routes of an event, so that its position says where the next page begins.
+      // `n` numbers the event that set the route. A page never splits an event, so `n` can serve as the cursor.
       if (n > lastPosition && bytes >= ROUTE_LIMITS.requestBytes) return { data: { routes, next: lastPosition } }
       routes.push({ name, channel, value: JSON.parse(json) })
       bytes += ROW_BYTES + bytesOf(name, json)

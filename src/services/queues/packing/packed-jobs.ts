@@ -4,6 +4,9 @@
  * for their due time, *blocked* ones wait behind other jobs of their key, and *dead* ones have failed for good. Further
  * tables index them by key and by due time, and list the *woken* jobs, which are blocked but may be able to run now.
  * Reads return copies; policy.ts decides which jobs are packed and unpacked.
+ *
+ * A job's number `n` rises with its arrival. Its `key` is a hash, or 0 for none, and the jobs of one key run in order.
+ * Tables sort upwards, so they store priorities negated, which puts the highest first.
  */
 
 import { EXTENSIONS, JOB_FIELD_NAMES, type JobField } from '../../../protocol/job-fields.ts'
@@ -162,6 +165,7 @@ export class PackedJobs {
     const timed = numbersIn(TIMED)
     const blocked = numbersIn(BLOCKED)
     const dead = numbersIn(DEAD)
+    // A few jobs are quicker to delete one by one, and many in one pass over all tables.
     if ((timed.length + blocked.length + dead.length) * VISITS_PER_DELETION < this.size)
       for (const n of [...timed, ...blocked, ...dead]) this.delete(this.get(n)!)
     else {

@@ -4,6 +4,9 @@
  * or blocked behind other jobs of its key, and a queue packs its idle jobs once it has too many. It unpacks the *timer*
  * (delayed job) that is due first, and the *woken* jobs, which are blocked but may be able to run now. All servers make
  * these decisions alike while they apply an event, so a change needs a new feature level.
+ *
+ * Packing saves memory, so that a server can keep millions of jobs. A *take* is a worker's request for jobs, and a
+ * *feature level* is the version of behaviour on which all servers agree. Begin with `repack`.
  */
 
 import { LEVELS } from '../../../protocol/levels.ts'
@@ -18,10 +21,14 @@ const SHARED_IDLE = 10_000
 /** Packing visits all jobs in memory, so it waits until this part of them is idle. */
 const IDLE_SHARE = 1 / 8
 
-/** A delayed job with a priority and no key stays in memory, so that it overtakes others as soon as it is due (Q14). */
+/**
+ * A delayed job with a priority and no key stays in memory, so that it overtakes others as soon as it is due (invariant
+ * Q14 in ../README.md).
+ */
 const isIdle = (job: Job): boolean =>
   job.state === DEAD || job.state === BLOCKED || (job.state === TIMED && !isUrgent(job))
 
+/** Packs all idle jobs once they exceed both the queue's allowance (usually 250 at most) and IDLE_SHARE of its jobs. */
 function packIfCrowded(queues: Queues, queue: Queue): void {
   const share = Math.min(queues.sizes.load / 4, SHARED_IDLE / queues.byName.size)
   if (idleInMemory(queue) <= Math.max(1, share, IDLE_SHARE * queue.jobs.sizeInMemory)) return
@@ -46,8 +53,9 @@ export function unpackTimer(queues: Queues, queue: Queue): boolean {
 }
 
 /**
- * During a take of at most `maxJobs` jobs, unpacks the next timer for each one that has come due. So due jobs do not
- * wait behind ready ones. It stops at a limit, so that a flood of due jobs does not fill the memory.
+ * During a take of at most `maxJobs` jobs, unpacks one more timer whenever a timer has come due, so that packed due
+ * jobs compete with the ready ones. There is one limit for jobs that become ready and one for those that become
+ * blocked, so that a flood of due jobs does not fill the memory.
  * @returns the function to call with each job that the take has moved away from the timers
  */
 export function createTimerUnpacker(state: MemoryState, queue: Queue, maxJobs: number): (moved: Job) => void {
@@ -67,7 +75,10 @@ function unpackWoken(queues: Queues, queue: Queue, now: number): boolean {
   return true
 }
 
-/** A serial queue packs nothing, but may have packed jobs from before it became serial. */
+/**
+ * A serial queue runs all jobs in order and packs nothing, but may have packed jobs from before it became serial. When
+ * its oldest job is among those, this unpacks a batch.
+ */
 function unpackOldest(queues: Queues, queue: Queue, now: number): void {
   const oldest = (): number => queue.jobs.packed?.numberAfter(0) ?? NO_JOB
   if (oldest() === NO_JOB || oldest() > (queue.jobs.first?.n ?? NO_JOB)) return

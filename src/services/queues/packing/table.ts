@@ -1,10 +1,10 @@
 /**
- * A sorted set of rows of numbers that takes little memory. All rows have the same length, and are ordered by their
- * first value, then by their second, and so on. Lookups take a *prefix*, which is the first values of a row. The rows
- * are kept in compressed pages (page.ts), and are found by binary search.
+ * A sorted set of rows of numbers that takes little memory, so that the queues can keep millions of idle jobs. All rows
+ * have the same length, and are ordered by their first value, then by their second, and so on. Lookups take a *prefix*,
+ * which is the first values of a row. The rows are kept in compressed pages (page.ts), and are found by binary search.
  *
- * The state file has the pages as they are, and must be equal on all servers. So the sizes at which pages split and
- * merge may change only with a new feature level.
+ * The *state file*, a snapshot of the replicated state, has the pages as they are, and must be equal on all servers. So
+ * the sizes at which pages split and merge may change only with a new feature level.
  */
 
 import { firstWhere } from '../../../protocol/search.ts'
@@ -109,6 +109,7 @@ export class Table {
   add(row: Row): void {
     const pages = this.#pages
     const last = this.#pages.at(-1)
+    // Rows mostly arrive in order. Appending starts a new page and splits none, so such pages stay full.
     if (last === undefined || compare(last, last.size - 1, row) < 0) {
       if (last === undefined || last.size === PAGE_ROWS) pages.push(Page.of([row]))
       else pages[pages.length - 1] = last.with(last.size, row)

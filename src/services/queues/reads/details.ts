@@ -1,7 +1,7 @@
 /**
  * Explains why the jobs of a queue do not move, for the reply of the service `queues`. A setting may limit the queue,
  * no worker may be asking for jobs, or an old lease may still be running. Most of these fields are sent only if the
- * request has `details`.
+ * request has `details`. A *lease* is a worker's right to run some jobs, and a *take* is its request for them.
  */
 
 import { jobsLeasedBy } from '../jobs.ts'
@@ -31,10 +31,11 @@ export function untakenLarge(queue: Queue, view: QueueView, now: number): Pick<Q
 }
 
 function whyWaiting(queue: Queue, { paused, waiting, leased, concurrency }: QueueView, now: number): QueueDetails {
+  // `freeAt` is the time from which a take would find a job. Jobs that are paused or not due yet need no explanation.
   const freeAt = freeSince(queue)
   if (paused || waiting === 0 || freeAt > now) return {}
   if (concurrency !== undefined && leased >= concurrency) return { limited_by: 'concurrency' }
-  // Leases that have run out fill the concurrency until a worker comes, so that is no limit.
+  // `allowedAt` is infinite if expired leases still fill the concurrency. The next take ends them, so that is no limit.
   const allowedAt = nextAllowed(queue, now)
   if (allowedAt > now && Number.isFinite(allowedAt)) return { limited_by: 'rate' }
   return leased > 0 ? {} : { untaken_ms: Math.max(0, now - Math.max(freeAt, ...queue.workers.values())) }

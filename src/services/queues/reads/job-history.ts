@@ -3,6 +3,10 @@
  * server reads the stored events (the *lines* of `queues.jsonl`) that name the job, passes each to `addToHistory`, and
  * then calls `completeHistory`. Some outcomes have no line, such as a lease that ran out; they are inferred from gaps
  * in the numbers of the attempts. The file also declares the types of the replies about single jobs.
+ *
+ * A *lease* is a worker's right to run the job for some time. A line's `op` is its kind: `finish` reports outcomes,
+ * `extend` renews a lease and may report progress, and `wait` and `signal` concern a job that sleeps. Such a job is
+ * *parked* while it has no worker. For example, if the only line is a `finish` of attempt 3, attempts 1 and 2 expired.
  */
 
 import type { Data } from '../../../protocol/envelope.ts'
@@ -112,7 +116,8 @@ export function addToHistory(job: JobHistory, line: Data): void {
 
 /** Adds what must have happened before an attempt, although no line names the job: a retry, and expired leases. */
 function addImpliedEvents(job: JobHistory, attempt: number, { term }: Data): void {
-  // The attempts have begun anew, so the job was restarted by the retry of its parent or of one of its steps.
+  // The attempts have begun anew, so the job was restarted by the retry of its parent or of one of its steps. A line
+  // with `term` is from the AMQP listener, whose jobs can repeat an attempt's number without a retry.
   if (term === undefined && attempt <= attemptsIn(job)) addEvent(job, { event: 'retried' })
   addExpired(job, attempt - 1)
 }

@@ -9,8 +9,8 @@ const ESCAPES = /(?:\\u[\da-fA-F]{4}|\\["\\/bfnrt]){1,1000}/g
 const BYTES = /"\$bin":"([\w+/=]*)/g
 
 /**
- * Removes differences of case and accents. Marks are removed before normalising too, which is quadratic in a run of
- * them.
+ * Removes differences of case and accents. Combining marks are also removed before `normalize`, because that takes
+ * quadratic time on a long run of marks.
  */
 export function fold(text: string): string {
   if (!/[^\n -~]/.test(text)) return text.toUpperCase()
@@ -36,7 +36,10 @@ export function contains(text: string, folded: string, depth = 2): boolean {
   return depth > 0 && escapes.test(text) && contains(unescaped(text), folded, depth - 1)
 }
 
-/** A quick test of many stored events at once, which have an error or a preview with one more level of escapes. */
+/**
+ * Rules out many stored events at once. Their texts have one more level of JSON escapes, and any bytes (`$bin`) may
+ * hide a match in base64.
+ */
 export const mayContain = (lines: string, folded: string): boolean =>
   lines.includes('$bin') || contains(lines, folded, 3)
 
@@ -59,6 +62,7 @@ const STATUS_CODE = new RegExp(
 export const patternOf = (error: string): string =>
   (error.includes('@') ? error.replace(MAIL_ADDRESS, '#') : error)
     .split(STATUS_CODE)
+    // `split` puts the captured status codes at the odd indexes.
     .map((part, index) => (index % 2 === 1 ? part : withoutIds(part)))
     .join('')
 

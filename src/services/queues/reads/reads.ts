@@ -28,7 +28,13 @@ import { OLDER } from './finished.ts'
 import type { JobHistory } from './job-history.ts'
 import { fold } from './matching.ts'
 
-/** This many queues with all their workers fit into one network frame, and so do this many jobs with their errors. */
+/**
+ * This many queues with all their workers fit into one network frame, and so do this many jobs with their errors.
+ *
+ * A *channel* is a stream of messages, and a *queue* turns the messages of one channel into jobs, which are *open*
+ * until they are done or dropped. A queue *loads* only some jobs into memory; the rest are its *backlog* on disk. The
+ * *listener* is the process that serves AMQP clients. In each service, `needs` names the rights that the key must have.
+ */
 const MAX_PAGE_ITEMS = 100
 /** These also fit into a frame. An AMQP listener that becomes active reads all queues, so it gets larger pages. */
 const LISTENER_PAGE = { queues: 500, workers: 2000 }
@@ -90,6 +96,7 @@ export const listQueues = readService({
     const names: string[] = []
     for (const queueName of candidates)
       if ((after == null || queueName > after) && isShown(queueName) && names.push(queueName) > maxQueues) break
+    // A listener's large page fits into a frame only if its queues list few workers; otherwise it gets the usual size.
     const workers = names.reduce((sum, queueName) => sum + allQueues.byName.get(queueName)!.workers.size, 0)
     const page = names.slice(0, workers > LISTENER_PAGE.workers ? pageSize(limit) : maxQueues)
     const queues = page.map((queueName) => {
@@ -159,7 +166,7 @@ export const listJobs = readService({
     .refine(({ finished, state, after }) => !finished || (state ?? after) == null, 'finished takes no state or after')
     .refine(({ finished, parked }) => !finished || !parked, 'give either finished or parked')
     .refine(({ finished, older }) => finished || older == null, 'older needs finished'),
-  // A payload is a message of the channel.
+  // Previews and `meta` are parts of the channel's messages, so they need the right to read the channel too.
   needs: ({ queue, previews, meta }, state: QueueState) => ({
     read: previews || meta ? [queue, findQueue(state, queue)?.channel.name ?? queue] : [queue],
   }),
@@ -168,6 +175,7 @@ export const listJobs = readService({
     if (queue === undefined) return lacksQueue(request.queue)
     const refused = request.previews || request.meta ? checkReadsPayloads(queue, rights) : null
     if (refused !== null) return refused
+    // Finished jobs are only in the files, so the server fills this page.
     if (request.finished) return { data: { jobs: [], next: null } }
     if (request.head) {
       const head = headOf(queue, now)

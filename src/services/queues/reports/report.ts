@@ -1,9 +1,11 @@
 /**
- * A queue with the setting `dead_to` publishes exactly one message, a *report*, to that channel for each death of a job
- * (Q46). Several kinds of events can kill a job, and only their `apply` knows whether they do. So `apply` notes the
- * death in `queue.deaths`. A server then reads the job's error from its files, and orders an event `report` that
- * carries the messages as follow-ups. That event names the `report` before it, so only one counts if several servers
- * try.
+ * A queue with the setting `dead_to` publishes exactly one message, a *report*, to that channel for each job that
+ * *dies*, that is, fails for good (invariant Q46 in ../README.md). It works in three stages:
+ * 1. Every server notes the death in `queue.deaths` when it applies the event that kills the job.
+ * 2. A server reads the job's error from its files, and stores a `report` event. The messages are its *follow-ups*,
+ *    which count only if the event does.
+ * 3. `applyReport` removes the reported deaths. The event names the previous `report` in `follows`, by its position in
+ *    the order of events, so only one counts if several servers try.
  */
 
 import { z } from 'zod'
@@ -26,7 +28,10 @@ import { metaInLine } from '../meta.ts'
 import { endLeases, leasesToEnd } from '../take.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 
-/** An error may quote its job's data. So a report has a `lineage`, by which the erasure of the job finds the report. */
+/**
+ * An error may quote its job's data. So a report has a `lineage`, which identifies the job and its ancestors, and lets
+ * a request to erase the job's data find the report too.
+ */
 export type Report = { n: number; error: string; lineage: string; trace?: Data | undefined }
 
 /**
@@ -100,6 +105,7 @@ export function applyReport(
   if (deaths.n !== body.follows) return 'already_exists'
   deaths.n = n
   deaths.unreported.splice(0, body.count)
+  // From the first message with a `lineage` on, erasures must also search the files for descendants (../erased.ts).
   allQueues.workflows.firstStep ||= n
   endLeases(queue, body.ends, now, level)
   return null

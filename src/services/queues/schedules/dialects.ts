@@ -47,6 +47,7 @@ function cronAmbiguity(cron: string): string | null {
     return 'outside the day and the weekday, ? means * here, and the time of the start in some schedulers; write *'
   if (day.includes('?') && /\d/.test(weekday.replace(/[#/]\d+/g, '')))
     return 'Sunday is 1 in Quartz and EventBridge, and 0 here; name the weekdays, as in MON-FRI or FRI#3'
+  // A leading + says explicitly that both the day and the weekday must match, which settles the two cases below.
   if (weekday.startsWith('+')) return null
   if (wordsOf(cron).length === 6 && isRestricted(day) && isRestricted(weekday))
     return 'with six fields, Spring needs both the day and the weekday to match, and others either; write + before the weekday for both, or add * for the year for either'
@@ -60,6 +61,7 @@ function cronAmbiguity(cron: string): string | null {
 function isOfEventBridge(cron: string): boolean {
   const words = wordsOf(cron)
   const [, hour = '', day = ''] = words
+  // Such values are no valid hour or day, so the first field must really be the seconds.
   if (Number.parseInt(hour, 10) > 23 || Number.parseInt(day, 10) === 0) return false
   const questionMarks = words.flatMap((word, index) => (word === '?' ? index : []))
   return (

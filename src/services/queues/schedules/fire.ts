@@ -1,11 +1,15 @@
 /**
- * Turns a schedule's due time into exactly one job, which is called *firing* (Q18). Each server whose clock has passed
- * that time stores a *reading* of its clock as an event. When a majority has done so, one server stores a `fire` event,
- * with the job as its *follow-up*: a message that counts only if that event succeeds.
+ * Turns a schedule's due time into exactly one job, which is called *firing* (invariant Q18 in ../README.md). Each
+ * server whose clock has passed that time stores a *reading* of its clock as an event. When a majority has done so, one
+ * server stores a `fire` event, with the job as its *follow-up*: a message that counts only if that event succeeds.
  *
  * A `fire` names the position of the schedule's last change in `follows`, and is itself such a change. So only one
  * counts if several servers try. It uses the time that the majority has reached, by readings since that change, so a
  * clock that is far ahead uses up no times, even after it was corrected. firing.ts decides when to make these events.
+ *
+ * For example, a schedule is due at 12:00:00, and three servers read 12:00:01, 12:00:02 and, wrongly, 18:00. The
+ * majority has reached 12:00:02. A *position* (`n`) is an event's number in the cluster's order, and a *rank* is a
+ * server's number. `prepare` builds an event on one server, and the `apply` functions run on all servers.
  */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
@@ -79,8 +83,8 @@ export function applyClock({ n, rank, now, body }: QueueEvent, { queues, level }
 }
 
 /**
- * A schedule with `dedupe_until` does not fire while a job reserves its `dedupe` name (Q51). Nor does it while its
- * channel has no queue: such a channel remembers no names, so the messages would pile up.
+ * A schedule with `dedupe_until` does not fire while a job reserves its `dedupe` name (Q51). It also does not fire
+ * while its channel has no queue: such a channel remembers no names, so the messages would pile up.
  */
 function awaitsName(state: QueueState, schedule: Schedule): boolean {
   const dedupe = dedupeOf(schedule)
@@ -88,10 +92,14 @@ function awaitsName(state: QueueState, schedule: Schedule): boolean {
   return queuesOf(state.queues, schedule).length === 0 || jobUsingName(state, schedule.channel, dedupe) !== 0
 }
 
+/** Whether the schedule must wait for earlier jobs: by `overlap: false`, for too long a backlog, or for its name. */
 const awaitsJobs = (state: QueueState, schedule: Schedule): boolean =>
   awaitedQueue(state.queues, schedule) !== undefined || awaitsName(state, schedule)
 
-/** Whether a schedule may add no job now, whatever the time. */
+/**
+ * Whether a schedule may add no job now, whatever the time: its owner's key may not send, or it awaits earlier jobs. An
+ * UNPLANNED schedule is never stopped, because its first `fire` only computes its first time.
+ */
 export function mustNotFire(state: QueueState, schedule: Schedule): boolean {
   if (schedule.next === UNPLANNED) return false
   const allQueues = state.queues
@@ -120,6 +128,7 @@ export const fire = orderedService({
     const due = schedule.next!
     const { time } = majority
     const head = { op: 'fire', now, ...namesOf(schedule, state.level), follows }
+    // The *cursor* is the schedule's place in time. Events of a lower feature level (version) store only its `next`.
     const cursorFor = (next: Time | null, since: number): Cursor =>
       state.level < LEVELS.workflows ? { next: next?.time ?? null } : cursorAt(next, since)
     // The server that set the schedule may have had a wrong clock, so the majority's time limits `setAt`. A clock that
@@ -127,12 +136,15 @@ export const fire = orderedService({
     const from = Math.max(schedule.last ?? 0, Math.min(schedule.setAt, time))
     // A new schedule's first `fire` adds no job, and only computes its first time.
     if (due === UNPLANNED) return { body: { ...head, due, ...cursorFor(nextTime(timing, from), from) } }
-    // After a rewind, the clocks may have jumped forward again (rewind.ts).
+    // If the schedule was set back after a clock correction and the clocks are ahead again, it returns to its former
+    // cursor without adding a job (rewind.ts).
     const left = cursorToReturnTo(schedule, time)
     if (left !== undefined) return { body: { ...head, op: 'move', ...left } }
     const { missed, next } = timesAfter(timing, { time: due, local }, time)
+    // Skipped times may mean that the clocks have jumped. `since` records to where, so that a correction can undo it.
     const mayHaveJumped = missed > 0 && time - due > JUMP_MS
     const since = mayHaveJumped ? time : (schedule.since ?? due)
+    // A job with a priority must stay in memory. If there is no capacity, it loses its priority and is still added.
     const priority = schedule.priority && hasCapacityForUrgent(state, channel) ? schedule.priority : undefined
     const meta = { schedule: name, ...spanOf(schedule, due, missed) }
     const dedupeFields = until && { dedupe: dedupeOf(schedule), dedupe_until: until }
@@ -148,6 +160,7 @@ export function applyFire({ n, rank, body }: QueueEvent, state: QueueState): Err
   const { queues, level } = state
   const { schedules } = queues
   const schedule = findSchedule(schedules, body)
+  // Another server has fired first, or the schedule has been changed or deleted.
   if (schedule === undefined || schedule.n !== body.follows) return 'already_exists'
   const { next: due } = schedule
   const { next, missed } = body
@@ -156,7 +169,9 @@ export function applyFire({ n, rank, body }: QueueEvent, state: QueueState): Err
   const hasFullCursor = level >= LEVELS.workflows
   const local = hasFullCursor && isCount(body.local) ? body.local : undefined
   const since = hasFullCursor && isCount(body.since) ? body.since : undefined
+  // The cursor from before a rewind (`left`) is kept only until the schedule has caught up with it.
   const left = due < (schedule.left?.since ?? 0) ? schedule.left : undefined
+  // With `dedupe_until`, the job may still be refused. So its times count as owed until its message is applied.
   const owed = schedule.until && isCount(missed) ? spanOf(schedule, due, missed) : undefined
   putSchedule(schedules, {
     ...schedule,

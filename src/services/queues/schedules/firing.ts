@@ -4,6 +4,9 @@
  * to add its job; usually the first one succeeds, and the others do nothing. The task also reviews all schedules in
  * rotation, to warn of their problems and to *rewind* those that wrong clocks have moved into the future. It only makes
  * requests; fire.ts and rewind.ts decide their effects.
+ *
+ * A *rank* is a server's number. The server that first found a schedule due has the first turn, the next server steps
+ * in after 0.7 s in which the first has fired nothing, the third after 1.4 s, and so on.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
@@ -14,11 +17,11 @@ import { confirmsTime, isInFuture, mayRewind, rewind } from './rewind.ts'
 import { idOf, type Schedule, UNPLANNED } from './state.ts'
 import { whyUnreadable } from './times.ts'
 
-/** A server fires only when those before it in turn have fired nothing for this long, multiplied by their number. */
+/** A server waits this long for each server that is before it in turn, counted from the last fire by any of them. */
 const TURN_MS = 700
 /** After this time, a server fires a schedule whatever the others do. */
 const LONGEST_TURN_MS = 30_000
-/** Limits the requests that one server has in flight. An ordinary one has the weight 1. */
+/** Limits the requests that one server has in flight. An ordinary request has the weight 1. */
 const MAX_FIRING_WEIGHT = 200
 /** Counting the missed times of a cron expression is slow, so a schedule that is this late has a higher weight. */
 const LATE = { ms: 10_000, weight: 50 }
@@ -39,8 +42,8 @@ export type FiringHost = {
 }
 
 /**
- * @returns a function to call after each step of the core, every second, and more often while a schedule is due. It
- * takes the agreed time and a monotonic one.
+ * @returns a function to call after each step of the core, every second, and more often while a schedule is due. `now`
+ * is the time on which the servers agree, and `monotonic` is this server's own timer.
  */
 export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (now: number, monotonic: number) => void {
   let isReading = false
@@ -50,6 +53,7 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
   const seenAt = new WeakMap<Schedule, number>()
   /** When each rank's number of fires was last seen to change. */
   const activity = new Map<number, { count: number; at: number }>()
+  /** The schedules that a review has found to be ahead of the clocks, and that await their rewind. */
   const inFuture = new Set<Schedule>()
   let unreviewed: string[] = []
   let reviewAt = 0
@@ -105,12 +109,14 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
     for (const [other, count] of schedules.fired)
       if (activity.get(other)?.count !== count) activity.set(other, { count, at: monotonic })
     const votingRanks = ranks()
+    // A rewind needs recent readings from a majority. Until they exist, this server contributes its own, once.
     for (const schedule of inFuture) {
       if (schedules.byId.get(idOf(schedule)) !== schedule || !isInFuture(schedule, now)) inFuture.delete(schedule)
       else if (!mayRewind(schedules, schedule, votingRanks, now)) {
         if (!isReading && !confirmsTime(schedule, schedules.readings.get(rank), now)) readOwnClock(schedule)
       } else if (mayOrder(schedule)) order(rewind.name, schedule, votingRanks, now)
     }
+    // The same for the due schedules: first a reading, then, with a majority and in this server's turn, the `fire`.
     schedules.coming.upTo(now, (schedule) => {
       if (weightInFlight >= MAX_FIRING_WEIGHT || idsInFlight.has(idOf(schedule)) || mustNotFire(state, schedule)) return
       const majority = majorityFor(schedules, schedule, votingRanks)

@@ -1,7 +1,7 @@
 /**
  * Decides who owns a schedule, and who may change it. The *owner* is the client key that set the schedule. A schedule
- * adds jobs only while its owner may send to the channel (Q38), and a key that may not manage the channel cannot change
- * the schedule of another owner who may still send (Q39).
+ * adds jobs only while its owner may send to the channel (invariant Q38 in ../README.md), and a key that may not manage
+ * the channel cannot change the schedule of another owner who may still send (Q39).
  *
  * The list of keys is not part of the replicated state, and servers may have different versions of it. So the server
  * that makes an event writes what it knows of the keys into that event, as its `Author`, and all servers decide by
@@ -20,7 +20,10 @@ export const authorSchema = z.object({
   by: owner.nullish(),
   /** Set if that key is only a sender, which may not manage the channel. */
   sender: z.literal(true).optional(),
-  /** The schedule's owner, if that has lost its right, or is a retired key with the name of the request's key. */
+  /**
+   * The old owner, if its claim has *lapsed*: its key has lost the right to send, or was retired and replaced by the
+   * request's key, which has the same name.
+   */
   lapsed: owner.optional(),
 })
 
@@ -30,6 +33,7 @@ export type Author = z.output<typeof authorSchema>
 export const standingOf = (schedules: Schedules, { owner, channel }: Schedule): Standing =>
   owner == null ? 'allowed' : schedules.standingOf(owner, channel)
 
+/** A *retired* key is being replaced by a new one. Its schedules go on. */
 export const mayFire = (standing: Standing): standing is 'allowed' | 'retired' =>
   standing === 'allowed' || standing === 'retired'
 

@@ -3,6 +3,9 @@
  * logged as a warning, and changes nothing. `problemOf` returns the first problem that applies: with the owner's client
  * key, the cron expression, the clocks, the earlier jobs, or a delay. It uses this server's clock and list of keys, so
  * servers may disagree.
+ *
+ * A schedule *fires* when it adds a job; `last` and `next` are its last and next time. A *dead* job has failed for
+ * good, and blocks the later jobs of its key or serial queue until somebody retries or drops it.
  */
 import { quote } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
@@ -87,6 +90,7 @@ function problemOfJobs(state: QueueState, schedule: Schedule, now: number): Prob
   }
   const ofName = problemOfName(state, schedule, now)
   if (ofName !== undefined) return ofName
+  // `awaited` is the queue that keeps a due schedule from firing: its last job is unfinished, or too many jobs wait.
   const awaited = schedule.next && schedule.next <= now ? awaitedQueue(state.queues, schedule) : undefined
   if (awaited !== undefined && schedule.overlap === false)
     return {

@@ -1,11 +1,15 @@
 /**
- * Recovers a schedule after the servers' clocks were far ahead and have been corrected (Q36). Without this, its next
- * time would stay in the distant future. A schedule's *cursor* has its `next` time, and the time `since` which it has
- * followed the clocks without a jump. If a majority of the servers reads a time well before `since`, the schedule is
- * *rewound* to that time. After a smaller correction it just waits, because the times in between have had their jobs.
+ * Recovers a schedule after the servers' clocks were far ahead and have been corrected (invariant Q36 in ../README.md).
+ * Without this, its next time would stay in the distant future. A schedule's *cursor* has its `next` time, and `since`,
+ * the time at which it began or last saw the clocks jump. If a majority of the servers reads a time well before
+ * `since`, the schedule is *rewound* to that time. After a smaller correction it just waits, because the times in
+ * between have had their jobs.
  *
  * Nothing tells whether the earlier or the later time was the wrong one. So the schedule keeps its former cursor in
  * `left`, and returns there without adding a job if the clocks jump forward again.
+ *
+ * For example, the clocks jump from 2027 to 2030, and a daily schedule fires once, with `since` in 2030. When the
+ * clocks are corrected, a `move` event sets `next` to the coming day of 2027, and keeps the cursor of 2030 in `left`.
  */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
@@ -38,9 +42,10 @@ export function isInFuture(schedule: Schedule, now: number): boolean {
   const { paused, next, since, timing } = schedule
   if (paused || (next !== null && next <= now) || next === UNPLANNED) return false
   if (since !== undefined) return now + JUMP_MS < since
-  // Lower feature levels store no `since`. Such a schedule is ahead if it would skip a time that is still to come.
+  // Events of older releases store no `since`. Such a schedule is ahead if it would skip a time that is still to come.
   if (now >= (notAheadFrom.get(schedule) ?? Number.POSITIVE_INFINITY) || whyUnreadable(timing) !== null) return false
   const sooner = nextTime(timing, now + JUMP_MS)
+  // The server that stored `next` may have had other time zone data, which is no reason for a rewind.
   const margin = 'cron' in timing && timing.timezone !== 'UTC' ? ZONE_CHANGE_MS : 0
   if (sooner !== null && (next === null || sooner.time + margin < next)) return true
   notAheadFrom.set(schedule, now)
@@ -67,13 +72,15 @@ export const cursorAt = (time: Time | null, since: number): Cursor => ({
 })
 
 /**
- * The cursor from before the rewind, if a due schedule must return to it. That is so if the clocks have jumped forward
- * to it again, or have caught up with it after a short rewind.
+ * Returns `left` if a due schedule must go back to that cursor, so that times which have had their jobs do not fire
+ * again. `time` is what a majority of the clocks has reached.
  */
 export function cursorToReturnTo({ left, next, since }: Schedule, time: number): Cursor | undefined {
   if (left === undefined || time < left.since!) return undefined
+  // The clocks have passed `left.since`, but the schedule has not. If it is also far overdue, they have jumped again.
   const isStillBehind = next! < left.since!
   if (isStillBehind) return time - next! > JUMP_MS ? left : undefined
+  // The schedule has caught up by itself. After a short rewind, it skips the times that it has fired too early.
   const wasShortRewind = left.since! - since! < EARLY_MS
   return wasShortRewind && next! < (left.next ?? 0) ? left : undefined
 }

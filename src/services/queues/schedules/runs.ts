@@ -1,7 +1,11 @@
 /**
  * Tracks the jobs that a schedule has added, its *runs*, and decides when it must wait before adding another. With
- * `overlap: false`, it waits until its last job is closed or dead (Q37). Otherwise it waits only while too many of its
- * jobs have not been begun by a worker. The times that pass meanwhile are counted as `missed` in its next job.
+ * `overlap: false`, it waits until its last job is closed or dead (invariant Q37 in ../README.md). Otherwise it waits
+ * only while too many of its jobs have not been begun by a worker. The times that pass meanwhile are counted as
+ * `missed` in its next job.
+ *
+ * A job is *closed* once it is done or dropped, and *dead* if it has failed for good. Its number `n` is the position of
+ * its message in the cluster's order. A schedule remembers only its last job, and a `count` of jobs since `runs.first`.
  */
 
 import type { Data } from '../../../protocol/envelope.ts'
@@ -22,8 +26,10 @@ function stageOf(queue: Queue, { n, isUrgent }: Run): 'waiting' | 'begun' | 'ove
   const { jobs, loaded, since, unloaded } = queue
   const job = jobs.get(n)
   if (job?.state === DEAD) return 'over'
+  // A job that sleeps gets its attempt back, so `attempt` alone does not show that it has begun.
   if (job !== undefined) return job.attempt > 0 || queue.waits?.hasWaited(n) ? 'begun' : 'waiting'
-  // The job is not in memory: either it is closed, or the queue has not loaded it from the files yet.
+  // The job is not in memory: either it is closed, or it is after `loaded`, up to which the queue has read the files.
+  // An *urgent* job (a priority and no key) enters memory at once, unless it is older than the queue (`since`).
   const isUnloaded = n > loaded && (n < since || (!isUrgent && unloaded > 0))
   return isUnloaded && !isMarkedDropped(queue, n) ? 'waiting' : 'over'
 }
@@ -50,7 +56,7 @@ export function scheduleOfJob({ queues: { schedules }, level }: QueueState, fiel
 export function settleOwed(schedule: Schedule, n: number): void {
   if (schedule.owed === undefined) return
   delete schedule.owed
-  // A `fire` that was made before this job would count its times again.
+  // This invalidates any `fire` event that was prepared before this job, and would count the owed times again.
   schedule.n = n
 }
 

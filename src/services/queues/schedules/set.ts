@@ -4,6 +4,10 @@
  * event (a `Line`); `applySchedule` then runs on every server, and repeats the checks that depend on the state. A
  * `Plan` is the settings of a schedule. Setting the same plan again does not affect the schedule's times, so a program
  * can set its schedules at every start.
+ *
+ * A *channel* is the stream of messages from which queues get their jobs. A schedule's *owner* is the client key that
+ * set it (owners.ts). A *feature level* is the version of behaviour on which all servers agree; `untilLevel` refuses a
+ * field that the cluster's level lacks. `next` is UNPLANNED until the servers have computed the first time.
  */
 
 import { z } from 'zod'
@@ -122,11 +126,12 @@ const isSameWork = (a: Plan, b: Plan): boolean =>
 /** Why the event must be refused, or null. It runs both for the request and when the event is applied. */
 function check({ queues: { channels, schedules }, level }: QueueState, line: Line, plan: Plan): ErrorCode | null {
   const old = findSchedule(schedules, line)
+  // Below this feature level, a schedule's name must be unique across all channels.
   if (old === undefined && level < LEVELS.fairJobs && schedules.channelsByName.has(line.schedule))
     return 'already_exists'
   if (old === undefined && !channels.has(plan.channel)) return 'not_found'
   if (old === undefined && schedules.byId.size >= MAX_SCHEDULES) return 'too_large'
-  // Programs with different keys may set the same schedule at their starts.
+  // Another owner's schedule may still be set to its current plan, as programs with different keys do at their starts.
   if (old !== undefined && !mayChange(line, old) && !(isSameWork(old, plan) && old.paused === plan.paused))
     return 'unauthorised'
   // Lower feature levels measure payloads in UTF-16 units.
@@ -147,6 +152,7 @@ function describe(code: ErrorCode, { schedule, channel }: { schedule: string; ch
   return 'the expression or the time zone is invalid'
 }
 
+/** The channel's stored name, which may be another Unicode spelling of the given one. */
 export const channelOf = ({ queues, channels }: QueueState, channel: string): string =>
   queues.channels.has(channel) ? channel : channels.spelt(channel)
 
@@ -156,7 +162,7 @@ const SHOWN_TIMES = 3
 function comingTimes({ paused, timing, next, local, last, setAt }: Schedule): number[] {
   if (paused || next === null || whyUnreadable(timing) !== null) return []
   const times: number[] = []
-  // After a jump of the clocks, the schedule is about to be rewound.
+  // The times begin after the last fired one, unless that is far in the future, which means that a clock was wrong.
   const from = last !== null && last <= setAt + JUMP_MS ? Math.max(last, setAt) : setAt
   let upcoming: Time | null = next === UNPLANNED ? nextTime(timing, from) : { time: next, local }
   while (upcoming !== null && times.push(upcoming.time) < SHOWN_TIMES)
@@ -187,7 +193,8 @@ export const setSchedule = orderedService({
     const schedule = request.schedule.normalize()
     const channel = channelOf(state, request.channel)
     const old = findRequested(state, schedule, channel)
-    // A schedule can still be paused after its queue has lost `per_key`.
+    // A key with a priority needs a queue with `per_key`. Only a new pair is checked, so that a schedule can still be
+    // paused after its queue has lost that setting.
     const hasNewKeyPriority =
       given.priority && given.key != null && (old?.priority !== given.priority || old.key !== given.key)
     const clash = hasNewKeyPriority ? checkKeyPriority(state, channel) : null
@@ -285,8 +292,8 @@ export const deleteSchedule = orderedService({
 type Deletion = { schedule: string; channel?: string | null | undefined }
 
 /**
- * The channels that a deletion may mean. Without `channel`, all that have such a schedule and to which the key may
- * send.
+ * The channels that a deletion may mean. Without `channel`, these are all channels that have a schedule of this name
+ * and that the client's key may send to.
  */
 function channelsMeant({ schedule, channel }: Deletion, state: QueueState, rights?: Rights | null): string[] {
   if (channel != null) return [channelOf(state, channel)]

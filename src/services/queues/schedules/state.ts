@@ -9,7 +9,7 @@ import { LEVELS } from '../../../protocol/levels.ts'
 import { Heap } from '../heap.ts'
 import type { Timing } from './times.ts'
 
-/** The value of `next` until a majority has said what time it is. */
+/** The value of `next` in a new or changed schedule, until a majority of readings lets a server compute its time. */
 export const UNPLANNED = 0
 
 /** The settings of a schedule, as a request gives them. `json` is the exact text of its jobs' payload. */
@@ -55,13 +55,16 @@ export type Schedule = Plan &
     n: number
     /** The time of the request that last made it compute its times anew. */
     setAt: number
-    /** Its cursor from before the clocks went back. */
+    /** The cursor that it left when it was set back after a correction of the clocks (rewind.ts). */
     left?: Cursor | undefined
     /** Null if it was set without a client's key, and missing if that was not recorded. */
     owner?: Owner | null | undefined
-    /** It has added `count` jobs from `first` to `last`, and no worker had begun `first` meanwhile. */
+    /** Its jobs from `first` to `last`, `count` in all. No worker had begun `first` when `last` was added (runs.ts). */
     runs?: { first: Run; last: Run; count: number } | undefined
-    /** The times that have fired, but whose job has not been stored. The next job accounts for them (Q52). */
+    /**
+     * The times that have fired, but whose job has not been stored. The next job accounts for them (invariant Q52 in
+     * ../README.md).
+     */
     owed?: Span | undefined
     /** The last time that has fired, and its job. */
     last: number | null
@@ -77,14 +80,14 @@ export type Schedules = {
   byId: Map<string, Schedule>
   /** The channels that have a schedule with each name. */
   channelsByName: Map<string, Set<string>>
-  /** @internal Those that are not paused, and have a next time. */
+  /** @internal The schedules that are not paused and have a next time, earliest first. */
   coming: Heap<Schedule>
   /**
    * The total length of the payloads: `bytes` in bytes, and `size` in UTF-16 units, which lower feature levels limit.
    */
   bytes: number
   size: number
-  /** Each server's last reading, by the server's rank. */
+  /** Each server's last reading, by the server's rank (its number in the cluster). */
   readings: Map<number, Reading>
   /** How often each rank has fired since this state was loaded. No event or snapshot has it. */
   fired: Map<number, number>
@@ -107,7 +110,7 @@ export const createSchedules = (): Schedules => ({
   standingOf: unknownStanding,
 })
 
-/** The fields by which retention and erasures find a line of a schedule. */
+/** The fields that a schedule's stored events carry, so that retention and the erasure of data can find them. */
 export const namesOf = ({ name, channel, key }: Schedule, level: number): Data => ({
   schedule: name,
   channel,

@@ -3,6 +3,9 @@
  * finds the local times, as if they were UTC, and this file converts them to real moments, also across changes of
  * summer time. Servers may have different time zone data, so only the server that makes an event calls these functions
  * and writes the result into the event; the code that applies events never does.
+ *
+ * A *local* time is what the zone's clocks show, in ms as if that were UTC: 07:00 in São Paulo has the `local` 07:00
+ * UTC and the real `time` 10:00 UTC. An interval counts from 1970, so `every_ms: 60000` fires at each full minute.
  */
 import { Cron } from 'croner'
 import { quote } from '../../../protocol/errors.ts'
@@ -34,7 +37,10 @@ function offsetAt(timezone: string, time: number): number {
   return (sign === '-' ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes))
 }
 
-/** A local time that occurs twice is its first occurrence. One that is skipped is the first moment after the gap. */
+/**
+ * Converts a local time to a real one, by trying the zone's offsets of the day before and the day after. If the local
+ * time occurs twice, the result is the first occurrence. If it is skipped, the result is the moment of the change.
+ */
 function timeInZone(timezone: string, local: number): number {
   const offsets = [offsetAt(timezone, local - DAY_MS), offsetAt(timezone, local + DAY_MS)]
   const times = [...new Set(offsets)].map((offset) => local - offset).sort((a, b) => a - b)
@@ -67,12 +73,13 @@ export const nextTime = (timing: Timing, after: number): Time | null => timesOf(
 
 /**
  * The local time that a stored time stands for. The server that stored it may have had other time zone data, and a
- * schedule for certain hours must not fire the same local time twice (Q35). An expression for every hour gets none,
- * because it would pause for the difference between the two versions of the data.
+ * schedule for certain hours must not fire the same local time twice (invariant Q35 in ../README.md). An expression for
+ * every hour gets none, because it would pause for the difference between the two versions of the data.
  */
 function localOf(timing: Timing, { time, local }: Time): number | undefined {
   if ('every_ms' in timing || timing.timezone === 'UTC' || fieldsOf(timing.cron).hour === '*') return undefined
   if (local !== undefined) return local
+  // An event of an older release has no `local`, so it is recomputed, if this server's data gives about the same time.
   const nearest = nextTime(timing, time - 1)
   return nearest !== null && nearest.time <= time + ZONE_CHANGE_MS ? nearest.local : undefined
 }

@@ -2,8 +2,8 @@
  * Watches for deadlocks among *parked* jobs, which wait for their steps (child jobs) without a worker. A parked job
  * still blocks the later jobs of its key, or of its serial queue, so it never wakes if its steps depend on one of
  * those. A running job learns of a deadlock through `step:wait`, but a parked one has no worker to tell, so the queue
- * reports a *trouble* to operators (Q73). The search visits only jobs with steps in memory, so sleeping jobs cost
- * nothing.
+ * reports a *trouble* to operators (invariant Q73 in ../waits/README.md). The search visits only jobs with steps in
+ * memory, so sleeping jobs cost nothing.
  */
 
 import { isParked } from '../job-hooks.ts'
@@ -13,7 +13,10 @@ import type { Queue, Queues } from '../types.ts'
 /** One call of `look` visits at most this many parents of a queue, and the next call continues from there. */
 const MAX_PARENTS_VISITED = 500
 
-/** A deadlock of `job`, first seen at the time `since`. `lease` changes when one of the jobs in the cycle has moved. */
+/**
+ * A deadlock of `job`, first seen at the time `since`. `lease` is the newest lease (a worker's right to run a job) that
+ * the search has met, and so changes when one of the jobs in the cycle has moved.
+ */
 type Finding = { job: number; lease: number; since: number }
 
 export type DeadlockWatch = {
@@ -40,6 +43,7 @@ export function createDeadlockWatch(): DeadlockWatch {
   return {
     look(allQueues, queue, now) {
       const last = findings.get(queue)
+      // An unchanged deadlock keeps its finding, and thus its `since`.
       if (last !== undefined && examine(allQueues, queue, last.job, now)?.lease === last.lease) return
       const found = queue.waits && search(allQueues, queue, now)
       if (found === undefined) findings.delete(queue)

@@ -6,6 +6,15 @@
  *
  * Each server watches by itself. No event or snapshot has its observations, so after a restart it counts from its first
  * one. All times are in ms, by the clock on which the servers agree.
+ *
+ * A *lease* is a worker's right to run some jobs for a time. A job is *closed* when it is done or dropped, and *dead*
+ * when it has failed for good. A job may await *steps* (child jobs), and is *parked* if it waits without a worker.
+ * - `no_worker`: jobs could run, but for 5 s no worker has been active.
+ * - `untaken_job`: workers have capacity, but have left the same next job for a minute.
+ * - `no_progress`: workers are active, but for at least a minute no job has closed or reported progress.
+ * - `old_lease`: one lease has shown no sign of life for at least a minute.
+ * - `growing_backlog`: the number of waiting jobs has kept rising for a minute.
+ * - `dead_jobs`, `deadlock` (deadlocks.ts), and `hidden_namesake`: an AMQP queue gets this queue's messages.
  */
 
 import { nonEmptyQueues } from '../activity.ts'
@@ -36,7 +45,10 @@ const MAX_HELD_KEYS = 100
 const DEADLOCK_MS = 2 * LOOK_MS
 const NEVER = Number.POSITIVE_INFINITY
 
-/** `aliveAt` is when the lease was taken, last reported progress, or last waited for steps. */
+/**
+ * `aliveAt` is when the lease was taken, last reported progress, or last waited for steps. `lastLine` is the number of
+ * the newest event that has named one of its jobs; a higher one means a report.
+ */
 type LeaseObservation = { takenAt: number; aliveAt: number; reportedAt?: number; lastLine: number }
 
 type QueueObservation = {
@@ -63,7 +75,10 @@ type QueueObservation = {
 }
 
 export type Watch = {
-  /** Call this every LOOK_MS. It visits no idle queue (Q44). @returns whether any queue has jobs */
+  /**
+   * Call this every LOOK_MS. It visits no idle queue (invariant Q44 in ../README.md). @returns whether any queue has
+   * jobs
+   */
   look(allQueues: Queues, now: number): boolean
   troublesOf(queue: Queue, now: number): Trouble[]
   /** The age of the oldest lease that has not expired, or 0. */
@@ -90,7 +105,7 @@ export function createWatch(
   const observeLease = (queue: Queue, lease: Lease, now: number): LeaseObservation => {
     let seen = leaseObservations.get(lease)
     if (seen === undefined || seen.aliveAt > now) {
-      // This is exact until the first extension.
+      // A lease does not store its start. Its end minus its length is exact until the first extension.
       const takenAt = Math.min(now, Math.max(now - LOOK_MS, lease.until - queue.settings.lease_ms))
       seen = { takenAt, aliveAt: takenAt, lastLine: lease.n }
       leaseObservations.set(lease, seen)
@@ -109,6 +124,7 @@ export function createWatch(
    * @returns whether a lease has just reported progress; waiting for steps is not progress
    */
   const observeLeases = (queue: Queue, seen: QueueObservation, hasClosed: boolean, now: number): boolean => {
+    // The most silent lease has no jobs left and a job has closed, so that silence was probably just a slow job.
     if (seen.silent?.held === 0 && hasClosed)
       seen.silences = [seen.silences[1], now - leaseObservations.get(seen.silent)!.aliveAt]
     seen.silent = undefined
@@ -127,6 +143,7 @@ export function createWatch(
   }
 
   const observeNextJob = (queue: Queue, seen: QueueObservation, isFree: boolean, now: number): void => {
+    // Workers seem to have capacity if this server has lately declined a take, or if all their jobs only await steps.
     const hasIdleWorkers = isFree && (now - lastDeclinedAt(queue) < LASTING_MS || leasesOnlyWaitingParents(queue, now))
     const job = hasIdleWorkers ? (nextJobOf(queue) ?? queue.timers.first)?.n : undefined
     if (job !== seen.passedOver?.job)
@@ -153,6 +170,8 @@ export function createWatch(
     if (hasFailed) seen.failedAt = now
     const hasReported = observeLeases(queue, seen, hasClosed, now)
     const isLeased = seen.silent !== undefined
+    // `freeAt` is when a worker could first take a job. `allowedAt` is when the rate limit permits that, and is NEVER
+    // while the limit on concurrency is reached.
     const freeAt = freeSince(queue)
     const allowedAt = nextAllowed(queue, now)
     const isMeantToWait =
@@ -162,10 +181,12 @@ export function createWatch(
     // Jobs that wait for their time or their key need no further worker.
     const needsWorker = !isMeantToWait && waiting > 0 && (freeAt <= now || (queue.settings.serial && isLeased))
     const isFailing = !isMeantToWait && now - seen.failedAt < FAILING_MS
+    // The time since which a condition has been true without a break, or NEVER.
     const onset = (isTrue: boolean, since: number): number => (isTrue ? Math.min(since, now) : NEVER)
 
     seen.deadAt = onset((view ?? queue).dead > 0, seen.deadAt)
     seen.untakenAt = onset(needsWorker && !isLeased && !hasClosed && !hasFailed && !hasParked, seen.untakenAt)
+    // `workers` has the times at which workers were last heard. Any sign of a worker restarts the count.
     if (seen.untakenAt < NEVER) seen.untakenAt = Math.max(seen.untakenAt, ...queue.workers.values())
     const isServed = now - seen.untakenAt < UNTAKEN_MS
     const isStuck = (needsWorker && !hasParked) || isFailing
@@ -182,6 +203,7 @@ export function createWatch(
       watched = new Set(nonEmptyQueues(allQueues))
       for (const queue of watched) observeQueue(queue, now)
       for (const queue of watched) deadlocks.look(allQueues, queue, now)
+      // A queue that has become empty is observed once more, which clears its conditions.
       for (const queue of watchedBefore) if (!watched.has(queue)) observeQueue(queue, now)
       return watched.size > 0
     },
@@ -190,6 +212,7 @@ export function createWatch(
       if (queue.jobs.size + queue.unloaded === 0 && !watched.has(queue)) return lasting
       watched.add(queue)
       const { deadAt, untakenAt, stalledAt, passedOver, rise, silent, silences } = observeQueue(queue, now)
+      // Jobs may be slow by design: allow the queue's time limit, or twice the shorter of the last two silences.
       const toleratedMs = Math.max(LASTING_MS, queue.settings.timeout_ms ?? 0, 2 * Math.min(...silences))
       const silentAt = silent === undefined ? NEVER : leaseObservations.get(silent)!.aliveAt
       const troubles: Trouble[] = []

@@ -2,7 +2,7 @@
  * The service `upload:check`. A payload that is too large for one message is *uploaded* in pieces before the write that
  * uses it. This service tells the sender beforehand whether that is worthwhile: it prepares the write with placeholders
  * as payloads, and sees whether anything would be stored. The answer is only advice, which saves the upload for a write
- * that would be refused, or has only duplicates (H9).
+ * that would be refused, or has only duplicates (invariant H9 in README.md).
  */
 import { z } from 'zod'
 import { LEVELS } from '../../../protocol/levels.ts'
@@ -37,6 +37,7 @@ function isNeeded(request: z.output<typeof schema>, state: QueueState, now: numb
   if (state.level < LEVELS.largeValues) return true
   const channel = state.channels.spelt(request.channel)
   const occasion = { id: '', now }
+  // A `publish` is refused if any queue of its channel has reached its `limit`.
   if (request.jobs == null) return !state.queues.channels.get(channel)?.queues.some(isAtLimit)
   const jobs = request.jobs.map((job) => ({ ...job, payload: PLACEHOLDER }))
   const { queue, job: n, lease } = request

@@ -3,6 +3,9 @@
  * before. `withUploads` wraps the write's service, and rewrites its events into a *chain*, a group of events that count
  * together. The first event *claims* the uploads, so that nothing else can use or end them. The messages and results
  * get the field `large`, which refers to the pieces, and a last event ends the uploads.
+ *
+ * A service's `prepare` turns a request into a first event (`body`) and further ones (`followUps`). In the request, an
+ * `Uploaded` stands in for each large value. Events refer to an upload by `began`, the number of its first event.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { type ErrorCode, type Refusal, refuse } from '../../../protocol/errors.ts'
@@ -27,12 +30,14 @@ export function withUploads<Service, State>(service: Service & WriteService<Stat
     if (request.hasUploads !== true) return service.prepare(request, state, occasion)
     const prepared = untilLevel(state, LEVELS.largeValues, 'large') ?? service.prepare(request, state, occasion)
     if (!('body' in prepared)) return prepared
+    // Only a single message has its payload in its first event. Other writes begin with an event that can claim.
     const events =
       prepared.body.payload === undefined ? prepared : behindClaim(service, { ...prepared.body, with: occasion.id })
     const committed = commit({ ...events, service: { ...(events.service ?? service), describe } }, state)
     const hasOnlyDuplicates = service.name === 'enqueue' && prepared.body.count === 0
     if (!hasOnlyDuplicates || !('refusal' in committed) || committed.refusal.code !== 'expired') return committed
-    // A list in which every job is a duplicate stores nothing, so its sender need not have uploaded anything (H9).
+    // A list in which every job is a duplicate stores nothing, so its sender need not have uploaded anything (invariant
+    // H9 in README.md).
     return {
       data: service.chain!.success(
         prepared.followUps!.map(() => null),
@@ -84,6 +89,7 @@ function commit(events: Events, { queues }: QueueState): Prepared {
   const followUps = (events.followUps ?? []).map((line): FollowUp => {
     const { payload, meta, ...head } = line.body
     if (!(payload instanceof Uploaded)) return line
+    // The upload for a *step* (a child job) belongs to the running parent, which the step's message names.
     const large = nameUpload(payload, { ...head, queue: head.parent_queue, job: head.parent })
     // Readers that know no `large` see an ordinary message, which needs a user.
     return { ...line, body: { ...head, user: head.user ?? '', large, meta, message: large && noticeOf(large) } }

@@ -25,8 +25,8 @@ export class Uploaded extends Payload {
   readonly preview: string
 
   /**
-   * A repeated step is compared with the stored one by a hash of this placeholder's text (Q29). So the text has the
-   * sender's `digest` of the value; without one, no two uploads count as equal.
+   * A repeated step is compared with the stored one by a hash of this placeholder's text (invariant Q29 in
+   * ../README.md). So the text has the sender's `digest` of the value; without one, no two uploads count as equal.
    */
   constructor({ upload, preview, digest }: z.output<typeof reference>) {
     super(JSON.stringify({ $large: digest ?? upload }))

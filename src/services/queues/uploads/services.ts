@@ -4,6 +4,10 @@
  * size, sends the pieces in any order, and then either commits the upload with an ordinary write (commit.ts) or
  * abandons it. A committing write first *claims* the upload, after which it cannot be abandoned. The state keeps only
  * the positions of the pieces; their bytes stay in the file.
+ *
+ * A *position* is an event's number in the order that all servers share, and `began` is the position of an upload's
+ * first event. A *lease* is a worker's right to run a job. Each `prepare` checks a request on one server; the `apply`
+ * functions run on all servers, and check again, because other events may have come between.
  */
 import { z } from 'zod'
 import type { Data } from '../../../protocol/envelope.ts'
@@ -56,7 +60,7 @@ const beginSchema = z.object({
 
 /**
  * Refuses the upload of a running job that has lost its lease, or may have been erased. Nothing more may be stored for
- * such a job (H4).
+ * such a job (invariant H4 in README.md).
  */
 function refuseForJob(state: QueueState, { queue: name, job: n, lease }: Partial<Upload>): Refusal | null {
   if (name === undefined) return null
@@ -169,8 +173,9 @@ export const endUpload = orderedService({
   prepare({ upload }, { queues }: QueueState) {
     const open = queues.uploads.open.get(upload)
     if (open === undefined) return { data: { status: 'OK' } }
-    // If this server has seen a claim, the event is ordered after all events of the claiming write (C3). The upload is
-    // then still open only if disks have lost the rest of that write, so this event may end it.
+    // If this server has seen a claim, the event is ordered after all events of the claiming write (invariant C3 of
+    // ../../../core/writes/chains.ts). The upload is then still open only if disks have lost the rest of that write, so
+    // this event may end it.
     return { body: { op: 'abandon', began: open.began, claimed: open.isClaimed || undefined } }
   },
 })

@@ -1,7 +1,8 @@
 /**
  * Decides who may begin an *upload*, a large value that is stored in pieces, while many are open. The number of open
- * uploads is limited, but those of one channel, queue or job key must not lock out the others (H8). A server decides
- * this when it gets the request, and no stored event depends on it, so a change needs no new feature level.
+ * uploads is limited, but those of one channel, queue or job key must not lock out the others (invariant H8 in
+ * README.md). A server decides this when it gets the request, and no stored event depends on it, so a change needs no
+ * new feature level.
  */
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Upload, Uploads } from '../types.ts'
@@ -12,7 +13,10 @@ type Owner = Pick<Upload, 'channel'> & Partial<Record<'queue' | 'key', string | 
 export const senderOf = ({ queue, channel }: Owner): string =>
   queue === undefined ? `channel ${channel}` : `queue ${queue}`
 
-/** Beyond the limit, each sender still gets an equal share of it, and each key an equal share of its sender's. */
+/**
+ * Below the limit of 1,000 open uploads, anybody may begin one. Above it, a sender may if it has less than an equal
+ * share of that limit (250 among four senders), or if its key has less than an equal share of the sender's share.
+ */
 export function mayBegin({ open }: Uploads, owner: Owner): boolean {
   const { uploads, uploadsWithShares } = LIMITS.large
   if (open.size < uploads) return true

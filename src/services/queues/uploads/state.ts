@@ -21,7 +21,8 @@ export const storeUploads = ({ open, abandonedAt }: Uploads): StoredUploads | un
 export const isComplete = ({ bytes, stored, pieces }: Upload): boolean => stored === bytes && !pieces.includes(0)
 
 /**
- * Finds an upload by the position of the event that began it. Events do not use its name, which a later one may reuse.
+ * Finds an upload by the position of the event that began it. Events do not use its name, which a later upload may
+ * reuse.
  */
 export function uploadAt({ open }: Uploads, began: unknown): Upload | undefined {
   for (const upload of open.values()) if (upload.began === began) return upload
@@ -29,7 +30,8 @@ export function uploadAt({ open }: Uploads, began: unknown): Upload | undefined 
 }
 
 /**
- * Applies an event only if all its uploads can be claimed, and claims them only if the event has an effect (H1).
+ * Applies an event only if all its uploads can be claimed, and claims them only if the event has an effect (invariant
+ * H1 in README.md).
  * @param positions the field `uploads` of the event
  */
 export function withClaims(uploads: Uploads, positions: unknown, apply: () => ErrorCode | null): ErrorCode | null {
@@ -42,8 +44,9 @@ export function withClaims(uploads: Uploads, positions: unknown, apply: () => Er
 }
 
 /**
- * Ends the unclaimed uploads that an erasure may concern, because even uncommitted pieces must not outlast it (H4). The
- * erasure's compaction removes the pieces, and a sender that is still alive begins again.
+ * Ends the unclaimed uploads that an erasure may concern, because even uncommitted pieces must not outlast it (H4). An
+ * *erasure* removes the data of a user, key or channel (its `subject`). Its compaction removes the pieces, and a sender
+ * that is still alive begins again.
  */
 export function forgetUploads({ open }: Uploads, subject: Subject, byUser: boolean): void {
   for (const upload of open.values())
@@ -51,7 +54,8 @@ export function forgetUploads({ open }: Uploads, subject: Subject, byUser: boole
 }
 
 function mayBeErased({ channel, user, key, job }: Upload, subject: Subject, byUser: boolean): boolean {
-  // The state does not know a job's user or ancestors. Only a program's `channel.delete` is sure to reach no job.
+  // The state does not know a running job's user or ancestors, so any erasure may concern that job's upload. The
+  // exception is a program's `channel.delete` (`byUser`), which reaches no other channel's jobs.
   if (job !== undefined && !(byUser && subject.kind === 'channel')) return true
   if (subject.kind === 'user') return user === subject.user
   if (subject.kind === 'key') return channel === subject.channel && key === subject.key

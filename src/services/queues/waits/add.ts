@@ -3,6 +3,9 @@
  * runs again from its start after each wait, so a request for a wait that exists only returns that wait's state. The
  * waits and steps (child jobs) of a job are numbered in the order in which they end; that number is called their `end`,
  * and makes every run see the same order. This file only records waits; parking.ts sets the job aside.
+ *
+ * A *lease* is a worker's right to run the job. `prepare` checks a request on one server and builds its event, and
+ * `applyWait` then runs on every server.
  */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
@@ -102,11 +105,14 @@ export const addWaits = orderedService({
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
     if (!isJobInLease(queue, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
+    // The job may have been erased without this server having dropped it yet, and nothing more may be stored for it.
     if (awaitsSweep(state, lease)) return { refusal: SWEEPING }
     const known = waitsById(queue, n)
     const toBegin = request.waits.filter((askedFor) => !isStored(known.get(idOfAsked(askedFor))))
+    // Only an event can end a wait, so a deadline that has passed needs an event even if no wait is new.
     const isAnyDue = openWaitsOf(queue, n).some(({ until }) => until <= now)
     if (toBegin.length === 0 && !isAnyDue) return { data: replyOf(request, queue) }
+    // A wait that replaces a void one reuses its row, so the limits per job and on memory (`mayWait`) do not count it.
     const newRows = toBegin.filter((askedFor) => !known.has(idOfAsked(askedFor))).length
     if (newRows > 0 && known.size + newRows > LIMITS.waits.ofJob)
       return { refusal: refuse('too_large', describe('too_large', request), 'too_many_waits') }
@@ -131,6 +137,7 @@ export function applyWait(
   if (!isJobInLease(queue, job, data.lease)) return 'lease_lost'
   queue.waits ??= new Waits()
   const { waits } = queue
+  // This also marks the job as one that has waited.
   waits.setEnds(job, countEnds(queue, job))
   endDueWaits(queue, job, now)
   const known = waitsById(queue, job)

@@ -1,8 +1,8 @@
 /**
  * Remembers which recent signals were duplicates, for the field `duplicate` in the reply of `queue:signal`. Only a
- * job's first signal of a name counts (Q67). The state forgets a job's signals when the job closes, which may happen
- * before a repeated signal is answered, so the code that applies the signal notes its position here. These notes are
- * local to one server: no event depends on them, and no snapshot has them.
+ * job's first signal of a name counts (invariant Q67 in README.md). The state forgets a job's signals when the job
+ * closes, which may happen before a repeated signal is answered, so the code that applies the signal notes its position
+ * here. These notes are local to one server: no event depends on them, and no snapshot has them.
  */
 import type { Queues } from '../types.ts'
 

@@ -37,7 +37,7 @@ function endByTime(queue: Queue, waits: readonly Wait[]): void {
 
 /**
  * Ends the job's waits whose deadlines have passed. No event marks a deadline, so every event that ends a wait or step
- * of the job calls this, to keep the ends in the order of time (Q66).
+ * of the job calls this, to keep the ends in the order of time (invariant Q66 in README.md).
  * @returns whether there were any
  */
 export function endDueWaits(queue: Queue, n: number, now: number): boolean {
@@ -46,7 +46,9 @@ export function endDueWaits(queue: Queue, n: number, now: number): boolean {
   return due.length > 0
 }
 
-/** Call this for each job that a take has leased. */
+/**
+ * Call this for each job that a worker has taken. Its steps, stored as compact rows meanwhile, become objects again.
+ */
 export function resume(allQueues: Queues, queue: Queue, { n }: Job, now: number): void {
   if (!queue.waits?.hasWaited(n)) return
   queue.waits.unpark(n)
@@ -54,7 +56,10 @@ export function resume(allQueues: Queues, queue: Queue, { n }: Job, now: number)
   endDueWaits(queue, n, now)
 }
 
-/** Call this for a job that a retry has made due. A parked one ends its sleeps, and goes on waiting for signals. */
+/**
+ * Call this for a job that a retry has made due. Its dropped and erased steps become `void`, so it may add them again.
+ * If the job is parked, its sleeps end, and it goes on waiting for signals.
+ */
 export function noteRestart(allQueues: Queues, queue: Queue, n: number, now: number): void {
   changePackedSteps(allQueues, queue, n, voidIfLost)
   if (!queue.waits?.unpark(n)) return
@@ -63,8 +68,8 @@ export function noteRestart(allQueues: Queues, queue: Queue, n: number, now: num
 }
 
 /**
- * If a job has died of a time-out, marks that wait as `void`, so that the job's retry waits anew. It does the same for
- * the waits that were begun together with that one and timed out after it, or the job would die of each in turn.
+ * If an uncaught time-out has killed a job, marks that wait as `void`, so that the job's retry waits anew. Later
+ * time-outs of waits from the same request (the same `line`) become void too, or each would kill the job in turn.
  * @param end the number of the fatal time-out among the job's ends, as the worker has reported it
  */
 export function voidFatalTimeout({ waits }: Queue, { n, state }: Job, end: unknown): void {

@@ -3,6 +3,9 @@
  * or waits for signals) or steps (child jobs) ends. The queue treats a parked job as a delayed one that is due at its
  * first deadline, so only signals and steps need to wake it. The job counts how many of its waits and steps have ended,
  * its *ends*. The worker sends the count that it has seen, and the job stays awake if that is outdated.
+ *
+ * A `finish` is the event with a worker's report, and a *take* is a worker's request for jobs. While a job has no
+ * worker, `packSteps` stores its finished steps as compact rows to save memory.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { noteChange } from '../activity.ts'
@@ -33,14 +36,14 @@ export function applyParking(allQueues: Queues, queue: Queue, body: Data, now: n
 }
 
 /**
- * Parks the job only if its worker has seen all its ends, and a further one can come (Q64). Otherwise it is due at
- * once.
+ * Parks the job only if its worker has seen all its ends, and a wait or step is still open to wake it (invariant Q64 in
+ * README.md). Otherwise the job is due at once, so that no wake-up is lost.
  */
 function park(queue: Queue, job: Job, seenEnds: unknown, now: number): void {
   const { n } = job
   queue.waits ??= new Waits()
   queue.waits.setEnds(n, countEnds(queue, n))
-  // A job whose lease has run out is leased alone, in case it crashes workers. This one has run without a crash since.
+  // EXPIRED marks a job that may have crashed its worker, and so is run alone. This job has since run without a crash.
   if (job.failedAt === EXPIRED) job.failedAt = 0
   endDueWaits(queue, n, now)
   const waits = openWaitsOf(queue, n)
@@ -69,7 +72,7 @@ export function wakeParents(state: MemoryState, now: number): void {
     if (endDueWaits(parentQueue, parent, now)) for (const step of steps) setState(step, step.state)
     wake(allQueues, parentQueue, parent, now)
     packSteps(allQueues, parentQueue, parentQueue.jobs.get(parent)!)
-    // The server that has made the event wakes the takes of the parent's queue.
+    // `lastEventBy` says which server wakes a queue's waiting workers. That must be the server that ended the step.
     const { lastEventAt, lastEventBy } = allQueues.byName.get(steps[0]!.queue) ?? parentQueue
     if (lastEventAt > parentQueue.lastEventAt) Object.assign(parentQueue, { lastEventAt, lastEventBy })
     changed.add(parentQueue)
@@ -87,6 +90,7 @@ function takeEndedSteps({ workflows, byName }: Queues): Map<Workflow, Step[]> {
   for (const step of workflows.ended.splice(0)) {
     const { workflow } = step
     const parentQueue = byName.get(workflow.queue)
+    // A step without an `end` is not awaited, or has been retried. The second test skips a parent that has closed.
     if (step.end === 0 || !parentQueue?.waits?.hasWaited(workflow.parent)) continue
     if (parentQueue.workflows.get(workflow.parent) !== workflow) continue
     if (!byParent.has(workflow)) byParent.set(workflow, [])

@@ -2,6 +2,11 @@
  * The sleeps and signals of jobs are rows in tables, and all queues have one budget of memory for those rows. This file
  * divides that budget, and says which new waits and signals a server refuses, so that no queue uses up what the others
  * need. Each server decides this for the requests that it gets, so no event depends on these limits.
+ *
+ * A *wait* is a sleep or the wait for a signal. With a budget of 600,000 rows, the limits are, in rising order:
+ * 1. A queue's *share* is four times what is still free, so a single queue gets 480,000 rows (`isWithinShare`).
+ * 2. Beyond its queue's share, a job that is under way may wait until there are 675,000 to 750,000 waits (`mayWait`).
+ * 3. From 1,200,000 rows on, a queue beyond its share may add no *steps*, or child jobs (`mayPackMoreSteps`).
  */
 import { quote, type Refusal, refuse } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -9,11 +14,11 @@ import { SHARE_OF_FREE } from '../memory-limits.ts'
 import type { Queue, Queues } from '../types.ts'
 import { withAncestors } from '../workflows/links.ts'
 
-/** For each job of JOBS_IN_MEMORY. A row takes about 30 bytes. */
+/** The budget is this many rows for each job of the setting JOBS_IN_MEMORY (`accepted`). A row takes about 30 bytes. */
 const ROWS_PER_JOB = 6
-/** However full the budget is, the queues share this part of it again. */
+/** Even when the budget is used up, each queue with waits may have an equal share of this fraction of it. */
 const RESERVE = 1 / 8
-/** A job with the most waits may exceed the budget by this part. */
+/** A job that has begun the maximum number of waits may exceed the budget and the reserve by this further fraction. */
 const OVERDRAFT = 1 / 8
 
 const budgetOf = ({ accepted }: Queues): number => ROWS_PER_JOB * accepted
@@ -45,14 +50,15 @@ export function isWithinShare(allQueues: Queues, queue: Queue): boolean {
 
 /**
  * Whether a job may begin further waits. Only jobs that finish free any memory, and each may need more on its way. So
- * the limit rises with each wait that a job has begun, and jobs that have filled the budget up to one limit are then
- * below the next (Q72). Only waits count against these limits, because awaited signals and packed steps could exceed
- * them all. The waits of a job's ancestors count as its own progress.
+ * the limit rises with each wait that a job has begun, and jobs that have filled the memory with their first waits can
+ * still begin their second (invariant Q72 in README.md). Only waits count against these limits, because awaited signals
+ * and packed steps could exceed them all. The waits of a job's ancestors count as its own progress.
  */
 export function mayWait(allQueues: Queues, queue: Queue, n: number): boolean {
   if (isWithinShare(allQueues, queue)) return true
   const queueWaits = queue.waits!
-  // Early signals may have filled the share, and go only when their jobs have run.
+  // A job that already has a signal is not new: such signals may be what fills the share, and only running the job
+  // frees them. Nor is a step new, because its parent is under way.
   const isNew = !queueWaits.hasWaited(n) && queueWaits.signalsOf(n).length === 0 && !queue.steps.has(n)
   if (isNew) return false
   let begun = 0
@@ -64,8 +70,8 @@ export function mayWait(allQueues: Queues, queue: Queue, n: number): boolean {
 }
 
 /**
- * Whether a queue's jobs may add steps. Parking is never refused and may turn steps into rows, so new steps are refused
- * while the rows are far beyond the budget.
+ * Whether a queue's jobs may add steps. The finished steps of a sleeping job become rows, which is never refused, so
+ * new steps are refused while the rows are far beyond the budget.
  */
 export const mayPackMoreSteps = (allQueues: Queues, queue: Queue): boolean =>
   allQueues.waiting.rows < 2 * budgetOf(allQueues) || isWithinShare(allQueues, queue)

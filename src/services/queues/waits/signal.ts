@@ -3,6 +3,10 @@
  * for that name and wakes the job; one that comes *early*, before the job waits for it, is kept. Only the stored event
  * has the name and the value, and the state has a hash of the name and the event's position. The job may be in the
  * backlog, which is only in the files; the server then confirms from those that it exists.
+ *
+ * A job is *open* until it is done or dropped. A *position* is an event's number in the cluster's order, and an
+ * *erasure* removes somebody's data on request. `prepare` checks a request on one server, and `applySignal` then runs
+ * on every server.
  */
 import { z } from 'zod'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../../protocol/errors.ts'
@@ -43,6 +47,7 @@ const DISK_FULL = refuse('unavailable', 'a disk is full, and the job does not wa
 const waitsFor = (queue: Queue, n: number, name: number): Wait[] =>
   openWaitsOf(queue, n).filter((wait) => wait.kind === 'signal' && wait.name === name)
 
+/** Whether the job may be among the messages that the queue has not read from disk yet. */
 const mayBeUnloaded = (queue: Queue, n: number): boolean => isBehind(queue) && mayBeInBacklog(queue, n)
 
 function describe(code: ErrorCode, { queue, n }: Request): string {
@@ -53,7 +58,10 @@ function describe(code: ErrorCode, { queue, n }: Request): string {
   return `${job} is not open, so it takes no signal: it is done, dropped or erased, or has never existed`
 }
 
-/** Applies the limits for early signals. An awaited one is never refused, because it lets its job finish (Q72). */
+/**
+ * Applies the limits for early signals. An awaited one is never refused, because it lets its job finish (invariant Q72
+ * in README.md).
+ */
 function refuseEarly(request: Request, allQueues: Queues, queue: Queue, { disk }: Occasion): Refusal | null {
   const { n, name } = request
   if (waitsFor(queue, n, hashOf(name)).length > 0) return null
@@ -80,6 +88,8 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
     numbers: [n],
     erasure: erasures.reduce((last, erasure) => Math.max(last, erasure.n), 0),
   }
+  // Undefined on the first pass. After `askFiles`, the server reads its files and calls `prepare` again with the
+  // answer.
   const isConfirmed = confirmedFor(allQueues, question)?.has(n)
   if (isConfirmed === false || (!isLoaded && !mayBeUnloaded(queue, n)))
     return { refusal: refuse('not_found', describe('not_found', request), 'not_open') }
@@ -129,12 +139,14 @@ export function applySignal(event: QueueEvent, queue: Queue, allQueues: Queues, 
   const isLoaded = queue.jobs.has(n)
   if (!isLoaded && !(data.backlog && mayBeUnloaded(queue, n))) return 'not_found'
   queue.waits ??= new Waits()
+  // Two requests may both have passed `prepare`. Only the first signal of a name counts.
   if (queue.waits.signalOf(n, name) > 0) {
     noteDuplicate(allQueues, event.n)
     return null
   }
   queue.waits.addSignal(n, name, event.n)
   if (!isLoaded) queue.waits.unloaded.add([n])
+  // Waits whose deadlines have passed time out first, so a late signal cannot win. Any wait that ends wakes the job.
   const ends = countEnds(queue, n)
   endDueWaits(queue, n, event.now)
   for (const wait of waitsFor(queue, n, name)) endWait(queue, wait, 'done')

@@ -2,7 +2,11 @@
  * Packs and unpacks the *steps* (child jobs) of a job that waits without a worker. A parent's steps are normally
  * objects in its `Workflow`. While no lease could finish the parent and all its steps are closed, they are *packed*
  * into compact rows (packed-steps.ts), and the parent's next take unpacks them. Either all steps of a job are packed or
- * none is, and packing changes no step (Q70). The lookups at the end of this file search both forms.
+ * none is, and packing changes no step (invariant Q70 in README.md). The lookups at the end of this file search both
+ * forms.
+ *
+ * Packing saves memory, because a job may sleep for days. A *lease* is a worker's right to run a job, a *take* is the
+ * request that gets one, and a step is *closed* once it is done or dropped.
  */
 import type { Job, Queue, Queues, Step, Workflow } from '../types.ts'
 import { isClosed, link, setState, unlink, workflowOf } from '../workflows/links.ts'
@@ -12,6 +16,7 @@ import type { PackedStep } from './packed-steps.ts'
 export function packSteps(allQueues: Queues, { waits, workflows }: Queue, { n, lease }: Job): void {
   const workflow = waits && workflows.get(n)
   if (workflow === undefined || lease !== 0 || !waits?.hasWaited(n)) return
+  // `diedOf` lists the steps that have caused the parent's death. The rows have no column for it.
   if (workflow.open.size > 0 || workflow.diedOf !== undefined) return
   const steps = [...workflow.steps.values()]
   if (!steps.every(isClosed)) return

@@ -35,7 +35,7 @@ export class Waits {
   readonly packedSteps: PackedSteps
   /** The jobs that have signals, but that the queue has not loaded from the files yet. */
   readonly unloaded = new Table()
-  /** The `size` that was last added to the total of all queues, `Queues.waiting`. */
+  /** This queue's part of the total of rows in `Queues.waiting`, as `recountWaits` has last recorded it. */
   counted = 0
   /** Rows of job and count of ends, for each job that has begun a wait or has been parked. */
   readonly #jobs = new Table()
@@ -75,12 +75,12 @@ export class Waits {
     return this.#waits.size
   }
 
-  /** It rises when a wait changes. No snapshot has it. */
+  /** Counts the changes of waits, so that a reader can notice one. No snapshot has it. */
   get changes(): number {
     return this.#changes
   }
 
-  /** It rises when a job is parked. No snapshot has it. */
+  /** Counts how often a job was parked, which shows that workers are active. No snapshot has it. */
   get parks(): number {
     return this.#parks
   }

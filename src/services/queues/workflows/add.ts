@@ -4,6 +4,10 @@
  * existing step. New steps are stored like the jobs of `enqueue`, with further fields that *link* them to the parent in
  * the state. A job that has the right `dedupe` but no link is *adopted* as the step. A `void` step was dropped or
  * erased before its parent's retry, and may be added again.
+ *
+ * `prepare` checks a request on one server and builds an `add` event, followed by one message (*line*) for each step.
+ * Every server then applies them. A job's number `n` is its message's position in the cluster's order of events, and a
+ * *lease* is a worker's right to run the parent.
  */
 
 import { z } from 'zod'
@@ -65,7 +69,7 @@ const schema = z.object({
 })
 
 type Request = z.output<typeof schema>
-/** A step of a request, with the one that its parent has under that name. */
+/** A step of a request, with the step that its parent already has under that name as `known`. */
 type RequestedStep = Request['jobs'][number] & { dedupe: string; known: Step | undefined }
 
 function findSteps({ n, jobs }: Request, parentQueue: Queue): RequestedStep[] {
@@ -79,7 +83,8 @@ function findSteps({ n, jobs }: Request, parentQueue: Queue): RequestedStep[] {
 const isStored = (step: Step | undefined): step is Step => step !== undefined && step.state !== 'void'
 
 /**
- * Compares a requested step with the stored one of that name, which must have the same queue and payload (Q29).
+ * Compares a requested step with the stored one of that name, which must have the same queue and payload (invariant Q29
+ * in ../README.md).
  * @returns how they differ, or null
  */
 function differenceOf({ known, payload }: RequestedStep, channel: string): string | null {
@@ -93,7 +98,10 @@ const nameOf = ({ n, queue }: Request, dedupe: unknown): string =>
 
 const SAME_STEPS = 'a name must stand for the same queue and payload in every attempt'
 
-/** @param isOwn whether a step that is stored is the one that the request has asked for */
+/**
+ * Builds the reply. Its `after` is a cursor into the parent's list of ended steps, early enough to miss none of these.
+ * @param isOwn whether a step that is stored is the one that the request has asked for
+ */
 function replyOf(asked: readonly RequestedStep[], isOwn: (step: RequestedStep, index: number) => boolean): AddedSteps {
   const steps = asked.map((step, index) => (isStored(step.known) && isOwn(step, index) ? step.known : null))
   const cursors = steps.flatMap((step) => (step ? (step.end > 0 ? step.end - 1 : step.workflow.ends.length) : []))
@@ -107,6 +115,7 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
   const parentQueue = findQueue(state, request.queue)
   if (parentQueue === undefined) return lacksQueue(request.queue)
   if (!isJobInLease(parentQueue, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
+  // The parent may have been erased without this server having dropped it yet. Its steps could quote the erased data.
   if (awaitsSweep(state, lease)) return { refusal: SWEEPING }
   if (to === parentQueue.channel.name)
     return { refusal: refuse('bad_request', 'to: a step needs another queue than its parent') }
@@ -121,9 +130,11 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
     const conflict = `job ${n} has its step ${nameOf(request, step.dedupe)} already ${difference}, as job ${step.known!.n}`
     return { refusal: refuse('already_exists', `${conflict}; ${SAME_STEPS}`) }
   }
+  // A handler that runs again usually asks only for existing steps, which needs no event.
   if (asked.every(({ known }) => isStored(known))) return { data: replyOf(asked, () => true) }
   if (queueOfSteps(allQueues, to) === undefined)
     return allQueues.channels.has(to) ? lacksQueue(to) : { refusal: noQueueOn(to, allQueues) }
+  // Both are limits on memory: for the links, and for the compact rows that replace links while a parent sleeps.
   if (!mayLink(allQueues, parentQueue, n) || !mayPackMoreSteps(allQueues, parentQueue)) return { refusal: NO_LINKS }
   return prepareLines(request, parentQueue, asked, state, occasion)
 }
@@ -186,6 +197,7 @@ function prepareLines(
     }
     line.body = Object.assign(head, line.body, { dedupe })
   }
+  // The jobs to adopt: the channel has a job with the step's `dedupe`, but the parent has no link to it.
   const steps = asked.flatMap(({ known, dedupe }) => {
     const unlinked = known === undefined ? findDedupe(state.queues, channel, dedupe) : 0
     return unlinked === 0 ? [] : [[unlinked, hashOf(dedupe)]]
@@ -248,6 +260,7 @@ export const addSteps: typeof service = {
       const parentQueue = findQueue(state, request.queue)
       const to = state.channels.spelt(request.to)
       if (parentQueue === undefined) return { status: 'OK', ns: positions.map(() => 0), after: 0 }
+      // A concurrent request may have stored the step first. That step counts only with the same queue and payload.
       const isOwn = (step: RequestedStep, index: number): boolean =>
         step.known!.n === positions[index] || differenceOf(step, to) === null
       return replyOf(findSteps(request, parentQueue), isOwn)
@@ -266,13 +279,14 @@ export function applyAddOrAdopt(event: QueueEvent, state: QueueState): ErrorCode
 
 /**
  * Links existing jobs to the parent that their `dedupe` names. Their payloads are unknown, so their `digest` is 0. A
- * closed one counts as done, because only the files say how it was closed.
+ * job that the queue no longer has counts as done, because only the files say whether it was done or dropped.
  */
 function adopt(state: QueueState, target: Queue, { made, parent, steps }: Data, now: number): void {
   const allQueues = state.queues
   const parentQueue = [...allQueues.byName.values()].find(({ since }) => since === made)
   if (!isCount(parent) || !parentQueue?.jobs.has(parent) || !Array.isArray(steps)) return
-  // A job's steps are all packed, or none is. If they are, the parent's lease has ended, and its next run asks again.
+  // A job's steps are all *packed* into compact rows, or none is. If they are packed, the parent's lease has ended, and
+  // its next run asks again.
   if (parentQueue.waits?.packedSteps.stepsOf(parent).length) return
   for (const [n, name] of steps.filter(Array.isArray)) {
     if (!isCount(n) || !isCount(name) || allQueues.workflows.steps.has(n)) continue
@@ -280,6 +294,7 @@ function adopt(state: QueueState, target: Queue, { made, parent, steps }: Data, 
     if (workflow.steps.has(name)) continue
     const step: Step = { n, name, digest: 0, queue: target.name, workflow, state: 'open', line: 0, end: 0 }
     link(allQueues, step)
+    // The queue has read its channel into memory only up to the position `loaded`.
     if (n > target.loaded) target.unloadedSteps.add(n)
     else if (!target.jobs.has(n)) closeStep(allQueues, target, n, 'done')
     if (target.jobs.get(n)?.state === DEAD) setState(step, 'dead')

@@ -1,7 +1,8 @@
 /**
  * Passes the drop or the retry of a job on to its *steps*, the child jobs that it has added, and on to their steps.
- * Dropping a parent drops its steps that are not closed (Q30), and retrying it restarts its dead ones (Q31). Steps are
- * in other queues than the one that the event names, so those queues are updated here too.
+ * Dropping a parent drops its unfinished steps, and retrying a parent restarts its *dead* steps, which have failed for
+ * good (invariants Q30 and Q31 in ../README.md). Steps are in other queues than the one that the event names, so those
+ * queues are updated here too.
  */
 import { noteChange } from '../activity.ts'
 import { isDead, reportIfDeadInLease } from '../attempts.ts'
@@ -21,6 +22,7 @@ export function dropOrphans(state: MemoryState, now: number): void {
       const queue = byName.get(step.queue)!
       const job = queue.jobs.get(step.n)
       changed.add(queue)
+      // A step that is still only on disk cannot be closed here. `cancelled` makes its queue drop it when it is loaded.
       if (job !== undefined) {
         reportIfDeadInLease(queue, job, now)
         closeJob(state.queues, queue, job, now)

@@ -1,7 +1,7 @@
 /**
  * Detects a deadlock in a workflow: a *parent* job waits for its *steps* (child jobs), while one of them needs
- * something that the parent occupies (Q33). That is a *slot* in a worker (`place` in replies), the parent's key, or its
- * position in a serial queue.
+ * something that the parent occupies (invariant Q33 in ../README.md). That is a *slot* in a worker (`place` in
+ * replies), the parent's key, or its position in a serial queue.
  *
  * The search goes depth first through what each job depends on. A leased job depends on its open steps, as does a
  * *parked* one, which waits without a worker, unless a deadline will wake it. A job behind its key, or in a serial
@@ -21,7 +21,7 @@ import { firstOfKey } from '../keys/order.ts'
 import { nextAllowed } from '../rate-limits.ts'
 import { BLOCKED, type Job, LEASED, type Queue, type Queues } from '../types.ts'
 
-/** A job, the one from which the search has reached it, and whether any job on that path waits for a slot. */
+/** Job `n`, the job `from` which the search has reached it, and whether any job on that path waits for a slot. */
 type Node = { queue: Queue; n: number; from: Node | null; viaSlot?: boolean }
 type Dependency = { needs: Deadlock['needs'] | 'steps'; nodes: Iterator<Node> }
 
@@ -53,9 +53,13 @@ export function findDeadlock(allQueues: Queues, parentQueue: Queue, parent: Job,
     const ofKey = leased.filter((job) => job.key === key)
     for (const { n } of key !== 0 && ofKey.length >= queue.settings.per_key! ? ofKey : leased) yield { queue, n, from }
   }
-  /** @param job missing if it is in the backlog  @returns null if the job can move without any other one */
+  /**
+   * What a job waits for. Returns null if it needs no other job in order to move, which rules out a deadlock.
+   * @param job missing if the queue has not loaded it from disk yet
+   */
   const dependencyOf = (node: Node, job: Job | undefined): Dependency | null => {
     const { queue } = node
+    // `keySlots` means `per_key`: the key's jobs then have no fixed order, and a blocked one waits for a slot.
     const isBehindKey = job?.state === BLOCKED && !queue.keySlots
     const first = queue.settings.serial ? queue.jobs.first : isBehindKey ? blockerOf(queue, job) : null
     if (first != null && first.n !== job?.n)
@@ -67,6 +71,8 @@ export function findDeadlock(allQueues: Queues, parentQueue: Queue, parent: Job,
     }
     const isParkedOnSteps = queue.workflows.get(node.n)?.open.size && queue.waits?.parkingOf(node.n)?.until === NEVER
     if (isParkedOnSteps) return { needs: 'steps', nodes: stepsOf(node) }
+    // A job that is dead, paused, or waiting for a time (its delay, a postponed key or the rate limit) is not stuck
+    // behind another job. Nor is one whose queue has no leased jobs.
     const allowedAt = nextAllowed(queue, now)
     const due = job === undefined ? 0 : Math.max(job.due, keyHeldUntil(queue, job.key))
     const waitsForTime = due > now || (allowedAt > now && Number.isFinite(allowedAt))
@@ -85,6 +91,7 @@ export function findDeadlock(allQueues: Queues, parentQueue: Queue, parent: Job,
     const node = next.value
     const job = node.queue.jobs.get(node.n)
     node.viaSlot = needs === 'place' || node.from?.viaSlot === true
+    // The search is back at the parent if a job needs the parent's slot, or, with no slot on the path, its key or turn.
     const isInTheWay = needs === 'place' || (needs !== 'steps' && !node.viaSlot)
     if (node.queue === parentQueue && node.n === parent.n && isInTheWay)
       found ??= { step: node.from!.n, needs, queues: queuesUpTo(node) }

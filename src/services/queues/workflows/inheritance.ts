@@ -1,8 +1,10 @@
 /**
  * Decides what becomes of the unfinished *steps* (child jobs) of a job that is done. The dead steps whose errors the
- * job's handler has received are dropped, because the job has succeeded without them (Q78). If the job is itself a
- * step, its parent, the *heir*, inherits the other dead steps and the open ones, so that dropping any open ancestor
- * still drops them (Q79).
+ * job's handler has received are dropped, because the job has succeeded without them (invariant Q78 in ../README.md).
+ * If the job is itself a step, its parent, the *heir*, inherits the other dead steps and the open ones, so that
+ * dropping any open ancestor still drops them (Q79). A step is *dead* if it has failed for good, and *open* if it may
+ * still run. A `finish` is the stored event with a worker's report; the server that makes it computes two fields for it
+ * here, by which all servers then decide alike.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
@@ -44,6 +46,8 @@ export function receivedField(
 
 /** @returns a function that says whether this `finish` event drops a dead step together with its done parent */
 export function droppableBy({ received }: Data, level: number): (step: Step) => boolean {
+  // Lower feature levels (versions of the cluster's behaviour) drop all dead steps, and their events must keep doing
+  // so.
   if (level < LEVELS.receivedErrors || received === true) return () => true
   if (!Array.isArray(received)) return () => false
   const named = new Set(received)
@@ -63,6 +67,7 @@ export function handOverSteps(
   const heir = queue.steps.get(parent)?.workflow
   // The same event may have closed the heir, whose dead steps keep their links until the end of the event.
   const isHeirOpen = heir !== undefined && allQueues.byName.get(heir.queue)!.workflows.has(heir.parent)
+  // A job can have adopted itself as a step, through a matching `dedupe`.
   const isOwnHeir = heir === workflow
   const expired = new Set(Array.isArray(body.expired_steps) ? body.expired_steps : [])
   const dead = new Map<number, Step>()

@@ -1,7 +1,8 @@
 /**
  * Links a *step* (a child job) to its parent when the step's message, a line of `publications.jsonl`, is applied. The
  * message itself names the parent and the parent's lease, so a step cannot be stored without its link. It has no effect
- * if the parent has left that lease, or already has a step with that name.
+ * if the parent has left that lease, or already has a step with that name. A *lease* is a worker's right to run a job,
+ * and the step's name is its `dedupe` field.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import type { ErrorCode } from '../../../protocol/errors.ts'
@@ -17,8 +18,8 @@ export function queueOfSteps({ channels }: Queues, channel: unknown): Queue | un
 }
 
 /**
- * Whether this lease could finish the job, which is the condition for adding its steps and waits (Q28). As with
- * `queue.finish`, a lease that has run out counts until its job is taken again.
+ * Whether this lease could finish the job, which is the condition for adding its steps and waits (invariant Q28 in
+ * ../README.md). As with `queue.finish`, a lease that has run out counts until its job is taken again.
  */
 export const isJobInLease = ({ jobs }: Queue, parent: unknown, lease: unknown): boolean =>
   jobs.get(parent as number)?.lease === lease
@@ -37,6 +38,7 @@ export function linkLine(allQueues: Queues, n: number, fields: Data, isNameUsed:
   if (!isJobInLease(jobQueue, parent, lease)) return 'lease_lost'
   const name = hashOf(dedupe)
   const earlier = jobQueue.workflows.get(parent)?.steps.get(name)
+  // A `void` step was dropped or erased before its parent's retry. It may be replaced, although its name is in use.
   const isDuplicate = earlier === undefined ? isNameUsed : earlier.state !== 'void'
   if (isDuplicate) return 'already_exists'
   link(allQueues, {

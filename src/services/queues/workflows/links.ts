@@ -1,8 +1,13 @@
 /**
  * Maintains the *links* between open jobs and their *steps*, the child jobs that they add and await. Each parent has a
- * `Workflow`, with one step for each name (Q27), the open steps by queue, and `ends`, the steps in the order in which
- * they have ended. A step is also indexed by its job number, globally and in its own queue. The functions here are
- * called when jobs die, close or are erased, and change no job themselves. `mayLink` limits the memory that links use.
+ * `Workflow`, with one step for each name (invariant Q27 in ../README.md), the open steps by queue, and `ends`, the
+ * steps in the order in which they have ended. A step is also indexed by its job number, globally and in its own queue.
+ * The functions here are called when jobs die, close or are erased, and change no job themselves. `mayLink` limits the
+ * memory that links use.
+ *
+ * A job is *open* until it is *closed*, which means done or dropped. A *dead* job has failed for good, but stays open
+ * so that it can be retried. A step *ends* when it dies or closes. A job's number `n` is the *position* of its message
+ * in the cluster's order of events.
  */
 
 import { spellingOf } from '../../look-alikes.ts'
@@ -60,7 +65,11 @@ const isInWaitingWorkflow = (allQueues: Queues, parentQueue: Queue, job: number)
     ({ queue, n }) => queue.workflows.has(n) && queue.waits?.hasWaited(n),
   )
 
-/** Whether a job may add more steps, given the limit `accepted`. Only requests ask this, so no event depends on it. */
+/**
+ * Whether a job may add more steps. Up to `accepted` links (the setting JOBS_IN_MEMORY), any job may. Beyond that, a
+ * reserve serves sleeping workflows and queues with few links, so that one queue cannot stop all others. No stored
+ * event depends on this.
+ */
 export function mayLink(allQueues: Queues, parentQueue: Queue, parent: number): boolean {
   const count = countLinks(allQueues)
   if (count < allQueues.accepted) return true
@@ -86,7 +95,7 @@ export function workflowOf({ name: queue, workflows, waits }: Queue, parent: num
 export const countEnds = ({ workflows, waits }: Queue, n: number): number =>
   workflows.get(n)?.ends.length ?? waits?.endsOf(n) ?? 0
 
-/** A queue's name is in NFC, but its channel may have been made before it, in another spelling. */
+/** Ignores Unicode spelling: a queue's name is in NFC, but its channel may have been created in another form. */
 export const isNamedAfter = (queue: string, channel: string): boolean =>
   queue === channel || spellingOf(queue) === spellingOf(channel)
 
@@ -101,7 +110,7 @@ export const inheritedBy = (workflow: Workflow, step: Step): Step => ({ ...step,
 /** Nobody waits for an inherited step (Q79). So it is in neither `open` nor `ends`, and is unlinked when it closes. */
 export const isInherited = ({ name }: Step): boolean => name < 0
 
-/** Enters a step in all indexes, in place of an earlier one with its name. Its queue must exist unless it is closed. */
+/** Enters a step in all indexes, replacing any step with its name. Unless the step is closed, its queue must exist. */
 export function link(allQueues: Queues, step: Step): void {
   const { n, name, workflow } = step
   allQueues.workflows.steps.delete(workflow.steps.get(name)?.n ?? 0)
@@ -116,7 +125,7 @@ function openIn({ workflow: { open }, queue }: Step): Set<Step> {
   return open.get(queue) ?? open.set(queue, new Set()).get(queue)!
 }
 
-/** A step that ends gets the next index in its parent's `ends`, and gives up any earlier one. */
+/** A step that ends is appended to its parent's `ends`. If it had ended before, its old entry becomes a gap. */
 export function setState(step: Step, state: Step['state']): void {
   const { ends, open } = step.workflow
   if (step.end > 0) ends[step.end - 1] = undefined
@@ -164,6 +173,7 @@ export function noteClosed(allQueues: Queues, queue: Queue, n: number, doneAt: n
   const workflow = queue.workflows.get(n)
   if (workflow === undefined) return
   queue.workflows.delete(n)
+  // A dropped parent takes its steps with it; cascade.ts drops them at the end of the event.
   if (doneAt === 0) allQueues.workflows.dropped.push(workflow)
   else unlink(allQueues, workflow)
 }
@@ -188,8 +198,8 @@ export function closeSkippedSteps(allQueues: Queues, queue: Queue, upTo: number)
     if (n > upTo) return
     queue.unloadedSteps.delete(n)
     queue.cancelled.delete(n)
-    // An adopted step (`digest` 0) may have had a priority, and so have been done before the queue reached its
-    // position.
+    // `digest` is 0 for an *adopted* step, a job that was linked only after it was added. It may have had a priority,
+    // and so have been done before the queue reached its position.
     if (!queue.jobs.has(n)) closeStep(allQueues, queue, n, queue.steps.get(n)?.digest === 0 ? 'done' : 'dropped')
   }
 }

@@ -1,10 +1,12 @@
 /**
- * *Revives* a dead parent job, which means restarting it, when the child job (*step*) of which it has died is retried.
- * That continues upwards through the ancestors that died of each other, and reaches no other job (Q53, Q54).
+ * Restarts a dead parent job when the *step* (child job) that caused its death is retried; this is called *reviving*
+ * the parent. For example, A awaits B, B awaits C, and C's death makes B and then A die. Retrying C revives B and A,
+ * and no other job (invariants Q53 and Q54 in ../README.md). A job is *dead* when it has failed for good, and a
+ * `finish` is the event with a worker's report. A *position* is an event's number in the order that all servers share.
  *
  * A dead step does not show why its parent has died, because the handler may have caught its error; only the parent's
- * own error does. The server that makes the `finish` event reads that text, and writes the numbers that it finds into
- * the field `dead_steps`. So applying an event never depends on the wording of an error.
+ * own error does. The server that makes the `finish` event reads that text, and writes the job numbers that it finds
+ * into the field `dead_steps`. So applying an event never depends on the wording of an error.
  */
 
 import { splitError } from '../../../protocol/job-error.ts'
@@ -19,15 +21,15 @@ import { isInherited } from './links.ts'
 /** Every release of both libraries, and of `compasso step`, describes `job_dead` in these words. */
 const DEAD_JOB = /\bjob (\d{1,15}) of queue (?:(?!job \d+ of queue ).)+? is dead/g
 
-/** The jobs that an error names as dead. This server may lag, so only `apply` decides which of them are steps. */
+/** The jobs that an error names as dead. This server may lag, so `noteCauses` decides which of them are steps. */
 export function deadStepsIn(error: string): number[] | undefined {
   const numbers = Array.from(splitError(error).error.matchAll(DEAD_JOB), ([, n]) => Number(n))
   return numbers.length > 0 ? [...new Set(numbers)] : undefined
 }
 
 /**
- * Records the steps of which a job has died. Call this when a `finish` has made it dead, while it still has its
- * `lease`.
+ * Records in `diedOf` which steps have caused a parent's death. Call this when a `finish` has made the parent dead,
+ * while `parent.lease` is still the position at which its worker took it.
  */
 export function noteCauses(
   allQueues: Queues,
@@ -39,6 +41,8 @@ export function noteCauses(
 ): void {
   const workflow = queue.workflows.get(parent.n)
   if (workflow === undefined || !Array.isArray(deadSteps)) return
+  // An error may quote any job. Only the parent's own steps count, and not those that it has *inherited* from a
+  // finished step, because it never awaited them.
   const causes = deadSteps
     .flatMap((n) => allQueues.workflows.steps.get(n) ?? [])
     .filter((step) => step.workflow === workflow && !isInherited(step))
@@ -54,30 +58,33 @@ export function noteCauses(
  * count, or a handler that repeats an old error would be revived for ever.
  */
 function hasRecovered({ byName }: Queues, step: Step, takenAt: number, now: number): boolean {
+  // `step.line` is the position of the result, and `job.lastLine` that of the last event for the job, such as a retry.
   if (step.state !== 'open') return step.state === 'done' && step.line > takenAt
   const queue = byName.get(step.queue)!
   const job = queue.jobs.get(step.n)
   return job !== undefined && job.lastLine > takenAt && !isDead(queue, job, now, 'event')
 }
 
-/** Restarts the parent of a step if it has died of that step, and so on upwards. */
+/** Restarts the parent of step `n` if that step caused its death, then the grandparent likewise, and so on. */
 export function reviveAncestors(allQueues: Queues, n: number, event: QueueEvent, level: number): void {
   let step = allQueues.workflows.steps.get(n)
   while (step?.workflow.diedOf?.includes(step.n)) {
     const queue = allQueues.byName.get(step.workflow.queue)!
     const parent = queue.jobs.get(step.workflow.parent)!
     restartLinked(allQueues, queue, parent, event)
+    // From this feature level (version of the cluster's behaviour) on, the revival is remembered for a later retry.
     if (level >= LEVELS.revivedParents) noteRevival(allQueues, queue, parent.n)
     step = queue.steps.get(parent.n)
   }
 }
 
 /**
- * Whether a job is running because it was revived, so that a retry would only run it twice (Q93). That is not so if the
- * retry would change one of its steps, whose error the handler may have received already.
+ * Whether a retry can leave a job alone, because a revival has already made it run again (Q93). The job must still be
+ * restarted if the retry would restart or re-add a failed step, whose error the running handler may have received.
  */
 export function runsSinceRevival(allQueues: Queues, queue: Queue, job: Job, now: number): boolean {
   if (job.state !== LEASED || !wasRevived(allQueues, queue, job.n) || isDead(queue, job, now, 'event')) return false
+  // An `open` step has failed if its last attempt's lease has expired. A `void` one was reset by an earlier retry.
   const hasFailed = (step: Step): boolean =>
     step.state === 'open'
       ? isDeadInLease(allQueues, step, now, 'event')

@@ -2,6 +2,9 @@
  * Helps the server to find a job's *steps* (child jobs) in the files, for `queue.job`. The state forgets the steps when
  * their parent is closed, but each step's message names the parent in its `dedupe`. Steps are added only while the
  * parent is leased, so `LeasedSpans` works out from the parent's history which ranges of positions must be searched.
+ *
+ * A *position* is an event's number in the cluster's order. A *lease*, a worker's right to run the job, is numbered by
+ * the position at which it was taken. If job 10 was taken at 500 and done at 520, only 500 to 520 is searched.
  */
 
 import type { Data } from '../../../protocol/envelope.ts'
@@ -30,6 +33,7 @@ export class LeasedSpans {
 
   /** Call this with each stored event that names the job, oldest first. */
   add(line: Data): void {
+    // These events end no attempt.
     if (line.op === 'extend' || line.op === 'wait' || line.op === 'signal') return
     const outcomes = [line.done, line.failed, line.parked].flatMap((list) => (list as Data[] | undefined) ?? [])
     const outcome = outcomes.find(({ n }) => n === this.#job)
@@ -37,6 +41,7 @@ export class LeasedSpans {
     this.#spans.push([this.#beginning(attempt, line.lease as number), line.n as number])
     this.#lastEventAt = line.n as number
     this.#attempts = line.op === 'retry' ? 0 : (attempt ?? this.#attempts)
+    // A worker *parks* a job to let it wait without a lease. That gives the attempt back.
     const isParked = outcome?.after !== undefined
     if (isParked) this.#attempts--
   }

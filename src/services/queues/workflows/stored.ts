@@ -1,9 +1,10 @@
 /**
  * Writes the links between parent jobs and their *steps* (child jobs) into a snapshot, and restores them. The stored
- * form is a small JSON `head` and one flat array of numbers. For each queue, the array has its parents, each with three
- * numbers and then seven for each step, followed by the queue's unloaded and cancelled steps. A step's queue is an
- * index into `targets`. A cluster that has never had steps stores nothing, and so keeps the bytes of earlier releases
- * (Q17).
+ * form is a small JSON `head` and one flat array of numbers. For each queue, the array has its parents, each as (job
+ * number, count of ends, count of steps) and then the seven fields of each `Step`. Then come the queue's own steps that
+ * are still only on disk (*unloaded*), and those that it must drop when it loads them (*cancelled*). A step's queue is
+ * an index into `targets`. A cluster that has never had steps stores nothing, and so keeps the bytes of earlier
+ * releases (invariant Q17 in ../README.md).
  */
 import type { Queues, Step } from '../types.ts'
 import { link, workflowOf } from './links.ts'
@@ -12,7 +13,10 @@ const STATES: readonly Step['state'][] = ['open', 'done', 'dead', 'dropped', 'er
 
 /** Each queue that has any links, with the counts of what follows for it among the numbers. */
 type StoredQueue = [name: string, parents: number, unloaded: number, cancelled: number]
-/** `fatal` has the steps of which a parent has died, and `revived` the entries of first-retry.ts. */
+/**
+ * `firstStep` is the position of the first message that has recorded its ancestors. `fatal` lists the steps that have
+ * caused their parents' deaths, and `revived` the parents that a step's retry has restarted.
+ */
 export type StoredWorkflows = {
   firstStep: number
   targets: string[]

@@ -4,6 +4,9 @@
  * called `end`, and the request's cursor `after` refers to it. The state has no results or errors, so this file notes
  * for each entry where the server finds them in its files. A reply without newly ended entries reports a deadlock, if
  * there is one.
+ *
+ * A *lease* is a worker's right to run a job for some time. A step is *dead* when it has failed for good. A *position*
+ * is an event's number in the cluster's order, and a field `line` is the position of a stored event.
  */
 
 import { z } from 'zod'
@@ -71,6 +74,8 @@ function expiredSteps({ byName }: Queues, workflow: Workflow, now: number): Step
 }
 
 function entryOf({ byName }: Queues, { n, state, queue, end, line }: Step, isShown: boolean): EndedStep {
+  // `failedAt` is the position of the error, or negative if a lease ran out. An `open` step gets here only from
+  // `expiredSteps`, and so is reported as dead.
   const failedAt = state === 'dead' ? byName.get(queue)!.jobs.get(n)!.failedAt : 0
   const entry = { n, state: isShown ? (state === 'open' ? 'dead' : state) : 'hidden' } as EndedStep
   if (entry.state === 'dead' && failedAt <= 0) entry.error = LEASE_RAN_OUT
@@ -127,7 +132,9 @@ export const waitForSteps = readService({
       if (wait !== undefined) waits.push(wait)
     }
     const mayRead = (queue: string): boolean => rights === undefined || allows(rights, 'read', queue)
-    // If the parent has waited, the servers end such leases by an event, so that each death has a fixed `end` (Q71).
+    // Steps whose last lease has expired are added without an `end`. But once the parent has waited, the order matters
+    // for its replays, so the servers end such leases by an event, which gives each death a fixed `end` (invariant Q71
+    // in ../waits/README.md).
     const expired =
       workflow === undefined || parentQueue.waits?.hasWaited(n) ? [] : expiredSteps(allQueues, workflow, now)
     const ended = [...expired, ...steps].map((step) =>
