@@ -1,7 +1,7 @@
 /**
  * Indexes of the queues that have changed, have jobs, or have leases. A cluster may have thousands of idle queues, and
- * with these sets a server's frequent work visits none of them (Q44). A change adds its queue to all three sets, and
- * each reader removes the queues that do not belong in its set.
+ * with these sets a server's frequent work visits none of them (invariant Q44 in README.md). A change adds its queue to
+ * all three sets, and each reader removes the queues that do not belong in its set.
  *
  * The sets are local to a server and are not stored. Their order may differ between servers, so the effect of a
  * replicated event must never depend on it.
@@ -44,6 +44,7 @@ export function takeChanged({ activity }: Queues): Queue[] {
 /** The queues that have jobs, in memory or in the files. */
 export function* nonEmptyQueues({ activity: { nonEmpty } }: Queues): Generator<Queue> {
   for (const queue of nonEmpty) {
+    // `unloaded` counts new messages on disk. While `loaded < since`, older ones may be there too.
     if (queue.unloaded > 0 || queue.jobs.size > 0 || queue.loaded < queue.since) yield queue
     else nonEmpty.delete(queue)
   }

@@ -1,12 +1,16 @@
 /**
  * Admission control: decides which new jobs a server refuses for lack of memory, so that no queue or key uses up what
- * the others need (Q58). Ready jobs can wait on disk, so this is about the jobs that must stay in memory: delayed ones,
- * dead ones, those that are blocked behind another job with their key, and *urgent* ones, which have a priority and no
- * key.
+ * the others need (invariant Q58 in README.md). Ready jobs can wait on disk, so this is about the jobs that must stay
+ * in memory: *delayed* jobs, *dead* jobs (failed for good), jobs that are *blocked* behind an earlier job with the same
+ * key, and *urgent* jobs, which have a priority and no key. `refuseForMemory` is the entry point.
  *
- * All queues have one *budget*, counted in jobs that are *packed* into compact rows. A queue's *share* is a multiple of
- * what is still free, so the largest user is refused first, and leaves some capacity to the others. Only requests are
- * checked, so servers may have different limits; `accepted` is this server's setting JOBS_IN_MEMORY.
+ * - Urgent jobs stay objects, which `entries` counts for all queues. `hasCapacityForUrgent` limits them.
+ * - The other kinds are *packed* into compact rows. All queues have one *budget* for them, usually 3,000,000 jobs.
+ * - A queue's *share* of each kind is four times the free budget, up to a fixed limit. With 100,000 free, a queue that
+ *   has 400,000 dead jobs is refused, while smaller queues go on. So the largest user is refused first.
+ *
+ * Only requests are checked, so servers may have different limits; `accepted` is this server's setting JOBS_IN_MEMORY.
+ * Shares exist from the cluster's feature level 17 on (`LEVELS.ageing`). A job's `line` is its stored message.
  */
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
@@ -30,9 +34,12 @@ import { BLOCKED, type JobState, type Queue, type Queues, TIMED } from './types.
 const RESERVE = 1 / 8
 /** However full the server is, each of up to 1,000 queues may have this part of a limit. More queues get less. */
 const GUARANTEED_FRACTION = 1 / 10_000
-/** One queue's backlog can fill the whole budget. So this fraction of what is left of the overdraft counts as free. */
+/**
+ * Jobs that cannot be refused may fill the whole budget, and an *overdraft* of 5 % beyond it. So that other queues
+ * still get a share then, this fraction of the unused overdraft counts as free.
+ */
 const FREE_FRACTION_OF_OVERDRAFT = 1 / 16
-/** Unpacked jobs use up to this fraction of the budget, because a compaction copies both kinds of jobs. */
+/** Unpacked jobs use up to this fraction of the budget, because a compaction copies them like packed jobs. */
 const UNPACKED_FRACTION = 1 / 6
 /** Delayed jobs beyond `accepted` may fill this part of the budget. With all of it, a compaction outgrows 256 MiB. */
 const EXTRA_DELAYED_FRACTION = 1 / 4
@@ -67,7 +74,7 @@ function shareOf(allQueues: Queues, limit: number, multipleOfFree = SHARE_OF_FRE
   return Math.ceil(Math.min(limit, Math.max(multipleOfFree * free, guaranteedOf(allQueues, budget))))
 }
 
-/** The maximum number of dead jobs in a queue, which is also that of its blocked jobs. */
+/** The maximum number of dead jobs in a queue. The same maximum applies to its blocked jobs. */
 export const maxIdle = (allQueues: Queues): number => shareOf(allQueues, budgetOf(allQueues) / 2)
 
 /** The limit for a queue's delayed jobs: `accepted`, and up to `extraDelayed` more while the budget is mostly free. */
@@ -98,13 +105,18 @@ export function hasCapacityForUrgent(state: MemoryState, channel: string, earlie
   const limit = othersFullAt(state)
   const entries = allQueues.entries + earlier * queues.length
   if (entries < limit || state.level < LEVELS.ageing) return entries < limit
-  // The number of ready jobs is the same on all servers, so those alone may exceed a low JOBS_IN_MEMORY.
+  // Beyond the limit, queues with few urgent jobs may use a reserve. Loading ignores JOBS_IN_MEMORY, so ready jobs
+  // alone may exceed a low setting. The reserve therefore begins no lower than the usual limit.
   const free = Math.max(limit, Math.min(FROZEN.jobsInMemory, allQueues.sizes.entries)) * (1 + RESERVE) - entries
   const share = Math.max(Math.min(free, limit * RESERVE), guaranteedOf(allQueues, limit))
   return queues.every(({ jobs }) => jobs.urgent + earlier < share)
 }
 
-/** Whether a queue has reached a limit for this key. Small keys may use the reserve. */
+/**
+ * Whether a queue with `count` jobs in this state, TIMED (delayed) or BLOCKED, must refuse another with this key. Once
+ * the share is full, only small keys may use the reserve, so that one large key does not shut them out.
+ * @param key the hash of the job's key, or 0 if it has none
+ */
 function isFullFor(allQueues: Queues, { jobs }: Queue, key: number, state: JobState, count: number): boolean {
   const limit = state === TIMED ? delayedLimit(allQueues) : budgetOf(allQueues) / 2
   if (count < shareOf(allQueues, limit)) return false
@@ -125,9 +137,11 @@ function describeExcess(
   isStep: boolean,
 ): string | null {
   const queueLabel = (): string => `queue ${quote(queue.name)}`
+  // Any job may die, so too many dead jobs refuse all new ones. Exhausted AMQP messages have a limit of their own.
   if (queue.dead - countExhausted(queue) >= maxIdle(allQueues))
     return `another job in ${queueLabel()}: it has ${queue.dead} dead jobs; retry or drop them, or set dead_keep_ms`
-  // A step is exempt, because the waiting jobs that fill this share may need their steps in order to finish (Q72).
+  // `isWithinShare` limits the memory of jobs that sleep or await signals or children. A child job is exempt, because
+  // the jobs that fill this share may need their children in order to finish (Q72).
   if (!isStep && !isWithinShare(allQueues, queue)) return `another job in ${queueLabel()}: ${TOO_MANY_WAITS}`
   if (!hasCapacityToPack(allQueues, queue))
     return `another job in ${queueLabel()}: too many of its jobs are delayed, dead or behind a key; run or drop some`

@@ -1,6 +1,7 @@
 /**
  * A short list that gives a lower bound for the age of an event from its position, which is its number in the cluster's
- * order of events. dead-expiry.ts uses it to decide whether a dead job is old enough to be dropped (Q60).
+ * order of events. dead-expiry.ts uses it to decide whether a dead job is old enough to be dropped (invariant Q60 in
+ * README.md).
  *
  * From time to time, a server reports in an event how much time it has measured since the previous report; such a
  * report is a *count*. Only measured time adds to the ages, so a wall clock that jumps ahead cannot expire jobs early.

@@ -47,7 +47,7 @@ export function failAttempt(queue: Queue, job: Job, failure: Failure, now: numbe
 /**
  * Who asks whether a lease has expired. A `server` that answers or makes a request gives extra time to the leases that
  * a cluster outage has touched (outages.ts). An `event` must have the same effect on all servers, whatever outages they
- * have seen, so it goes by its own time alone (Q9).
+ * have seen, so it goes by its own time alone (invariant Q9 in README.md).
  */
 type Judge = 'server' | 'event'
 
@@ -71,9 +71,9 @@ export const leasesToReport = (queue: Queue, jobs: readonly Job[], now: number):
   jobs.flatMap((job) => (queue.deaths && job.state === LEASED && isDead(queue, job, now, 'server') ? job.lease : []))
 
 /**
- * Notes the death of a *step*, a job that another job has added and awaits, when it is retried or dropped with that
- * parent. The parent's event ends no leases in the step's queue. The step skips the state DEAD, because that would add
- * an entry to the parent's stored list of ended steps.
+ * Call this when a *step*, a child job, is retried or dropped together with its parent. The parent's event ends no
+ * leases in the step's queue, so a step that is dead in its lease would never be reported. This notes that death
+ * without making the step DEAD, which would add an entry to the parent's stored list of ended steps.
  */
 export function reportIfDeadInLease(queue: Queue, job: Job, now: number): void {
   if (job.state === LEASED && isDead(queue, job, now, 'event')) oweReport(queue, job, EXPIRED)

@@ -1,9 +1,9 @@
 /**
  * Drops and retries of jobs in a queue's *backlog*: the messages of its channel that are only on disk, because the
  * queue has not loaded them into memory yet. Such a job has no object that could be changed. So the queue keeps a
- * *mark* with the job's number, and acts on it when it loads the message: it skips a dropped job (Q59), and makes a
- * retried one due at once. A job's number `n` is its message's position in the cluster's order of events, and
- * `queue.loaded` is the position up to which the queue has loaded messages.
+ * *mark* with the job's number, and acts on it when it loads the message: it skips a dropped job (invariant Q59 in
+ * README.md), and makes a retried one due at once. A job's number `n` is its message's position in the cluster's order
+ * of events, and `queue.loaded` is the position up to which the queue has loaded messages.
  */
 
 import type { Data } from '../../protocol/envelope.ts'
@@ -62,7 +62,10 @@ export function markRetried(queue: Queue, n: number, position: number): void {
   queue.marks.retried.add([n, position])
 }
 
-/** Removes the marks of the jobs up to a position, once the queue has loaded that far. */
+/**
+ * Removes the marks of the jobs up to a position, once the queue has loaded that far. The tables are sorted by job
+ * number, so `delete([])` removes the first row.
+ */
 export function forgetMarks(queue: Queue, upTo: number): void {
   const tables = Object.values(queue.marks ?? {})
   if (tables.every((table) => table.from([upTo + 1]) === undefined)) queue.marks = undefined

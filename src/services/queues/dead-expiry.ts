@@ -2,7 +2,7 @@
  * Finds the dead jobs that are older than their queue's setting `dead_keep_ms`. A job is *dead* when it has failed for
  * good. A server then removes these jobs with an ordinary `queue.drop`. A wrong clock must not drop a job early, so a
  * job must be old by two measures: the date of its death, and the time that servers have measured since its last event
- * (Q60).
+ * (invariant Q60 in README.md).
  *
  * An *exhausted* job is a dead AMQP message that has reached its default delivery limit. It expires after a fixed time
  * even if its queue has no `dead_keep_ms`.
@@ -15,8 +15,8 @@ import { changedAt } from './manage.ts'
 import { DEAD, type Job, type Queue, type QueueState } from './types.ts'
 
 /**
- * The last position in the order of events that is certainly at least `ms` old. Two lists give such ages: that of the
- * queues (ages.ts), and the calendar of the retention policies, which may reach further back.
+ * The last position in the order of events that is certainly at least `ms` old. Two lists map positions to measured
+ * ages: `queues.ages` (ages.ts), and the calendar of the retention policies, which may reach further back.
  */
 const lastAsOldAs = ({ queues, storage }: QueueState, ms: number): number =>
   Math.max(
@@ -49,7 +49,9 @@ export function expiredIn(state: QueueState, queue: Queue, now: number): Job[] {
   // In a dead job, `due` is the time of its death.
   const time = now - keepMs
   const lastOldPosition = lastAsOldAs(state, keepMs)
+  // `changedAt` is the position of the last event that may have changed the job.
   const isOld = (job: Job): boolean => changedAt(queue, job) <= lastOldPosition
+  // Without the setting, only the exhausted jobs expire, which the AMQP delivery order (`lineup`) lists.
   if (queue.settings.dead_keep_ms === undefined) {
     const exhausted = Array.from(queue.lineup!.exhausted.sizes.keys(), (n) => queue.jobs.get(n)!)
     return exhausted.filter((job) => job.due <= time && isOld(job)).slice(0, LIMITS.leaseJobs)
@@ -58,6 +60,7 @@ export function expiredIn(state: QueueState, queue: Queue, now: number): Job[] {
   const inMemory = queue.dead > (packed?.count(DEAD) ?? 0) ? queue.jobs.inMemory() : []
   const dead = inMemory.filter(({ state, due }) => state === DEAD && due <= time)
   const jobs = [...dead, ...deadInLeases(queue, time, now)].filter(isOld)
+  // The search ends early at a job that was added too recently to be old, or when one drop is full.
   for (const job of packed?.dueBy(DEAD, time) ?? [])
     if (job.n > lastOldPosition || (isOld(job) && jobs.push(job) >= LIMITS.leaseJobs)) break
   return jobs.slice(0, LIMITS.leaseJobs)

@@ -1,8 +1,12 @@
 /**
  * Says whether a `dedupe` name is in use. A sender can give a job such a name, and the channel then refuses a second
- * job with it. The latest names are kept as hashes in a ring buffer (dedupe.ts). Normally a name is in use for as long
- * as the ring remembers it. With `dedupe_until`, it is free again once its job is taken or closed (Q45). That changes
- * no entry: `jobUsingName` looks at the job instead.
+ * job with it. A *channel* is a stream of messages, each of which becomes a job in every *queue* of that channel. A
+ * job's number `n` is its message's position in the cluster's order of events, so a higher number means later.
+ *
+ * The latest names are kept as hashes in a ring buffer (dedupe.ts). Normally a name is in use for as long as the ring
+ * remembers it. With `dedupe_until`, the name is free again once a worker has *taken* the job, or once the job is
+ * *closed*, which means done or dropped (invariant Q45 in README.md). Nothing updates the ring then: `jobUsingName`
+ * looks at the job instead.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { hashOf } from '../../protocol/hash.ts'
@@ -14,9 +18,9 @@ import { isUrgentLine } from './message.ts'
 import type { Queue, QueueState, Queues } from './types.ts'
 
 /**
- * An entry of the ring is one float: the job's number, plus these flags as eighths. The first two are the value of
- * `dedupe_until`, so the entry of an ordinary name is just the number. URGENT marks a job with a priority and no key,
- * which a queue gets at once, ahead of the messages that it has not loaded.
+ * An entry of the ring is one float: the job's number, plus these flags as eighths. So job 70 has the entry 70 without
+ * `dedupe_until`, and 70.25 with UNTIL_CLOSED. URGENT marks a job with a priority and no key, which a queue gets at
+ * once, ahead of the earlier messages that it has left on disk.
  */
 const UNTIL_TAKEN = 1
 const UNTIL_CLOSED = 2
@@ -35,7 +39,7 @@ export const findDedupe = (allQueues: Queues, channel: string, name: string): nu
 
 /**
  * Frees all names of an erased channel. The hashes do not show their channel, so this adds an entry for the channel
- * itself, which invalidates its earlier ones.
+ * itself, with the newest job number. `entryOf` ignores the channel's names up to that number.
  */
 export function forgetDedupes({ dedupe }: Queues, channel: string): void {
   dedupe?.add(hashOf(channel), dedupe.last)
@@ -61,24 +65,31 @@ export function jobUsingName(state: Pick<QueueState, 'queues' | 'storage'>, chan
   if (flags === 0) return n
   const queues = state.queues.channels.get(channel)?.queues ?? []
   const stages = queues.map((queue) => stageOf(queue, n, (flags & URGENT) !== 0, state.storage))
-  // One queue that has taken the job frees the name, or that queue would miss the work that a new job stands for.
+  // The name is free as soon as any queue has begun the job. That run may miss the change for which a new job is sent.
   if ((flags & UNTIL_TAKEN) !== 0 && stages.some((stage) => stage !== 'waiting')) return 0
   return stages.some((stage) => stage !== 'closed') ? n : 0
 }
 
-/** How far a job has come in one queue, whether the queue has loaded it or it is still only in the files. */
+/**
+ * How far a job has come in one queue. `queue.jobs` has the unclosed jobs that the queue has *loaded* from disk,
+ * `queue.loaded` is the position up to which it has loaded messages, and `queue.since` the position of its creation.
+ */
 function stageOf(queue: Queue, n: number, isUrgent: boolean, storage: Storage): 'waiting' | 'taken' | 'closed' {
   // An AMQP message that has exhausted its deliveries is kept as a dead job, but blocks no name (Q94).
   if (queue.lineup?.exhausted.sizes.has(n)) return 'closed'
   const job = queue.jobs.get(n)
+  // A release or retry lowers `attempt` again, so also check `lastLine`, the last event that has named the job.
   if (job !== undefined) return job.attempt === 0 && job.lastLine === 0 ? 'waiting' : 'taken'
+  // The queue lacks the job. So the job is closed if the queue has had it already, or if it was dropped while on disk.
   if (n <= queue.loaded || (isUrgent && n > queue.since) || isMarkedDropped(queue, n)) return 'closed'
+  // The job is still on disk. A retry there counts as taking it, as it does for a loaded job.
   return mayBeErased(storage, n) ? 'closed' : retriedAt(queue, n) > 0 ? 'taken' : 'waiting'
 }
 
 /**
- * Only the files know whether a job that is not loaded has been erased, so any later erasure frees its name. Running a
- * job twice does less harm than refusing its replacement.
+ * Whether an *erasure*, a deletion of data on request, came after the job; `open` and `receipts` list the running and
+ * the completed ones. Only the files know which jobs it has hit, so any such erasure frees the name: running a job
+ * twice does less harm than refusing its replacement. An erased channel is handled by `forgetDedupes`.
  */
 const mayBeErased = ({ open, receipts }: Storage, job: number): boolean =>
   [open, receipts].some((list) => list.some(({ n, kind }) => n > job && kind !== 'channel'))

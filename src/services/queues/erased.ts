@@ -6,8 +6,9 @@
  * *sweep*.
  *
  * Reads hide the lines of an *open* erasure. A *compaction* then removes them from the files, which makes a new
- * *snapshot* and turns the erasure into a *receipt*. In stored fields, `cut` is a compaction's number, and `bases` are
- * the snapshots.
+ * *snapshot* and turns the erasure into a *receipt*. A *position* (`n`) is an event's number in the cluster's order. An
+ * open erasure covers the lines up to the position `upTo`, which is 0 until a compaction includes it. In stored fields,
+ * `cut` is a compaction's number, `bases` are the snapshots, and `pending` is the compaction under way.
  */
 
 import type { Data } from '../../protocol/envelope.ts'
@@ -32,8 +33,9 @@ export type ErasureTest = (n: number, item: Data | null) => boolean
  * Makes a test for erased lines in two steps: call this before the files are read, and call its result afterwards. The
  * server may switch to a new snapshot in between, which ends the hiding of the lines that it has removed.
  *
- * Up to its snapshot, a server's files are complete, and retention removes no open job (K6). So a line that is missing
- * there was erased. After the snapshot, a line may also be missing because the disk is full.
+ * Up to its snapshot, a server's files are complete, and retention removes no open job (invariant K6 in
+ * compaction/INVARIANTS.md). So a line that is missing there was erased. After the snapshot, a line may also be missing
+ * because the disk is full.
  */
 export function judgeLines(state: QueueState, snapshot: OwnSnapshot): () => ErasureTest {
   const before = hiddenBy(CATALOG, state.storage)
@@ -48,8 +50,9 @@ export function judgeLines(state: QueueState, snapshot: OwnSnapshot): () => Eras
 
 /**
  * Whether only the files can tell which jobs an erasure affects. The state does not know the user or schedule of a job.
- * Nor does it always know the ancestors of a workflow's step, whose erasure includes the step: not if its parent is
- * done, or if it is also a job of another queue on its channel.
+ * Also, an operator's erasure (not `byUser`) of a job includes its descendant jobs, or *steps*. The state does not know
+ * a step's ancestors if its parent is done, or in another queue on the step's channel. So such an erasure needs a sweep
+ * if any step (`firstStep`) came before it.
  */
 function needsSweep({ queues }: QueueState, { kind, n, byUser }: Erasure | Receipt): boolean {
   const { firstStep } = queues.workflows
@@ -80,6 +83,8 @@ export function sweepOf(state: QueueState): { mark: string; erasure: number; upT
     0,
     ...storage.receipts.map((receipt) => (needsSweep(state, receipt) ? receipt.cut : 0)),
   )
+  // An open erasure ends at its `upTo`, and a completed one at its compaction's snapshot. An unknown end means no
+  // limit.
   const ends = open.map(({ upTo }) => upTo || Number.POSITIVE_INFINITY)
   if (lastCompaction > 0)
     ends.push(storage.bases.find((snapshot) => snapshot.cut >= lastCompaction)?.n ?? Number.POSITIVE_INFINITY)
@@ -104,7 +109,11 @@ export const SWEEPING = refuse('unavailable', 'this server is looking for the jo
  */
 export function mayLoad(storage: Storage, { since, channel, loaded }: Queue, own: OwnSnapshot): boolean {
   const { bases, pending } = storage
+  // The compaction under way may remove the queue's next messages, and was proposed before the queue existed.
   if (mayExpire(storage, channel.name, loaded) && since > pending!.n) return false
+  // `next` is an agreed snapshot to which this server has not switched. It is sure to keep the queue's messages only if
+  // the queue is older than it. If it is not built directly on this server's snapshot, the server cannot tell, and
+  // waits.
   const next = bases.find(({ cut }) => cut > own.cut)
   return next === undefined || (next.after === own.cut && since <= next.n)
 }

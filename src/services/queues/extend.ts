@@ -72,7 +72,8 @@ export const extend = orderedService({
     const { lease } = request
     if (request.check) return { data: { ...viewLease(queue, lease), ...closedAmong(queue, lease, request.ask_closed) } }
     if (!queue.leases.has(lease)) return { refusal: refuse('lease_lost', describeLostLease(request)) }
-    // Progress is left out where it cannot be stored, because a refusal would cost the lease.
+    // Progress is left out if the cluster's feature level is too low, or if it might quote data whose erasure is under
+    // way (`awaitsSweep`). Refusing the request instead would cost the worker its lease.
     const mayReport = state.level >= LEVELS.fullJobs && !awaitsSweep(state, lease)
     const reports = mayReport ? (request.progress ?? []).filter(({ n }) => queue.jobs.get(n)?.lease === lease) : []
     return { body: { op: 'extend', queue: queue.name, now, lease, progress: reports.length > 0 ? reports : undefined } }

@@ -19,7 +19,7 @@ export type ApplyToState = (event: QueueEvent, state: QueueState) => ErrorCode |
 /**
  * A feature's part of a snapshot. `InQueue` are the fields that it adds to the JSON of each queue, and `Shared` those
  * that it adds once. A field must be undefined while the feature is unused, so that the snapshot then has the bytes of
- * earlier releases (Q17).
+ * earlier releases (invariant Q17 in README.md).
  */
 type SnapshotPart<InQueue, Shared> = {
   encodeQueue?(queue: Queue): InQueue

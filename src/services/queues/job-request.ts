@@ -22,8 +22,8 @@ import { metaField, metaInLine } from './meta.ts'
 const DAY_MS = 86_400_000
 
 /**
- * Only the AMQP listener may send `yields`, for a message that ranks below ordinary ones. The queue stores it as a
- * negative priority.
+ * Only the *listener*, the process that serves AMQP clients, may send `yields`, for a message that ranks below ordinary
+ * ones. The queue stores it as a negative priority.
  * @internal
  */
 export const yieldsField = optional(1, LIMITS.priority, 'how far the job ranks below one without a priority')

@@ -7,6 +7,10 @@
  * of a key run one at a time and in order, unless the setting `per_key` gives each key several *slots*. A *serial*
  * queue runs all its jobs in order. To save memory, an idle job may be *packed* into a row of numbers, and it must be
  * unpacked before it is changed.
+ *
+ * A *lease* is a worker's right to run some jobs until a certain time. A job is *open* until it is done or dropped,
+ * which *closes* it. `job.key` is a hash, or 0 for no key, and `job.after` is the next job in memory with that key. A
+ * key is *held* while a worker has postponed all its jobs. `wakeKey` marks a key's next packed job for unpacking.
  */
 
 import { noteCreation } from './activity.ts'
@@ -53,7 +57,10 @@ import {
 /** A queue remembers the names of this many workers, for display. */
 const MAX_WORKERS = 32
 
-/** The sort keys of the heaps; the lowest comes first. `-job.priority` would usually be -0, which V8 allocates. */
+/**
+ * The sort keys of the heaps; the lowest comes first. The factor 2 ** 44 lets the priority outweigh `readyOrder`, the
+ * order in which jobs became ready. `-job.priority` would usually be -0, which V8 allocates.
+ */
 const byPriority = (job: Job): number => 0 - job.priority
 const byPriorityAndReadyOrder = (job: Job): number => job.readyOrder - job.priority * 2 ** 44
 const byDue = (job: Job): number => job.due
@@ -125,6 +132,7 @@ export function pack(allQueues: Queues, queue: Queue, job: Job): void {
   queue.jobs.packed ??= new PackedJobs()
   queue.jobs.packed.add(job, state === READY ? BLOCKED : state)
   if (state === READY) queue.jobs.packed.wake(job)
+  // A dead job is in no heap, and `queue.dead` must go on counting it while it is packed.
   if (state !== DEAD) transition(queue, job, DETACHED)
   leaveMemory(allQueues, queue, job)
   allQueues.packed++
@@ -182,8 +190,8 @@ export function letWait(queue: Queue, job: Job, due: number, now: number): void 
 
 /**
  * Whether a job must wait for another job of its key. The jobs of a key run one at a time and in order, unless the
- * queue has `per_key` or is serial (Q5). After a change of those settings, a key with *overtakers*, jobs that are
- * running out of order, waits for them (Q61).
+ * queue has `per_key` or is serial (invariant Q5 in README.md). After a change of those settings, a key with
+ * *overtakers*, jobs that are running out of order, waits for them (Q61).
  */
 function waitsForKey(queue: Queue, job: Job): boolean {
   const keepsKeyOrder = !queue.settings.serial && queue.keySlots === undefined
@@ -208,7 +216,7 @@ export function resumeKey(queue: Queue, key: number, now: number): void {
   wakeKey(queue, key)
 }
 
-/** Whether a due job waits for this one because of their key. */
+/** Whether the next job of this job's key is due, and is blocked only by its key's order or slots. */
 export function blocksDueJob(queue: Queue, { key, after }: Job, now: number): boolean {
   const { jobs, keySlots } = queue
   const next =
@@ -248,6 +256,7 @@ export function releaseJob(allQueues: Queues, queue: Queue, job: Job, now: numbe
     queue.dropped++
   } else {
     queue.lineup?.noteReleased(job)
+    // The job is due at once, unless the listener takes jobs in the order of their due times, which must then stay.
     letWait(queue, job, queue.lastTake?.isByDue ? job.due : 0, now)
   }
 }
@@ -284,6 +293,7 @@ export function closeJob(allQueues: Queues, queue: Queue, found: Job, now: numbe
   move(queue, job, CLOSED)
   leaveMemory(allQueues, queue, job)
   noteClosed(allQueues, queue, job.n, doneAt)
+  // With `per_key`, `move` has passed the job's slot on already.
   if (key === 0 || queue.keySlots !== undefined) return
   if (after?.state === BLOCKED) letWait(queue, after, after.due, now)
   wakeKey(queue, key)

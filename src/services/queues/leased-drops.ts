@@ -1,8 +1,8 @@
 /**
  * Remembers which jobs were leased when `queue.drop` closed them, because the reply to a drop names the jobs that a
- * worker may still be running (Q77). That is known only while the drop's event is applied, and the reply is made
- * afterwards. So applying the event leaves a note under the event's position. The notes are local to a server and are
- * not stored, and no event depends on them.
+ * worker may still be running (invariant Q77 in README.md). That is known only while the drop's event is applied, and
+ * the reply is made afterwards. So applying the event leaves a note under the event's position. The notes are local to
+ * a server and are not stored, and no event depends on them.
  */
 import { type Job, LEASED, type Queue, type Queues } from './types.ts'
 

@@ -3,6 +3,10 @@
  * `queue.loaded` is the position up to which it has turned its channel's messages into jobs. If its next messages are
  * only in the files, one server reads them, and makes a `load` event with a row of numbers for each. All servers apply
  * that event, so their states stay equal although applying an event never reads a file.
+ *
+ * A *position* (`n`) is an event's number in the cluster's order, and a *line* is a stored message. The server asks
+ * `wantsLoad`, reads the lines with `queryOf`, turns them into a request with `loadOf`, and all servers run
+ * `applyLoad`.
  */
 
 import { z } from 'zod'
@@ -34,6 +38,7 @@ export type LoadRequest = { queue: string; since: number; from: number; to: numb
 export function wantsLoad(state: MemoryState, queue: Queue, rank: number): boolean {
   if (!isBehind(queue) || !mayLoadMore(state, queue)) return false
   const readyLimit = maxReady(state, queue.leased > 0)
+  // The last loader acts once a batch fits or half of the limit is free; the others when only a quarter is left.
   const threshold =
     queue.loadedBy === rank ? Math.max(readyLimit - state.queues.sizes.load, readyLimit / 2) : readyLimit / 4
   return countReady(queue) <= threshold
@@ -41,12 +46,13 @@ export function wantsLoad(state: MemoryState, queue: Queue, rank: number): boole
 
 /** The query that reads the queue's next messages from the files. `loadOf` takes its result. */
 export function queryOf(state: MemoryState, queue: Queue): Query {
+  // Among thousands of queues, each may keep only a few jobs, so reading a whole batch would be wasted.
   const wanted = hasManyQueues(state) ? maxReady(state, queue.leased > 0) - countReady(queue) : Number.POSITIVE_INFINITY
   const limit = Math.max(1, Math.min(state.queues.sizes.load, freeCapacityFor(state, queue), wanted))
   return { log: PUBLICATIONS, anyOf: [{ channel: queue.channel.name }], limit, before: null, after: queue.loaded }
 }
 
-/** The most bytes of a line apart from its texts and its payload. */
+/** The maximum size of a line apart from its texts and its payload. */
 const FIELDS_BYTES = 100
 
 /** Estimates the size of a line from its parsed form. The size limit of a lease counts these bytes. */
@@ -112,9 +118,10 @@ export function applyLoad(event: QueueEvent, queue: Queue, queues: Queues, level
   for (const row of messages) {
     n += row[0]
     time += row[2]
+    // The queue has got this message in the meantime, as from another server's load.
     if (n <= queue.loaded) continue
-    // The limit for a busy queue applies, because the queue may just be between two leases. If it was idle, the
-    // loading server has read fewer messages anyway.
+    // Stop when memory is full; a later load brings the rest. The higher limit, for a queue with leased jobs, applies
+    // because the queue may just be between two leases. For an idle queue, the loader has read fewer messages anyway.
     if (!mayLoadMore(state, queue, true)) return null
     admit(queues, queue, messageOfLoadRow(n, time, row, level), now)
   }

@@ -4,8 +4,11 @@
  *
  * For each, `prepare` checks the request on the server that got it and makes an event, and an `apply…` function runs
  * that event on every server. A retry or drop changes all its jobs or none. It may also name jobs of the *backlog*,
- * which are only on disk. A job is *open* until it is done or dropped, and *dead* if it is open but has failed for
- * good.
+ * which are only on disk.
+ *
+ * A job is *open* until it is done or dropped, and *dead* if it is open but has failed for good. A *position* is an
+ * event's number in the cluster's order; `queue.since` is the position at which the queue was created. `level` is the
+ * cluster's feature level, below which a newer field is not written or is ignored.
  */
 
 import { z } from 'zod'
@@ -41,8 +44,10 @@ const schema = z.object({
 })
 
 /**
- * The position of the last event that may have changed a job. A dead job comes to life only by an event that names it,
- * or in a new queue of the same name, and both raise this position.
+ * The position of the last event that may have changed a job: its queue's creation, the last event that names the job,
+ * or its last take. `dead_since` is compared with this, so that nobody drops a job that was retried since they saw it.
+ * A dead job comes to life only by an event that names it, or in a new queue of the same name, and both raise this
+ * position.
  * @internal
  */
 export const changedAt = (queue: Queue, job: Job): number => Math.max(queue.since, job.lastLine, job.lease)
@@ -58,8 +63,9 @@ function describeNotOpen(queue: Queue, n: number, level: number): string {
 }
 
 /**
- * The retry of a child job *revives* a parent that has died of it. The first retry of that parent then succeeds even if
- * the parent is done by now (Q93). A revived parent that is not open must be done, because a drop forgets the revival.
+ * If a parent job has died because its child job (*step*) was dead, a retry of the child *revives* the parent. An
+ * operator may go on to retry the parent too, and that first retry succeeds even if the parent is done by now
+ * (invariant Q93 in README.md). A revived parent that is not open must be done, because a drop forgets the revival.
  */
 const isDoneSinceRevival = (allQueues: Queues, queue: Queue, n: number): boolean =>
   wasRevived(allQueues, queue, n) && !queue.jobs.has(n)
@@ -83,9 +89,11 @@ const retryOrDropService = <const Op extends 'retry' | 'drop', Reply extends { s
       const named = new Set(request.jobs)
       const revived =
         op === 'retry' && deadSince == null ? [...named].filter((n) => isDoneSinceRevival(state.queues, queue, n)) : []
-      // They are left out of the event's `jobs`, because a job's history shows every event that names it there.
+      // These done parents are left out of the event's `jobs`, because a job's history shows every event that names it
+      // there.
       for (const n of revived) named.delete(n)
       const numbers = [...named]
+      // An unloaded job can be open only in a backlog. With `dead_since` it is refused, as no job there is dead.
       const backlog = numbers.filter((n) => !queue.jobs.has(n))
       const reachesBacklog = state.level >= LEVELS.ageing && deadSince == null && isBehind(queue)
       const found = confirmedFor(state.queues, { id, queue, numbers })
@@ -94,8 +102,10 @@ const retryOrDropService = <const Op extends 'retry' | 'drop', Reply extends { s
       // The server looks for these jobs in its files, and then calls `prepare` again.
       if (backlog.length > 0 && found === undefined) return askFiles(state.queues, { id, queue, numbers }, backlog)
       const jobs = numbers.flatMap((n) => queue.jobs.get(n) ?? [])
+      // A job whose last lease has expired is dead. The event ends that lease first, so that the death is reported.
       const ends = leasesToReport(queue, jobs, now)
       const body: Data = { op, queue: queue.name, now, jobs: numbers, ...(ends.length > 0 && { ends }) }
+      // `made` keeps the event from reaching a later queue with this name, for which the files were not checked.
       if (backlog.length > 0) Object.assign(body, { backlog, made: queue.since })
       if (revived.length > 0) body.revived = revived
       if (deadSince == null) return { body }
@@ -160,6 +170,7 @@ export function applyRetry(event: QueueEvent, queue: Queue, allQueues: Queues, l
   endLeases(queue, event.body.ends, event.now, level)
   for (const n of backlog) markRetried(queue, n, event.n)
   for (const job of jobs) {
+    // A revived parent that is running already would only run twice.
     if (runsSinceRevival(allQueues, queue, job, event.now)) continue
     restartJob(allQueues, queue, job, event)
     retrySteps(allQueues, queue, job, event)
@@ -173,8 +184,8 @@ const expiresDeadJobs = (queue: Queue): boolean =>
   queue.settings.dead_keep_ms !== undefined || countExhausted(queue) > 0
 
 /**
- * Clears the list by which dead jobs expire (ages.ts) once no queue has a dead job that may expire. An overdue lease
- * may contain such a job.
+ * Clears `ages`, the record of elapsed time by which dead jobs expire (ages.ts), once no queue has a dead job that may
+ * expire. A queue with an overdue lease still needs it, because that lease may contain a job that counts as dead.
  */
 function forgetUnusedAges(allQueues: Queues, now: number): void {
   const needsAges = (queue: Queue): boolean =>

@@ -1,12 +1,20 @@
 /**
- * The limits on how many jobs and messages the queues keep in memory, however long their backlogs are (Q10). A queue
- * without capacity leaves further messages in its channel's *tail*, a short buffer, or only in the files, and loads
- * them later. Idle jobs are *packed* into compact rows, which have a budget of their own. `entries` counts the unpacked
- * jobs of all queues, and `sizes.entries` is their current limit.
+ * Bounds the memory of the queues, however long their backlogs are (invariant Q10 in README.md). To *load* a message is
+ * to make it a job in memory. A queue that may not load leaves the message in its channel's *tail*, a short buffer, or
+ * only on disk. Jobs that cannot run now are *packed* into compact rows. `entries` counts the unpacked jobs of all
+ * queues.
  *
- * Replicated events depend on most of these limits, so they may change only with the cluster's *feature level*, and the
- * code for older levels stays. `LEVELS.ageing` (17) brought packing. Tests in `e2e/overload` measure what the limits
- * cost.
+ * The limits, with their usual values:
+ * 1. `freeCapacityFor`: all queues together load up to `sizes.entries` unpacked jobs (220,000).
+ * 2. `maxReady`: one queue loads up to `sizes.ready` ready jobs (10,000), and fewer as memory fills.
+ * 3. `hasCapacityToPack`: all queues share a budget of packed jobs (3,000,000).
+ * 4. `maxTail`: a tail has up to `sizes.tail` messages (2,000).
+ * 5. `delayedFullAt`, `othersFullAt`: at `accepted` unpacked jobs, this server's setting JOBS_IN_MEMORY (200,000), it
+ *    begins to refuse requests for jobs that could not wait on disk. admission.ts makes that decision.
+ *
+ * Limits 1 to 4 decide what replicated events do. So they may change only with the cluster's *feature level*, the
+ * version of behaviour that all servers have agreed on, and the code for older levels stays. Level 8 brought smaller
+ * limits (`hasSmallLimits`), and level 17 (`LEVELS.ageing`) brought packing.
  */
 
 import { FROZEN } from '../../protocol/frozen.ts'
@@ -21,8 +29,9 @@ const USUAL_LIMIT = FROZEN.jobsInMemory
 /** The queues load this many jobs beyond USUAL_LIMIT, so that jobs which can run still pass. */
 const HEADROOM = 20_000
 /**
- * A queue with few jobs may load even at the limit. Such queues may together exceed it by this many jobs. After that,
- * they divide as many again among themselves, and each gets at most MAX_SHORT_SHARE.
+ * So that no queue starves, each may have `sizes.load` jobs (1,000) even when the common limit is reached. Once that
+ * limit is exceeded by SHORT_QUEUES_EXTRA, the guarantee shrinks to SHORT_QUEUES_EXTRA divided by the number of queues,
+ * and to at most MAX_SHORT_SHARE.
  */
 const SHORT_QUEUES_EXTRA = 20_000
 const MAX_SHORT_SHARE = 20
@@ -39,12 +48,12 @@ export const OVERDRAFT = 1.05
 
 const hasSmallLimits = ({ level }: MemoryState): boolean => level >= LEVELS.fairAttempts
 
-/** This is never true below level 15, so the events of earlier levels keep their effects. */
+/** Whether there are more than 1,000 queues. Levels below 15 allow no more, so their events keep their effects. */
 export const hasManyQueues = ({ queues }: MemoryState): boolean => queues.byName.size > EARLIER_CAPACITY.queues
 
 /**
- * Earlier feature levels had a higher limit. It is lowered only as the number of jobs falls, so that a cluster that was
- * upgraded with more jobs keeps working.
+ * Lowers `sizes.entries` from the 2,000,000 of earlier feature levels towards USUAL_LIMIT + HEADROOM. It stays above
+ * the current number of jobs, so that a cluster that was upgraded with more jobs keeps working.
  */
 export function lowerLimit(state: MemoryState): void {
   const { sizes, entries } = state.queues
@@ -53,8 +62,8 @@ export function lowerLimit(state: MemoryState): void {
 }
 
 /**
- * Call this for a delayed job that `enqueue` has accepted. Its server may have a higher setting JOBS_IN_MEMORY, and
- * such jobs must not use up the headroom.
+ * Raises `sizes.entries` by one for a delayed job that a server has accepted beyond USUAL_LIMIT, as a high
+ * JOBS_IN_MEMORY allows. Otherwise such jobs would use up the headroom. From level 17 on, they are packed instead.
  */
 export function raiseLimit(state: MemoryState): void {
   const { sizes, entries } = state.queues
@@ -62,15 +71,15 @@ export function raiseLimit(state: MemoryState): void {
     state.queues.sizes = { ...sizes, entries: sizes.entries + 1 }
 }
 
-/** The number of jobs from which this server refuses delayed ones. No event may depend on it. */
+/** The value of `entries` at which this server refuses delayed jobs. It is local, so no event may depend on it. */
 function delayedFullAt(state: MemoryState): number {
   const { sizes, accepted } = state.queues
   return hasSmallLimits(state) && sizes.entries >= USUAL_LIMIT ? accepted : sizes.entries
 }
 
 /**
- * The number of jobs from which this server refuses other ones that would stay in memory. Unlike delayed jobs, they do
- * not raise the limit, so they must stop short of it.
+ * The value of `entries` at which this server refuses jobs that are not delayed but would stay in memory, such as jobs
+ * with a priority. These do not raise `sizes.entries`, so they must leave half of the headroom free.
  */
 export function othersFullAt(state: MemoryState): number {
   const { sizes } = state.queues
@@ -78,20 +87,24 @@ export function othersFullAt(state: MemoryState): number {
   return Math.min(delayedFullAt(state), sizes.entries >= USUAL_LIMIT ? sizes.entries - HEADROOM / 2 : sizes.entries)
 }
 
-/** The limit that the metrics show. Below level 17, it is that for delayed jobs until the other one is reached. */
+/** The limit that the metrics show: `othersFullAt`, or below level 17 `delayedFullAt` until `othersFullAt` is hit. */
 export const fullAt = (state: MemoryState): number =>
   state.level >= LEVELS.ageing || state.queues.entries >= othersFullAt(state)
     ? othersFullAt(state)
     : delayedFullAt(state)
 
-/** The jobs that count as ready. In a serial queue nearly all are behind another one, so all count. */
+/** The jobs that count as ready. A *serial* queue runs all its jobs in order, so all its loaded jobs count. */
 export const countReady = (queue: Queue): number => (queue.settings.serial ? queue.jobs.loaded.size : queue.ready.size)
 
 /**
- * How many ready jobs a queue may have before it stops loading. Ready jobs can as well wait in the files, so a queue
- * keeps fewer as memory fills, and they alone never fill it. Above half of the limit, a queue keeps at most one load,
- * and above three quarters only its share of SHARED_READY. Among very many queues, those without leased jobs get that
- * share from the half on, which leaves the third quarter to the busy ones.
+ * How many ready jobs a queue may have before it stops loading. Ready jobs can just as well wait on disk, so a queue
+ * keeps fewer as `entries` approaches USUAL_LIMIT:
+ * - up to half of that limit: `sizes.ready` (10,000);
+ * - up to three quarters: `sizes.load` (1,000);
+ * - beyond that: an equal share of SHARED_READY, such as 400 for each of 100 queues, but at most `sizes.load`.
+ *
+ * With more than 1,000 queues, a queue without leased jobs (not `isBusy`) gets only the equal share as soon as half is
+ * used. That leaves the third quarter to the queues whose workers are active.
  */
 export function maxReady(state: MemoryState, isBusy: boolean): number {
   const { sizes, entries, byName } = state.queues
@@ -105,7 +118,7 @@ export function maxReady(state: MemoryState, isBusy: boolean): number {
 export const idleInMemory = ({ jobs, ready, leased, urgentTimers }: Queue): number =>
   jobs.sizeInMemory - ready.size - leased - urgentTimers
 
-/** How many more jobs the limit of all queues allows this one. */
+/** How many more jobs the queue may load: what is left of the common limit, or of its own guarantee if that is more. */
 export function freeCapacityFor(state: MemoryState, queue: Queue): number {
   const { sizes, entries, byName } = state.queues
   const isExtraUsedUp = hasSmallLimits(state) && entries >= sizes.entries + SHORT_QUEUES_EXTRA
@@ -123,7 +136,9 @@ export const packedBudget = ({ sizes }: Queues): number => sizes.packed ?? PACKE
 
 /**
  * Whether a queue may pack more jobs. Plain publications and the messages of a `queue.finish` are never refused for
- * lack of memory, so a queue that is far beyond its share leaves them in the files.
+ * lack of memory, so a queue that has filled its share stops loading them. The share shrinks as the budget fills, but
+ * is never below 1/10,000 of the budget. AMQP messages that have exhausted their deliveries have their own limit, and
+ * do not count.
  */
 export function hasCapacityToPack(allQueues: Queues, queue: Queue): boolean {
   const { packed } = queue.jobs
@@ -139,6 +154,7 @@ export function hasCapacityToPack(allQueues: Queues, queue: Queue): boolean {
  */
 export function hasCapacityToUnpack(allQueues: Queues, queue: Queue, { priority }: Job): boolean {
   const state = { queues: allQueues, level: LEVELS.ageing }
+  // A job with a priority must overtake the ready jobs, so their number does not keep it packed.
   if (priority > 0 && allQueues.entries < Math.min(USUAL_LIMIT, allQueues.sizes.entries)) return true
   return queue.ready.size < 2 * maxReady(state, true) && freeCapacityFor(state, queue) > 0
 }
@@ -155,7 +171,7 @@ export function maxTail(state: MemoryState): number {
   return hasSmallLimits(state) ? Math.min(sizes.tail, Math.ceil(ALL_TAILS / channels.size)) : sizes.tail
 }
 
-/** For levels below 17. @returns which kind of job cannot be added to these queues now, or null if this one can */
+/** For levels below 17. @returns the kind of job for which memory is lacking, or null if the new job fits */
 export function lackOfCapacity(
   state: MemoryState,
   queues: readonly Queue[],
@@ -165,6 +181,7 @@ export function lackOfCapacity(
   const { entries } = state.queues
   if (isDelayed) return entries < delayedFullAt(state) ? null : 'a delayed job'
   if (entries < othersFullAt(state)) return null
+  // Memory is full. Refuse a job that would be blocked among many others, or that its stalled queue could never load.
   for (const queue of queues) {
     const notReady = queue.jobs.size - countReady(queue)
     if (notReady >= state.queues.sizes.load && queue.lastOfKey.has(key)) return 'a job behind others with its key'

@@ -1,9 +1,10 @@
 /**
- * A *message* is the few numbers that a queue needs from a stored line of its channel in order to make a job of it.
- * A queue that keeps up with its channel gets each message from the line itself, when the line is applied. A queue that
+ * A *message* is the few numbers that a queue needs from a stored line of its channel in order to make a job of it. A
+ * *channel* is a stream of stored events, or *lines*, and a line's *position* is its number in the cluster's order. A
+ * queue that keeps up with its channel gets each message from the line itself, when the line is applied. A queue that
  * has fallen behind gets it later from a *load row*, a list of numbers in a `load` event (load.ts). This file has both
  * conversions. Lines and rows may contain anything, because a faulty server may have made them, so an invalid value
- * counts as absent.
+ * counts as absent. A field also counts as absent below the cluster's feature `level` that has introduced it.
  */
 
 import type { Data } from '../../protocol/envelope.ts'
@@ -29,7 +30,7 @@ export type Message = {
 
 /**
  * The `bytes` of a message whose payload is stored in pieces. No line is that long, and it exceeds the size limit of a
- * lease, so such a job is always leased alone (H6).
+ * lease, so such a job is always leased alone (invariant H6 in uploads/README.md).
  */
 export const LARGE_BYTES = 1 << 20
 

@@ -1,12 +1,17 @@
 /**
  * Keeps leases from expiring because of an outage of the cluster. A *lease* is a worker's right to run some jobs until
- * a certain time, and a worker cannot extend it during an outage. So the clock alone ends no lease (Q13). While a lease
- * is near its end, each server *probes* the cluster: it makes a read that needs all servers, and pings its brokers,
- * through which workers reach it. A lease has run out only if a probe has succeeded at about its end. A failed or late
- * probe shows an outage, and the leases that it has touched get a *grace* period in which their workers can reconnect.
+ * a certain time, and a worker cannot extend it during an outage. So the clock alone ends no lease (invariant Q13 in
+ * README.md). While a lease is near its end, each server *probes* the cluster: it makes a read that needs all servers,
+ * and pings its brokers, through which workers reach it. A lease has run out only if a probe has succeeded at about its
+ * end. A failed or late probe shows an outage, and the leases that it has touched get a *grace* period in which their
+ * workers can reconnect.
  *
  * Workers extend after a third of a lease, so a healthy cluster is not probed. These observations are local to a
  * server, so the event of a `take` names the leases that it ends. All times are in ms, by the cluster's agreed clock.
+ * The observations are four times, the `uptime`:
+ * - `provenAt`: when the last successful probe was sent.
+ * - `outageAt`, `graceUntil`: when the last outage ended, and when its grace ends.
+ * - `settledAt`: a lease that ended up to this time has run out for good, even if an outage follows.
  */
 import { leasingQueues } from './activity.ts'
 import type { Lease, Queue, Queues, Uptime } from './types.ts'
@@ -31,6 +36,7 @@ export const createUptime = (): Uptime => ({ provenAt: 0, settledAt: 0, outageAt
 export function hasRunOut({ uptime, settings }: Queue, { until }: Lease, now: number): boolean {
   if (until > now) return false
   if (until <= uptime.settledAt) return true
+  // The lease was last extended before the outage ended, so its worker may have tried again in vain.
   const isTouchedByOutage = until - settings.lease_ms <= uptime.outageAt
   const end = isTouchedByOutage ? Math.max(until, uptime.graceUntil) : until
   return end <= Math.min(now, uptime.provenAt + PROBE_VALID_MS)
@@ -59,6 +65,7 @@ export function watchForOutages({ queues, now, probe }: ProbeHost): () => void {
   const noteSuccess = (sentAt: number, haveAllBrokersAnswered: boolean): void => {
     const { uptime } = queues()
     const at = now()
+    // How long probes were needed without one succeeding. A long gap counts as an outage, even if no probe has failed.
     const unprovenMs = at - Math.max(uptime.provenAt, Math.min(sentAt, probesNeededSince(queues(), at)))
     if (hasFailed || !haveAllBrokersAnswered || unprovenMs > PROBE_VALID_MS) {
       const graceMs = Math.min(Math.max(GRACE.factor * unprovenMs, GRACE.minMs), GRACE.maxMs)
@@ -66,6 +73,7 @@ export function watchForOutages({ queues, now, probe }: ProbeHost): () => void {
       uptime.graceUntil = Math.max(uptime.graceUntil, at + graceMs)
     }
     uptime.provenAt = sentAt
+    // A success after the grace settles all ended leases. Within a grace, `settledAt` lags by MAX_GRACE_PROBES.
     if (sentAt >= uptime.graceUntil) {
       uptime.settledAt = sentAt
       inGrace = []

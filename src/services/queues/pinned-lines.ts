@@ -1,8 +1,12 @@
 /**
  * Lists the stored events, or *lines*, that the queues still need, so that no retention policy removes them when the
- * files are compacted (Q8). Such a line is *pinned*: the message of an unfinished job, the lines with its last error
- * and outcome, and what workflows, reports and uploads need. The result has a sorted list of positions for each file.
- * For each channel, it also says up to where all its queues have loaded it, because later messages must stay too.
+ * files are compacted (invariant Q8 in README.md). Such a line is *pinned*: the message of an unfinished job, the lines
+ * with its last error and outcome, and what workflows, reports and uploads need. The result has a sorted list of
+ * positions for each file. For each channel, it also says up to where all its queues have loaded it, because later
+ * messages must stay too.
+ *
+ * A *position* is a line's number in the cluster's order of events. A job has three: `n` for its message, `failedAt`
+ * for its last error, and `lastLine` for the last event that names it. The last two are in the file of job *histories*.
  */
 
 import { PIECES_LOG } from '../../protocol/large.ts'
@@ -13,7 +17,7 @@ import { QUEUES_LOG } from './logs.ts'
 import { PACKED_STATES } from './packing/packed-jobs.ts'
 import type { Queue, QueueState } from './types.ts'
 
-/** Visits the jobs in memory and the packed ones in no particular order, which is quicker. */
+/** Visits the job objects, and the idle jobs that are *packed* into rows, in no particular order, which is quicker. */
 function visitJobs({ jobs }: Queue, visit: (n: number, failedAt: number, lastLine: number) => void): void {
   for (const { n, failedAt, lastLine } of jobs.inMemory()) visit(n, failedAt, lastLine)
   const { packed } = jobs
@@ -47,7 +51,7 @@ export function pinnedLinesOf({ queues }: QueueState): Holds {
       if (lastLine > 0 && lastLine !== failedAt) histories[historyCount++] = lastLine
     })
   }
-  // The next attempt of an open job needs the results of its steps (Q32).
+  // The next attempt of an unfinished job needs the results of its child jobs, or *steps* (Q32).
   visitLinks(queues, (n, line) => {
     messages[messageCount++] = n
     if (line > 0) histories[historyCount++] = line

@@ -1,9 +1,11 @@
 /**
  * Decides when a worker may prefetch jobs. A `queue.take` asks for `max` jobs, and with the field `ahead` permits some
  * more. Those wait briefly in the worker's prefetch buffer, which saves a replicated write for each of them.
- * Prefetching is allowed only where that wait cannot harm a job or another worker (Q40).
+ * Prefetching is allowed only where that wait cannot harm a job or another worker (invariant Q40 in README.md).
  *
  * The *listener* is the process that serves AMQP clients. It takes jobs as a worker does, but its takes have a `term`.
+ * Other programs are *native*. A *lease* is the set of jobs that one take gets, and `level` is the cluster's feature
+ * level.
  */
 
 import { FROZEN } from '../../protocol/frozen.ts'
@@ -31,13 +33,15 @@ export function countAhead({ body: { ahead, max, term } }: QueueEvent, { setting
 export const allowsAhead = (job: Job, first: Job): boolean => job.attempt === 0 && job.priority === first.priority
 
 /**
- * Whether a listener may keep prefetched jobs of this queue (D12). `channel.delete` does not wait for a listener to
- * give them back, so a channel that native programs may delete allows none. `enqueue` does not wait either, so a queue
- * allows none after its first job with a priority (`urgentAt`), which could not overtake them.
+ * Whether a listener may keep prefetched jobs of this queue. Its clients must not notice the prefetching (invariant D12
+ * in amqp/listener/README.md). `channel.delete` does not wait for a listener to give them back, so a channel that
+ * native programs may delete allows none. `enqueue` does not wait either, so a queue allows none after its first job
+ * with a priority (`urgentAt`), which could not overtake them.
  */
 export function allowsPrefetch({ storage }: StorageState, { channel, urgentAt }: Queue): boolean {
   if (urgentAt !== undefined) return false
   const policy = storage.policies.channels.get(channel.name)
+  // A deletable channel is safe if it is the listener's own. Its older policies are recognised by their values.
   return !policy?.deletable || policy.byListener === true || isLikeListenerPolicy(policy)
 }
 

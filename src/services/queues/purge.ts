@@ -2,7 +2,9 @@
  * The service `queue.purge`, which drops all jobs of a queue that are not leased to a worker. One event does that
  * however many they are: the queue closes the jobs that it has loaded, and skips those that are only in the files by
  * moving its read position to the purge itself. `prepare` makes the event on the server that got the request, and every
- * server runs `applyPurge`. A request with a `term` comes from the *listener*, the process that serves AMQP clients.
+ * server runs `applyPurge`. A request with a `term` comes from the *listener*, the process that serves AMQP clients. A
+ * *position* (`n`) is an event's number in the cluster's order. `level` is the cluster's feature level: old events must
+ * keep their effects.
  */
 import { z } from 'zod'
 import { LEVELS } from '../../protocol/levels.ts'
@@ -35,7 +37,8 @@ export const purge = orderedService({
   prepare(request, state: QueueState, { now }) {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
-    // No job up to `after` is open. Only readers use that, to tell which jobs the purge may have closed.
+    // All jobs up to `after` are done or dropped already. Only reads use that, to tell which jobs the purge may have
+    // dropped. `ends` names the expired leases, whose jobs are purged too.
     const after = Math.min(queue.jobs.first?.n ?? queue.loaded + 1, queue.jobs.packed?.numberAfter(0) ?? NO_JOB) - 1
     return { body: { op: 'purge', queue: queue.name, now, after, ends: leasesToEnd(queue, now) } }
   },
@@ -43,7 +46,10 @@ export const purge = orderedService({
   describe: (_, { queue }) => noQueue(queue),
 })
 
-/** Drops the idle jobs that are packed into rows, all at once. Only those that belong to a workflow are visited. */
+/**
+ * Drops the idle jobs that are packed into rows, all at once. Only parent and child jobs are visited, because their
+ * relatives must learn of the drop.
+ */
 function purgePacked(allQueues: Queues, queue: Queue): void {
   const { packed } = queue.jobs
   if (packed === undefined) return
@@ -56,10 +62,12 @@ function purgePacked(allQueues: Queues, queue: Queue): void {
 }
 
 export function applyPurge({ n, now, body }: QueueEvent, queue: Queue, allQueues: Queues, level: number): null {
+  // Only a listener sends `made`. A listener that writes is alive, so its overdue leases are extended rather than
+  // ended.
   if (level >= LEVELS.fences && body.made !== undefined) keepLeasesOfTerm(queue, now)
   endLeases(queue, body.ends, now, level)
-  // After anybody else's purge, the listener's prefetched jobs are dropped when it releases them (Q43). Before a purge
-  // of its own, the listener has released them already.
+  // After anybody else's purge, the listener's prefetched jobs are dropped when it releases them (invariant Q43 in
+  // README.md). Before a purge of its own, the listener has released them already.
   if (level >= LEVELS.fewerCommits && body.term === undefined)
     for (const lease of queue.leases.values()) lease.isPurged = lease.isOfTerm
   purgePacked(allQueues, queue)

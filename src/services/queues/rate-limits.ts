@@ -1,8 +1,8 @@
 /**
- * Enforces two settings of a queue (Q15): `concurrency`, the maximum number of leased jobs, and `rate`, which lets at
- * most `max` jobs be handed out in any sliding window of `per_ms`. For the rate, `queue.recentTakes` records when
- * workers have taken how many jobs. Takes that are close together are merged under the time of the last one, so the
- * list stays short, and any error makes a worker wait longer rather than exceed the rate.
+ * Enforces two settings of a queue (invariant Q15 in README.md): `concurrency`, the maximum number of leased jobs, and
+ * `rate`, which lets at most `max` jobs be handed out in any sliding window of `per_ms`. For the rate,
+ * `queue.recentTakes` records when workers have taken how many jobs. Takes that are close together are merged under the
+ * time of the last one, so the list stays short, and any error makes a worker wait longer rather than exceed the rate.
  */
 import type { Queue } from './types.ts'
 

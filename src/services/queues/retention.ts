@@ -1,8 +1,14 @@
 /**
  * The retention policy that a program can request with `keep_ms` in `queue.set`. A policy says for how long, and up to
  * how many bytes, a channel keeps its messages. A program may set one when it creates the channel, and may lengthen it
- * later. It can never shorten one, so no program removes a message that another was promised (K27). An operator's
- * policy takes precedence over any request. protocol/storage.ts describes the fields of a policy.
+ * later. It can never shorten one, so no program removes a message that another was promised (invariant K27 in
+ * compaction/INVARIANTS.md). An operator's policy takes precedence over any request.
+ *
+ * In a policy, `ms` and `bytes` are the limits, where 0 is none. The flags are:
+ * - `asked`: a program has set it, rather than an operator. `byListener`: that program is the AMQP listener.
+ * - `yields`: the operator's default policy applies instead if that may keep a message longer (`isOutweighed`).
+ * - `countsJobs`: the size includes the jobs' results and histories. `deletable`: `channel.delete` may erase the
+ *   channel.
  */
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
@@ -44,6 +50,7 @@ export function checkPolicy(state: QueueState, channel: string, requested: Reten
   const current = policies.channels.get(channel)
   if (current !== undefined)
     return !current.asked || isRepeat(current, requested) || lengthens(state, channel, requested) ? null : 'bad_request'
+  // The channel exists without a policy of its own, so a first policy could remove messages that others rely on.
   if (channels.has(channel) || queues.channels.has(channel)) return 'bad_request'
   return policies.channels.size >= capacityOf({ level }).askedPolicies ? 'too_large' : null
 }
@@ -76,7 +83,10 @@ export function lengthenPolicy(state: QueueState, channel: string, requested: Re
   if (lengthens(state, channel, requested)) channels.set(channel, lengthened(channels.get(channel)!, requested!))
 }
 
-/** No program changes a policy of the AMQP listener, and the listener changes no policy of a program. */
+/**
+ * Whether both policies come from ordinary programs, and agree on `deletable`. No program changes a policy of the AMQP
+ * listener, nor the reverse. The listener's older policies lack `byListener`, and are recognised by their values.
+ */
 function areBothOfPrograms(current: RetentionPolicy, requested: RetentionPolicy): boolean {
   const isOfListener = current.byListener || (current.deletable && isLikeListenerPolicy(current))
   return !isOfListener && !requested.byListener && current.deletable === requested.deletable
@@ -92,15 +102,19 @@ function isRepeat(current: RetentionPolicy, requested: RetentionPolicy): boolean
 /** Whether a new request keeps at least as much as a program's current policy, both by age and by size. */
 function isLonger(current: RetentionPolicy, requested: RetentionPolicy, byDefault: RetentionPolicy | null): boolean {
   if (!current.asked || isRepeat(current, requested) || !areBothOfPrograms(current, requested)) return false
-  // A more generous default policy applies in place of the program's, and then no size limit removes a message that is
-  // younger than the program's age limit. If the request ended that, its own size limit could remove such messages.
+  // While a more generous default applies in place of the program's policy, no size limit removes a message that is
+  // younger than the program's age limit. A longer policy may displace the default, and its size limit could then
+  // remove such messages. So that request does not count as longer.
   const endsDefault = isOutweighed(current, byDefault) && !isOutweighed(lengthened(current, requested), byDefault)
   if (endsDefault && requested.bytes > 0) return false
   const keepsAsManyBytes = requested.bytes === 0 || (current.bytes > 0 && requested.bytes >= current.bytes)
   return requested.ms >= current.ms && keepsAsManyBytes
 }
 
-/** The flags stay as they are. If an older policy gained `countsJobs`, the same size would keep fewer messages. */
+/**
+ * The policy with the new limits, and with the old limits added to `earlier`. The flags stay as they are. If an older
+ * policy gained `countsJobs`, the same size would keep fewer messages.
+ */
 function lengthened(current: RetentionPolicy, { ms, bytes }: RetentionPolicy): RetentionPolicy {
   const earlier: RetentionPolicy['earlier'] = [...(current.earlier ?? []), [current.ms, current.bytes]]
   if (earlier.length > MAX_EARLIER_REQUESTS) earlier.splice(1, 1)

@@ -4,7 +4,10 @@
  *
  * Like every write, it has two halves. `prepare` runs on the server that got the request: it checks the request, and
  * makes an event. `applySet` runs on every server once that event has its position in the cluster's order. It repeats
- * the checks, because other events may have come between.
+ * the checks, because other events may have come between. `n` is that position.
+ *
+ * A *compaction* rewrites the files without their expired or erased messages, and may also remove a channel that
+ * nothing uses. `level` is the cluster's feature level; stored events of older levels must keep their effects.
  */
 
 import { beginPolicy } from '../../protocol/calendar.ts'
@@ -73,6 +76,7 @@ function checkQueue(
 ): ErrorCode | null {
   if (queue !== undefined) return queue.channel.name === channel ? null : 'already_exists'
   if (queues.byName.size >= capacityOf({ level }).queues) return 'too_large'
+  // A new channel must not have a *twin*: an existing channel whose name differs but looks the same.
   return !channels.has(channel) && channels.hasTwin(channel) ? 'already_exists' : null
 }
 
@@ -118,6 +122,7 @@ export const setQueue = orderedService({
     const queue = request.queue.normalize()
     const existing = findQueue(state, queue)
     const channel = channelOf(request, state)
+    // The channel is being erased, and a queue that was created now would be erased with it.
     if (isClosed(state.storage, QUEUES_LOG, { channel })) return CLOSED
     const requested = requestedPolicy(request, state.level)
     const code = checkQueue(state, existing, channel) ?? checkPolicy(state, channel, requested)
@@ -128,7 +133,7 @@ export const setQueue = orderedService({
     const refusal = checkSettings(state, channel, mergeSettings(existing?.settings ?? DEFAULTS, settings))
     if (refusal !== null) return { refusal }
     // On a full disk, a request that changes nothing makes no event. Otherwise programs that start again and again
-    // would use up the space that is reserved for finishing jobs (F2).
+    // would use up the space that is reserved for finishing jobs (invariant F2 in server/disk/README.md).
     if (disk === 'full' && existing !== undefined) {
       const keepsChannel = state.channels.has(channel) && !lengthens(state, channel, requested)
       const newSettings = JSON.stringify(mergeSettings(existing.settings, settings))
@@ -136,6 +141,7 @@ export const setQueue = orderedService({
       if (keepsChannel && newSettings === oldSettings) return { data: replyTo(request, state) }
     }
     const { from } = request
+    // A new queue must not begin among messages that a compaction under way may remove.
     if (existing === undefined && typeof from === 'number' && from > 0 && mayExpire(state.storage, channel, from))
       return { refusal: refuse('unavailable', 'old messages of this channel are being removed just now; try again') }
     const channelField = request.channel == null && channel === queue ? {} : { channel }
@@ -201,7 +207,8 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   if (request === undefined) return 'bad_request'
   const existing = state.queues.byName.get(request.queue)
   const channel = request.channel ?? existing?.channel.name ?? request.queue
-  // The unused channel was removed after `prepare` had seen it, so no second event creates it. A retry will (K23).
+  // The unused channel was removed after `prepare` had seen it, so no second event creates it. No queue may be left
+  // without its channel (invariant K23 in compaction/INVARIANTS.md), so the client must retry.
   if (existing === undefined && hasJustEnded(state, channel) && body.anew !== true) return 'unavailable'
   const requested = requestedPolicy(request, state.level)
   const code = checkQueue(state, existing, channel) ?? checkPolicy(state, channel, requested)
@@ -230,11 +237,12 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
     skip: 0,
     tailAfter: n,
   }
+  // The queue reads the messages after the position `loaded`. A new channel has no earlier messages to look for.
   const loaded = state.channels.has(channel) || channelState.queues.length > 0 ? from : n
   // A compaction was proposed after `prepare`, and may remove messages that the new queue would need (K6). A queue that
   // begins at 0 is not affected, because it loads nothing until the compaction is over (`mayLoad`).
   if (loaded > 0 && mayExpire(storage, channel, loaded)) {
-    // Only at older levels does a client cancel a compaction (K13). This code lets its retry create the queue.
+    // A client must not cancel a compaction (K13), so it gets a retriable error. Older levels cancel it.
     if (state.level >= LEVELS.safeDeletion) return 'unavailable'
     storage.pending = null
   }

@@ -1,8 +1,11 @@
 /**
  * How the settings of a queue change: which ones a request names, which ones fit together, and what a change does to
  * the queue's jobs. The settings themselves are declared in the table of protocol/queue-settings.ts, and set.ts has the
- * service `queue.set`, which calls these functions. Stored events are applied by them, so their results may change only
- * with a new feature level.
+ * service `queue.set`, which calls these functions. Servers replay stored events with them, so their results may change
+ * only with a new *feature level*, the version of behaviour that the cluster has agreed on.
+ *
+ * Jobs with the same *key* run one at a time and in order. `per_key` lets several run at once, and `serial` puts all
+ * jobs into one order. `dead_to` names a channel that gets a *report* for each job that has failed for good.
  */
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
@@ -76,8 +79,10 @@ export function changeSettings(queue: Queue, settings: Settings, n: number, now:
     queue.deaths = settings.dead_to === undefined ? undefined : { n, unreported: queue.deaths?.unreported ?? [] }
   // Only these two settings decide which jobs wait for others of their key, so only they require sorting jobs anew.
   if (settings.per_key === old.per_key && settings.serial === old.serial) return
+  // Jobs that are running out of their key's new order must end before any other job of that key begins.
   if (level >= LEVELS.revivals) findOvertakers(queue)
   if (settings.per_key !== old.per_key) rearrange(queue, now)
   else for (const job of queue.jobs.inMemory()) if (job.key !== 0 && isWaiting(job)) letWait(queue, job, job.due, now)
+  // Blocked jobs that are packed into rows to save memory are marked for unpacking if they can run now.
   for (const key of queue.jobs.packed?.keysOfBlocked() ?? []) wakeKey(queue, key)
 }

@@ -18,7 +18,9 @@ import { keyOf } from './message.ts'
 import { allowance } from './rate-limits.ts'
 import type { Queue } from './types.ts'
 
-/** Whether the queue would hand out a new job at once. */
+/**
+ * Whether the queue would hand out a new job at once: no pause, backlog on disk, serial order or limit is in its way.
+ */
 export function handsOutAtOnce(queue: Queue, now: number): boolean {
   const { paused, serial } = queue.settings
   return !paused && !isBehind(queue) && !(serial && queue.jobs.size > 0) && allowance(queue, now) > 0
@@ -36,12 +38,13 @@ function addsJob({ channel, key, due = 0, dedupe }: Data, queue: Queue, now: num
   // A message with a `dedupe` name may turn out to be a duplicate, and then adds no job.
   if (channel !== queue.channel.name || (due as number) > now || dedupe !== undefined) return false
   if (isKeyHeld(queue, keyOf(key))) return false
+  // The job's key must let it run: by a free slot with the setting `per_key`, and otherwise by having no earlier job.
   return handsOutAtOnce(queue, now) && (queue.keySlots?.hasFree(keyOf(key)) ?? !hasJobOfKey(queue, keyOf(key)))
 }
 
 /**
- * Whether a job waits only for the jobs in `done`: because of its key, the setting `concurrency`, or because the queue
- * is *serial* and runs all its jobs in order.
+ * Whether a job waits only for the jobs in `done`: because it has the same key, because of the setting `concurrency`,
+ * or because the queue is *serial* and runs all its jobs in order.
  */
 function unblocksJob(done: readonly { n: number }[], queue: Queue, now: number): boolean {
   const { settings, jobs, leased, ready } = queue

@@ -2,10 +2,12 @@
  * Encodes the state of all queues as bytes for a *snapshot*, from which a server starts without replaying all events,
  * and reads it back. The format is one line of JSON (`Head`), followed by binary parts: the jobs, the features'
  * numbers, the tables of compactly stored rows, and the `dedupe` names. Each optional feature, such as schedules,
- * encodes its own part (feature.ts).
+ * encodes its own part (feature.ts). Idle jobs are *packed* into the tables to save memory; the other jobs are objects.
+ * A channel's `tail` has its latest messages that some queue has not made into jobs yet. types.ts explains the other
+ * fields.
  *
  * Equal states have equal bytes, however their heaps are arranged. What later releases have added takes no bytes until
- * it is used, so a state without it has the bytes of earlier releases (Q17).
+ * it is used, so a state without it has the bytes of earlier releases (invariant Q17 in README.md).
  */
 
 import { FROZEN } from '../../protocol/frozen.ts'
@@ -39,11 +41,13 @@ type Head = {
     jobs: number
     /** The queue's `recentTakes`, for its rate limit. */
     handed?: Queue['recentTakes']
-    /** The leases of the active AMQP listener. */
+    /** The numbers of the leases of the active *listener*, the process that serves AMQP clients. */
     ofTerm?: number[] | undefined
-    /** With `per_key`: the `readyOrder` of each ready job, and then the last one that was given. */
+    /**
+     * With the setting `per_key`: each ready job's place in the order of becoming ready, and then the last place given.
+     */
     turns?: number[] | undefined
-    /** Whether the tables of packed jobs follow, and those of the marks of its backlog (backlog.ts). */
+    /** Whether the queue has tables of packed jobs, and of *marks*: drops and retries of jobs that are only on disk. */
     isPacked?: true | undefined
     isMarked?: true | undefined
   }[]
@@ -123,8 +127,9 @@ function encodeQueue(queue: Queue): Head['queues'][number] {
     ),
     jobs: queue.jobs.sizeInMemory,
     ...(queue.recentTakes.length > 0 && { handed: queue.recentTakes }),
-    // The order of keys is part of the stored bytes, so the undefined ones keep the places that earlier releases have
-    // given to the features' fields. The fields of a new feature need no such place: they follow at the end.
+    // The order of keys is part of the stored bytes, so the undefined keys are placeholders, which the features fill in
+    // below at the places that earlier releases have given them. The fields of a new feature need no such place: they
+    // follow at the end.
     ofTerm: leasesWith(queue, 'isOfTerm'),
     purged: undefined,
     withWaits: undefined,
@@ -146,7 +151,7 @@ function encodeQueue(queue: Queue): Head['queues'][number] {
 const readyOrdersOf = ({ keySlots, jobs }: Queue): number[] | undefined =>
   keySlots && [...Array.from(jobs.inMemory(), ({ readyOrder }) => readyOrder).filter(Boolean), keySlots.lastReadyOrder]
 
-/** A snapshot has other names for `lastTakeMax`, `lastEventAt` and `lastEventBy`. */
+/** The stored names of `lastTakeMax`, `lastEventAt` and `lastEventBy`, in that order. They must not change. */
 type StoredCounts = Omit<Counts, 'lastTakeMax' | 'lastEventAt' | 'lastEventBy'> & {
   appetite: number
   stirredAt: number
@@ -177,7 +182,7 @@ const tablesOf = ({ byName }: Queues): Table[] =>
 /** @returns a copy, in parts that are to be joined */
 export const encodeQueues = (allQueues: Queues): Uint8Array[] => encodeQueueParts(allQueues).flat()
 
-/** The same, with the many small parts of the tables in a list. */
+/** Like `encodeQueues`, but the many small parts of the tables stay together in one nested list. */
 export function encodeQueueParts(allQueues: Queues): (Uint8Array | Uint8Array[])[] {
   const { fields, numbers } = encodeFeatures(allQueues)
   const bytesOf = ({ buffer }: Float64Array): Uint8Array => new Uint8Array(buffer)
@@ -235,6 +240,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     for (const lease of leases) addLease(queue, ...lease)
     for (const n of stored.ofTerm ?? []) queue.leases.get(n)!.isOfTerm = true
     for (const part of FEATURE_PARTS) part.restoreQueue?.(queue, stored)
+    // Reversed, so that `pop` gives the values in their stored order.
     const readyOrders = stored.turns?.reverse() ?? []
     for (let left = jobs; left > 0; left--)
       restoreJob(allQueues, queue, nextNumber, head.extensionColumns ?? 0, readyOrders)
@@ -244,6 +250,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
   }
   for (const part of FEATURE_PARTS) part.restoreShared?.(allQueues, head, nextNumber)
   readTables(allQueues, { number: nextNumber, bytes: nextBytes })
+  // All remaining numbers are the `dedupe` names, as pairs of a hash and a job's number.
   if (hasMore()) allQueues.dedupe = new Dedupe(head.sizes.dedupe)
   while (hasMore()) allQueues.dedupe!.add(nextNumber(), nextNumber())
   return allQueues

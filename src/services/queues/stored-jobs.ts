@@ -1,7 +1,8 @@
 /**
- * The part of the state file that has the jobs in memory: one row of 64-bit floats for each job, queue by queue.
- * A row has the ten fixed fields of protocol/job-fields.ts. Later fields, the *extensions*, follow only as far as any
- * job uses them, so a state without them has the bytes of earlier releases. Packed jobs are stored with their tables.
+ * The part of the state file that has the jobs in memory: one row of 64-bit floats for each job, queue by queue. A row
+ * has the ten fixed fields of protocol/job-fields.ts. Later fields, the *extensions*, follow only as far as any job
+ * uses them, so a state without them has the bytes of earlier releases. Idle jobs that are *packed* into compact tables
+ * are not in this part. The state file is the snapshot from which a server starts.
  */
 import { EXTENSIONS, JOB_FIELD_NAMES } from '../../protocol/job-fields.ts'
 import { addJob } from './jobs.ts'
@@ -66,7 +67,7 @@ export function restoreJob(
   job.failedAt = next()
   job.lastLine = next()
   for (let column = 0; column < extensionColumns; column++) job[EXTENSIONS[column]!] = next()
-  // A job that becomes ready gets the order after `lastReadyOrder`.
+  // `transition` gives a ready job the `readyOrder` after `lastReadyOrder`, so this makes it get its stored one.
   if (queue.keySlots !== undefined && state === READY) queue.keySlots.lastReadyOrder = readyOrders.pop()! - 1
   transition(queue, job, state)
 }

@@ -4,9 +4,10 @@
  * after its last failure, or CLOSED once it is done or dropped. It is DETACHED for a moment between two states. A new
  * state needs a row in NEXT_STATES, and a case in `leave` and in `enter`.
  *
- * With the setting `per_key`, each key has that many *slots* for ready or leased jobs, which this file also hands on.
- * No event can make an assertion here fail, not even that of a faulty server, because its `apply` refuses such an event
- * first.
+ * With the setting `per_key`, each key has that many *slots* for ready or leased jobs, which this file also hands on. A
+ * job's `key` is a hash, or 0 for none. A *lease* is a worker's right to run some jobs, and `lease.held` counts those
+ * it still has. No event can make an assertion here fail, not even that of a faulty server, because its `apply` refuses
+ * such an event first.
  */
 
 import { inMemoryOfKey, isKeyHeld, updateLinks, wakeKey } from './job-hooks.ts'
@@ -66,6 +67,7 @@ export function transition(queue: Queue, job: Job, to: JobState): void {
   const isAllowed = (NEXT_STATES[job.state] & (1 << to)) !== 0
   if (!isAllowed) throwBrokenInvariant(queue, job, `cannot become ${nameOf(to)}`)
   if (isPacked(job)) throwBrokenInvariant(queue, job, 'is moved while it is packed')
+  // A parent job that awaits this job must learn when it dies, and when it stops being dead.
   if (job.state === DEAD || to === DEAD) updateLinks(queue, job, to === DEAD)
   leave(queue, job)
   setState(job, to)
@@ -77,11 +79,15 @@ export function move(queue: Queue, job: Job, to: JobState): void {
   transition(queue, job, to)
   const { keySlots } = queue
   if (job.key === 0 || keySlots === undefined) return
+  // If this job is next for a slot and none is free, it may displace a ready job of a lower priority.
   if (job.priority > 0 && keySlots.nextOf(job.key) === job && !keySlots.hasFree(job.key)) freeSlotFor(queue, job)
   passKeySlots(queue, keySlots, job.key)
 }
 
-/** Takes the slot of the key's ready job with the lowest priority, if that is lower than this job's (Q80). */
+/**
+ * Takes the slot of the key's ready job with the lowest priority, if that is lower than this job's (invariant Q80 in
+ * README.md).
+ */
 function freeSlotFor(queue: Queue, job: Job): void {
   let lowest = job
   for (const other of inMemoryOfKey(queue, job.key))
@@ -117,6 +123,7 @@ export function passKeySlots(queue: Queue, keySlots: KeySlots<Job>, key: number)
   if (isKeyHeld(queue, key)) return
   while (keySlots.hasFree(key)) {
     const next = keySlots.nextOf(key)
+    // `wakeKey` marks the key's next packed job, if it has one, for unpacking. That job then claims the slot.
     if (next === undefined || isBehindPacked(queue, next)) return wakeKey(queue, key)
     transition(queue, next, READY)
   }
@@ -138,6 +145,7 @@ function leave(queue: Queue, job: Job): void {
       break
     case DEAD:
       queue.dead--
+      // An AMQP queue lists the dead jobs that have exhausted their deliveries.
       queue.lineup?.exhausted.delete(job.n)
   }
 }

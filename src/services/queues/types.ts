@@ -6,7 +6,8 @@
  * rest on disk.
  *
  * A *step* is a job that another job, its parent, adds and awaits. The *listener* is the process that serves AMQP
- * clients, and a *term* is the time for which one listener is active. Begin with `Queues` and `Queue`.
+ * clients, and a *term* is the time for which one listener is active. Workers that do not use AMQP are *native*. A
+ * server's *rank* is its number in the cluster. Begin with `Queues` and `Queue`.
  */
 
 import type { Data } from '../../protocol/envelope.ts'
@@ -45,7 +46,10 @@ export type Lease = {
   held: number
   /** Whether it belongs to the current term (listeners/leases.ts). */
   isOfTerm: boolean
-  /** Whether it belongs to the term, and somebody other than the listener has purged the queue since its take (Q43). */
+  /**
+   * Whether it belongs to the term, and somebody other than the listener has purged the queue since its take (invariant
+   * Q43 in README.md).
+   */
   isPurged: boolean
   /** From level 18 on: whether its take had `waits`, which no worker before version 0.4.0 sends (Q78). */
   hasWaits: boolean
@@ -111,7 +115,7 @@ export type Queue = Counts & {
   timers: Heap<Job>
   /** How many of those are *urgent*: they have a priority and no key. */
   urgentTimers: number
-  /** When how many jobs were handed out. Only with the setting `rate` (rate-limits.ts). */
+  /** The times and sizes of the latest takes. Only with the setting `rate` (rate-limits.ts). */
   recentTakes: [time: number, jobs: number][]
   /** The last job of each key, among those in memory. */
   lastOfKey: Map<number, Job>
@@ -119,7 +123,10 @@ export type Queue = Counts & {
   keySlots: KeySlots<Job> | undefined
   /** @internal The keys that are held, because a worker has postponed all their jobs. Only while there is one. */
   keyHolds: KeyHolds | undefined
-  /** Only with `dead_to`. `n` is the position of the last report, or of the last change of that setting. */
+  /**
+   * The deaths to report in the channel `dead_to`, only with that setting. `n` is the position of the last report, or
+   * of the last change of that setting.
+   */
   deaths: { n: number; unreported: Death[] } | undefined
   leases: Map<number, Lease>
   /** @internal The same leases, by the time at which they expire. */
@@ -139,7 +146,7 @@ export type Queue = Counts & {
   steps: Map<number, Step>
   /** The steps that it has not loaded yet, in rising order. */
   unloadedSteps: Set<number>
-  /** Those of them whose parent has been dropped, and which are dropped when they are loaded. */
+  /** The unloaded steps whose parent has been dropped. They are dropped when they are loaded. */
   cancelled: Set<number>
   /** @internal Only while any of its jobs has waited, or has a signal. */
   waits: Waits | undefined
@@ -155,8 +162,8 @@ export type Queue = Counts & {
 export type Step = {
   n: number
   /**
-   * The hashes of its `dedupe` and of its payload. `digest` is 0 for a step that was added without a link, and `name`
-   * is negative for an inherited one.
+   * `name` is the hash of the step's `dedupe` name. It is negative if the parent has inherited the step from a done
+   * child. `digest` is the hash of the payload, or 0 if the job was added as an ordinary job and linked later.
    */
   name: number
   digest: number
@@ -175,11 +182,11 @@ export type Workflow = {
   /** The parent's queue and number. */
   queue: string
   parent: number
-  /** While the parent is dead: the numbers of the steps of which it has died (workflows/revival.ts). */
+  /** While the parent is dead: the numbers of the dead steps that have caused its death (workflows/revival.ts). */
   diedOf: number[] | undefined
   /** By `name`. */
   steps: Map<number, Step>
-  /** Those that have not ended, by their queue. No event may depend on their order. */
+  /** The steps that have not ended, by the name of their queue. No event may depend on their order. */
   open: Map<string, Set<Step>>
   /** The steps in the order in which they have ended. One that is retried leaves a gap, and so does a wait. */
   ends: (Step | undefined)[]
@@ -224,7 +231,7 @@ export type Sizes = {
   entries: number
   /** How many `dedupe` names are remembered. */
   dedupe: number
-  /** The packed jobs of all queues, if not the usual number. */
+  /** The budget for the packed jobs of all queues, if it differs from the usual one. */
   packed?: number
 }
 
@@ -269,7 +276,7 @@ export type Queues = {
   uploads: Uploads
   /** The last erasure for which this server has dropped the leased jobs (erased.ts). No event or snapshot has it. */
   swept: number
-  /** This server's setting JOBS_IN_MEMORY, from which it refuses new jobs that must stay in memory. */
+  /** This server's setting JOBS_IN_MEMORY, the number of jobs at which it refuses more that must stay in memory. */
   accepted: number
   /** @internal How many delayed jobs a queue may have beyond `accepted`, as far as their bytes fit. */
   extraDelayed: number

@@ -3,6 +3,10 @@
  * state in memory. Clients see an unfinished job as `waiting`, `delayed`, `leased` or `dead`, and `viewJob` derives
  * that from its internal state and the time. A *lease* is a worker's right to run a job until a certain time. One that
  * has expired is shown as ended, even if no event has ended it yet. Nothing here changes a queue.
+ *
+ * A job is *dead* if it has failed for good, and *parked* while it sleeps or awaits a signal or a child job (*step*).
+ * Jobs with the same *key* run in order, and a *serial* queue runs all its jobs in order. A key is *held* while a
+ * worker has postponed all its jobs. `n` is a job's number, and a job is *open* until it is done or dropped.
  */
 
 import { type ExtensionsInReply, SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
@@ -104,7 +108,7 @@ export type OpenJob = {
   /** Since when it is parked. It is then `delayed`, and has `due` only if a deadline will wake it. */
   parked?: number
   waits_for?: WaitedFor[]
-  /** The newest that a worker has reported since the last outcome. */
+  /** The newest progress that a worker has reported since the last outcome. */
   progress?: unknown
   /** The beginning of its payload's JSON, or of its text. */
   preview?: string
@@ -129,11 +133,14 @@ export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
   if (parking !== undefined)
     return { ...view, state: 'delayed', parked: parking.since, ...(parking.until < NEVER && { due: parking.until }) }
   if (state === BLOCKED && !queue.settings.serial) {
+    // With `keySlots` (the setting `per_key`), a job waits for any free slot of its key, not for one particular job.
     const previous = queue.keySlots === undefined ? previousOfKey(queue, job) : undefined
     return previous === undefined ? view : { ...view, behind: previous.n }
   }
+  // For an expired lease, predict the due time that the job will get when an event ends that lease.
   const due = hasLeaseExpired ? lease.until + backoffOf(queue, job) : job.due
   if (due > now && (hasLeaseExpired || state === TIMED)) return { ...view, state: 'delayed', due }
+  // In a serial queue, a job is `behind` the first job only while that first job cannot be taken.
   const first = queue.settings.serial ? (queue.jobs.first ?? job) : job
   return first === job || (isWaiting(first) && first.due <= now) ? view : { ...view, behind: first.n }
 }
@@ -182,6 +189,7 @@ function makeView(queue: Queue, now: number): QueueView {
   counts.waiting = openJobs(queue) - counts.delayed - counts.leased - counts.dead
   const listedMs = Math.max(WORKER_LISTED_MS, queue.settings.lease_ms)
   const { name, channel, settings, done, failed, dropped } = queue
+  // A dead job keeps the later jobs of its key, or of a serial queue, from running. Their wait counts for `oldest_ms`.
   const [deadBlocker, blocked] =
     (counts.dead > 0 && findDeadBlocker(queue, (job) => isDead(queue, job, now, 'server'))) || []
   const since = Math.min(freeSince(queue), blocked === undefined ? now : Math.max(blocked.time, blocked.due))
@@ -212,7 +220,7 @@ function makeView(queue: Queue, now: number): QueueView {
 export function freeSince(queue: Queue): number {
   const { settings, jobs, ready, timers, deadlines } = queue
   const next = settings.serial ? [jobs.first] : [ready.first, timers.first]
-  // Urgent jobs may keep overtaking the oldest one.
+  // Jobs with a priority may keep overtaking the oldest job, so `ready.first` alone could hide a long wait.
   if (jobs.first?.state === READY) next.push(jobs.first)
   const hold = settings.serial ? undefined : queue.keyHolds?.first
   if (hold !== undefined) next.push(firstOfKey(queue, hold.key))
