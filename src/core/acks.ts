@@ -6,6 +6,15 @@
  * carries a *promise*: all future events of the sender will have a larger Lamport clock than this ack. A server may
  * give an event its position in the common order once all others have promised its clock. Finally, an ack shows that
  * its sender is alive. Promises and disks count only within a *view*, one numbered list of the cluster's members.
+ *
+ * The fields of an ack:
+ *
+ * - `have`: for each origin, the last event on the sender's disk. `held`: the last event in its memory, given only
+ *   where it matters (see `sendAck`).
+ * - `made`: how many events the sender has made. Its promise counts only once all of them have arrived.
+ * - `ordered`, `digest`: the sender's position in the common order, and a hash of the order up to there.
+ * - `ask`: a clock that the others should promise soon. `ahead`: a promised clock that the sender has not reached yet.
+ * - `view`: the newest view that the sender knows, once it has *installed* it. Until then `known` names that view.
  */
 
 import { KEEP_IT } from '../protocol/advice.ts'
@@ -39,22 +48,26 @@ function idleAckAt({ acks: { sentAt }, options }: Replica): number {
  * because the number of own events and the clock are read at the same instant.
  */
 export function sendAck(replica: Replica): void {
+  // A server without an origin is no member.
   if (replica.origin === null) return
   const sinceAckMs = replica.now - replica.acks.sentAt
   const isTooEarly =
     sinceAckMs < BUSY_MS ||
     (replica.now < idleAckAt(replica) && (sinceAckMs < BUSY_MS + replica.slackMs || !isBusy(replica)))
   if (!replica.acks.due && isTooEarly) return
+  // An ack that only reacts to something may be delayed for the members that it does not concern.
   const isPrompted = replica.acks.due && !replica.acks.asks
   replica.acks.due = false
   replica.acks.sentAt = replica.now
   const have: Seqs = {}
   const receivedSeqs: Seqs = {}
-  // A member with a new disk claims no events until it has installed the view (V4).
+  // A member with a new disk claims no events until it has installed the view, because it has forgotten what it
+  // reported before the loss of its disk (invariant V4 in src/core/views/INVARIANTS.md).
   const claimed = isFreshJoiner(replica) ? [] : replica.origins.values()
   for (const { origin, committedSeq, receivedSeq, refusals } of claimed) {
     have[origin] = committedSeq
-    // The maker of a refusal only needs to know that it has arrived here, even if it is not on disk yet (R10).
+    // Some events record that a request was refused. Their maker answers its client once every member has received
+    // them, even if only in memory (invariant R10 in docs/internals/replication.md).
     if (refusals.size > 0 && receivedSeq > committedSeq) receivedSeqs[origin] = receivedSeq
   }
   const view = promisingView(replica)

@@ -22,9 +22,9 @@ const AGAIN_MS = 1000
 /** An idle member appends an empty batch this often, to notice a partition and to report its checkpoint, ms. */
 const IDLE_MS = 5000
 /**
- * A server with other write services joins, and so displaces the members, only after this many of its probes have come
- * back on one connection. A member's batch in between would stop it. That takes longer than a member needs to
- * reconnect.
+ * A server whose write services differ from the members' would displace them by joining. So it first waits until this
+ * many of its probes have come back on one connection, which takes longer than a member needs to reconnect. If a member
+ * appends a batch meanwhile, the members are alive, and the newcomer stops instead.
  */
 const ABANDONED_PROBES = 20
 /**
@@ -34,16 +34,21 @@ const BATCH_BYTES = 256 * 1024
 
 export function appendIfDue(follower: Follower): void {
   if (follower.origin !== null && follower.batch === null) {
+    // Reads (`deferred`) wait for a batch to come back, even an empty one. Without a connection, the batch's age shows
+    // for how long the log has been out of reach.
     const isWanted = follower.queue.length > 0 || follower.deferred.length > 0 || follower.connection === null
     if (isWanted || follower.now - follower.appendedAt >= IDLE_MS) makeBatch(follower)
   }
   if (follower.connection === null || follower.now - follower.appendedAt < AGAIN_MS) return
+  // A connection is *checked* once it has repeated the last applied entry. `origin` is null until the join is back.
   if (!follower.connection.isChecked || !mayJoin(follower)) append(follower, { type: 'probe' })
   else if (follower.origin === null)
     append(follower, { type: 'join', after: follower.ledger.joins, writes: writesOf(follower) })
   else if (follower.batch !== null) {
     const logs: Runs = []
     for (const { log } of follower.batch.events) addRun(logs, log)
+    // `needs` is the feature level (version of behaviour) that a reader must know. By `made`, readers recognise and
+    // drop a batch that was made before an erasure of data.
     const needs = neededFor(follower, follower.batch.events)
     const made = follower.batch.events[0]?.position
     const content = {
@@ -68,7 +73,7 @@ function makeBatch(follower: Follower): void {
     const event = follower.queue[count++]!
     bytes += event.bytes
     // This event gives client keys their own ids. The events behind it were made with shared ids, so they belong in a
-    // later batch, which will be dropped as stale (U6).
+    // later batch, which will be dropped as stale (invariant U6 in src/protocol/levels.ts).
     if (event.id === SCOPES_BEGIN) break
   }
   follower.queuedBytes -= bytes

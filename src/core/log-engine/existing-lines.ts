@@ -1,9 +1,9 @@
 /**
  * Makes sure that a restarted server loses no lines if the external log, which orders all writes, has forgotten events
- * (L5). The server resumes reading that log at its last checkpoint, but its data files may already have later lines.
- * These *existing lines* stay, because somebody may have read them, and because they may be the only copy. Applying the
- * log makes the same lines again, and they are compared instead of written. If they differ, or never come, the server
- * stops.
+ * (invariant L5 in src/core/log-engine/README.md). The server resumes reading that log at its last checkpoint, but its
+ * data files may already have later lines. These *existing lines* stay, because somebody may have read them, and
+ * because they may be the only copy. Applying the log makes the same lines again, and they are compared instead of
+ * written. If they differ, or never come, the server stops.
  */
 import { takeLines } from '../records/lines.ts'
 import { linesOf } from '../restart/tails.ts'

@@ -7,6 +7,10 @@
  * it is the next one of a current member, so repeated and late records have no effect. Each event takes the next
  * position, and is applied unless its request id was seen before. A server's own `probe` shows that it has read the
  * whole log.
+ *
+ * A member numbers its events under a name, its *origin*. All members must have the same *writes*, the list of write
+ * services. `rules` says which *feature levels* (versions of the shared behaviour) a sender knows. A follower ends with
+ * `stop` if it cannot go on, and with `behind` if it must first copy the files of another server.
  */
 import { isUtf8 } from 'node:buffer'
 import { mixDigest } from '../../protocol/hash.ts'
@@ -46,6 +50,7 @@ export function foldRecord(follower: Follower, record: LogRecord): void {
     })
   switch (record.type) {
     case 'newer':
+      // A record in a newer format cannot be skipped if it is from a member, because the others may apply it.
       if (follower.ledger.members[record.rank]?.session !== record.session) return
       return end(
         follower,
@@ -53,7 +58,8 @@ export function foldRecord(follower: Follower, record: LogRecord): void {
         `server ${record.rank} has a newer version, whose records this one cannot read; upgrade it`,
       )
     case 'start':
-      // A server whose checkpoint is at this entry does not fold it. Later copies of it have no effect.
+      // This log continues an earlier history, which only the servers' files have. A server with those files begins
+      // after this entry, so one that folds it must copy them. Later copies of the record have no effect.
       if (follower.ledger.last.offset === 0) end(follower, 'behind', `the log begins after position ${record.position}`)
       return
     case 'join':
@@ -64,6 +70,7 @@ export function foldRecord(follower: Follower, record: LogRecord): void {
       if (record.session !== follower.session || follower.isCaughtUp) return
       follower.isCaughtUp = true
       follower.appendedAt = LONG_AGO
+      // The whole log is read. If the files have lines that it did not yield, the log has lost events: stop.
       return requireAllLinesConfirmed(follower)
   }
 }
@@ -72,10 +79,12 @@ function foldJoin(follower: Follower, { rank, session, after, writes, saved, rul
   const { ledger } = follower
   if (after !== ledger.joins) return
   follower.offers.set(rank, rules)
+  // A join with other write services displaces all members, whose state would differ from the newcomer's.
   if (!areEqual(writes, ledger.writes)) ledger.members = {}
   ledger.writes = writes
   const origin = makeOrigin(rank, ++ledger.joins)
   ledger.members[rank] = { session, origin, batches: 0, events: 0, saved, heard: ledger.last.offset + 1 }
+  // A join that is read while catching up is history, and needs no reaction from this server.
   if (!follower.isCaughtUp) return
   if (session === follower.session) follower.origin = origin
   else if (!hasSameWrites(follower)) stopDifferent(follower, rank)
@@ -92,12 +101,14 @@ function foldBatch(follower: Follower, batch: Batch): void {
   if (needs > follower.app.rules.knows)
     return end(follower, 'stop', describeUnknownLevel(needs, follower.app.rules.knows))
   follower.offers.set(batch.rank, rules)
+  // A live member with other services stops this server. Old events of other services are copied instead of applied.
   if (!hasSameWrites(follower)) {
     if (follower.isCaughtUp) return stopDifferent(follower, batch.rank)
     if (batch.logs.length > 0)
       return end(follower, 'behind', 'the next events were made by another version or with other services')
   }
   const isOwn = batch.session === follower.session
+  // A *stale* batch was made before an erasure or a similar change that its maker had to know. It counts as empty.
   const isDropped = isStale(follower, batch)
   if (isDropped && isOwn) dropOwnEvents(follower, member)
   const events = isDropped ? [] : readEvents(batch, member)
@@ -127,6 +138,7 @@ function foldBatch(follower: Follower, batch: Batch): void {
   if (levelOf(follower.state) > level) foldRise(follower)
   writeLines(follower)
   if (!isOwn) return
+  // This server's own batch is back, so its state has every write from before that batch. Waiting reads can go on.
   follower.currentAt = follower.batch?.madeAt ?? follower.currentAt
   follower.batch = null
   resumeDeferred(follower)

@@ -5,7 +5,8 @@
  *
  * Besides dispatching the inputs, this file decides when to make a *checkpoint*, which fsyncs the server's files
  * together with its offset in the log, and when the log may be *trimmed*, because a quorum has checkpoints past its old
- * entries. The *ledger* is what the log's entries say about its members and their checkpoints.
+ * entries. The *ledger* is what the log's entries say about its members and their checkpoints. An *offset* counts the
+ * log's entries, and a *position* counts the writes (*events*) in them.
  */
 
 import { encodeDigest, readDigest } from '../../protocol/hash.ts'
@@ -121,6 +122,7 @@ function handleInput(follower: Follower, input: FollowerInput): void {
       return handleEntry(follower, input.entry)
     case 'connected':
       follower.connection = {
+        // If an entry has been applied, a new connection must first repeat it, to prove that the log is the same.
         isChecked: follower.ledger.last.offset === 0,
         attempts: follower.attempts,
         heardAt: follower.now,
@@ -154,6 +156,7 @@ export function checkpointOf({ cluster, position, digest, clock, ledger }: Follo
 
 function checkpointIfDue(follower: Follower): void {
   const { checkpoint: before, ledger, position } = follower
+  // No checkpoint begins while the previous one is not on disk yet, or if no entry has come since.
   if (follower.saved < before.offset || ledger.last.offset === before.offset) return
   const isOld = follower.now - before.at >= (position > before.position ? CHECKPOINT_MS : IDLE_CHECKPOINT_MS)
   if (!isOld && ledger.bytes - before.bytes < follower.options.keptBytes / CHECKPOINTS_KEPT) return
@@ -161,7 +164,11 @@ function checkpointIfDue(follower: Follower): void {
   follower.effects.push({ type: 'checkpoint', checkpoint: checkpointOf(follower) })
 }
 
-/** Trims old entries, and those with erased data. Every server asks for the same trims, so none has to be a leader. */
+/**
+ * Trims old entries, and those with erased data. Every server asks for the same trims, so none has to be a leader.
+ * `erased` is the first entry after an erasure. The two `milestones` are `keptBytes` apart, so a trim at the older
+ * keeps that much.
+ */
 function trimIfSafe(follower: Follower): void {
   const { milestones, erased } = follower.ledger
   const [older, newer] = milestones
@@ -170,8 +177,8 @@ function trimIfSafe(follower: Follower): void {
 }
 
 /**
- * Trims the log if a quorum has checkpoints at or past this place (L6).
- * @param heardAt a member that has been silent since before this offset may have lost its disk
+ * Trims the log if a quorum has checkpoints at or past this place (invariant L6 in src/core/log-engine/README.md).
+ * @param heardAt only members with a record at or after this offset count, because a silent one may have lost its disk
  */
 function trimAt(follower: Follower, { offset, cursor }: LogLocation, heardAt: number): void {
   if (offset <= follower.trimmed || !follower.connection?.isChecked) return

@@ -25,11 +25,16 @@ export const writesOf = ({ app, state }: Follower): readonly string[] => atLevel
 export const neededFor = (follower: Follower, events: readonly OwnEvent[]): number =>
   Math.max(levelOf(follower.state), Number(events.findLast(({ log }) => log === RULES_LOG)?.body.level ?? 0))
 
+/** The offer of each rank in the cluster. It is null for a server that is down, which keeps the level from rising. */
 function offersOf({ roster: { ranks, live }, offers }: Follower): Offers {
   const offerOf = (rank: number): Offer | null => (live.includes(rank) ? (offers.get(rank) ?? null) : null)
   return new Map([...ranks, ...live].map((rank) => [rank, offerOf(rank)]))
 }
 
+/**
+ * Queues the event for the next level, if this server is a member with the lowest rank, all servers offer a higher
+ * level, and no such event is under way already.
+ */
 export function raiseIfDue(follower: Follower): void {
   const level = levelOf(follower.state)
   if (

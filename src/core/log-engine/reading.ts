@@ -6,6 +6,9 @@
  * Every new connection first delivers that entry again. If its checksum matches, the connection is *checked*, and later
  * entries are applied in order. If the log has lost or changed entries, or belongs to another cluster, the server
  * stops. If the log has been trimmed beyond that entry, the server is `behind`, and must copy another server's files.
+ *
+ * A *record* is a decoded entry. Its `session` names the run of the server that appended it, and its `attempt` counts
+ * that session's appends. A record is *foreign* if it is from another cluster.
  */
 import { crc32 } from 'node:zlib'
 import { foldRecord } from './fold.ts'
@@ -31,7 +34,7 @@ export function handleEntry(follower: Follower, entry: Entry): void {
   const { offset, sum } = follower.ledger.last
   if (connection.isChecked && entry.offset === offset + 1) return foldNextEntry(follower, entry, record)
   if (entry.offset > offset) {
-    // There is a gap.
+    // The entries in between are missing, so the log has been trimmed, or it is another cluster's log.
     if (isForeign(follower, record)) return stopForeign(follower, record!)
     return end(
       follower,
@@ -98,6 +101,7 @@ const stopForeign = (follower: Follower, { cluster }: LogRecord): void =>
 
 /** Gives up a connection on which nothing comes back. Its node of the log may be partitioned from the other nodes. */
 export function watchSilence(follower: Follower): void {
+  // A member (it has an `origin`) without a batch on its way expects no entry.
   if (follower.connection === null || (follower.origin !== null && follower.batch === null)) return
   const since = Math.max(follower.connection.heardAt, follower.batch?.madeAt ?? LONG_AGO)
   if (follower.now - since < Math.min(SILENCE_MS * (follower.silences + 1), MAX_SILENCE_MS)) return

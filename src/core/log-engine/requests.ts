@@ -5,7 +5,8 @@
  * retries.
  *
  * The server may be behind the log. So a read, and a write that the present state would refuse, are *deferred* until a
- * batch has come back that was made after they arrived. By then the server has applied every earlier write (L4).
+ * batch has come back that was made after they arrived. By then the server has applied every earlier write (invariant
+ * L4 in src/core/log-engine/README.md).
  */
 
 import { diskAllows, diskUseOf } from '../../protocol/disk.ts'
@@ -46,9 +47,11 @@ function defer(follower: Follower, pending: Omit<Deferred, 'batch'>): void {
 
 /** @param isFresh whether the state has everything that was acknowledged before the request arrived */
 function handleWrite(follower: Follower, sent: Write, isFresh: boolean): void {
+  // Each client key has its own request ids, so `eventIdOf` may add the key's prefix.
   const write = isKeyed(sent) ? { ...sent, id: eventIdOf(follower, sent) } : sent
   const { replyTo, id, service, request } = write
   const waiter = follower.waiters.get(id)
+  // A retry shares the answer of the copy that is under way, unless its key has limited rights and is another key.
   if (waiter !== undefined && !mayJoin(write, waiter.write)) return reply(follower, replyTo, ID_IN_USE)
   if (waiter !== undefined) return void waiter.replyTos.push(replyTo)
   const knownOutcome = findId(follower.window, id)
@@ -69,9 +72,11 @@ function handleWrite(follower: Follower, sent: Write, isFresh: boolean): void {
       for (const next of chainOf(write, prepared.followUps)) queueEvent(follower, next, next.log, next.body)
     return
   }
+  // The service has answered or refused without an event. That counts only if the state was current.
   if (!isFresh) return defer(follower, sent)
   if ('data' in prepared) return reply(follower, replyTo, prepared)
   const { refusal } = prepared
+  // A final refusal goes through the log as an event, so that no other server accepts a copy of the request later.
   if (isRetriable(refusal.code)) return reply(follower, replyTo, prepared)
   addEvent(follower, write, REFUSALS, { service: service.name, code: refusal.code }, refusal)
 }
@@ -120,6 +125,7 @@ export function resumeDeferred(follower: Follower): void {
 
 /** Answers requests that cannot wait any longer. Their events may still take effect; a retry with the same id tells. */
 export function expireRequests(follower: Follower): void {
+  // If this server is cut off from the log or has ended, all requests are answered at once.
   const limit = stateOf(follower) === 'following' ? follower.now : Number.POSITIVE_INFINITY
   for (const { replyTo } of removeDeferred(follower, ({ deadline }) => deadline <= limit))
     reply(follower, replyTo, NO_LOG)

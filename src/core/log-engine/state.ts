@@ -6,7 +6,8 @@
  *
  * A *rank* is a server's number, and a *session* is one run of it. A session that has joined the log is a *member*, and
  * numbers its events under a new name, its *origin*. An event's *position* counts events; an entry's *offset* counts
- * entries.
+ * entries. A *probe* is an entry without effect. A *feature level* is a version of the behaviour on which all servers
+ * agree, and a server's *offer* says which levels it knows. The *window* has the outcomes of recent request ids.
  */
 
 import type { DiskState } from '../../protocol/disk.ts'
@@ -41,7 +42,10 @@ export type Member = {
 
 /** What the fold knows about the log itself. */
 export type Ledger = {
-  /** The session that appended the first entry; empty before that. It tells this log from any other (L8). */
+  /**
+   * The session that appended the first entry; empty before that. It tells this log from any other (invariant L8 in
+   * src/core/log-engine/README.md).
+   */
   identity: string
   /** The last folded entry, with its CRC-32. */
   last: LogLocation & { sum: number }

@@ -4,6 +4,10 @@
  * they can be copied as bytes and never become objects. What remains of a request's `data` is its *head*; each
  * different head is decoded once. Anything unusual, and whatever `decode` would refuse, is no raw batch, and is handled
  * the ordinary way. The fast path raises the rate of the workload `publish` of `npm run bench` by about half.
+ *
+ * A *form* is the bytes with which every request for one service begins. A *shape* is the bytes of a request around its
+ * text. Each request is first compared with the shape of the request before it, and parsed only if it differs. `after`
+ * and `afterSame` return the offset after the expected bytes, or -1 if the bytes differ.
  */
 import { isUtf8 } from 'node:buffer'
 import { after, afterSame, type Fixed, fixed, plainUpTo, viewOf } from '../../protocol/bytes.ts'
@@ -48,7 +52,7 @@ export const SPAN = 6
 
 /** A batch with more heads gains too little. */
 const MAX_HEADS = 64
-/** So does one whose requests have more fields, or more values in one field. */
+/** Nor is the fast path worthwhile if requests have more fields than this, or more values in one field. */
 const MAX_FIELDS = 15
 const MAX_VALUES = 64
 /** Brokers' ids begin with it, and clients may not use those. */
@@ -66,6 +70,7 @@ type Form = { name: string; service: RawBatch['service']; start: Fixed; key: str
 export function createRawReader({ services }: Application): (body: Buffer) => RawBatch | null {
   const forms: Form[] = []
   for (const [name, service] of services) {
+    // A service qualifies only if it answers without waiting for the order, and stores a text (`verbatim`) unchanged.
     if (service.ack !== 'durable' || service.verbatim === undefined) continue
     // What follows the key `id` is left out: two nils, and the key `data` between them.
     const start = encode({ service: name, id: null, data: null }).subarray(0, -DATA.length - 2)

@@ -43,7 +43,7 @@ const ARRAY_HEADER = 3
 
 /**
  * Encodes publications. Each message ends with a placeholder for the time `sent`, which is filled in later.
- * @param limits those of an array; a message with one publication is no array
+ * @param limits the most publications and bytes in one message. Several are sent as an array, and one as a bare map.
  */
 export function encodeRawPublications(
   { raw, scope, bodies, origin, seq, clock, time }: RawNotice,
@@ -52,7 +52,8 @@ export function encodeRawPublications(
 ): Buffer[] {
   const { spans, service } = raw
   const from = viewOf(raw.body)
-  // A map up to its text, which is its last value.
+  // For each head, the encoded publication up to its text, which is its last value. The `subarray` calls cut off the
+  // one-byte map header or a one-byte placeholder value, so that the pieces can be joined into one map.
   const starts: Fixed[] = []
   const startOf = (head: number): Fixed =>
     (starts[head] ??= fixed(encode(service.publication!.map(bodies[head]!)).subarray(0, -1)))
@@ -76,6 +77,7 @@ export function encodeRawPublications(
       const row = index * SPAN
       map = at
       at = put(to, at, startOf(spans[row + HEAD]!))
+      // The map's first byte contains its number of entries, which must include those that are appended below.
       body[map]! += LATER_ENTRIES + (scope === undefined ? 0 : 1)
       at = putText(at, spans[row + TEXT_START]!, spans[row + TEXT_END]!)
       at = writeInteger(body, put(to, at, beforeClock), clock + index)
@@ -83,6 +85,7 @@ export function encodeRawPublications(
       for (let i = 0; i < ID_KEY.length; i++) body[at++] = ID_KEY[i]!
       at = putText(at, spans[row + ID_START]!, spans[row + ID_END]!)
     }
+    // Only the last map of a message gets the entry `sent`.
     body[map]!++
     return body.subarray(0, put(to, at, SENT))
   }

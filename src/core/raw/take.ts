@@ -34,9 +34,11 @@ import { HEAD, ID_END, ID_START, idAt, type RawBatch, SPAN, TEXT_END, TEXT_START
 export function handleRawBatch(replica: Replica, request: RawRequest): void {
   const { raw, replyTo, stamp } = request
   replica.clock = mergeTrusted(replica.clock, stamp)
-  // How far a clock that is ahead counts is decided for each request.
+  // If a client's Lamport clock is ahead of the server's, the batch is opened, because each request's clock must then
+  // be checked. It is also opened if the server cannot make this many events now.
   const bodies =
     raw.clock <= replica.clock && cannotWrite(replica, raw.count - 1) === null ? prepare(replica, raw) : null
+  // Scopes apply from a certain feature level on. While the cluster rises to it (`isPaused`), keys cannot write.
   const scope = hasScopes(replica) ? request.scope : undefined
   const ids =
     bodies === null || (request.scope !== undefined && isPaused(replica)) ? null : claimIds(replica, raw, scope)
@@ -121,6 +123,7 @@ const SCRATCH = Buffer.allocUnsafeSlow(4 << 20)
 const HEAD_BYTES = 128 + PREFIX_LENGTH
 const LINE_END = Buffer.from('"}\n')
 
+/** Writes each request's line, `{"clock":…,"origin":…,"seq":…,"id":…,"time":…,…body}`, and buffers it as an event. */
 function makeEvents(
   replica: Replica,
   { raw, scope, bodies, origin, seq, clock, time }: RawNotice,

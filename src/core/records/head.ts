@@ -21,8 +21,8 @@ const LAST_KEYS = [',"message":', ',"payload":', ',"meta":'].map((key) => Buffer
 const INDEX = Buffer.from(',"index":')
 
 /**
- * The fields of a line, and their bytes. The next line of the same server usually has the same. If it is in a list of
- * jobs, it differs in its last field, `index`, and the bytes end before that number.
+ * The cached fields of a line, and their bytes. Jobs that were added as one list differ only in their last field,
+ * `index`. For such a line (`isInList`), `bytes` ends before that number, which is read anew each time.
  */
 type Known = { fields: Data; bytes: Uint8Array; isInList: boolean }
 /** By rank. */
@@ -55,6 +55,7 @@ function lastKeyAt(blob: Uint8Array, at: number): Buffer | undefined {
 
 const isDigit = (byte: number): boolean => byte >= DIGIT_0 && byte <= DIGIT_9
 
+/** Parses and caches the fields from `start` up to the first of LAST_KEYS. Keys inside strings are skipped. */
 function readFields(rank: number, blob: Uint8Array, start: number, end: number): Data {
   for (let at = start; at < end; at++) {
     const byte = blob[at]

@@ -185,8 +185,9 @@ function readRecord(header: Data, buffer: Buffer, at: number): { record: Journal
 }
 
 /**
- * Looks for commit lines of this segment after the last readable group. If there is one, the bytes before it were
- * written.
+ * Tells an unfinished last write from damage, by the commit lines after the last readable group. A later group's commit
+ * line proves that the unreadable group was once complete, so it is `corrupt`. If the unreadable group's own checksum
+ * is right, a newer version wrote it, and it is `unknown`.
  */
 function classifyRemainder(buffer: Buffer, segment: number, result: JournalSegment): void {
   const { end: start, commits } = result

@@ -119,7 +119,10 @@ function readBody(view: DataView, start: number): number {
 
 const IN_KEY = tableOf(/\w/)
 
-/** The first two bytes of the keys of public lines, by their length. A key that merely begins alike is not plain. */
+/**
+ * The reserved keys, as their first two bytes, indexed by the key's length. Comparing only these is fast. A harmless
+ * key with the same length and beginning merely makes its line take the slow path.
+ */
 const RESERVED: number[][] = Array.from({ length: 8 }, () => [])
 for (const key of ['n', 'clock', 'origin', 'seq', 'id', 'time', 'log', 'skipped'])
   RESERVED[key.length]!.push(Buffer.from(`${key}"`).readUInt16BE())

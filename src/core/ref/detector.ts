@@ -3,8 +3,8 @@
  *
  * A member is dead if it has sent no heartbeat for 3 s. It is a *suspect* if most of the other members report it as
  * *silent*, which means that it keeps them waiting. A member that itself reports most of the others is more likely to
- * be partitioned from them. But this counts only once the others have been heard again: until then they may be dead,
- * and this member the only one left.
+ * be partitioned from them. Such a member is a suspect too, but only once all the others have sent a heartbeat since it
+ * began to report them. Until then they may be dead, and this member the only one left.
  *
  * Sometimes there is no such majority, for example when two of three members do not hear each other but both hear the
  * third. Writes would wait for ever, so a single report is enough if it lasts for 3 s, and one of the two is expelled.
@@ -15,7 +15,7 @@
  */
 import { type Instance, type Member, type Rank, type Report, sameView, type ViewId } from '../../protocol/replica.ts'
 
-/** The course that this project began with prescribes this time. */
+/** A server without a heartbeat for this long is dead, ms. The course that this project began with prescribes it. */
 export const DEAD_MS = 3000
 /** A report older than two heartbeats says nothing about the present, ms. */
 const REPORT_MS = 2500
@@ -33,7 +33,10 @@ export function hear(before: Heard | undefined, report: Report, now: number): He
   return { report, at: now, silentSince: new Map(report.silent.map((rank) => [rank, earlierSince.get(rank) ?? now])) }
 }
 
-/** The longest time for which an instance had reported a member as slow that it no longer reports, ms; or 0. */
+/**
+ * How long a wait has lasted that ends with this report, ms: the sender's previous report named a member as slow, and
+ * this report does not. The longest of several such waits; 0 if there is none.
+ */
 export function endedWait(before: Heard | undefined, { report, at, silentSince }: Heard): number {
   if (before === undefined || !sameView(before.report.known, report.known)) return 0
   const caughtUp = (before.report.slow ?? []).filter((rank) => !silentSince.has(rank))
@@ -62,15 +65,18 @@ export function suspects(
   now: number,
   extraTimeoutMs: number,
 ): Member[] {
+  // A report that a member is merely slow counts only after the extra time. Any other report counts at once.
   const isDue = ({ since, isSlow }: Suspicion): boolean => !isSlow || now - since >= extraTimeoutMs
   const suspicions = readSuspicions(members, heard, view, now).filter(isDue)
   const otherCount = members.length - 1
   const countSuspectedByIt = (member: Member): number => suspicions.filter(({ from }) => from === member).length
   const countSuspecting = (member: Member): number => suspicions.filter(({ about }) => about === member).length
+  // Whether all others have been heard since this member began to report silence, so that they are alive.
   const isCutOff = (member: Member): boolean => {
     const since = Math.min(...(heard.get(member.instance)?.silentSince.values() ?? []))
     return members.every((other) => other === member || (heard.get(other.instance)?.at ?? 0) > since)
   }
+  // The number of members from which this member seems to be separated, by their reports or by its own.
   const weight = (member: Member): number =>
     Math.max(countSuspecting(member), isCutOff(member) ? countSuspectedByIt(member) : 0)
   // A member may wait for two others that wait for each other. It reports both, but is healthy itself, so it comes

@@ -16,7 +16,7 @@ import { isInCharge, type RefState } from './state.ts'
 
 /** Each mistake doubles the extra time and adds this much, ms. So a single one hardly slows the next failover. */
 const STEP_MS = 250
-/** With the usual second, the order then waits for less than the 5 s after which a request is `unavailable`. */
+/** The limit, ms. With the usual time-out of 1 s added, writes stall for less than the 5 s that a request may take. */
 const MAX_MS = 3000
 /** An idle member sends an ack only this often, so a stall may have been this much longer than its report, ms. */
 const MARGIN_MS = 500
@@ -42,7 +42,8 @@ export function growExtraTimeout(state: RefState, before: Heard | undefined, hea
   if (state.extraTimeout === null && !isMistake) return
   if (state.extraTimeout === null && isInCharge(state))
     effects.push(told('warn', 'the machine is too slow', { rank: report.rank }))
-  // A member that catches up in time keeps the extra time up, or that would decay while the machine is still slow.
+  // If a slow member has just caught up, the extra time is kept at about twice that wait. Otherwise it would decay
+  // while the machine is still slow.
   const waitedMs = endedWait(before, heard)
   const neededMs = waitedMs === 0 ? 0 : 2 * waitedMs + MARGIN_MS
   const wantedMs = Math.min(isMistake ? 2 * presentMs + STEP_MS : neededMs, MAX_MS)

@@ -4,7 +4,9 @@
  * and the servers' views are from release 0.1.0. Those lack `ranks`, the list of all server numbers that count, so the
  * cluster's size N must be inferred from the quorums that the servers remember.
  *
- * Such a view needs a quorum of servers that kept their disks, or else every server that can exist.
+ * Such a view needs a quorum of servers that kept their disks, or else every server that can exist. A disk is *kept*
+ * unless it is empty or an old copy (`isFresh`). In a server's report, `known` is the newest view that it has heard of,
+ * and `recorded` the number of the last view that it installed.
  */
 
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
@@ -42,7 +44,9 @@ function knowsUnadoptableView(
  */
 export function firstView(state: RefState, heardServers: Registered[], now: number, nonce: string): NextView | null {
   const cluster = state.cluster || commonCluster(heardServers)
+  // Two clusters have equally many servers here, so neither can be chosen yet.
   if (cluster === null) return null
+  // If there is no cluster yet and a server has a restored backup, the cluster is founded on that backup.
   if (cluster === NO_CLUSTER && heardServers.some(isRestored)) return restoredView(state, heardServers, now, nonce)
   const asking = heardServers.filter(({ heard: { report } }) => mayBeSame(report.cluster, cluster))
   const highestNumber = Math.max(
@@ -67,13 +71,17 @@ export function firstView(state: RefState, heardServers: Registered[], now: numb
   // if no disk has a record of a view, or no server knows a view after the first, N is as configured.
   const hasGrown = highestNumber > FIRST_VIEW && asking.some((server) => server.heard.report.recorded > 0)
   const isSizeKnown = storedRanks !== undefined || (!hasGrown && quorum === quorumOf(ranks.length))
+  // If N is unknown, it may be as large as the quorum allows: a quorum of 3 may mean 5 servers.
   const maxServers = isSizeKnown ? ranks.length : 2 * quorum - 1
   const isComplete = ranks.every((rank) => able.some((server) => server.heard.report.rank === rank))
   if (able.length > 0) state.stalledSince ??= now
   const hasWaited = state.stalledSince !== null && now - state.stalledSince >= GRACE_MS
   const hasEveryServer = isComplete && able.length >= maxServers
+  // Without a quorum of kept disks, any absent server may have writes that no other has, so all must be present. With
+  // such a quorum, absent servers are awaited only for GRACE_MS.
   const mayGoOn = keptDisks < quorum ? hasEveryServer : isComplete || hasWaited
   if (!mayGoOn) return null
+  // A brand-new cluster must also wait while some server may still bring a backup or the data of an earlier cluster.
   if (!everUsed && !mayFound(state)) return null
   const members = able.map((server) => memberOf(server, highestNumber + 1))
   return makeView(

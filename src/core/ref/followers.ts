@@ -10,7 +10,7 @@ import { newCluster } from './make-view.ts'
 import { commonCluster, isChoiceClear } from './ranks.ts'
 import { GRACE_MS, type RefState } from './state.ts'
 
-/** On the built-in engine, a cluster gets its identity together with its first view. */
+/** An identity without a view means a log, because the built-in engine makes the identity with the first view. */
 export const followsLog = ({ cluster, view }: RefState): boolean => cluster !== NO_CLUSTER && view === null
 
 /** Why a server cannot belong to this cluster, or null. */
@@ -34,12 +34,15 @@ export function keepFollowers(state: RefState, now: number, nonce: string): bool
   if (state.view !== null) return false
   const followers = [...state.servers.values()].filter(({ heard }) => heard.report.log !== undefined)
   if (!followsLog(state)) {
+    // The engine is still open, and the majority of the reporting servers decides it.
     if (2 * followers.length <= state.servers.size) return false
     // If ref has lost its state, a server that knows the identity may still report.
     state.stalledSince ??= now
     const isNew = followers.length >= state.ranks.length || now - state.stalledSince >= GRACE_MS
     const reportedCluster = commonCluster(followers)
+    // Wait if two clusters are tied, or if all disks are empty and it is too early to found a new cluster.
     if (reportedCluster === null || (reportedCluster === NO_CLUSTER && !(isNew && mayFound(state)))) return true
+    // Just after the start, the first server to report may be of another cluster, so enough servers must agree.
     if (now < state.graceUntil && reportedCluster !== NO_CLUSTER && !isChoiceClear(state, reportedCluster)) return true
     state.cluster = reportedCluster || newCluster(state, nonce)
   }

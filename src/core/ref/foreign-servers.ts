@@ -41,8 +41,9 @@ function clusterWith({ foreignServers }: RefState, minRanks: number): Cluster | 
 }
 
 /**
- * The foreign cluster that has a majority of the configured servers, if all of `ref`'s own would be no majority. So no
- * number of foreign servers outvotes a cluster that has its configured size (J2).
+ * The foreign cluster that has a majority of the configured number of servers, provided that `ref`'s own cluster has
+ * too few ranks for such a majority. So foreign servers never outvote a cluster that has its configured size (invariant
+ * J2 in src/core/ref/INVARIANTS.md).
  */
 export function outvotedBy(state: RefState): Cluster | undefined {
   const majority = quorumOf(state.configured)

@@ -2,8 +2,8 @@
  * Decides when the membership process `ref` may found a new cluster from empty servers, and logs why it is waiting. A
  * server that has not started yet may have a restored backup, and a new cluster would lock it out.
  *
- * - V10: a cluster is founded only when every *rank* (server number) has reported, and no server has found the data of
- *   a cluster in its folder. A quorum is enough only where no backup can be out of sight (`isAllNew`).
+ * - Invariant V10: a cluster is founded only when every *rank* (server number) has reported, and no server has found
+ *   the data of a cluster in its folder. A quorum is enough only where no backup can be out of sight (`isAllNew`).
  */
 
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
@@ -14,7 +14,7 @@ import { GRACE_MS, type RefState, reportsOf } from './state.ts'
 
 /**
  * The ranks whose data a server without a cluster has found in its folder. It adds them to every heartbeat, because
- * `ref` may have restarted since it was first told (J6).
+ * `ref` may have restarted since it was first told (invariant J6 in src/core/ref/INVARIANTS.md).
  */
 export const foundFor = (cluster: unknown, disks: readonly FoundDisk[]): { found?: Rank[] } =>
   cluster === NO_CLUSTER ? { found: ranksWithData(disks) } : {}

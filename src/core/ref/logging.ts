@@ -30,6 +30,7 @@ export function logView(state: RefState, before: View | null, view: View, now: n
   const hasSurvivor = before?.members.some(({ instance }) =>
     view.members.some((member) => member.instance === instance),
   )
+  // If the whole cluster has restarted, or is new, all members are logged as having joined.
   const hasRestarted = !hasSurvivor && back.length === 0 && missing.length === 0
   const joined = hasRestarted ? members : members.filter((rank) => !known.has(rank))
   for (const rank of members) state.away.delete(rank)
@@ -46,6 +47,7 @@ export function logMajority(state: RefState, now: number, effects: Effects): voi
   // After its own start, `ref` has heard nobody yet, and the servers may be starting too.
   if (now < state.startedAt + GRACE_MS + STALLED_MS) return
   const isMissing = state.view !== null && state.stalledSince !== null && now - state.stalledSince >= STALLED_MS
+  // Nothing is logged if nothing has changed, or while a stall is too short to count.
   if (state.isStallLogged === isMissing || (state.stalledSince !== null && !isMissing)) return
   state.isStallLogged = isMissing
   const total = state.ranks.length

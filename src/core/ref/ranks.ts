@@ -55,7 +55,10 @@ export function commonCluster(servers: readonly Registered[]): Cluster | null {
   return first[1] === second?.[1] ? null : first[0]
 }
 
-/** Whether a `ref` without a state has heard enough: a quorum has this cluster, or all servers fit it (J3). */
+/**
+ * Whether a `ref` without a state has heard enough: a quorum has this cluster, or all servers fit it (invariant J3 in
+ * src/core/ref/INVARIANTS.md).
+ */
 export function isChoiceClear(state: RefState, cluster: Cluster): boolean {
   const fitting = reportsOf(state).filter((report) => mayBeSame(report.cluster, cluster))
   const exact = fitting.filter((report) => report.cluster === cluster)
@@ -66,7 +69,10 @@ export function isChoiceClear(state: RefState, cluster: Cluster): boolean {
 export const ranksWithData = (disks: readonly FoundDisk[]): Rank[] =>
   disks.flatMap(({ cluster, rank }) => (cluster === NO_CLUSTER ? [] : rank))
 
-/** Gives the first rank that is free and allowed: that of its own disk, its earlier one, its name's, or any other. */
+/**
+ * Gives the first rank that is free and allowed, in this order: the rank of the server's own directory, the rank that
+ * its name had before, the N in its name `server-N`, the rank of another directory that it finds, or the lowest rank.
+ */
 export function assignRank(state: RefState, now: number, request: RankRequest): Data | Refusal {
   const { name, exclude, disks } = request
   const found = (disks ?? []).filter(({ cluster }) => mayBeSame(cluster, state.cluster))
@@ -83,7 +89,9 @@ export function assignRank(state: RefState, now: number, request: RankRequest): 
   // If the disks of other live servers are found here, all servers share one folder. A disk that is missing there does
   // not exist.
   const isShared = foundRanks.some((rank) => occupied.has(rank))
+  // A `server-N` that finds no directory may take rank N although `ref` knows of a disk, which is taken to be lost.
   const lostRank = foundRanks.length === 0 && disks !== null ? wantedRank(name) : undefined
+  // Apart from these cases, a rank whose disk exists on another host is kept for that disk.
   const mayHave = (rank: Rank): boolean =>
     rank === knownRank ||
     rank === lostRank ||
@@ -93,7 +101,8 @@ export function assignRank(state: RefState, now: number, request: RankRequest): 
   const wishes = [ownRank, knownRank, wantedRank(name), ...foundRanks]
   let rank = wishes.find((wish) => wish !== undefined && isFree(wish) && mayHave(wish))
   if (rank === undefined) for (rank = 1 as Rank; !isFree(rank) || !mayHave(rank); ) rank = (rank + 1) as Rank
-  // Nothing is reserved for a server of another cluster, or the rank's own server would have to take another one (J1).
+  // Nothing is reserved for a server of another cluster, because that would take the rank away from this cluster's own
+  // server (J1).
   if (disks?.length && found.length === 0) return { rank, cluster: state.cluster }
   keepRank(state, name, rank)
   if (state.cluster === NO_CLUSTER && disks !== null) state.found.set(name, ranksWithData(found))

@@ -4,7 +4,15 @@
  *
  * An answer may contradict the server: `ref` has another cluster, log or engine, or another process has the server's
  * *rank* (number). But `ref` is one process, and may itself have the wrong data folder, so it must never stop a healthy
- * majority (J2). Such an answer therefore counts as no answer, unless the server is shown to be the one out of place.
+ * majority (invariant J2 in src/core/ref/INVARIANTS.md). Such an answer therefore counts as no answer, unless the
+ * server is shown to be the one out of place.
+ *
+ * The contradictions, in the order in which `judgeAnswer` checks them:
+ *
+ * 1. `ref` is *foreign*: it belongs to another cluster.
+ * 2. A *misfit*: `ref` and the server disagree on whether an external log orders the writes (`unfit`), or on which log.
+ * 3. `outvoted`: the cluster of `ref` and this server is a minority among the configured servers.
+ * 4. `holder`: another live process has this server's rank.
  */
 import { KEEP_IT, START_EMPTY } from '../../protocol/advice.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
@@ -35,10 +43,9 @@ export type Trust = {
   /** Since this process started, a `ref` has agreed with it, or it has heard another server of its cluster. */
   isVouchedFor: boolean
   answeredAt: number | null
-  /**
-   * For how long, without a break, the answers have shown a foreign majority, and another process with this rank, ms.
-   */
+  /** For how long in a row the answers have shown a foreign `ref` with a majority of its own servers, ms. */
   outnumberedMs: number
+  /** For how long in a row they have shown another process with this rank, ms. */
   rivalledMs: number
 }
 
@@ -74,6 +81,8 @@ export function judgeAnswer(trust: Trust, own: Standing, answer: Data, now: numb
   const { directory, rank } = trust.place
   const misfit = misfitOf(trust.place, own, answer)
   if (misfit !== null) {
+    // This server is the misplaced one if nobody has agreed with it since its start, or if a majority works with this
+    // `ref`.
     if (!trust.isVouchedFor || majorityIn(answer) > 0) return { type: 'stop', why: misfit }
     return { type: 'ignore', why: 'ref has another log or engine than this cluster, so this server goes on without it' }
   }
@@ -82,7 +91,8 @@ export function judgeAnswer(trust: Trust, own: Standing, answer: Data, now: numb
     const remedy = `to join them, stop ref, and move aside its folder and this one. ${KEEP_IT}`
     return { type: 'stop', why: `${problem}; ${remedy}` }
   }
-  // A log decides by itself between two processes with one rank (L2).
+  // With an external log, `ref` need not decide: only the process that has joined the log last counts (invariant L2 in
+  // src/core/log-engine/README.md).
   trust.rivalledMs = answer.holder === undefined || own.log !== undefined ? 0 : trust.rivalledMs + gapMs
   if (trust.rivalledMs > RIVAL_MS + SLACK_FACTOR * own.slackMs) {
     const problem = `${directory}: rank ${rank} belongs to ${quote(answer.holder)}, which is alive`
@@ -98,11 +108,12 @@ export const isOfOtherCluster = (own: Cluster, { cluster }: Data): boolean =>
 
 function judgeForeignRef(trust: Trust, own: Standing, answer: Data, gapMs: number): Verdict {
   const refCluster = answer.cluster as Cluster
-  // One start without peers makes a cluster of one, so such a majority proves nothing.
+  // A majority of one proves nothing, because any server that was started once without peers forms such a cluster.
   const isOutnumbered = own.total !== null && majorityIn(answer) > 1
   trust.outnumberedMs = isOutnumbered ? trust.outnumberedMs + gapMs : 0
-  // A single server has nobody to wait for, and would confirm writes meanwhile.
+  // A cluster of one decides at once: it has no other server to wait for, and would confirm writes meanwhile.
   const isAlone = own.total === 1 || trust.outnumberedMs > ALONE_MS + SLACK_FACTOR * own.slackMs
+  // An *unfounded* disk has a restored backup. It can only found a new cluster, which this `ref` will not do.
   if (isUnfounded(own.cluster) || (isAlone && !trust.isVouchedFor))
     return { type: 'stop', why: describeForeignRef(trust.place, own.cluster, refCluster) }
   const problem = `the ref at ${trust.place.refUrl} has cluster ${refCluster} instead of ${own.cluster}`

@@ -40,10 +40,12 @@ export function* foldFiles(
   const engine = { app, state }
   const watchedLog = logs.find((log) => log === app.watch?.log)
   const readers: Reader[] = []
+  // A snapshot has no state of plug-ins, so their logs are read from the beginning.
   for (const log of logs)
     if (log !== watchedLog) readers.push(yield* open(log, app.pluginLogs?.includes(log) ? 0 : position))
   let watched: Reader | null = null
   for (let lastPosition = position; ; ) {
+    // Any event may turn the watching on or off. When it turns on, the log is opened just after that event.
     if (watchedLog === undefined || !isWatched(engine, watchedLog)) watched = null
     else watched ??= yield* open(watchedLog, lastPosition)
     let earliest: Reader | null = watched

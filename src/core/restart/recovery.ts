@@ -13,6 +13,12 @@
  * written now. Any other lines are truncated; only a power failure leaves such lines. The remaining events stay in
  * memory without a position, each origin up to its first gap, and up to its *seal* (last valid event) if it has left
  * the cluster.
+ *
+ * Example: the checkpoint is at position 10, and the journal's events sort as a, b, c, d. The files have only c, at
+ * position 13. So a and b are written again at 11 and 12, c stays, and d waits to be ordered.
+ *
+ * A *tail* is the part of a public file after the checkpoint. A *seq* numbers the events of an origin. A *view* is a
+ * list of members: `known` is the newest that the server has heard of, and `installed` the last that took effect here.
  */
 
 import { viewOf } from '../../protocol/bytes.ts'
@@ -111,7 +117,7 @@ export function recover(app: Application, { checkpoint, state, window, tails, jo
     events.durableSeq = events.orderedSeq
     if (!applySeal(events, installed)) replay.origins.delete(events.origin)
   }
-  // A server that never made a checkpoint in its cluster learns the cluster's identity from the view.
+  // If the checkpoint has no cluster identity, or only the provisional one of a restored backup, the view has it.
   const isNamed = checkpoint.cluster !== NO_CLUSTER && !isUnfounded(checkpoint.cluster)
   const cluster = isNamed ? checkpoint.cluster : (known?.cluster ?? checkpoint.cluster)
   const reached = {
@@ -196,6 +202,7 @@ function order(replay: Replay, events: OriginEvents, seq: number): void {
 function applySeal(events: OriginEvents, installed: Restored['installed']): boolean {
   if (installed !== null) {
     const { view, seals } = installed
+    // An origin that began no later than this view, and is neither a member nor sealed in it, is finished.
     const seal = seals[events.origin]
     if (seal !== undefined) truncateAt(events, Math.max(seal, events.orderedSeq))
     else if (events.incarnation <= view.number && !view.members.some((member) => member.origin === events.origin))

@@ -5,8 +5,9 @@
  * its state.
  *
  * An installation keeps the server's journal, because the events that it has acknowledged may be on no other disk that
- * is left (K9). The installation is durable before the replica learns of it. Otherwise the replica would acknowledge
- * events after the snapshot, and a restart from the old checkpoint would drop them, because they follow a gap.
+ * is left (invariant K9 in src/compaction/INVARIANTS.md). The installation is durable before the replica learns of it.
+ * Otherwise the replica would acknowledge events after the snapshot, and a restart from the old checkpoint would drop
+ * them, because they follow a gap.
  */
 import { readDigest } from '../../protocol/hash.ts'
 import type { Origin } from '../../protocol/replica.ts'
@@ -37,6 +38,8 @@ export function switchIfDue(replica: Replica): void {
     startCheckpoint(replica, wanted.type === 'purge' ? { purges: true } : { switches: true })
     return
   }
+  // The snapshot is ahead of this server. It is installed only while the server is catching up (`upTo` is defined), and
+  // not if a change of membership needs the server at an earlier position. Null means that there is no such limit.
   const upTo = wantedUpTo(replica)
   if (upTo === undefined || (upTo !== null && upTo < wanted.position)) return
   replica.journal.wanted = null

@@ -6,7 +6,8 @@
  *
  * A round begins every 5 s, or after 10 messages exchanged with clients, but at most twice per second. During a
  * coordinator's first rounds, and while a clock is still being corrected, a round begins every second; otherwise that
- * clock's drift would show. This file does no I/O: the clock and the monotonic time are arguments.
+ * clock would drift off between two rounds. A clock's `epoch` counts how often the machine's wall clock was set. This
+ * file does no I/O: the clock and the monotonic time are arguments.
  */
 import type { Rank } from '../../protocol/replica.ts'
 import type { ClockMessage, CorrectMessage, Reading, TimeMessage } from '../../protocol/timekeeping.ts'
@@ -132,6 +133,7 @@ export function takeTime(rounds: Rounds, clock: PhysicalClock, from: Rank, messa
   if (now - polled.asked.at > ROUND_MS) return
   const { raw, adjust, wants, fresh, epoch, driftBound } = message
   const reading: Reading = { raw, adjust, wants, fresh, epoch, driftBound }
+  // The member's wall clock was set, so its earlier measurement is void.
   if (polled.latest?.epoch !== epoch) polled.sample = null
   const own = readingAt(clock, now)
   const sample = sampleOf(reading, polled.asked.raw, own.raw, own.driftBound)
@@ -178,10 +180,13 @@ function conclude(rounds: Rounds, clock: PhysicalClock, now: number): RoundEffec
   const self: SeenClock = { rank: rounds.self, shows: adjust, wants, fresh }
   const clocks = [self, ...[...measured.values()].map((seenClock) => seenClock.clock)]
   const silent = [...rounds.members.keys()].filter((rank) => !measured.has(rank))
-  // A clock that is about to step must still agree with those that have stepped, in case its correction was lost.
+  // A clock that is more than 10 s behind its goal jumps forward when a correction arrives. It is compared as if it had
+  // jumped, so that it still agrees with the others if that correction was lost.
   const stepped = clocks.map((seenClock) => ({ ...seenClock, shows: afterStep(seenClock.shows, seenClock.wants) }))
   const voted = agree(stepped, rounds.members.size + 1)
   const raws = new Map(clocks.map(({ rank }) => [rank, measured.get(rank)?.sample.offset ?? 0]))
+  // If all members have answered, and their raw clocks agree with each other but are far from the vote, as after a
+  // machine has slept, `followMachines` takes the raw clocks' average instead.
   const agreement = voted === null || silent.length > 0 ? voted : followMachines(voted, raws)
   const findings = clocks.map((seenClock) =>
     findingOf(seenClock, measured.get(seenClock.rank)?.sample ?? null, agreement, own.raw),

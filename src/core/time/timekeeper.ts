@@ -165,9 +165,11 @@ const idOf = ({ number, nonce }: View): ViewId => ({ number, nonce })
 function handleCorrection(timekeeper: Timekeeper, message: CorrectMessage, now: number): TimekeepingEffect[] {
   const { round, goal, epoch, half, ppm, since } = message
   const { term } = timekeeper
+  // A repeated or overtaken correction is ignored.
   if (term === timekeeper.corrected.term && round <= timekeeper.corrected.round) return []
   if (round > timekeeper.corrected.round + MAX_ROUNDS_AHEAD) return []
   const before = courseOf(timekeeper.clock, now)
+  // `correct` refuses a correction that was measured before the machine's wall clock was last set (an older `epoch`).
   if (!correct(timekeeper.clock, now, { goal, epoch, bound: { half, ppm, since } })) return []
   timekeeper.corrected = { term, round }
   return logCourseChange(timekeeper, before)
@@ -180,7 +182,7 @@ const courseOf = (clock: PhysicalClock, now: number): Course => ({
   slewing: isSlewing(clock),
 })
 
-/** Logs a correction that has made the clock step, or begin to slew. */
+/** Logs a correction that has made the clock *step* (jump forward), or begin to *slew* (run much faster or slower). */
 function logCourseChange(timekeeper: Timekeeper, before: Course): TimekeepingEffect[] {
   const step = timekeeper.clock.adjust - before.adjust
   if (step > STEP_MS)

@@ -6,8 +6,8 @@
  * So servers list their write services in their messages. The members ignore the `hello` of a joining server that
  * differs, so it is never admitted, and it stops itself when it copies its first lines. If a view begins with servers
  * that differ, the *flush* messages that they exchange show it before the view is installed. Those that differ from
- * most stop, and the others go on without them. The same goes for a server that lacks a feature level that another
- * requires.
+ * most stop, and the others go on without them. The same goes for a server whose software lacks a *feature level*, a
+ * version of the shared behaviour, that another server requires.
  */
 
 import { LEVELS } from '../../protocol/levels.ts'
@@ -45,7 +45,10 @@ export function areMembersCompatible(replica: Replica): boolean {
   return differing.length === 0
 }
 
-/** Removes the required feature levels from the lists of services, if every member knows all of those levels. */
+/**
+ * A flush's list of write services also names the feature level that its sender requires. If every member's software
+ * knows the highest of these levels, the levels are removed, so that only the services are compared.
+ */
 function comparable(flushes: readonly FlushMessage[]): readonly FlushMessage[] {
   const needed = Math.max(...flushes.map(({ writes }) => levelIn(writes)))
   if (flushes.some((flush) => offerIn(flush).knows < needed)) return flushes

@@ -5,7 +5,12 @@
  *
  * From these flushes follows up to which position the members must catch up, which events they must all have, and the
  * *seal* of each origin that has left: the number of its last event that counts. Later events of it are dropped for
- * ever. This is a pure function of the flushes, so all members get the same result (R6).
+ * ever. This is a pure function of the flushes, so all members get the same result (invariant R6 in
+ * docs/internals/replication.md).
+ *
+ * A *seq* is the number of an event within its origin. Example: a server has left, and the two remaining members have
+ * its events up to seq 40 and 42. Its seal is 42, and the first member must fetch 41 and 42. A *record* is the last
+ * view that a member has installed, with the seals that were decided then. The newest record is the starting point.
  */
 
 import { LEVELS } from '../../protocol/levels.ts'
@@ -38,13 +43,16 @@ export function decide(view: View, flushes: readonly FlushMessage[]): Decision {
   const members = new Set(view.members.map((member) => member.origin))
   const newestRecord = highestRecord(flushes)
   const seals: Seqs = { ...newestRecord?.seals }
-  // A member that knows only the first feature level would not lower the seals, and all must decide alike.
+  // `rules.knows` is the newest feature level (version of behaviour) in a member's software. Software that knows only
+  // the first level does not lower seals, and all members must decide alike.
   if (flushes.every(({ rules }) => rules !== undefined && rules.knows > LEVELS.first)) lowerToHave(seals, have)
+  // Members of the newest record that are not in the new view have left, and end at their last reported event.
   for (const member of newestRecord?.view.members ?? []) {
     if (!members.has(member.origin)) seals[member.origin] = have.get(member.origin) ?? 0
   }
   // Origins that joined after that record and are gone again end at their last reported event. The origins in a
-  // restored backup are finished, however far a member has copied their lines, so they get no seal (E8).
+  // restored backup are finished, however far a member has copied their lines, so they get no seal (invariant E8 in
+  // src/backup/README.md).
   const decidedView = newestRecord?.view.number ?? pastOf(view.cluster).views
   for (const [origin, seq] of have) {
     const isNewer = readOrigin(origin)!.incarnation > decidedView
@@ -55,9 +63,9 @@ export function decide(view: View, flushes: readonly FlushMessage[]): Decision {
 }
 
 /**
- * Lowers each seal to the last event that some member still has. A server may have dropped events below a seal of its
- * own record, in a later view change that it did not complete. Then some member of the record's view never installed
- * it, so nothing was ordered by that seal, and it may come down.
+ * Lowers each seal to the last event that some member still has. Events below a recorded seal can be missing if a later
+ * view change dropped them and was then abandoned. That happens only if some member never installed the recorded view.
+ * Then no event was ordered on the strength of that seal, so lowering it is safe.
  */
 function lowerToHave(seals: Seqs, have: ReadonlyMap<Origin, number>): void {
   for (const [origin, seal] of Object.entries(seals) as [Origin, number][])

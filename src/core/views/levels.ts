@@ -62,7 +62,9 @@ function offersOf(replica: Replica): Offers {
 /** Whether this server should make the event for the next level now. */
 export function isRaiseDue(replica: Replica): boolean {
   if (replica.requiredLevel <= levelOf(replica.state) || !replica.active) return false
+  // Only the lowest rank makes the event, and only after every member has acknowledged that it has installed the view.
   if ([...replica.peers.values()].some((peer) => !peer.ackedView || peer.member.rank < replica.rank)) return false
+  // No second such event is made while the first still waits to be ordered.
   return ![...replica.requests.writes.values()].some(({ service }) => service.log === RULES_LOG)
 }
 

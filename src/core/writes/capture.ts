@@ -1,7 +1,8 @@
 /**
  * A shortcut for compactions. A compaction begins with an event, and every server then builds a snapshot of the state
  * at exactly that position. Usually the build computes this state by replaying the stored events. If the live state is
- * small, it is copied here instead, at the moment when that event is ordered. Both ways give the same bytes (K16).
+ * small, it is copied here instead, at the moment when that event is ordered. Both ways give the same bytes (invariant
+ * K16 in src/compaction/INVARIANTS.md).
  */
 import { encodeDigest } from '../../protocol/hash.ts'
 import type { Capture } from '../../protocol/snapshot.ts'
@@ -24,7 +25,8 @@ export function captureAtCompaction(replica: Capturing, clock: number): Captured
   // The replay leaves out the events of plug-ins, but such events may have changed the live state.
   if (compactable === undefined || pluginLogs.length > 0) return null
   const { pending, open, lingering, misses } = compactable.storage(replica.state)
-  // An erasure trusts only the files. So does the attempt after a compaction on which the servers have not agreed.
+  // `pending.n` is the position at which the compaction begins. The events are replayed from the files if data is being
+  // erased (`open`, `lingering`), or if the servers did not agree on the previous attempt (`misses`).
   if (pending?.n !== replica.position || open.length + lingering.length + misses > 0) return null
   if (compactable.entries(replica.state) > CAPTURE_LIMITS.entries) return null
   const state = joinIfSmall(stateCodec.capture(replica.state))

@@ -4,9 +4,10 @@
  * level all keys share their ids. An id that was used then stays shared until it leaves the *window* of the last
  * million ids, because nothing says whose it was. The *rise* is the event that raises the cluster to that level.
  *
- * No event that was made for a key below that level is ordered after the rise (U6). So every server that has seen the
- * rise knows all shared ids, and chooses the same id for a retry. `isPaused` ensures this on the built-in engine, and
- * log-engine/stale.ts on an external log. A write that waits for the state gets its id afterwards.
+ * No event that was made for a key below that level is ordered after the rise (invariant U6 in src/protocol/levels.ts).
+ * So every server that has seen the rise knows all shared ids, and chooses the same id for a retry. `isPaused` ensures
+ * this on the built-in engine, and log-engine/stale.ts on an external log. A write that waits for the state gets its id
+ * afterwards.
  */
 import { scopedId } from '../../protocol/id-scope.ts'
 import { firstLevelOf, LEVELS, levelOf } from '../../protocol/levels.ts'
@@ -27,7 +28,8 @@ export const isKeyed = ({ id, scope }: Write): boolean => scope !== undefined &&
 
 /**
  * Whether this server has agreed to the level, but has not seen the rise yet. Meanwhile it makes no event for a key.
- * Its earlier events come before the rise, whose maker has waited for an ack that each member sent after agreeing.
+ * Its earlier events are ordered before the rise, because the rise is made only after every member has agreed and has
+ * then sent a status message with its clock.
  */
 export const isPaused = (replica: Replica): boolean => replica.requiredLevel >= LEVELS.workflows && !hasScopes(replica)
 
@@ -40,6 +42,7 @@ export function eventIdOf(engine: Engine, write: Write): string {
   return isShared(engine, write) ? write.id : scopedId(write.scope, write.id)
 }
 
+/** Whether this id was used without a scope, so that a retry must go without one too in order to be recognised. */
 function isShared(engine: Engine, { id, scope, rights }: Write): boolean {
   const { cluster, window, position } = engine
   const outcome = findId(window, id)
@@ -47,8 +50,8 @@ function isShared(engine: Engine, { id, scope, rights }: Write): boolean {
   const usedAt = positionOfId(window, position)
   const rise = positionOfRise(engine)
   if (usedAt < rise) return true
-  // A broker from the time of the first level admits only keys with all rights, and does not name them. If it is
-  // replaced after the rise, the first copies of the writes that it had in flight have no scope.
+  // An old broker, which knows only the first feature level, admits only keys with all rights and sends no scope. If it
+  // is replaced after the rise, a write may have succeeded without a scope, and be retried with one.
   const mayHaveLackedScope = rise > 0 && rights === undefined && firstLevelOf(cluster) === LEVELS.first
   return mayHaveLackedScope && outcome === SUCCESS && findId(window, scopedId(scope, id)) === NO_OUTCOME
 }

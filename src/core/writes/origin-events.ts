@@ -153,8 +153,8 @@ export function roughBytes(events: OriginEvents, from: number, to: number): numb
 export type Batch = { next: number; logs: Runs; lines: Uint8Array }
 
 /**
- * The last seq of a batch. A batch never splits a *chain*, the events that one request has made (C3). It ends before a
- * chain that does not fit, or after the chain with which it begins.
+ * The last seq of a batch. A batch never splits a *chain*, the events that one request has made (invariant C3 in
+ * src/core/writes/chains.ts). It ends before a chain that does not fit, or after the chain with which it begins.
  */
 function endOfBatch(events: OriginEvents, from: number, to: number, maxBytes: number): number {
   const chainContinuesAfter = (seq: number): boolean =>

@@ -1,5 +1,6 @@
 /**
- * Makes refusals final (R10): once a client is told that a write is refused, no copy of that request ever takes effect.
+ * Makes refusals final (invariant R10 in docs/internals/replication.md): once a client is told that a write is refused,
+ * no copy of that request ever takes effect.
  *
  * The danger is a request that is sent twice. One copy is refused, because something does not exist. Then that is
  * created, and the other copy arrives at another server, which does not know that the client was told of the refusal.

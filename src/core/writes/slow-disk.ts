@@ -18,12 +18,12 @@ import type { DiskPace, Replica } from '../state.ts'
 const HARMLESS_MS = 20
 /** The disk is slow once a series of commits has lagged for this long in all, ms. */
 const SLOW_MS = 300
-/** It then counts as slow for this multiple of that time, so that the verdict outlasts the pauses between writes. */
+/** The disk then counts as slow for this multiple of the lag, so that the verdict outlasts pauses between writes. */
 const SLOW_DURATION_FACTOR = 10
 const MAX_SLOW_MS = 15_000
 /** With commits as long as this, the dozen fsyncs of joining take longer than the others wait, ms. */
 const TOO_SLOW_TO_JOIN_MS = 400
-/** Such a commit keeps a server out for this long, ms. Without further ones, the cluster is idle. */
+/** After such a commit, an expelled server does not ask to join for this long, ms. An idle cluster lets it back in. */
 const STAYS_OUT_MS = 5000
 const JOIN_AGAIN_MS = 600_000
 const NEVER = Number.NEGATIVE_INFINITY

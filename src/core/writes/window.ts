@@ -1,10 +1,11 @@
 /**
  * The *id window* remembers the request ids of the last million events, each with its outcome, so that a repeated
- * request gets the first answer and has no second effect (R9).
+ * request gets the first answer and has no second effect (invariant R9 in docs/internals/replication.md).
  *
  * It is a ring of 64-bit hashes (`hi`, `lo`), in which the event at position n has the slot n modulo the capacity. A
  * hash table with linear probing finds the slot of a hash. To avoid allocations, a look-up leaves its hash in
- * `scratch`, and the functions that change the window work on that hash.
+ * `scratch`, and the functions that change the window work on that hash. A *position* is an event's number in the order
+ * of all events, so each new event overwrites the slot of the event a million positions before it.
  */
 import { ERROR_CODES, type ErrorCode } from '../../protocol/errors.ts'
 import { type Hash, hashText } from '../../protocol/hash.ts'
@@ -40,9 +41,9 @@ export type Window = {
   lo: Uint32Array
   outcome: Uint8Array
   /**
-   * Ring slot + 1, or 0. The table has at least twice as many places as the ring, so the bits above `mask` are free.
-   * They contain a part of the id's hash, which tells most other ids apart without reading the ring, which is too large
-   * for the CPU's caches.
+   * The hash table. The bits of an entry within `mask` are its ring slot + 1, or 0 if it is empty. The bits above
+   * `mask` repeat a part of the id's hash. So a search can skip most other ids without reading the ring, which is too
+   * large for the CPU's caches.
    */
   table: Int32Array
   mask: number
@@ -162,6 +163,7 @@ export function rememberId(window: Window, id: string, position: number, outcome
 
 /** Like `rememberId`, for the id that was looked up last and has `knownOutcome` so far. */
 export function remember(window: Window, knownOutcome: number, position: number, outcome: number): void {
+  // A recorded refusal never replaces an outcome, and any other outcome replaces a recorded refusal.
   const isOutweighed = isRecorded(outcome) && knownOutcome !== NO_OUTCOME
   if (isRecorded(knownOutcome) && outcome !== NO_OUTCOME && !isOutweighed) forgetId(window)
   advance(window, position, isOutweighed ? NO_OUTCOME : outcome)
@@ -209,7 +211,7 @@ function removeFromTable(window: Window, slot: number): void {
  */
 export function outcomeOfFirst(log: string, code: ErrorCode | null): number {
   if (code === null) return SUCCESS
-  // Such an event came during a compaction. Its id stays free for the client's retry.
+  // The queues turn down some events only because a compaction is under way. Such an id stays free for the retry.
   if (code === 'unavailable' && log === 'queues') return NO_OUTCOME
   return log === REFUSALS ? recorded(refusalOutcome(code)) : refusalOutcome(code)
 }
