@@ -47,7 +47,7 @@ export type ParkingHost = {
    * Called when the cluster has no capacity to store a wait, or a step's link to its parent. It must end the attempt.
    */
   onNoCapacity(refusal: Error): void
-  /** Called when the job has waited in its slot for a minute. Null means that its own work is the cause. */
+  /** Called when the job has waited in its slot for a minute. With null, the handler's own work is the cause. */
   onKeptSlot(obstacle: Obstacle | null): void
   /** Called as soon as an obstacle is known, and perhaps again later. */
   onObstacle(obstacle: Obstacle): void

@@ -6,7 +6,7 @@
  *
  * Steps are normally added with `step:add`, which *links* them to their parent. The cluster then keeps their results
  * for that parent, and reports their *endings* in one list, which `step:wait` reads from a cursor. If the cluster is
- * too old or has no capacity for links, they are added as ordinary jobs.
+ * too old or has no capacity for links, the steps are added as ordinary jobs.
  */
 import { type Bell, createBell, pause } from '../../../platform/base/waiting.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
@@ -73,7 +73,7 @@ export class StepSender {
 
   async #sendAll(): Promise<void> {
     while (!this.isIdle && !this.#host.signal.aborted) {
-      // `part` is as many of the next steps as fit into one request. `hush` forgets the rings before this try.
+      // `part` is as many of the next steps as fit into one request. `hush` resets the bell for this try.
       const part = partsOf(this.#unsent.slice(0, this.#batchSize))[0]!
       this.capacityFreed.hush()
       try {
