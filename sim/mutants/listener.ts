@@ -11,7 +11,7 @@ const DELAYS = `${QUEUES}/delays.js`
 const STORE = `${QUEUES}/cluster-store.js`
 const SENDER = `${QUEUES}/dead-letters/job-sender.js`
 const ROUTER = `${QUEUES}/dead-letters/router.js`
-const STOCK = `${QUEUES}/prefetch-buffer.js`
+const PREFETCH = `${QUEUES}/prefetch-buffer.js`
 const AHEAD = 'client/queues/lease/prefetch.js'
 const LINEUP = 'services/queues/listeners/delivery-order.js'
 const FENCES = 'services/queues/listeners/fences.js'
@@ -54,7 +54,7 @@ const ROWS: readonly Row[] = [
   ],
   ['D30: a high priority starves the normal one', 'rabbit4', LINEUP, 'this.#turn === FAIR_CYCLE - 1', 'false'],
   ['D30: returned messages leave by age', 'rabbit4', LINEUP, 'position + index / jobs.length', 'job.n'],
-  ['D30: no priority overtakes a stock', 'rabbit4', STOCK, 'rank > this.#rank', 'false'],
+  ['D30: no priority overtakes a prefetched job', 'rabbit4', PREFETCH, 'rank > this.#rank', 'false'],
   [
     'under RabbitMQ 4, a head expires only when it is taken',
     'rabbit4+topology',
@@ -159,22 +159,28 @@ const ROWS: readonly Row[] = [
     'true',
   ],
   ['a new term looks for no spent messages', 'poison', `${QUEUES}/queue.js`, 'await this.#deaths.dropSpent()', ''],
-  ['a stock overtakes a requeue', 'soleGetter', STORE, 'this.#prefetched.noteReturn(answered)', ''],
-  ['a stock is not counted', 'soleGetter', STORE, 'return this.#prefetched.release()', 'return null'],
-  ['a stock that is released is redelivered', 'soleGetter', STORE, "{ how: 'released' }", "{ how: 'requeued' }"],
-  ['a stock hides new messages from a count', 'soleGetter', STORE, 'this.#prefetched.noteAdded(numbers)', ''],
-  ['a stock is overtaken on its way back', 'soleGetter', STOCK, 'await this.#releases.settled', ''],
-  ['a stock outlives a native purge', 'soleGetter', 'services/queues/purge.js', '= lease.isOfTerm', '= false'],
+  ['a prefetched job overtakes a requeue', 'soleGetter', STORE, 'this.#prefetched.noteReturn(answered)', ''],
+  ['a prefetched job is not counted', 'soleGetter', STORE, 'return this.#prefetched.release()', 'return null'],
   [
-    'a stock outlasts the answer to a purge',
+    'a prefetched job that is released is redelivered',
+    'soleGetter',
+    STORE,
+    "{ how: 'released' }",
+    "{ how: 'requeued' }",
+  ],
+  ['a prefetched job hides new messages from a count', 'soleGetter', STORE, 'this.#prefetched.noteAdded(numbers)', ''],
+  ['a prefetched job is overtaken on its way back', 'soleGetter', PREFETCH, 'await this.#releases.settled', ''],
+  ['a prefetched job outlives a native purge', 'soleGetter', 'services/queues/purge.js', '= lease.isOfTerm', '= false'],
+  [
+    'a prefetched job outlasts the answer to a purge',
     'soleGetter',
     'server/queues/write-replies.js',
-    'answer, STOCK_VALID_MS',
+    'answer, PREFETCH_VALID_MS',
     'answer, 0',
   ],
-  ['a stock is forgotten', 'quickConsumers', STOCK, 'this.#source.release(entry)', 'Promise.resolve()'],
-  ['a stock of a worker needs no places', 'quickWorkers', AHEAD, 'Math.min(slots, this.size)', 'this.size'],
-  ['a stock of a worker is forgotten', 'quickWorkers', AHEAD, 'this.#onRelease(job)', 'void job'],
+  ['a prefetched job is forgotten', 'quickConsumers', PREFETCH, 'this.#source.release(entry)', 'Promise.resolve()'],
+  ['a prefetched job of a worker needs no places', 'quickWorkers', AHEAD, 'Math.min(slots, this.size)', 'this.size'],
+  ['a prefetched job of a worker is forgotten', 'quickWorkers', AHEAD, 'this.#onRelease(job)', 'void job'],
   ['a dormant queue misses a native job', 'quietQueue, dormant', `${QUEUES}/dormancy.js`, 'void this.#poll()', ''],
   [
     'a dormant queue is not listed once it has been empty',

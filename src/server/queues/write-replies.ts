@@ -1,6 +1,6 @@
 /** Completes the answers to `queue.take`, and to the writes of operators. */
 import type { Data } from '../../protocol/envelope.ts'
-import { STOCK_VALID_MS } from '../../protocol/prefetch.ts'
+import { PREFETCH_VALID_MS } from '../../protocol/prefetch.ts'
 import type { Keeps } from '../../protocol/storage.ts'
 import { findQueue } from '../../services/queues/fields.ts'
 import { drop, retry } from '../../services/queues/manage.ts'
@@ -92,14 +92,14 @@ export function createWriteReplies(
     return true
   }
 
-  /** D12: a native client gets its answer when no stock from before its request is valid any more. */
-  const replyAfterStock: Completer<Data> = (replyTo, data, stale) => {
+  /** A native client gets its answer only when a listener may deliver no job that it has prefetched earlier (D12). */
+  const replyAfterPrefetches: Completer<Data> = (replyTo, data, stale) => {
     const fields = fieldsOf(replyTo)
     // A write that reuses the id of another request is answered without a check of its fields.
     if (fields.term != null || ownRequests.has(fields) || typeof fields.queue !== 'string') return false
     if (!mayHavePrefetched(findQueue(state, fields.queue), state.level)) return false
     replyTo.batch.handBack = null
-    setTimeout(answer, STOCK_VALID_MS, replyTo, { data, stale })
+    setTimeout(answer, PREFETCH_VALID_MS, replyTo, { data, stale })
     return true
   }
 
@@ -108,14 +108,14 @@ export function createWriteReplies(
     if (data.keeps?.by === 'default') warn(DEFAULT_APPLIES, { queue, keep_ms })
     if (data.keeps?.by === 'request' && (data.keeps.ms !== keep_ms || data.keeps.bytes !== (keep_bytes ?? 0)))
       warn(LONGER_APPLIES, { queue, keep_ms })
-    return paused === true && replyAfterStock(replyTo, data, stale)
+    return paused === true && replyAfterPrefetches(replyTo, data, stale)
   }
 
   return [
     completing(take, replyToTake),
     completing(setQueue, replyToSet),
-    completing(purge, replyAfterStock),
+    completing(purge, replyAfterPrefetches),
     completing(retry, replyAfterLookup),
-    completing(drop, (...reply) => replyAfterLookup(...reply) || replyAfterStock(...reply)),
+    completing(drop, (...reply) => replyAfterLookup(...reply) || replyAfterPrefetches(...reply)),
   ]
 }

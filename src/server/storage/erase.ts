@@ -6,7 +6,7 @@ import { findId, NO_OUTCOME } from '../../core/writes/window.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { describeNamesakes, quote, type Refusal, refuse } from '../../protocol/errors.ts'
-import { STOCK_VALID_MS } from '../../protocol/prefetch.ts'
+import { PREFETCH_VALID_MS } from '../../protocol/prefetch.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { STORAGE_LIMITS, type Subject } from '../../protocol/storage.ts'
 import type { Coverage, EngineName, ErasePreview, ErasureReply, FoundMessage } from '../../protocol/storage-tools.ts'
@@ -79,7 +79,7 @@ export async function answerErase(
   const erasure = same?.n ?? ((await request(host, erase.name, subject, id)).erasure as number)
   if (!isRepeated && same === undefined)
     host.context.logger.tell('info', 'began an erasure', { erasure, kind: subject.kind })
-  if (requireOpen(host).state.term.n !== 0) await sleep(STOCK_VALID_MS)
+  if (requireOpen(host).state.term.n !== 0) await sleep(PREFETCH_VALID_MS)
   return answerErasure(host, { erasure })
 }
 

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { askServer, installSnapshot } from '../../../sim/amqp/cluster/compaction.ts'
 import { createWindow } from '../../../src/core/writes/window.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { STOCK_VALID_MS } from '../../../src/protocol/prefetch.ts'
+import { PREFETCH_VALID_MS } from '../../../src/protocol/prefetch.ts'
 import { answerErase } from '../../../src/server/storage/erase.ts'
 import type { StorageHost } from '../../../src/server/storage/host.ts'
 import { range, type Scene, SETTLE_MS, virtualTest } from '../../support/virtual.ts'
@@ -41,7 +41,7 @@ const stockTest = (title: string, body: (scene: Scene, stock: number) => Promise
 
 stockTest("an operator's erasure removes only its message from the stock", async (scene) => {
   await erase(scene, { kind: 'message', message: numberOf(scene, '11') })
-  await sleep(STOCK_VALID_MS)
+  await sleep(PREFETCH_VALID_MS)
   assert.deepEqual(await scene.drain(queue), ['10', ...range(38, 12)])
 })
 
@@ -59,7 +59,7 @@ stockTest('no message is delivered after the tool has answered its erasure', asy
 })
 
 stockTest('a listener that was paused delivers nothing of an erased channel', async (scene) => {
-  scene.cluster.active!.process.pause(STOCK_VALID_MS)
+  scene.cluster.active!.process.pause(PREFETCH_VALID_MS)
   const next = scene.channel.get(queue).catch(() => false)
   await erase(scene, { kind: 'channel', channel: queue })
   assert.equal(await next, false)
@@ -105,7 +105,7 @@ stockTest('a native purge drops the stock, and spares what is unacked or newer',
 })
 
 stockTest('a purge reaches the stock of a paused listener, also through a snapshot', async (scene) => {
-  scene.cluster.active!.process.pause(2 * STOCK_VALID_MS)
+  scene.cluster.active!.process.pause(2 * PREFETCH_VALID_MS)
   await scene.client.call('queue.purge', { queue })
   for (const server of scene.cluster.servers) installSnapshot(server)
   assert.deepEqual(await scene.drain(queue), [])

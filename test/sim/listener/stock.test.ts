@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Message } from 'amqplib'
 import { askServer } from '../../../sim/amqp/cluster/compaction.ts'
-import { STOCK_VALID_MS } from '../../../src/protocol/prefetch.ts'
+import { PREFETCH_VALID_MS } from '../../../src/protocol/prefetch.ts'
 import { range, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
 const takesAhead = ({ cluster }: Scene) => cluster.log.lines.some(({ ahead }) => ahead !== undefined)
@@ -61,7 +61,7 @@ stockTest('an orderly stop marks no message of the stock as redelivered', async 
 })
 
 stockTest('a listener that was paused delivers no erased message', async ({ cluster, get }) => {
-  cluster.active!.process.pause(STOCK_VALID_MS)
+  cluster.active!.process.pause(PREFETCH_VALID_MS)
   const next = get('q')
   const message = cluster.log.lines.find(({ payload }) => payload === '10')!.n
   await askServer(cluster.servers[0]!, '(erase)', { kind: 'message', message })

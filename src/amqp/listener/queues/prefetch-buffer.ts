@@ -4,7 +4,7 @@
  * messages (D12). So the buffer is *released*, which gives its messages back to the cluster, whenever a message comes
  * back from a consumer, and before anything else looks at the queue.
  */
-import { STOCK_VALID_MS } from '../../../protocol/prefetch.ts'
+import { PREFETCH_VALID_MS } from '../../../protocol/prefetch.ts'
 import type { Taken } from '../../../services/queues/take.ts'
 import { Pending } from '../pending.ts'
 import { Alarm } from './alarm.ts'
@@ -112,7 +112,7 @@ export class PrefetchBuffer {
     if (options.endPoll?.aborted) return []
     const meanwhile = { isOutdated: this.#returning > 0, rank: Number.NEGATIVE_INFINITY, added: [] }
     this.#meanwhile = meanwhile
-    this.#validUntil = performance.now() + STOCK_VALID_MS
+    this.#validUntil = performance.now() + PREFETCH_VALID_MS
     const fetched = this.#source.fetch(max, this.#planAhead(max), options)
     const { entries, backlog, mayWait, rank } = await fetched.finally(() => {
       this.#meanwhile = null
