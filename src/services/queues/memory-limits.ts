@@ -10,11 +10,12 @@
  * 3. `hasCapacityToPack`: all queues share a budget of packed jobs (3,000,000).
  * 4. `maxTail`: a tail has up to `sizes.tail` messages (2,000).
  * 5. `delayedFullAt`, `othersFullAt`: at `accepted` unpacked jobs, this server's setting JOBS_IN_MEMORY (200,000), it
- *    begins to refuse requests for jobs that could not wait on disk. admission.ts makes that decision.
+ *    begins to refuse requests for jobs that could not wait on disk. admission.ts makes that decision; from level 17
+ *    on, it applies this limit only to jobs with a priority.
  *
  * Limits 1 to 4 decide what replicated events do. So they may change only with the cluster's *feature level*, the
  * version of behaviour that all servers have agreed on, and the code for older levels stays. Level 8 brought smaller
- * limits (`hasSmallLimits`), and level 17 (`LEVELS.ageing`) brought packing.
+ * limits (`hasSmallLimits`), and level 17 (`LEVELS.ageing`) brought packing. Tests in `e2e/overload` measure the cost.
  */
 
 import { FROZEN } from '../../protocol/frozen.ts'
