@@ -299,7 +299,7 @@ export class Steps {
     if (this.#names.has(name))
       throw new TypeError(`job ${parent.n} has two steps ${quote(name)}; each needs its own name`)
     this.#names.add(name)
-    if ([parent.queue, parent.channel].some((requestSignal) => requestSignal.normalize() === queue.normalize()))
+    if ([parent.queue, parent.channel].some((ownName) => ownName.normalize() === queue.normalize()))
       throw new TypeError(
         `step ${quote(name)} needs another queue: parents that wait could take all places of their own`,
       )
