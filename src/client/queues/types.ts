@@ -44,7 +44,7 @@ export type WorkOptions = {
    */
   park?: boolean | undefined
   /**
-   * For a handler that cannot sleep or wait for signals: the worker gets no job that has begun to.
+   * For a handler that cannot sleep or wait for signals: the worker gets no job that has begun such a wait.
    * @internal
    */
   withoutWaits?: true

@@ -22,7 +22,8 @@ const AGAIN_MS = 1000
 /** An idle member appends an empty batch this often, to notice a partition and to report its checkpoint, ms. */
 const IDLE_MS = 5000
 /**
- * A server whose write services differ from the members' would displace them by joining. So it first waits until this
+ * All members must have the same *write services*, the request handlers that store events, and the newest join decides
+ * which those are. So a server with other services would displace the members by joining. It first waits until this
  * many of its probes have come back on one connection, which takes longer than a member needs to reconnect. If a member
  * appends a batch meanwhile, the members are alive, and the newcomer stops instead.
  */
@@ -34,8 +35,8 @@ const BATCH_BYTES = 256 * 1024
 
 export function appendIfDue(follower: Follower): void {
   if (follower.origin !== null && follower.batch === null) {
-    // Reads (`deferred`) wait for a batch to come back, even an empty one. Without a connection, the batch's age shows
-    // for how long the log has been out of reach.
+    // Reads (`deferred`) wait for a batch to come back, even an empty one, which proves that this server has applied
+    // all earlier writes. Without a connection, the batch's age shows for how long the log has been out of reach.
     const isWanted = follower.queue.length > 0 || follower.deferred.length > 0 || follower.connection === null
     if (isWanted || follower.now - follower.appendedAt >= IDLE_MS) makeBatch(follower)
   }

@@ -20,9 +20,12 @@ export const WINDOW_FORMAT = 1
 export const WINDOW_POSITIONS = 1_000_000
 
 /**
- * An outcome is one byte: 0 for none, 1 for success, 2 + the index in ERROR_CODES for a refusal. A refusal that was
- * recorded as an event of its own (R10) has 128 added; if another server accepted a request with the same id, that
- * outcome replaces it.
+ * An outcome is one byte: 0 for none, 1 for success, 2 + the index in ERROR_CODES for a refusal.
+ *
+ * There are two kinds of refusal. An ordered event may turn out to have no effect, and that is final. Or a server
+ * refuses a request before it becomes an event, and stores only that refusal, in the log REFUSALS, so that a later copy
+ * of the request is refused too. Such a *recorded* refusal has 128 added. It is the weaker kind, because another server
+ * may have accepted a copy at the same time, and that copy's outcome then replaces it (invariant R10).
  */
 export const NO_OUTCOME = 0
 export const SUCCESS = 1

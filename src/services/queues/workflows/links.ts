@@ -8,6 +8,10 @@
  * A job is *open* until it is *closed*, which means done or dropped. A *dead* job has failed for good, but stays open
  * so that it can be retried. A step *ends* when it dies or closes. A job's number `n` is the *position* of its message
  * in the cluster's order of events.
+ *
+ * The endings are ordered because a parent's handler may run again, and a race of steps must then have the same winner.
+ * When a parent that is itself a step is done, its own parent *inherits* its unfinished steps, so that dropping any
+ * open ancestor still drops them.
  */
 
 import { spellingOf } from '../../look-alikes.ts'
