@@ -23,6 +23,8 @@ export type ExpiringQueue = {
   head: Store['head']
   /** Takes messages for no consumer. It may give fewer than there are. */
   peek(max: number): Promise<Entry[]>
+  /** The same for one message, unless its number is higher than `n`. */
+  peekUpTo(n: number): Promise<Entry[]>
   /** False if the listener's death would count such a take for the delivery limit of a message that has not expired. */
   mayPeekBeyondHead(): boolean
   /** When a message's TTL is over, and whether it has expired. */
@@ -102,7 +104,7 @@ export class Expiry {
       // A head that stays unknown may be an erased job, which a take removes.
       if (head === 'loading' && this.#retryMs < RETRY_MS.max) return this.#retryAt()
       if (head !== 'loading' && !queue.hasExpired(head)) return queue.endOf(head)
-      const { count, fresh } = await this.#dropRun()
+      const { count, fresh } = await this.#dropRun(head === 'loading' ? Number.MAX_SAFE_INTEGER : head.n)
       if (fresh !== undefined) return queue.endOf(fresh)
       if (count === 0) return this.#retryAt()
       this.#retryMs = RETRY_MS.min
@@ -111,14 +113,17 @@ export class Expiry {
     return 'due'
   }
 
-  /** Drops messages up to the first `fresh` one. Each take overlaps the drops of the one before. */
-  async #dropRun(): Promise<{ count: number; fresh: Entry | undefined }> {
+  /**
+   * Drops messages up to the first `fresh` one. Each take overlaps the drops of the one before.
+   * @param head the number of the expired head
+   */
+  async #dropRun(head: number): Promise<{ count: number; fresh: Entry | undefined }> {
     const queue = this.#queue
     let count = 0
     let drops: Promise<unknown> | undefined
     const mayGoOn = queue.mayPeekBeyondHead()
     for (let work = 0; ; ) {
-      const entries = await queue.peek(mayGoOn ? this.#batch : 1)
+      const entries = await (mayGoOn ? queue.peek(this.#batch) : queue.peekUpTo(head))
       await drops
       const firstFresh = entries.findIndex((entry) => !queue.hasExpired(entry))
       const others = firstFresh === -1 ? [] : entries.splice(firstFresh)
