@@ -153,7 +153,7 @@ export async function setClockWrong(stage: Stage, busyMs: number): Promise<void>
   if (random.chance(0.5)) set(0)
 }
 
-/** Restarts listeners and breaks links, as a rolling upgrade does, until the level of rules has risen. */
+/** Restarts listeners and breaks links, as a rolling upgrade does, until the feature level has risen. */
 export async function upgrade(stage: Stage): Promise<void> {
   const { cluster, random, ledger } = stage
   for (let left = random.between(1, 3); left > 0; left--) {

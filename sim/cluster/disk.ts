@@ -37,7 +37,7 @@ export type Disk = {
   free: Buffer[]
   aside: Buffer[]
   isUnclean: boolean
-  /** The level of rules in the marker. */
+  /** The feature level in the marker. */
   pledged: number
   /** marks.json; null on a disk that is too slow to store it. */
   marks: Marks | null

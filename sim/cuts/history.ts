@@ -39,7 +39,7 @@ export type RuleBook = ReadonlyMap<string, RetentionPolicy>
 export type Proposed = Proposal & {
   n: number
   rules: RuleBook
-  /** Whether K13 to K15 hold, which the first level of rules does not promise. */
+  /** Whether K13 to K15 hold, which the first feature level does not promise. */
   isSafe: boolean
   /** Whether an operator's erasure removes all earlier lines of routes. */
   erasesRoutes: boolean

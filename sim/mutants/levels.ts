@@ -1,4 +1,4 @@
-/** Mutants of the code that raises the level of rules. (mutants.ts says what a mutant is.) */
+/** Mutants of the code that raises the feature level. (mutants.ts says what a mutant is.) */
 import type { Mutant } from './mutant.ts'
 
 const MIXED = { profile: 'calm, cuts, mixed', seeds: 100 }

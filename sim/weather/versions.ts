@@ -1,5 +1,5 @@
 /**
- * Mixed versions. All servers begin with a version that knows only the first level of rules. An operator replaces them
+ * Mixed versions. All servers begin with a version that knows only the first feature level. An operator replaces them
  * one at a time, sometimes with HOLD_RULES, and takes some back. After the faults, it finishes the upgrade.
  */
 import { FIRST_OFFER, firstLevelOf, LEVELS, levelOf, NEWEST_LEVEL, type Offer } from '../../src/protocol/levels.ts'

@@ -3,7 +3,7 @@
  * monotonic clock, and that the wall clocks show too. Time that only the wall clocks show may be a stop of the cluster,
  * or a wrong clock. Nothing tells the two apart, so that time counts only when an operator confirms it.
  *
- * At the first level of rules, the wall clocks alone decide.
+ * At the first feature level, the wall clocks alone decide.
  */
 import { LEVELS } from './levels.ts'
 import {

@@ -1,6 +1,6 @@
 /**
  * The bounds by which events and stored lines are read. A start applies old lines again, so a change here would change
- * what they did, and needs a new level of rules. Requests have limits and checks of their own, which any release may
+ * what they did, and needs a new feature level. Requests have limits and checks of their own, which any release may
  * make stricter. `unit/server/frozen` fails if a reader of events uses one of those.
  */
 export const FROZEN = {

@@ -2,7 +2,7 @@
  * What the lines of each log mean. Every group of services declares its logs, and services/logs.ts collects them.
  * Compaction and the store know the application only through these declarations.
  *
- * Declarations decide what a compaction builds. So a change for lines that exist already needs a level of rules, and a
+ * Declarations decide what a compaction builds. So a change for lines that exist already needs a feature level, and a
  * change of `indexed` needs a new format of the index.
  */
 import type { Data } from './envelope.ts'

@@ -2,7 +2,7 @@
 
 /** A state at one moment. The state may go on changing while the pieces are taken. */
 export type Capture = {
-  /** The format of the bytes, which follows from the level of rules in the state. */
+  /** The format of the bytes, which follows from the feature level in the state. */
   format: number
   /** The bytes. Each piece is made when it is asked for, which takes about a millisecond. */
   pieces: Iterable<Uint8Array>

@@ -1,4 +1,4 @@
-/** Logs which level of rules is in force, and what the next one waits for, whenever that changes. */
+/** Logs which feature level is in force, and what the next one waits for, whenever that changes. */
 import { isDeepStrictEqual } from 'node:util'
 import { everySecond } from '../platform/base/every-second.ts'
 import type { Logger } from '../platform/logger/logger.ts'

@@ -43,7 +43,7 @@ export async function makeTree(folder: string, commit: string, options: TreeOpti
   await takeNewestLevel(folder, build)
 }
 
-/** A test that waits for the newest level of rules means that of the build. */
+/** A test that waits for the newest feature level means that of the build. */
 async function takeNewestLevel(folder: string, build: string): Promise<void> {
   const path = 'dist/src/protocol/levels.js'
   const { NEWEST_LEVEL } = await import(pathToFileURL(join(build, path)).href)

@@ -1,4 +1,4 @@
-"""The level of rules that each feature needs, as in src/client/features.ts."""
+"""The feature level that each feature needs, as in src/client/features.ts."""
 
 import re
 from typing import NamedTuple

@@ -1,4 +1,4 @@
-"""Asks a cluster for its level of rules, to find out whether it supports a feature."""
+"""Asks a cluster for its feature level, to find out whether it supports a feature."""
 
 import math
 import time

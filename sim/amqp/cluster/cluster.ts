@@ -43,7 +43,7 @@ export type ClusterOptions = {
   limits?: { [Name in keyof typeof LISTENER_LIMITS]?: unknown }
   /** It replaces the size of the pieces of large values during the run. */
   pieceBytes?: number
-  /** The level of rules, which stays until `rules.holds` is cleared. */
+  /** The feature level, which stays until `rules.holds` is cleared. */
   level?: number
   /** With this, the listeners admit only the keys in that folder. The rest of the cluster stays open. */
   keysDir?: string

@@ -40,7 +40,7 @@ export class WorkflowLedger {
   /** The jobs whose last attempt so far has failed. The ledger of the program `jobs` knows exactly which are dead. */
   readonly #failed = new Set<number>()
 
-  /** @param hasLinks whether the level of rules has certainly risen */
+  /** @param hasLinks whether the feature level has certainly risen */
   constructor(queues: readonly string[], hasLinks: () => boolean) {
     this.#queues = queues
     this.#hasLinks = hasLinks

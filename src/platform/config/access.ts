@@ -32,7 +32,7 @@ export const hidesAmqpMetrics = (config: Config): boolean =>
 
 /**
  * Whether a release without ACCESS=passwords has founded the cluster of a data folder. A cluster's identity has its
- * first level of rules, also after an upgrade or a restore. In doubt, the answer is no.
+ * first feature level, also after an upgrade or a restore. In doubt, the answer is no.
  */
 export function isOfOlderRelease(dataDir: string): boolean {
   const clusters = orNone(() => readdirSync(dataDir))

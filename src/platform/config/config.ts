@@ -126,7 +126,7 @@ export type Config = {
   logFormat: 'pretty' | 'json'
   /** Whether the log output may have the texts of messages. */
   logTexts: boolean
-  /** Whether a server keeps the level of rules from rising. */
+  /** Whether a server keeps the feature level from rising. */
   holdRules: boolean
   /** The age in the fallback policy of a cluster that this server founds; 0 for none. */
   keepFallbackHours: number

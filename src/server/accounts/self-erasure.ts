@@ -48,7 +48,7 @@ const lacksClaim = (state: State | null, user: string): boolean =>
   state !== null && state.level >= LEVELS.safeDeletion && state.passwords.has(user) && !state.claims.has(user)
 
 /**
- * The state has no claim (services/claims.ts) for a password that was set at the first level of rules. Logins and
+ * The state has no claim (services/claims.ts) for a password that was set at the first feature level. Logins and
  * hashes do not expire then, so the server finds it in its files, and records it before that user's erasure.
  * @throws {Refused}
  */

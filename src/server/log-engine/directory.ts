@@ -117,7 +117,7 @@ export async function readSavedFile(path: string): Promise<Saved | null> {
   }
 }
 
-/** The checkpoint may be another server's, or the first of a cluster, so its level of rules may be new here (U2). */
+/** The checkpoint may be another server's, or the first of a cluster, so its feature level may be new here (U2). */
 export const save = ({ directory, onFull }: StoreOptions, saved: Saved): Promise<void> =>
   retryWhenFull(async () => {
     const { cluster, ledger } = saved.checkpoint

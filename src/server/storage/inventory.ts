@@ -28,7 +28,7 @@ export const INVENTORY = z.object({
   clock: count,
   /** No origin has a higher number. */
   views: count,
-  /** The level of rules in force. */
+  /** The feature level in force. */
   level: count,
   /** The erasures whose lines are still in the files. */
   erasing: z.array(count),

@@ -22,7 +22,7 @@ export type PythonFiles = { key: string; run(file: string): Promise<void> }
 export async function prepareFiles(t: TestContext, python: string, pythonEnv: NodeJS.ProcessEnv): Promise<PythonFiles> {
   const cluster = await startCluster({ servers: 1, env: { ACCESS: 'keys' } })
   t.after(() => cluster.stop())
-  // This one stays at the first level of rules.
+  // This one stays at the first feature level.
   const held = await startCluster({ servers: 1, env: { HOLD_RULES: '1' } })
   t.after(() => held.stop())
   await Promise.all([cluster.ready, held.ready])

@@ -1,4 +1,4 @@
-/** The beginning and the end of a term, and a level of rules that rises during one. */
+/** The beginning and the end of a term, and a feature level that rises during one. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'

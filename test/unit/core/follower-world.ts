@@ -48,7 +48,7 @@ export class World {
   now = 0
   isStormy = false
   copies = 0
-  /** The level of rules rises only if this names the servers. */
+  /** The feature level rises only if this names the servers. */
   roster: Roster = { ranks: [], live: [] }
 
   constructor(seed: number, keptBytes: number) {

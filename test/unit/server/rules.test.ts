@@ -1,5 +1,5 @@
 /**
- * At each level of rules, every version must decide alike, or servers in one view would get different files. What the
+ * At each feature level, every version must decide alike, or servers in one view would get different files. What the
  * services decide is therefore kept here as digests. Those of a released level never change.
  */
 

@@ -1,4 +1,4 @@
-/** Finds out which level of rules is in force. */
+/** Finds out which feature level is in force. */
 import type { RulesStatus } from '../../../protocol/levels.ts'
 import type { Row } from '../../cluster/status.ts'
 
