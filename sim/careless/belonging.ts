@@ -89,7 +89,7 @@ const restartedBroker: Scene = (random, check) => {
   const heard = areOursUp && hasListened ? [THEIRS, OURS] : [THEIRS]
   const mayGuess = ref === undefined && hasListened
   const own = clusterOfProcess({ ...(memory && { [memory]: OURS }), ref, heard, hasListened, isRefBacked, mayGuess })
-  // These cases are listed in docs/reference/guarantees.md.
+  // These cases are listed in src/protocol/belonging.ts.
   const looksRestored = ref === THEIRS && !areOursUp && (memory === 'noted' || (memory === 'folder' && isRefBacked))
   const hasNoWitness = (memory === null || memory === 'guessed') && (ref === THEIRS || (!ref && !areOursUp))
   if (looksRestored || hasNoWitness) return

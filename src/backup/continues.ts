@@ -1,6 +1,8 @@
 /**
  * E3: whether a cluster continues the backup that a folder holds. A cluster keeps its identity if it is started from an
  * old copy of its folders, or if only `ref` has kept its disk. The backup may then be the last copy of what is lost.
+ *
+ * A tar file is compared only where no compaction has replaced it since.
  */
 
 import { BLOCK_BYTES, BlockSums, wrongBlocks } from '../core/records/sums.ts'

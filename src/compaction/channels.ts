@@ -1,6 +1,9 @@
 /**
  * During a compaction, finds the channels that may end (services/ends.ts), and removes the lines that created ended
  * ones. A channel ends if a queue has made it, nothing in the state uses it, and all its lines have expired (K22).
+ *
+ * A follow-up that comes over an hour after the deletion of the last queue and schedule keeps the channel for at least
+ * a hundred times that interval. So regular use keeps a channel, but one late reply does not.
  */
 import { LEVELS } from '../protocol/levels.ts'
 import { channelIn, type LogCatalog } from '../protocol/logs.ts'

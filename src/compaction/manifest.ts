@@ -3,6 +3,9 @@
  * the positions up to that compaction: a state file, and for each log its segments and the beginning of its live file.
  * All servers make the same bytes, and agree on their SHA-256. The members of these types are the stored format, so
  * several have older names, which are explained where they are declared.
+ *
+ * A manifest may have 512 MiB. It takes 6 bytes for each 16 KiB stored, about 50 for each channel in each segment, and
+ * 120 for each large value.
  */
 
 import type { Checksummed } from '../core/records/sums.ts'

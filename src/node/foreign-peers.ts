@@ -1,6 +1,11 @@
 /**
  * Compares the cluster of a node's folder with those of its peers (J2 and J3). The first comparison comes before any
  * role starts, because the folder of a cluster of one needs no peer in order to serve.
+ *
+ * A node stops if a majority has another cluster. If a minority has, it warns and serves; with a new list, or as a
+ * cluster of one, it first waits for a majority that agrees. An empty node waits while its peers disagree without a
+ * majority. If no peer answers, a node starts, but one that has run alone without a client's write waits for a
+ * majority.
  */
 
 import { join } from 'node:path'

@@ -2,6 +2,10 @@
  * Keeps a copy of a folder away from the original cluster, which has the same identity and secret (J9). A node cannot
  * tell a copy from a move, so it treats both alike. Only the side that has moved acts, so the original never waits,
  * and may be of any release. An empty node takes the note of former peers from its peers.
+ *
+ * A copy can still meet its original if its list keeps a majority of the original's, or one of two, and the node that
+ * it replaces is not heard; or if it lists a host of the original that is silent at its start, and that its folder does
+ * not know by that name.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Config } from '../platform/config/config.ts'

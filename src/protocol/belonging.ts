@@ -2,6 +2,16 @@
  * Decides whether two processes belong together (J1 to J3 of core/ref/INVARIANTS.md). The secret cannot tell, because a
  * restored backup has that of its origin. So each process names its cluster. Users' programs and older releases name
  * none, and pass. A process that does not know its cluster yet is *undecided*, and names its ref instead.
+ *
+ * Some mistakes look exactly like correct operation, and so pass:
+ * - A process without a running server in its `DATA_DIR` hears nothing of its cluster for 3 s, while its `ref` and a
+ *   caller belong to one other cluster. That looks like a restore, and it moves there.
+ * - A process starts with no identity in its `DATA_DIR`, as always under Compose. Its `ref` is a foreign one to which
+ *   no majority of its own servers reports, or is silent while only a foreign process calls. It serves that cluster.
+ * - A process has a stale identity, and reaches no `ref`. It refuses its cluster until `ref` answers.
+ * - A foreign node in the list of addresses is silent during `keys add`. The key file gets its address.
+ * - A proxy passes on a foreign server's publications until its name has reached that server. While it does not know
+ *   its cluster, it does so for a server with the same `REF_URL` until `ref` contradicts that server.
  */
 import type { Cluster } from './replica.ts'
 import { isFoundedOn, isUnfounded } from './restored.ts'

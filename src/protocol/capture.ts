@@ -1,6 +1,10 @@
 /**
  * Takes over a value from a program. The copy encodes to what the value means now, whatever the program does to it
  * afterwards. What could not arrive unchanged is refused.
+ *
+ * The error names the path of such a value, which may be a `Set`, an `Error`, a `Promise`, a `Float32Array`, an
+ * invalid `Date`, a cycle, half of a surrogate pair, or an object whose data is in `#private` fields and that has no
+ * `toJSON`. Only a payload may have an integer beyond 2^53, or a key that is not text.
  */
 import types from 'node:util/types'
 import type { Data } from './envelope.ts'

@@ -2,6 +2,9 @@
  * The envelope `{service, id?, data}`: one MessagePack map in one frame, or an array of such maps (a batch). It is
  * lenient in what it accepts (course rule ◆): `timestamp` may be missing or in any form, `clock` may be missing or
  * decimal text, and texts may be bytes. docs/reference/protocol.md has the table.
+ *
+ * A JSON body may have a byte order mark, white space and a final zero byte. Outside a payload, the key `__proto__` is
+ * read as `__proto_`.
  */
 import { errorData, quote, type Refusal, refuse } from './errors.ts'
 import { LIMITS } from './limits.ts'

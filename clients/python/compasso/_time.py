@@ -1,4 +1,8 @@
-"""MessagePack's timestamps as datetimes, and back."""
+"""MessagePack's timestamps as datetimes, and back.
+
+A timestamp arrives as a subclass of both `datetime` and `msgpack.Timestamp`, which keeps its nanoseconds when it is
+sent on. Outside the years 1 to 9999, it is only a `msgpack.Timestamp`. `msgpack.packb` needs a plain one.
+"""
 
 import struct
 from datetime import datetime, timedelta, timezone

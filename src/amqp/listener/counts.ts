@@ -1,3 +1,8 @@
+/**
+ * What the listener counts. One message may be *dropped* for several reasons: a queue has `refused` its publication; it
+ * was `unroutable` and not returned; it left its queue as `rejected`, `expired`, or by `maxlen` or `delivery_limit`,
+ * with or without a dead letter; its `dead_letter` was dropped; or it was `purged`, or `deleted` with its queue.
+ */
 import { perProcess } from '../../platform/base/per-process.ts'
 import { isQuorum, type QueueSettings } from './queues/settings.ts'
 
@@ -21,7 +26,7 @@ export type QueueTypeCounts = ReturnType<typeof noQueueTypeCounts>
 export const counts = perProcess(() => ({
   /** Since the process started. `acked` leaves out deliveries that need no ack. */
   total: { opened: 0, closed: 0, published: 0, delivered: 0, acked: 0, returned: 0 },
-  /** The messages that were refused, or have left without an ack. docs/reference/amqp.md explains the reasons. */
+  /** The messages that were refused, or have left without an ack. The reasons are explained above. */
   dropped: {
     refused: 0,
     unroutable: 0,

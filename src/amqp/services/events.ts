@@ -1,4 +1,10 @@
-/** How the gateway and the listener copy publications to the exchange of events. */
+/**
+ * How the gateway and the listener copy publications to the exchange of events.
+ *
+ * Events are persistent JSON messages, up to 250 ms late, with the `message_id` `n@timestamp`. An event whose JSON does
+ * not fit into an AMQP message has `large` in place of its payload; for 16 MiB in Base64, RabbitMQ's `max_message_size`
+ * must be at least 22 MiB.
+ */
 import type { Item } from '../../client/subscriptions/pages.ts'
 import { valueToJson } from '../../protocol/json.ts'
 import { JSON_TYPE } from './request.ts'

@@ -278,7 +278,7 @@ export type Queue<Payload = unknown, Result = unknown> = {
   result(n: number, options?: ResultOptions): Promise<Result>
   /**
    * Adds a job at each of these times, exactly once. It is safe to call at every start.
-   * @param name identifies the schedule in the whole cluster, not only in this queue
+   * @param name identifies the schedule among those of this queue's channel
    */
   schedule(name: string, times: ScheduleTimes, payload: Payload, options?: ScheduleOptions): Promise<SetSchedule>
   /** Deletes a schedule of this queue. @throws {CallError} `not_found` */

@@ -8,6 +8,8 @@
  * Live publications, which come through a proxy, only signal that there is something to read. The next read is sure to
  * contain such a message, because the request carries the Lamport clock of its publication. If publications are lost,
  * regular polls find the new messages.
+ *
+ * While the proxy is down, polling finds new messages within five seconds.
  */
 import { createBell, pause } from '../../platform/base/waiting.ts'
 import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'

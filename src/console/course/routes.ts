@@ -1,4 +1,15 @@
-/** The routes under `/lab`. Each answers with the Lab's whole state. docs/reference/lab.md describes them. */
+/**
+ * The routes under `/lab`. Each answers with the Lab's whole state.
+ *
+ * - `GET /lab` only reads. `POST /lab/heal` ends all faults and any lesson.
+ * - `POST /lab/faults` starts a fault, as in `{"kind":"pause","servers":[2,3],"seconds":5}`. `pause` freezes a server
+ *   and `kill` kills it. `cut` takes away its contact with servers and `ref`, and `delay` delays that by `ms`. `clock`
+ *   moves its clock by `ms`, `disk` makes it refuse clients' writes, and `links` makes it replicate through the proxy.
+ * - `POST /lab/lesson` starts the lesson `number`, and `/lab/prediction` runs its experiment with a `choice`.
+ * - `POST /lab/challenge` starts the challenge, and `/lab/verdict` ends it.
+ * An invalid body gets 400, a request at the wrong moment 409, a remote or proxied one 404, and another site's page
+ * 403.
+ */
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import { HttpError } from '../../gateway/http-error.ts'

@@ -1,4 +1,10 @@
-/** The routes for operators: `/metrics`, `/summary`, `/audit` and `/logs`. The console reads the processes only when it is asked. */
+/**
+ * The routes for operators: `/metrics`, `/summary`, `/audit` and `/logs`. The console reads the processes only when it
+ * is asked.
+ *
+ * `/logs` gives the newest 200 matching lines, oldest first, and in `unread` the processes that did not answer. It
+ * never serves debug lines or the text of direct messages. `/metrics` labels each metric with `process` and `role`.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'

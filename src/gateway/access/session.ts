@@ -1,4 +1,9 @@
-/** The routes of `/session`: who is logged in, logging in, and logging out. */
+/**
+ * The routes of `/session`: who is logged in, logging in, and logging out.
+ *
+ * `GET` gives the token's `user` or null, and whether a login is `required`. `POST` takes `user`, `password` and
+ * `claim`, and gives `user`, `token` and `expires`, or 401. `DELETE` deletes the cookie.
+ */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import type { CallError } from '../../client/client.ts'

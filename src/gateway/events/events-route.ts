@@ -1,4 +1,9 @@
-/** The route `GET /events`: server-sent events (https://html.spec.whatwg.org/multipage/server-sent-events.html). */
+/**
+ * The route `GET /events`: server-sent events (https://html.spec.whatwg.org/multipage/server-sent-events.html).
+ *
+ * A browser's `EventSource` stops reconnecting after any status other than 200. So a request with
+ * `Accept: text/event-stream` gets an empty stream with `retry: 1000` in place of 429 and 503.
+ */
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CallError, type Client, type Data, type OfUser } from '../../client/client.ts'

@@ -1,4 +1,8 @@
-/** Decides between two entries of one key (Y1, Y2 and Y5 of list.ts). Their order makes no difference. */
+/**
+ * Decides between two entries of one key (Y1, Y2 and Y5 of list.ts). Their order makes no difference.
+ *
+ * Conflicting changes leave a key the rights that both grant, and a name that was added twice has two keys.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import { type ClientKey, type Entry, fieldsOf, isRemoved, type Seen } from './client-keys.ts'
 import { commonRights } from './narrowing.ts'

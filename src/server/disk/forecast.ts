@@ -1,6 +1,9 @@
 /**
  * Says when a disk will be full. Compactions make its room a saw-tooth, so only the peaks of periods are compared.
  * One burst lowers at most two peaks, so the rate is the third largest fall.
+ *
+ * It needs four hours of steady growth to look 36 hours ahead, and a day for a week. It does not foresee that a policy
+ * will begin to remove data.
  */
 
 export const HOUR_MS = 3_600_000

@@ -11,6 +11,11 @@
  *
  * Only requests are checked, so servers may have different limits; `accepted` is this server's setting JOBS_IN_MEMORY.
  * Shares exist from the cluster's feature level 17 on (`LEVELS.ageing`). A job's `line` is its stored message.
+ *
+ * A share never falls below a quarter of what is left up to 3,150,000 jobs, nor below 300 jobs, or 20 urgent ones; with
+ * more than 1,000 queues, those two fall in proportion. Keys with fewer than 7,500 blocked or 1,000 delayed jobs get an
+ * eighth more. In 512 MiB, the budget also ends at 60 MiB. A queue that follow-ups and publications have taken far
+ * beyond its share leaves all new jobs in the files until it has shrunk.
  */
 
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'

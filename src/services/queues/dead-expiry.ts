@@ -6,6 +6,9 @@
  *
  * An *exhausted* job is a dead AMQP message that has reached its default delivery limit. It expires after a fixed time
  * even if its queue has no `dead_keep_ms`.
+ *
+ * A job that is dead when the setting is made ages from its death if the cluster had a retention policy then, and
+ * otherwise at the latest from the setting on.
  */
 import { LIMITS } from '../../protocol/limits.ts'
 import { isDead } from './attempts.ts'

@@ -4,6 +4,9 @@
  *
  * `prepare` checks the request on the server that got it, and makes an event. Every server then applies that event with
  * `applyExtend`. Progress is kept only in the stored event, where reads/job-history.ts finds it.
+ *
+ * Only the next take ends an expired lease, or with `dead_to` the servers end that of a last attempt. Until then an
+ * extension still succeeds, although reads already show the attempt as failed.
  */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'

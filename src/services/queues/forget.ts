@@ -3,6 +3,9 @@
  * channel's queues. An *erasure* removes data on request. Optional features, such as schedules, then erase their own
  * state (`forgetInQueues` in index.ts). The state does not know which user has added a job, so the servers find the
  * jobs of an erased user in their files instead (erased.ts).
+ *
+ * During that search, `queue.finish` may answer `unavailable` for a lease from before the erasure. Erased jobs deep in
+ * a backlog count as `waiting` until the queue reaches them.
  */
 
 import { forgetDedupes } from './dedupe-names.ts'

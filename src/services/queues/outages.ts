@@ -12,6 +12,8 @@
  * - `provenAt`: when the last successful probe was sent.
  * - `outageAt`, `graceUntil`: when the last outage ended, and when its grace ends.
  * - `settledAt`: a lease that ended up to this time has run out for good, even if an outage follows.
+ *
+ * While one of several brokers is down, leases expire about 9 s late.
  */
 import { leasingQueues } from './activity.ts'
 import type { Lease, Queue, Queues, Uptime } from './types.ts'

@@ -2,6 +2,8 @@
  * Applies a queue's setting `limit`, its maximum number of open jobs, to the service `publish`. A message that is
  * published in a channel becomes a job of that channel's queues, but `publish` knows nothing of queues. So
  * `withinLimits` wraps that service, and refuses a message while one of those queues is full.
+ *
+ * A queue may exceed its limit somewhat before `publish` is refused.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'

@@ -3,6 +3,10 @@
  * `rate`, which lets at most `max` jobs be handed out in any sliding window of `per_ms`. For the rate,
  * `queue.recentTakes` records when workers have taken how many jobs. Takes that are close together are merged under the
  * time of the last one, so the list stays short, and any error makes a worker wait longer rather than exceed the rate.
+ *
+ * A job may wait up to 1 % of the window longer than necessary. If a clock steps back by `per_ms` or 10 s, whichever is
+ * longer, the count starts again. A worker that runs the jobs of a lease one after another could start them later than
+ * the rate assumes, so under a rate a serial queue and a `sequential` take get one job in each lease.
  */
 import type { Queue } from './types.ts'
 

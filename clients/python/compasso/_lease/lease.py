@@ -1,4 +1,8 @@
-"""The jobs of one take. A thread or task runs them in order, while the loop extends their lease."""
+"""The jobs of one take. A thread or task runs them in order, while the loop extends their lease.
+
+A batch shares the queue's time limit. So after a tenth of that time, or when a handler waits for a step, the jobs that
+have ended are reported, and those that have not begun are released.
+"""
 
 import math
 import threading

@@ -1,6 +1,10 @@
 """Finds out what the threads of a handler wait for.
 
 Only its stack shows that a thread waits for a future or another thread. Whatever is not recognised counts as work.
+
+A thread that the handler does not wait for delays parking only if it has begun a step or wait. `ThreadPoolExecutor`
+passes on the exception of a stop, but `multiprocessing.pool.ThreadPool` does not. An error that ends a thread or stays
+in a future is not received; `exception()` alone does not count.
 """
 
 import sys

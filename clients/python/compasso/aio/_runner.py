@@ -1,4 +1,8 @@
-"""Runs a worker's handlers as tasks of the event loop in which the worker was started."""
+"""Runs a worker's handlers as tasks of the event loop in which the worker was started.
+
+Each job has its own task and context variables. Jobs of a batch that end without waiting share a turn of the event loop
+for about 5 ms, so a callback of `call_soon` that does not refer to its job may run after later jobs.
+"""
 
 import asyncio
 import contextvars

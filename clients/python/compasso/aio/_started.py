@@ -2,6 +2,8 @@
 
 A task copies the context of the code that starts it, so it inherits the handler's mark. Before Python 3.12, only the
 garbage collector shows a task's context. _probe.py checks that these tasks are found.
+
+A task with an empty `contextvars.Context()` lacks the mark, so it counts only if the handler has it in a variable.
 """
 
 import asyncio

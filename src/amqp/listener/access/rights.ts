@@ -1,4 +1,10 @@
-/** What a limited key may do. Its patterns apply to the names of queues and of exchanges. */
+/**
+ * What a limited key may do. Its patterns apply to the names of queues and of exchanges.
+ *
+ * Binding to `compasso.events` needs `--read` for `'*'`. The default exchange as an alternate, or for dead letters
+ * without a routing key, needs `--send` for `'*'`. If a native queue reads a channel with another name, its first
+ * declaration also needs `--manage` for that channel, and publishing needs `--send` for it.
+ */
 import type { Audit } from '../../../platform/logger/audit.ts'
 import { isMadeUp, sendNameOf } from '../../../protocol/forwarding.ts'
 import { allows, type Needs, RIGHTS, type Right, type Rights, refuseLacking } from '../../../protocol/rights.ts'

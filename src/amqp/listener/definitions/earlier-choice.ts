@@ -2,6 +2,12 @@
  * Version 0.3.0 gave a queue the first matching policy, even if one of its keys was meant for another type of queue.
  * Later versions skip such a policy, as RabbitMQ does. A queue from before level 17 may have run under either choice,
  * so it keeps whatever one of them would keep, until the operator accepts the current choice (D32).
+ *
+ * - Of two limits the higher one applies, and none if only one choice has it. The queue rejects publishes, and forwards
+ *   at least once, if one choice does.
+ * - Dead letters follow the skipped policy, or the current one if that policy has no exchange or no queue for them.
+ * - A queue with dead letters does not expire if the choices differ in another limit, because messages that would have
+ *   moved on now stay.
  */
 import { isDeepStrictEqual } from 'node:util'
 import {

@@ -1,6 +1,11 @@
 /**
  * D33: a message that an orphan (routing/orphans.ts) would pass on goes to its other queues at once. For each queue
  * that only orphans lead to, a *copy* waits in a hidden replicated queue until the operator has decided about the key.
+ *
+ * Released copies enter their queue ahead of later messages, and their TTL begins. Copies from before the listener's
+ * start survive its first minute, so that clients can declare their routes. At the limit, the next message reaches no
+ * queue and is refused, while dead letters, delayed messages and events wait. Under a default policy, the listener
+ * cannot erase the emptied channel of the copies, and logs its name for `erase --channel`.
  */
 import { LOST_KEY } from '../access/forwardings.ts'
 import { LISTENER_LIMITS } from '../limits.ts'

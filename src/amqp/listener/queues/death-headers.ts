@@ -3,6 +3,8 @@
  * headers that tell its history. The header `x-death` has one entry for each queue and reason for which the message has
  * died, the newest first. That history also shows whether the dead letter would run in a cycle. The folder dead-letters
  * then moves it to other queues.
+ *
+ * RabbitMQ 3.10 reorders the older entries, so there a letter that was once rejected may go round a cycle more often.
  */
 import { headersOf, keysIn, type Message, withProperties } from '../message.ts'
 import { plainOf } from '../wire/plain-reader.ts'

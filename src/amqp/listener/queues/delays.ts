@@ -2,6 +2,10 @@
  * Exchanges of the type `x-delayed-message`. A message with `x-delay` waits as a delayed job in the *delay queue*, a
  * replicated queue of its virtual host that no client can name. When it is due, it moves on as a dead letter does. So,
  * as with RabbitMQ's plug-in, bindings, TTLs and lengths apply at the end of the delay (D17).
+ *
+ * In the first minute after a takeover, a due message without a route waits for clients to declare it again. A delay
+ * that is published during a stall of the cluster may end later by the length of that stall. Dead letters cannot be
+ * refused, so beyond the servers' memory for delays they wait on disk, and may be late.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'

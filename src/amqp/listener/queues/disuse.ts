@@ -1,6 +1,9 @@
 /**
  * Deletes a queue that nobody uses, for `x-expires` and auto-delete. The timer only begins a series of checks (D9),
  * each of which asks the cluster. Waits are counted in checks and not in time, so that a stall uses none of them up.
+ *
+ * Messages whose TTL ends before the queue expires are dead-lettered first. The deletion also waits for a message that
+ * arrives up to 10 s late, if its TTL is at most `x-expires`. Other messages go with the queue, which is logged.
  */
 import type { Unread } from '../unread.ts'
 import { Alarm } from './alarm.ts'

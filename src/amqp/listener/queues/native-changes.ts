@@ -2,6 +2,9 @@
  * A queue hears of what native clients do only through its own requests, and one without consumers makes few. Its TTL
  * and its length would not apply to a native producer's job, and it would outlive its deletion by an operator. So the
  * listener compares its queues with the cluster's from time to time.
+ *
+ * The bindings of a queue that an operator has deleted survive only if it is created again on the same channel before
+ * that comparison, and has neither `x-expires` nor auto-delete. Until the comparison, its messages get a nack.
  */
 import { untilSecond } from '../../../platform/base/every-second.ts'
 import { pause } from '../../../platform/base/waiting.ts'

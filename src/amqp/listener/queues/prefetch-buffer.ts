@@ -3,6 +3,12 @@
  * need, so that a delivery to a quick consumer needs no commit of its own. For clients they are still the first ready
  * messages (D12). So the buffer is *released*, which gives its messages back to the cluster, whenever a message comes
  * back from a consumer, and before anything else looks at the queue.
+ *
+ * Native programs can see the buffer. Its messages are leased, and may be delivered just after a native deletion of the
+ * queue, or before its first job with a priority. The servers answer an erasure or a native purge, drop or pause 250 ms
+ * late, by when even a stalled listener delivers nothing that it has prefetched earlier. Nothing is prefetched while a
+ * native worker has a lease, if the jobs have keys, delays, users, parents or limited attempts, if one has ever had a
+ * priority (in a quorum queue of RabbitMQ 4, above 4), or if the channel is `deletable` or has another AMQP queue.
  */
 import { PREFETCH_VALID_MS } from '../../../protocol/prefetch.ts'
 import type { Taken } from '../../../services/queues/take.ts'

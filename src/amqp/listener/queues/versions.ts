@@ -2,6 +2,14 @@
  * The *compatibility mode* of a quorum queue names the versions of RabbitMQ whose behaviour it follows. It is stored as
  * `rules` in the queue's settings. A queue gets its mode when it is created, and the mode never changes, because a new
  * delivery limit would delete messages (D28).
+ *
+ * These details differ from RabbitMQ:
+ * - In the modes of RabbitMQ 4, a listener's death never counts for the limit, but up to 4.2 it raises
+ *   `x-delivery-count`. With `x-max-priority`, no requeued message goes to the back. With `x-dead-letter-routing-key`,
+ *   a dead letter loses its header `CC`.
+ * - In mode 3, `reject-publish-dlx` is honoured, which RabbitMQ takes for `drop-head`.
+ * - RabbitMQ counts an unacked `basic.get` as a consumer of a quorum queue. Its version 3.10 requeues at the back
+ *   without a delivery limit, and in the order of return with one, and gives a first `basic.get` an `x-delivery-count`.
  */
 import { isQuorum, limitOfTakes, NO_LIMIT, type QueueSettings } from './settings.ts'
 

@@ -1,6 +1,9 @@
 /**
  * What a headers exchange compares. A name and a value make a *token*. A binding asks for all or any of its tokens, and
  * a message has a set of them.
+ *
+ * Text matches bytes with the same content, and integers, floats and timestamps match by their exact value. Other
+ * values need the same type and content.
  */
 import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'

@@ -1,4 +1,9 @@
-/** The actions of the old RPC services. */
+/**
+ * The actions of the old RPC services.
+ *
+ * `NaN`, `Infinity`, and requests that crashed an old service get an error. A mean's last digits may differ from the
+ * old service's if the sum exceeds 2^53.
+ */
 import { type, version } from 'node:os'
 import { type Action, BAD_NAME, orNull, Refused } from './action.ts'
 import { parseNumber, typeName } from './python.ts'

@@ -1,4 +1,10 @@
-/** The actions of the old streaming platform. */
+/**
+ * The actions of the old streaming platform.
+ *
+ * Its client has two versions. To suit both, songs always have `duracao`, an empty `query` finds all sample songs,
+ * and if one song in a list has `artista`, all get that field. Unlike the old platform, this one asks no online
+ * service, keeps the plays of unknown users, and never reuses a playlist's `id`.
+ */
 import type { Data } from '../../../client/client.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { checkName } from '../../../protocol/names.ts'

@@ -1,4 +1,11 @@
-/** `compasso progress` and `compasso step`, for a command that `compasso work` runs. Its environment names the job. */
+/**
+ * `compasso progress` and `compasso step`, for a command that `compasso work` runs. Its environment names the job.
+ *
+ * When a script ends, its worker waits until the steps in the background are stored; on Linux, one that is refused
+ * during this wait fails the attempt. Such a step, whose input is /dev/null, does not count as having received its
+ * error. A step in another container needs all `COMPASSO_` variables, and is not waited for. One that starts after its
+ * parent is done gets no link, and needs `--read` for the parent's queue.
+ */
 
 import type { Command } from 'commander'
 import type { Requests } from '../../../client/calls/requests.ts'

@@ -4,6 +4,10 @@
  * drops the failed steps whose errors the handler has received, and keeps the others for an operator (invariant Q78 in
  * services/queues/README.md). A combinator listens to all its promises but passes on only some errors, so its listening
  * alone does not count as receiving.
+ *
+ * A promise that is ignored, or has only `then(onValue)` or `finally`, has not been received either. An async function
+ * of the program that awaits the step has received its error, whatever becomes of that function's promise. On Bun, a
+ * combinator may count for all its steps.
  */
 import { createHook } from '../../closing/create-hook.ts'
 

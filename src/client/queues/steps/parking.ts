@@ -6,6 +6,10 @@
  * `Activity` detects such work by *watching* the handler's promises. An *obstacle* prevents that detection, and so
  * parking: the runtime is unsuitable, or the wait is inside a *wrapper* such as `new Promise`. One `Parking` serves one
  * attempt, and `#decide` has the conditions.
+ *
+ * A wait that is never awaited parks nothing. A bare callback, as of `setTimeout`, and work that has lost a race do not
+ * delay parking; a step that such code begins afterwards is not added. While a wait that has lost a race is open, steps
+ * park the job as with `park`. On Bun, a job keeps its slot once a part of a `Promise.all` has ended.
  */
 import { type HandlerRun, outsideRuns } from '../../closing/run.ts'
 import type { Activity } from './activity.ts'

@@ -11,6 +11,14 @@
  *     READY     ←  if the gate lets the permanent key in; otherwise ERROR
  *
  * The boxes of INITIATE and READY also hold each side's properties, among them the kind of port (ports.ts).
+ *
+ * Compasso speaks ZMTP 3.1 and 3.0; without keys also 2.0, and 1.0 to clients. It differs from the RFCs in this:
+ * - The optional property `X-Port` names the kind of port: `clients`, `servers`, `workers`, `ref` or `peers`. If both
+ *   sides send it, the values must match. Compasso's own processes also send `X-Cluster`, which clients ignore.
+ * - ERROR has the reason `400` for a refused key or the wrong kind of port. Other errors get an explanation in words,
+ *   as do clients that send `X-Pack` or `X-Bulk`.
+ * - With NULL, READY is sent without waiting for the client's, so it precedes the ERROR for a wrong socket type.
+ * - A PING is answered, but its time to live (RFC 37) is ignored, because an overloaded broker pauses its reading.
  */
 import { randomBytes } from 'node:crypto'
 import { type Credentials, KEY_BYTES, makePair } from '../../keys/pair.ts'

@@ -2,6 +2,9 @@
  * The held keys of one queue. A worker that postpones a job may *hold* the job's key until some time, and no take gets
  * a job of that key meanwhile. This file only stores the holds, sorted both by key and by end; postpone.ts begins and
  * ends them.
+ *
+ * A hold covers jobs that are added later and those with a priority, but no other queue of the channel. A serial queue
+ * stops at the first held job. Held jobs count as `waiting`, and towards the limit for jobs behind keys.
  */
 import { Table } from '../packing/table.ts'
 

@@ -4,6 +4,9 @@
  *
  * Such a queue hands out its ready jobs in the order in which they became ready, which `lastReadyOrder` numbers (Q48).
  * If the oldest job went first, one key with an old backlog could keep all workers busy while the other keys starve.
+ *
+ * A running job that is dropped or times out frees its slot before its handler has stopped. A change of `per_key` stops
+ * no running job, and after its removal a key's next job waits until none of its jobs is leased (Q61).
  */
 import { Heap } from '../heap.ts'
 

@@ -6,6 +6,10 @@
  *    which count only if the event does.
  * 3. `applyReport` removes the reported deaths. The event names the previous `report` in `follows`, by its position in
  *    the order of events, so only one counts if several servers try.
+ *
+ * A report's `meta` has the job's `traceparent` and `tracestate`, so its handler continues the trace. The setting
+ * outlasts the access key that has made it, and ends when its channel is erased; the line that has set it keeps that
+ * name.
  */
 
 import { z } from 'zod'

@@ -6,6 +6,9 @@
  * The list of keys is not part of the replicated state, and servers may have different versions of it. So the server
  * that makes an event writes what it knows of the keys into that event, as its `Author`, and all servers decide by
  * that.
+ *
+ * A key with `--manage` becomes the owner when it sets the schedule, but not when it pauses or resumes it. A key
+ * without that right may only repeat the current settings.
  */
 import { z } from 'zod'
 import { LEVELS } from '../../../protocol/levels.ts'

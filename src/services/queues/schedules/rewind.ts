@@ -10,6 +10,9 @@
  *
  * For example, the clocks jump from 2027 to 2030, and a daily schedule fires once, with `since` in 2030. When the
  * clocks are corrected, a `move` event sets `next` to the coming day of 2027, and keeps the cursor of 2030 in `left`.
+ *
+ * A rewound schedule skips the runs that it has fired after the jump if they are less than a day ahead. Other runs may
+ * get a second job with the same `due`.
  */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'

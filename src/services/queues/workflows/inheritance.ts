@@ -5,6 +5,9 @@
  * dropping any open ancestor still drops them (Q79). A step is *dead* if it has failed for good, and *open* if it may
  * still run. A `finish` is the stored event with a worker's report; the server that makes it computes two fields for it
  * here, by which all servers then decide alike.
+ *
+ * No line records such a drop, so `queue.job` answers `not_found` for the step if anything has been erased since it was
+ * added. Its history keeps the error, and `dead_to` still reports the death.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { LEVELS } from '../../../protocol/levels.ts'

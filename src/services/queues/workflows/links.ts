@@ -12,6 +12,10 @@
  * The endings are ordered because a parent's handler may run again, and a race of steps must then have the same winner.
  * When a parent that is itself a step is done, its own parent *inherits* its unfinished steps, so that dropping any
  * open ancestor still drops them.
+ *
+ * A parent counts as four links. Beyond JOBS_IN_MEMORY links, the queues with parents get equal shares of half as many
+ * again, so one queue's dead parents do not affect the others. Parked jobs and their steps may use a quarter more, so
+ * that they can finish.
  */
 
 import { spellingOf } from '../../look-alikes.ts'

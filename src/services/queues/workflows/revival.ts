@@ -7,6 +7,9 @@
  * A dead step does not show why its parent has died, because the handler may have caught its error; only the parent's
  * own error does. The server that makes the `finish` event reads that text, and writes the job numbers that it finds
  * into the field `dead_steps`. So applying an event never depends on the wording of an error.
+ *
+ * So a script must leave the message of `compasso step` among the last lines of its standard error, and `Promise.any`
+ * revives only through the first three steps that its error names.
  */
 
 import { splitError } from '../../../protocol/job-error.ts'

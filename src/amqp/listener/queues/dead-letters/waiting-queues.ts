@@ -3,6 +3,9 @@
  * the dead letters or delayed messages of one *source* queue that one *target* queue cannot take yet. It is created
  * when the first message needs it, and deleted when it has been empty and unused for a while, or together with its
  * source.
+ *
+ * After a takeover, their messages wait 60 s for their bindings. A queue that replaces several full ones gets a message
+ * once, as long as its name is remembered: among 1,000,000 `dedupe` names, or 400,000 for queues in memory.
  */
 import { pause } from '../../../../platform/base/waiting.ts'
 import type { ThrottledWarn } from '../../../../platform/logger/throttled-warnings.ts'
