@@ -1,5 +1,5 @@
 /**
- * A provisioned queue or exchange keeps its arguments without an effect, so that the management API can show them.
+ * A queue or an exchange keeps its arguments without an effect, so that the management API can show them.
  * Terraform compares what it reads with what it has declared, and deletes and declares again whatever differs.
  */
 import { checkJson } from '../../protocol/json-values.ts'
@@ -13,6 +13,12 @@ export type Ignored = { ignored?: Arguments }
 
 export function keepIgnored(subject: 'queue' | 'exchange', given: Arguments, type?: string): Ignored {
   const names = ignoredIn(subject, given, type)
-  const ignored = Object.fromEntries(names.map((name) => [name, given[name]]))
-  return names.length > 0 && checkJson('arguments', ignored, MOST_KEPT) === null ? { ignored } : {}
+  if (names.length === 0) return {}
+  // The cluster refuses a route with the name __proto__ anywhere in it.
+  const fits = (some: Arguments): boolean =>
+    checkJson('arguments', some, MOST_KEPT) === null && !JSON.stringify(some).includes('"__proto__":')
+  const ignored = Object.fromEntries(
+    names.flatMap((name) => (fits({ [name]: given[name] }) ? [[name, given[name]]] : [])),
+  )
+  return Object.keys(ignored).length > 0 && fits(ignored) ? { ignored } : {}
 }

@@ -84,6 +84,29 @@ virtualTest('what is provisioned shows its arguments without an effect', { ...ON
   }
 })
 
+virtualTest(
+  'what a client has declared shows its arguments without an effect',
+  { ...ON, listeners: 2 },
+  async (scene) => {
+    while (scene.cluster.listeners[1]!.listener?.standing.is !== 'standby') await sleep(10)
+    const given = { 'x-queue-mode': 'lazy', 'x-quorum-initial-group-size': 3, owner: { team: 'shop' } }
+    const odd = { ...given, bytes: Buffer.from([255]), note: 'n'.repeat(3000), inner: JSON.parse('{"__proto__":1}') }
+    for (const [name, args] of Object.entries({ plain: given, odd })) {
+      await scene.channel.assertQueue(name, { arguments: args })
+      await scene.channel.assertExchange(name, 'direct', { arguments: args })
+      await scene.channel.bindQueue(name, name, 'key', given)
+    }
+    await scene.channel.assertQueue('plain')
+    scene.cluster.listeners[0]!.process.kill()
+    while (scene.cluster.active === undefined) await sleep(10)
+    for (const name of ['plain', 'odd'])
+      for (const path of [`queues/%2F/${name}`, `exchanges/%2F/${name}`, `bindings/%2F/e/${name}/q/${name}`]) {
+        const [shown] = [JSON.parse((await ask(scene, `GET ${path}`)).slice('200 '.length))].flat()
+        assert.deepEqual(shown.arguments, given, path)
+      }
+  },
+)
+
 virtualTest('without the cluster, no write is confirmed', ON, async (scene) => {
   await scene.declare({ q: {}, full: {}, gone: {} })
   await scene.send('full', 1)

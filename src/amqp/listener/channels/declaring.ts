@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto'
 import { alternateForwarding, bindingForwarding, deadLetterForwarding } from '../../../protocol/forwarding.ts'
 import { RPC_QUEUE } from '../../services/rpc-handler.ts'
 import type { Guard } from '../access/rights.ts'
-import type { Ignored } from '../ignored-arguments.ts'
+import { keepIgnored } from '../ignored-arguments.ts'
 import { comparable, isQuorum, isReplicated, type QueueSettings, readSettings } from '../queues/settings.ts'
 import { modeOf, withMode } from '../queues/versions.ts'
 import type { Binding } from '../routing/exchange.ts'
@@ -37,18 +37,14 @@ function exchangeName(given: string): string {
   return withoutBreaks(given) || refuse('ACCESS_REFUSED', 'operation not permitted on the default exchange')
 }
 
-export async function declareExchange(
-  channel: ChannelContext,
-  fields: Methods['ExchangeDeclare'],
-  kept?: Ignored,
-): Promise<void> {
+export async function declareExchange(channel: ChannelContext, fields: Methods['ExchangeDeclare']): Promise<void> {
   const { vhost, guard, permissions } = channel
   if (!fields.passive) checkExchangeType(fields.type)
   const name = exchangeName(fields.exchange)
   if (fields.passive || vhost.exchanges.get(name) !== undefined) guard?.demandAny(name)
   if (fields.passive) return void channel.exchange(name)
   permissions?.demand('configure', 'exchange', name)
-  const settings = { ...readExchange(fields), ...kept }
+  const settings = { ...readExchange(fields), ...keepIgnored('exchange', fields.arguments, fields.type) }
   if (vhost.exchanges.get(name) === undefined) {
     checkNotReserved('exchange', name)
     guard?.demand('manage', name)
@@ -105,11 +101,7 @@ function demandDeadLetters(channel: ChannelContext, name: string, { arguments: g
   channel.demandExchange('write', given['x-dead-letter-exchange'])
 }
 
-export async function declareQueue(
-  channel: ChannelContext,
-  fields: Methods['QueueDeclare'],
-  kept?: Ignored,
-): Promise<object> {
+export async function declareQueue(channel: ChannelContext, fields: Methods['QueueDeclare']): Promise<object> {
   const { vhost, link } = channel
   // A server asks so whether the client that waits for its reply is still there.
   if (fields.queue.startsWith(`${REPLY_TO}.`) && !vhost.queues.has(fields.queue)) channel.queue(fields.queue, 'any')
@@ -124,7 +116,7 @@ export async function declareQueue(
   if (queue === null) {
     // A queue from before its virtual host's default type stays as it is.
     const prefersQuorum = vhost.defined.prefersQuorum && (known === undefined || isQuorum(known.declared))
-    const settings = { ...readSettings(fields, prefersQuorum), ...kept }
+    const settings = { ...readSettings(fields, prefersQuorum), ...keepIgnored('queue', fields.arguments) }
     checkNotReserved('queue', vhost.queues.has(given) ? '' : given)
     demandDeadLetters(channel, name, settings)
     if (channel.guard !== null) await checkMayDeclare(vhost, channel.guard, name, settings)

@@ -152,10 +152,16 @@ const exchangeSteps = ({ vhost }: ChannelContext, { exchanges }: VhostDefinition
   ])
 
 const queueSteps = (channel: ChannelContext, { queues }: VhostDefinition): Step[] =>
-  [...queues].map(([queue, { auto_delete: autoDelete, ignored, ...settings }]) => [
+  [...queues].map(([queue, { auto_delete: autoDelete, ignored, arguments: known, ...settings }]) => [
     `queue '${queue}'`,
     () =>
-      declareQueue(channel, { ...settings, queue, autoDelete, passive: false }, ignored && { ignored }).then(
+      declareQueue(channel, {
+        ...settings,
+        queue,
+        autoDelete,
+        passive: false,
+        arguments: { ...ignored, ...known },
+      }).then(
         () => undefined,
         (error) => (error instanceof Refusal && channel.vhost.queues.has(queue) ? DIFFERS : Promise.reject(error)),
       ),

@@ -1,7 +1,6 @@
 /** The routes that declare, bind, purge and delete, with the methods of AMQP. */
 import { z } from 'zod'
 import * as methods from '../channels/declaring.ts'
-import { keepIgnored } from '../ignored-arguments.ts'
 import { readBindingArguments } from '../routing/headers.ts'
 import { fieldOf } from '../wire/plain-writer.ts'
 import { checkName, flag, readBody, shortText, table } from './bodies.ts'
@@ -20,8 +19,7 @@ export async function putQueue(request: Request, vhost: string, queue: string): 
   const { auto_delete: autoDelete, ...fields } = readBody(QUEUE, request.body)
   checkName(queue)
   const known = channel.vhost.queues.get(queue)
-  const kept = keepIgnored('queue', fields.arguments)
-  await methods.declareQueue(channel, { ...fields, queue, autoDelete, passive: false, exclusive: false }, kept)
+  await methods.declareQueue(channel, { ...fields, queue, autoDelete, passive: false, exclusive: false })
   return afterPut(channel.vhost.queues.get(queue) !== known)
 }
 
@@ -43,8 +41,7 @@ export async function putExchange(request: Request, vhost: string, name: string)
   const { auto_delete: autoDelete, ...fields } = readBody(EXCHANGE, request.body)
   checkName(name)
   const isNew = channel.vhost.exchanges.get(name) === undefined
-  const kept = keepIgnored('exchange', fields.arguments, fields.type)
-  await methods.declareExchange(channel, { ...fields, exchange: exchangeNamed(name), autoDelete, passive: false }, kept)
+  await methods.declareExchange(channel, { ...fields, exchange: exchangeNamed(name), autoDelete, passive: false })
   return afterPut(isNew)
 }
 
