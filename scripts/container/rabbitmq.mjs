@@ -1,5 +1,5 @@
 /** Lets a node take the place of `image: rabbitmq`. docs/reference/rabbitmq-image.md has the rules. */
-import { chownSync, existsSync, mkdirSync, statSync } from 'node:fs'
+import { chownSync, existsSync, mkdirSync, readdirSync, statSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { dirname } from 'node:path'
 import { mounts } from './data-folder.mjs'
@@ -36,6 +36,26 @@ export function rabbitVolume() {
 export const hasRabbitFiles = () =>
   ['/etc/rabbitmq', '/etc/rabbitmq/conf.d'].flatMap(entriesOf).some((name) => name !== 'conf.d')
 
+/**
+ * Every node of RabbitMQ makes one of these in its folder, which is as deep as `rabbitmq/mnesia/rabbit@host`. A folder
+ * that cannot be read may be such a one.
+ * @param {string} folder
+ * @returns {boolean}
+ */
+export function hasRabbitData(folder, levels = 3) {
+  const hasOne = (entry) =>
+    /^(msg_stores|msg_store_persistent|quorum|coordination|schema\.DAT)$/.test(entry.name) ||
+    (levels > 0 &&
+      entry.isDirectory() &&
+      !/^(compasso|server-\d+|lost\+found)$/.test(entry.name) &&
+      hasRabbitData(`${folder}/${entry.name}`, levels - 1))
+  try {
+    return readdirSync(folder, { withFileTypes: true }).some(hasOne)
+  } catch {
+    return true
+  }
+}
+
 /** The new folder gets the volume's owner, who may be the only one who can reach it. @returns {string[]} notes */
 export function prepareVolume() {
   const volume = rabbitVolume()
@@ -48,6 +68,7 @@ export function prepareVolume() {
     } catch {
       // Some shared folders have no owners, and the node reports a folder that it cannot use.
     }
+  if (!hasRabbitData(volume)) return []
   return [`RabbitMQ's messages, queues and users in ${volume} are not read; Compasso's data is in ${env.DATA_DIR}`]
 }
 

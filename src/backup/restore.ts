@@ -1,5 +1,5 @@
 /** Installs a backup in an empty data directory (E5). */
-import { existsSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { lchown, lstat, mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, join, relative, sep } from 'node:path'
 import { StartError } from '../platform/base/start-error.ts'
@@ -35,6 +35,9 @@ export type RestoreOptions = Pick<Config, 'dataDir'> &
 
 /** `keys` are those of the list now. */
 export type Restored = { backup: Backup; keys: ClientKey[] }
+
+/** Docker copies these empty folders from the image into a new volume that is first mounted in RabbitMQ's place. */
+const OF_IMAGE = ['mnesia', 'rabbitmq', 'conf']
 
 /** Puts a backup's files into their places in an empty folder, checked and durably. */
 type Fill = (staging: string) => Promise<Backup>
@@ -92,10 +95,21 @@ async function requireEmpty({ dataDir, keysDir }: RestoreOptions): Promise<void>
   const own = (await isLeftByRestore(staging)) ? [keysDir, staging] : [keysDir]
   // The console's graphs are no data of the cluster.
   const allowed = ['console', ...own.map((path) => relative(dataDir, path).split(sep)[0])]
-  const names = (await contentOf(dataDir)).filter((name) => !allowed.includes(name))
+  const isOfImage = (name: string): boolean => OF_IMAGE.includes(name) && hasNoFiles(join(dataDir, name))
+  const names = (await contentOf(dataDir)).filter((name) => !allowed.includes(name) && !isOfImage(name))
   if (names.length === 0) return
   const advice = `set DATA_DIR to an empty folder, or move those away. ${KEEP_IT}`
   throw new StartError(`${dataDir} is not empty: it has ${showNames(names)} — ${advice}`)
+}
+
+function hasNoFiles(folder: string): boolean {
+  try {
+    return readdirSync(folder, { withFileTypes: true }).every(
+      (one) => one.isDirectory() && hasNoFiles(join(folder, one.name)),
+    )
+  } catch {
+    return false
+  }
 }
 
 /** The staging folder gets cleared, and a user may have given its name to another one, even to the backup. */

@@ -116,6 +116,16 @@ test('neither files nor another key are overwritten', async (t) => {
   assert.deepEqual(contentsIn(dataDir), before)
 })
 
+test("the empty folders of a new volume in RabbitMQ's place stop no restore, but RabbitMQ's files do", async (t) => {
+  const { dataDir, restore } = prepare(t)
+  for (const path of ['mnesia', 'rabbitmq/conf']) fs.mkdirSync(join(dataDir, path), { recursive: true })
+  fs.writeFileSync(join(dataDir, 'mnesia', 'rabbit@mq.pid'), '')
+  await assert.rejects(restore(), /is not empty: it has mnesia —/)
+  fs.rmSync(join(dataDir, 'mnesia', 'rabbit@mq.pid'))
+  await restore()
+  assert.ok(fs.existsSync(join(dataDir, 'restored')))
+})
+
 test('a folder of keys that has survived keeps its removals', async (t) => {
   const { dataDir, keysDir, restore } = prepare(t)
   const [first, ...others] = await restore()

@@ -9,6 +9,7 @@ import { temporaryFolder } from '../../support/temporary.ts'
 
 const load = (name: string) => import(pathToFileURL(join(packageRoot(), 'scripts/container', name)).href)
 const { locate } = await load('command.mjs')
+const { hasRabbitData } = await load('rabbitmq.mjs')
 const { gatherSettings } = await load('bitnami.mjs')
 
 /** Each file has its own path as its text. */
@@ -34,6 +35,13 @@ test('a script runs where it is found, and one that both folders have runs here'
   ])
     assert.deepEqual(locate(words, here, root), { words, folder: here })
   assert.deepEqual(locate(['/copied.sh'], here, root), { words: [join(here, 'copied.sh')], folder: here })
+})
+
+test("only a volume that RabbitMQ has used has RabbitMQ's data", (t) => {
+  const unused = ['.erlang.cookie', '.rabbitmqadmin.conf', 'mnesia/compasso/server-1/quorum', 'lost+found/quorum']
+  assert.equal(hasRabbitData(folderWith(t, ...unused)), false)
+  for (const path of ['rabbit@mq/schema.DAT', 'mnesia/rabbit@mq/quorum/a', 'rabbitmq/mnesia/rabbit@mq/msg_stores/a'])
+    assert.equal(hasRabbitData(folderWith(t, ...unused, path)), true, path)
 })
 
 test("Bitnami's mounted settings appear in its own folder, with custom.conf last", (t) => {
