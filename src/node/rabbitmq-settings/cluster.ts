@@ -19,9 +19,10 @@ import { describeSeparate, type Separate } from '../../protocol/separate-broker.
 import { usedFolders } from '../folder.ts'
 import { hasOneServer } from '../lone-folder.ts'
 import { COOKIE_FILES, COOKIE_VARIABLES, findCookie, isWeak, secretOfCookie } from './cookie.ts'
-import { type Discovery, discover, type Network, ownHost, ownNetwork } from './discovery.ts'
-import { MEMBERSHIP, type Membership } from './membership.ts'
+import { type Discovery, discover, type Network, ownHost, ownNetwork, targetSizeIn } from './discovery.ts'
+import { MEMBERSHIP, type Membership, membershipIn } from './membership.ts'
 import type { Settings } from './read.ts'
+import { findEarlierReplica, REPLICA_PORT } from './replicas.ts'
 
 /** How long a container looks for the others. `docker compose up` starts them all in less. */
 const PATIENCE_MS = 15_000
@@ -38,6 +39,7 @@ type Container = {
   settings: Settings
   network: Network
   patienceMs: number
+  replicaPort: number
   cookie(): string | undefined
   note(text: string): void
   dataDir: string
@@ -53,7 +55,7 @@ export async function joinRabbitCluster(
   settings: Settings,
   env: Environment,
   note: (text: string) => void,
-  { network = ownNetwork(), patienceMs = PATIENCE_MS, cookieFiles = COOKIE_FILES } = {},
+  { network = ownNetwork(), patienceMs = PATIENCE_MS, cookieFiles = COOKIE_FILES, replicaPort = REPLICA_PORT } = {},
 ): Promise<Environment> {
   const dataDir = env.DATA_DIR!
   const container = {
@@ -61,6 +63,7 @@ export async function joinRabbitCluster(
     settings,
     network,
     patienceMs,
+    replicaPort,
     cookie: () => findCookie(settings, env, cookieFiles),
     note,
     dataDir,
@@ -69,7 +72,8 @@ export async function joinRabbitCluster(
   const variables = await (env.PEERS ? withGivenPeers(container, env.PEERS) : withoutPeers(container))
   if (!existsSync(markIn(dataDir)) || hasOwnSecret(env))
     for (const name of COOKIE_VARIABLES) if (env[name]) note(`the environment: ${name} has no effect`)
-  return variables
+  const targetSize = targetSizeIn(settings)
+  return targetSize > 1 ? { ...variables, ...told({ ...membershipIn(variables), targetSize }) } : variables
 }
 
 const hasOwnSecret = (env: Environment): boolean => Boolean(env.CLUSTER_SECRET || env.CLUSTER_SECRET_FILE)
@@ -100,19 +104,41 @@ async function withoutPeers(container: Container): Promise<Environment> {
   }
   // A container that may stay alone gets no key that is easier to guess than its own.
   const isSafe = (): boolean => hasOwnSecret(env) || !isWeak(container.cookie() ?? '')
+  // The cluster can grow from this container once it has the peers.
+  const mayGrow = (): boolean => (isNew ? isSafe() : isMarked(container))
+  if (found.kind === 'only') return mayGrow() ? secretFor(container) : {}
   if (isNew && (await isEvidentlyLater(container, found))) throw refusal(found, isSafe())
+  if (found.kind === 'guessed') await requireOnlyReplica(container, found, isNew)
   const separate: Separate = { source: found.source, peers: found.peers.join() }
   const { found: what, next } = describeSeparate(separate)
   note(`${what}; ${next}`)
-  // The cluster can grow from this container once it has the peers.
-  const mayGrow = found.kind === 'guessed' && (isNew ? isSafe() : isMarked(container))
-  return { ...(mayGrow && secretFor(container)), ...told({ separate }) }
+  return { ...(found.kind === 'guessed' && mayGrow() && secretFor(container)), ...told({ separate }) }
 }
 
-function isEvidentlyLater(container: Container, found: Discovery): boolean | Promise<boolean> {
+function isEvidentlyLater(
+  container: Container,
+  found: Exclude<Discovery, { kind: 'only' }>,
+): boolean | Promise<boolean> {
   if (found.kind === 'guessed') return found.isLater
   if (found.kind === 'listed') return found.self !== found.peers[0]
   return anyHasAddress(container, found.others)
+}
+
+/** @throws {StartError} */
+async function requireOnlyReplica(
+  { env, network, patienceMs, replicaPort: port }: Container,
+  { source, peers, listReplicas: list }: Extract<Discovery, { kind: 'guessed' }>,
+  isNew: boolean,
+): Promise<void> {
+  if (list === undefined) return
+  const replicas = { list, own: network.addresses, host: env.BIND_HOST || '0.0.0.0', port, patienceMs }
+  const earlier = await endingOnSignal(() => findEarlierReplica(replicas, isNew))
+  if (earlier === null) return
+  throw new StartError(
+    `by ${source}, this container belongs to one cluster with ${earlier}, but it would be a separate broker, whose messages the other does not get. ` +
+      'Run one replica, and stop it before the next starts, as the strategy Recreate does. ' +
+      `For a cluster, give every container a lasting name, as a StatefulSet does, ${peers.length === 0 ? 'PEERS with those names' : `PEERS=${peers.join()} (correct it so that it names them all)`} and the same random RABBITMQ_ERLANG_COOKIE`,
+  )
 }
 
 function refusal({ kind, source, peers }: Discovery, hasSecret: boolean): StartError {
@@ -172,29 +198,30 @@ function secretFor(container: Container): Environment {
   return { CLUSTER_SECRET: secret }
 }
 
-/** A container has an address only while it runs. */
-async function anyHasAddress({ network, patienceMs, note }: Container, hosts: readonly string[]): Promise<boolean> {
-  // The first process of a container ignores a signal for which it has no handler.
+/** The first process of a container ignores a signal for which it has no handler. */
+async function endingOnSignal<Result>(wait: () => Promise<Result>): Promise<Result> {
   const end = (): never => process.exit(0)
   process.on('SIGTERM', end).on('SIGINT', end)
-  const lookUp = async (host: string): Promise<void> => {
-    if ((await network.addressesOf(host)).length === 0) throw new Error('no address')
-  }
   try {
+    return await wait()
+  } finally {
+    process.off('SIGTERM', end).off('SIGINT', end)
+  }
+}
+
+/** A container has an address only while it runs. */
+function anyHasAddress({ network, patienceMs, note }: Container, hosts: readonly string[]): Promise<boolean> {
+  const lookUp = async (host: string): Promise<true> => {
+    if ((await network.addressesOf(host)).length === 0) throw new Error('no address')
+    return true
+  }
+  return endingOnSignal(async () => {
     for (let [until, isFirst] = [performance.now() + patienceMs, true]; ; isFirst = false) {
       const isLast = performance.now() >= until
-      if (
-        await Promise.any(hosts.map(lookUp)).then(
-          () => true,
-          () => false,
-        )
-      )
-        return true
+      if (await Promise.any(hosts.map(lookUp)).catch(() => false)) return true
       if (isLast) return false
       if (isFirst) note(`there is no address for ${hosts.join(', ')}; waiting up to ${patienceMs / 1000} s for one`)
       await sleep(AGAIN_MS)
     }
-  } finally {
-    process.off('SIGTERM', end).off('SIGINT', end)
-  }
+  })
 }

@@ -6,6 +6,7 @@ import { hostname, networkInterfaces } from 'node:os'
 import type { Environment } from '../../platform/config/config.ts'
 import { isOnLoopback, readPeer } from '../../platform/config/peers.ts'
 import { ipv4Of } from '../../platform/net/names.ts'
+import { readEndpoints } from './endpoints.ts'
 import type { Settings } from './read.ts'
 
 /** What a container can learn of its network. */
@@ -43,14 +44,18 @@ export type Discovery = {
   { kind: 'listed'; self: string }
   /** The list has other hosts only. `peers` has this one too. */
   | { kind: 'unlisted'; others: string[] }
-  /** `peers` is a guess. `isLater` is true only if this container is evidently not the first. */
-  | { kind: 'guessed'; isLater: boolean }
+  /** `peers` is a guess. `isLater` is true only if its name or its settings show that it is not the first. */
+  | { kind: 'guessed'; isLater: boolean; listReplicas?: () => Promise<string[] | null> }
+  /** The only pod of a StatefulSet, which may get more. */
+  | { kind: 'only' }
 )
 
 const LIST = 'cluster_formation.classic_config.nodes.'
 const CLASSIC = /^(rabbit_peer_discovery_)?(classic_config|classic|config)$/
 /** The size of a cluster whose settings name none. */
 const USUAL_SIZE = 3
+/** Kubernetes ends the name of such a pod with two random words, whose digits are no number. */
+const OF_DEPLOYMENT = /^[^.]*-[b-df-hj-np-tv-xz24-9]{6,10}-[b-df-hj-np-tv-xz24-9]{5}(\.|$)/
 const CONTAINER_ID = /^[\da-f]{12}$/
 
 const hostOf = (node: string): string =>
@@ -63,6 +68,10 @@ const isPeer = (host: string): boolean => {
   const peer = readPeer(host)
   return peer !== null && peer.host === host && !isOnLoopback(peer)
 }
+
+/** NaN if it is not stated. */
+export const targetSizeIn = (settings: Settings): number =>
+  Number(settings.get('cluster_formation.target_cluster_size_hint')?.value)
 
 /** The name of this node in RabbitMQ's cluster. */
 function ownNode(env: Environment, network: Network): string {
@@ -79,17 +88,9 @@ export function ownHost(env: Environment, network: Network): string {
 /** @returns null if the settings describe no cluster, or one of this node alone */
 export async function discover(settings: Settings, env: Environment, network: Network): Promise<Discovery | null> {
   const backend = settings.get('cluster_formation.peer_discovery_backend')?.value ?? env.AUTOCLUSTER_TYPE
-  const hint = Number(settings.get('cluster_formation.target_cluster_size_hint')?.value)
   const own = ownHost(env, network)
-  if (backend && !CLASSIC.test(backend)) {
-    const name = backend.replace(/^rabbit_peer_discovery_/, '')
-    const record = name === 'dns' ? settings.get('cluster_formation.dns.hostname')?.value : undefined
-    const isPod = /^(k8s|kubernetes)$/.test(name)
-    const longName = own === network.hostname ? network.longName : undefined
-    const byName = await guessByName(longName ?? own, isPod, hint, network)
-    const guess = (!byName.isLater && record && (await guessByRecord(record, network))) || byName
-    return hint === 1 && !guess.isLater ? null : { kind: 'guessed', source: `the peer discovery by ${name}`, ...guess }
-  }
+  if (backend && !CLASSIC.test(backend))
+    return findByBackend(backend.replace(/^rabbit_peer_discovery_/, ''), settings, env, network)
   const nodes = [...settings]
     .filter(([key]) => key.startsWith(LIST))
     .sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }))
@@ -99,6 +100,41 @@ export async function discover(settings: Settings, env: Environment, network: Ne
   const joined = env.RABBITMQ_NODE_TYPE?.startsWith('queue-') && hostOf(env.RABBITMQ_CLUSTER_NODE_NAME ?? '')
   if (!joined || joined === own) return null
   return { kind: 'guessed', source: 'RABBITMQ_CLUSTER_NODE_NAME', peers: [joined, own], isLater: true }
+}
+
+async function findByBackend(
+  name: string,
+  settings: Settings,
+  env: Environment,
+  network: Network,
+): Promise<Discovery | null> {
+  const setting = (key: string): string | undefined => settings.get(`cluster_formation.${key}`)?.value
+  const [source, own] = [`the peer discovery by ${name}`, ownHost(env, network)]
+  const size = targetSizeIn(settings)
+  const isPod = /^(k8s|kubernetes)$/.test(name)
+  const self = (own === network.hostname && network.longName) || own
+  const guess = await guessByName(self, isPod ? Number(setting('k8s.ordinal_start')) || 0 : null, size, network)
+  const { peers, isLater } = guess
+  // The operator and Bitnami's chart state the size of their StatefulSet. Other pods reach only a name with a domain.
+  if (isPod && peers.length === size && peers.includes(self) && self.includes('.'))
+    return size === 1 ? { kind: 'only', source, peers } : { kind: 'listed', source, peers, self }
+  if (isLater) return { kind: 'guessed', source, ...guess }
+  if (size === 1) return null
+  const seed = isPod && peers.length === 0 ? hostOf(setting('k8s.seed_node') ?? '') : ''
+  if (seed !== '' && ![own, self, ...network.addresses].includes(seed))
+    return { kind: 'guessed', source, peers: [seed, own], isLater: true }
+  const record = name === 'dns' ? setting('dns.hostname') : undefined
+  if (record) {
+    const names = (await namesInRecord(record, network)) ?? peers
+    return { kind: 'guessed', source, peers: names, isLater, listReplicas: () => network.addressesOf(record) }
+  }
+  const isOfDeployment = isPod && peers.length === 0
+  return {
+    kind: 'guessed',
+    source,
+    ...guess,
+    ...(isOfDeployment && { listReplicas: () => readEndpoints(settings, env) }),
+  }
 }
 
 async function findInList(nodes: string[], ownName: string, own: string, network: Network): Promise<Discovery | null> {
@@ -131,24 +167,31 @@ function findByAddress(peers: readonly string[], network: Network): Promise<stri
 
 type Guess = { peers: string[]; isLater: boolean }
 
-/** The pods of a StatefulSet count from 0, and most other hosts from 1. Amazon names a host after its address. */
-async function guessByName(own: string, isPod: boolean, size: number, network: Network): Promise<Guess> {
+/**
+ * Most hosts count from 1. Amazon names a host after its address.
+ * @param firstPod the number from which a StatefulSet counts; null outside Kubernetes
+ */
+async function guessByName(own: string, firstPod: number | null, size: number, network: Network): Promise<Guess> {
   const [address] = network.addresses
   const name = CONTAINER_ID.test(own) && address ? ((await network.namesOf(address))[0] ?? '') : own
   const [, prefix, digits = '', domain = ''] = /^([^.]*?\D)(\d{1,2})(\..*)?$/.exec(name) ?? []
-  if (prefix === undefined || /^ip-\d/.test(name) || (isPod && !prefix.endsWith('-')))
+  if (
+    prefix === undefined ||
+    /^ip-\d/.test(name) ||
+    OF_DEPLOYMENT.test(name) ||
+    (firstPod !== null && !prefix.endsWith('-'))
+  )
     return { peers: [], isLater: false }
   const nameOf = (number: number): string => `${prefix}${String(number).padStart(digits.length, '0')}${domain}`
   const number = Number(digits)
-  const first = isPod || number === 0 || (await network.addressesOf(nameOf(0))).length > 0 ? 0 : 1
-  const length = Math.max(size > 1 && size < 100 ? size : USUAL_SIZE, number - first + 1)
+  const first = firstPod ?? (number === 0 || (await network.addressesOf(nameOf(0))).length > 0 ? 0 : 1)
+  const length = Math.max(size >= 1 && size < 100 ? size : USUAL_SIZE, number - first + 1)
   return { peers: Array.from({ length }, (_, at) => nameOf(first + at)), isLater: number > first }
 }
 
-/** The host with the lowest address counts as the first. @returns null if the record has no other host yet */
-async function guessByRecord(record: string, network: Network): Promise<Guess | null> {
-  const addresses = (await network.addressesOf(record)).sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
+/** @returns null if the record has no other host yet */
+async function namesInRecord(record: string, network: Network): Promise<string[] | null> {
+  const addresses = (await network.addressesOf(record)).toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }))
   if (addresses.length < 2) return null
-  const peers = await Promise.all(addresses.map(async (address) => (await network.namesOf(address))[0] ?? address))
-  return { peers, isLater: addresses.findIndex((address) => network.addresses.includes(address)) > 0 }
+  return Promise.all(addresses.map(async (address) => (await network.namesOf(address))[0] ?? address))
 }

@@ -168,7 +168,9 @@ const PROMETHEUS: readonly Row[] = [
 const CLUSTER: readonly Row[] = [
   honoured(
     `cluster_formation.classic_config.nodes.$node cluster_formation.peer_discovery_backend cluster_formation.dns.hostname
-    cluster_formation.target_cluster_size_hint`,
+    cluster_formation.target_cluster_size_hint cluster_formation.k8s.ordinal_start cluster_formation.k8s.seed_node
+    cluster_formation.k8s.service_name cluster_formation.k8s.host cluster_formation.k8s.port cluster_formation.k8s.scheme
+    cluster_formation.k8s.token_path cluster_formation.k8s.cert_path cluster_formation.k8s.namespace_path`,
     'The containers [form a cluster](rabbitmq-image.md#a-cluster), or say which `PEERS` they need.',
   ),
   harmless(

@@ -11,6 +11,8 @@ export type Membership = {
   /** Whether it serves as a cluster of one until its peers come, which may wait for its health. */
   beginsAlone?: boolean
   separate?: Separate
+  /** The number of nodes that RabbitMQ's cluster was to have, if that is stated and above 1. */
+  targetSize?: number
 }
 
 export const membershipIn = (env: Environment): Membership => JSON.parse(env[MEMBERSHIP] || '{}')

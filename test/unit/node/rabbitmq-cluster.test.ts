@@ -1,6 +1,9 @@
 /** What a container decides from RabbitMQ's cluster settings. docker/rabbitmq-cluster has real containers. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { joinRabbitCluster } from '../../../src/node/rabbitmq-settings/cluster.ts'
@@ -11,6 +14,7 @@ import { takeRabbitSettings } from '../../../src/node/rabbitmq-settings/take.ts'
 import type { Environment } from '../../../src/platform/config/config.ts'
 import { clusterKeyFile, makeClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { markUsed } from '../../../src/platform/keys/unused.ts'
+import { freePorts } from '../../support/cluster/ports.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const COOKIE = 'QWERTYUIOPASDFGHJKLZ'
@@ -21,6 +25,7 @@ const BY_ADDRESS = { RABBITMQ_NODENAME: `rabbit@${OWN}` }
 const list = (...hosts: string[]): string =>
   hosts.map((host, at) => `cluster_formation.classic_config.nodes.${at + 1} = rabbit@${host}\n`).join('')
 const backend = (name: string): string => `cluster_formation.peer_discovery_backend = ${name}\n`
+const statefulSet = (size: number): string => `${backend('k8s')}cluster_formation.target_cluster_size_hint = ${size}\n`
 
 type Start = {
   hostname: string
@@ -29,24 +34,28 @@ type Start = {
   env?: Environment
   dns?: Record<string, string[]>
   folder?: string
+  /** A replica has an address on loopback, where the others ask it. */
+  replica?: { address: string; port: number }
 }
 
 async function start(
   t: TestContext,
-  { hostname, longName, conf = '', env: given, dns = {}, folder = temporaryFolder(t) }: Start,
+  { hostname, longName, conf = '', env: given, dns = {}, folder = temporaryFolder(t), replica }: Start,
 ) {
   writeFileSync(join(folder, 'rabbitmq.conf'), conf)
-  const env = { DATA_DIR: join(folder, 'data'), RABBITMQ_ERLANG_COOKIE: COOKIE, ...given }
+  const own = { BIND_HOST: replica?.address ?? '127.0.0.1', K8S_TOKEN_PATH: join(folder, 'no-token') }
+  const env = { DATA_DIR: join(folder, 'data'), RABBITMQ_ERLANG_COOKIE: COOKIE, ...own, ...given }
   const network: Network = {
     hostname,
     longName,
-    addresses: [OWN],
+    addresses: [replica?.address ?? OWN],
     addressesOf: async (host) => dns[host] ?? [],
     namesOf: async (address) => Object.keys(dns).filter((host) => dns[host]!.join() === address),
   }
   const notes: string[] = []
   const { settings } = takeRabbitSettings(env, folder)
-  const surroundings = { network, patienceMs: 0, cookieFiles: [join(folder, '.erlang.cookie')] }
+  const cookieFiles = [join(folder, '.erlang.cookie')]
+  const surroundings = { network, patienceMs: replica ? 60_000 : 0, cookieFiles, replicaPort: replica?.port ?? 0 }
   const set = await joinRabbitCluster(settings, env, (text) => notes.push(text), surroundings)
   return { set, notes: notes.join('\n'), folder, ...membershipIn(set) }
 }
@@ -140,14 +149,9 @@ test('a container that is evidently not the first stops, and prints the peers', 
     [{ hostname: 'mq02', conf: backend('consul') }, /PEERS=mq01,mq02,mq03 /],
     [{ hostname: 'mq1', conf: backend('etcd'), dns: { mq0: other } }, /PEERS=mq0,mq1,mq2 /],
     [{ hostname: '0123456789a1', conf: backend('aws'), dns: { 'p-mq-2.net': [OWN] } }, /PEERS=p-mq-1.net,p-mq-2.net,/],
-    [
-      {
-        hostname: 'b',
-        conf: `${backend('dns')}cluster_formation.dns.hostname = mq`,
-        dns: { mq: [OWN, ...other], a: other, b: [OWN] },
-      },
-      /PEERS=a,b /,
-    ],
+    [{ hostname: 'b', conf: `${backend('k8s')}cluster_formation.k8s.seed_node = rabbit@a` }, /PEERS=a,b /],
+    [{ hostname: 'mq-3', longName: 'mq-3.mq', conf: statefulSet(3) }, /PEERS=mq-0.mq,mq-1.mq,mq-2.mq,mq-3.mq /],
+    [{ hostname: 'mq-1', conf: statefulSet(3) }, /PEERS=mq-0,mq-1,mq-2 /],
     [{ hostname: 'b', conf: list('a'), dns: { a: other } }, /PEERS=a,b /],
     [{ hostname: 'b', env: joins }, /PEERS=stats,b /],
     [{ hostname: 'x', conf: sharing.join(''), env: { RABBITMQ_NODENAME: 'b@localhost' } }, /PORT_OFFSET/],
@@ -168,6 +172,8 @@ test('a container that may be the first runs alone, and says so', async (t) => {
   for (const options of [
     { hostname: 'mq-0', conf: backend('k8s') },
     { hostname: 'mq-5d8f7c9b4-x2k42', conf: backend('k8s') },
+    { hostname: 'mq-5d8f7c9b4-x2k42', conf: backend('dns') },
+    { hostname: 'mq-1', conf: `${backend('k8s')}cluster_formation.k8s.ordinal_start = 1` },
     { hostname: 'mq1', conf: backend('consul') },
     { hostname: 'mq', conf: backend('consul'), env: BY_ADDRESS },
     { hostname: 'ip-10-0-0-12', conf: backend('aws') },
@@ -183,8 +189,93 @@ test('a container that may be the first runs alone, and says so', async (t) => {
   const weak = { conf: backend('k8s'), env: { RABBITMQ_ERLANG_COOKIE: 'hush' } }
   assert.equal((await start(t, { hostname: 'mq-0', ...weak })).set.CLUSTER_SECRET, undefined)
   await assert.rejects(start(t, { hostname: 'mq-1', ...weak }), /random RABBITMQ_ERLANG_COOKIE.*empty volumes/)
-  const conf = `${backend('k8s')}cluster_formation.target_cluster_size_hint = 1`
-  assert.deepEqual((await start(t, { hostname: 'mq-0', conf })).set, {})
+  assert.deepEqual((await start(t, { hostname: 'mq-0', conf: statefulSet(1) })).set, {})
+})
+
+const podOf = (number: number, size: number): Start => ({
+  hostname: `mq-${number}`,
+  conf: statefulSet(size),
+  env: { RABBITMQ_NODENAME: `rabbit@mq-${number}.nodes.shop` },
+})
+const THREE_PODS = 'mq-0.nodes.shop,mq-1.nodes.shop,mq-2.nodes.shop'
+
+test('the pods of a StatefulSet with a stated size form a cluster', async (t) => {
+  for (const number of [0, 1, 2]) {
+    const { set, targetSize } = await start(t, podOf(number, 3))
+    assert.deepEqual([set.PEERS, set.PEER_NAME, set.CLUSTER_SECRET], [THREE_PODS, `mq-${number}.nodes.shop`, SECRET])
+    assert.equal(targetSize, 3)
+  }
+  const apart = await start(t, { ...podOf(1, 3), folder: markAsRun(temporaryFolder(t)) })
+  assert.deepEqual([apart.set.PEERS, apart.separate?.peers, apart.targetSize], [undefined, THREE_PODS, 3])
+})
+
+test('a StatefulSet of one runs alone without a warning, and can grow', async (t) => {
+  const { set, notes, folder } = await start(t, podOf(0, 1))
+  assert.deepEqual([set, notes], [{ CLUSTER_SECRET: SECRET }, ''])
+  markAsRun(folder, SECRET)
+  assert.deepEqual((await start(t, { ...podOf(0, 1), folder })).set, set)
+  assert.equal((await start(t, { ...podOf(0, 3), folder })).set.PEERS, THREE_PODS)
+})
+
+const REPLICAS = ['127.0.0.10', '127.0.0.9', '127.0.0.2']
+const BY_DNS = `${backend('dns')}cluster_formation.dns.hostname = mq\n`
+const skip = process.platform !== 'linux' && 'only Linux has many addresses on loopback'
+
+/** @returns a function that starts a replica, and gives its error or `runs` */
+async function deploymentOf(t: TestContext, options: Partial<Start>) {
+  const [port] = (await freePorts(1)) as [number]
+  return (address: string, more: Partial<Start> = {}): Promise<string> =>
+    start(t, { hostname: 'mq-5d8f7c9b4-x2k42', replica: { address, port }, ...options, ...more }).then(
+      () => 'runs',
+      ({ message }: Error) => message,
+    )
+}
+
+test('of replicas that start together, exactly one runs', { skip }, async (t) => {
+  for (const addresses of [REPLICAS, REPLICAS.toReversed()]) {
+    const startReplica = await deploymentOf(t, { conf: BY_DNS, dns: { mq: addresses } })
+    const outcomes = await Promise.all(addresses.map((address) => startReplica(address)))
+    assert.equal(outcomes.filter((outcome) => outcome === 'runs').length, 1, outcomes.join('\n'))
+    for (const outcome of outcomes) assert.match(outcome, /^runs$|separate broker.*Run one replica.*PEERS=127.0.0.2,/)
+  }
+})
+
+test('a replica gives way to one that runs, whatever its address, unless its folder has run', { skip }, async (t) => {
+  const [running, lower, unlisted] = REPLICAS as [string, string, string]
+  const startReplica = await deploymentOf(t, { conf: BY_DNS, dns: { mq: [running, lower] } })
+  assert.equal(await startReplica(running, { folder: markAsRun(temporaryFolder(t)) }), 'runs')
+  for (const address of [lower, unlisted]) assert.match(await startReplica(address), /one cluster with 127.0.0.10,/)
+  assert.equal(await startReplica(lower, { folder: markAsRun(temporaryFolder(t)) }), 'runs')
+})
+
+test('the replicas of a Deployment find each other through Kubernetes', { skip }, async (t) => {
+  const [first, second, third] = REPLICAS as [string, string, string]
+  const asked: string[] = []
+  const api = createServer(({ url, headers }, response) => {
+    asked.push(`${url} ${headers.authorization}`)
+    // A new pod is listed only after a while. The third is an old pod with RabbitMQ, which does not answer.
+    const subsets = [{ addresses: [{ ip: third }], notReadyAddresses: [{ ip: first }, { ip: second }] }]
+    response.writeHead(url!.endsWith('/mq') ? 200 : 403).end(JSON.stringify(asked.length > 1 ? { subsets } : {}))
+  })
+  await once(api.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => api.close())
+  const account = temporaryFolder(t)
+  for (const name of ['token', 'namespace']) writeFileSync(join(account, name), `own-${name}\n`)
+  const { port } = api.address() as AddressInfo
+  const keys = {
+    scheme: 'http',
+    host: '127.0.0.1',
+    port,
+    service_name: 'mq',
+    namespace_path: join(account, 'namespace'),
+  }
+  const lines = Object.entries(keys).map(([key, value]) => `cluster_formation.k8s.${key} = ${value}\n`)
+  const env = { K8S_TOKEN_PATH: join(account, 'token') }
+  const startReplica = await deploymentOf(t, { conf: backend('k8s') + lines.join(''), env })
+  assert.equal(await startReplica(first), 'runs')
+  assert.deepEqual(asked, Array(2).fill('/api/v1/namespaces/own-namespace/endpoints/mq Bearer own-token'))
+  assert.match(await startReplica(second), /by k8s.*one cluster with 127.0.0.10,.*StatefulSet.*PEERS with those names/)
+  assert.equal(await startReplica(second, { env: { ...env, K8S_SERVICE_NAME: 'forbidden' } }), 'runs')
 })
 
 test('with the printed peers, the first container and new ones have one secret', async (t) => {
