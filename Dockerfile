@@ -52,8 +52,8 @@ COPY scripts scripts
 RUN find scripts -type f -exec sed -i 's/\r$//' {} + \
   && mkdir /app && ln -s /opt/compasso/* /app \
   && cp -r scripts/container/bitnami /opt/bitnami/scripts \
-  && cd /usr/local/bin && ln -sf /opt/compasso/scripts/container/bin/* . && ln -s rabbitmqctl rabbitmq-diagnostics \
-  && for name in queues streams upgrade; do [ -e rabbitmq-$name ] || ln -s rabbitmqadmin rabbitmq-$name; done \
+  && cd /usr/local/bin && ln -sf /opt/compasso/scripts/container/bin/* . && ln -s rabbitmqadmin rabbitmq-streams \
+  && for name in diagnostics queues upgrade; do ln -s rabbitmqctl rabbitmq-$name; done \
   && for home in /opt/rabbitmq /opt/bitnami/rabbitmq; do mkdir -p $home/sbin && ln -s $PWD/rabbitmq* $home/sbin; done
 WORKDIR /app
 # Starts as root only to become whoever owns /data, see there.

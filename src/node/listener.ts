@@ -7,6 +7,7 @@ import { isDoneWithin } from '../platform/base/done-within.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { LISTENER_AND_CONSOLE_LIMIT_MS } from '../platform/process/stop-limits.ts'
 import type { DirectServer } from '../protocol/direct-link.ts'
+import type { Members } from '../protocol/members.ts'
 import type { Roles } from './roles.ts'
 
 export type NodeListener = {
@@ -36,13 +37,13 @@ export function isOfListener(error: unknown): boolean {
   return ofRoles.length > 0 && ofRoles.every((folder) => OWN_FOLDERS.includes(folder))
 }
 
-export function createNodeListener(logger: Logger): NodeListener {
+export function createNodeListener(logger: Logger, members: Members): NodeListener {
   let listener: Listener | null = null
   let server: DirectServer | null = null
   return {
     async start(roles) {
       const { startListener } = await import('../amqp/listener/start.ts')
-      listener = await startListener(await roles.open('listener'), { ownServer: () => server })
+      listener = await startListener(await roles.open('listener'), { ownServer: () => server, members })
     },
     useServer(direct) {
       server = direct

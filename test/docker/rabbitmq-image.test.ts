@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { before, describe, test } from 'node:test'
 import { waitFor } from '../support/wait.ts'
+import { runScript } from './manual.ts'
 import { createProject, MINUTE_MS } from './project.ts'
 
 const TEAM = 'test/docker/team'
@@ -45,7 +46,8 @@ describe('in place of RabbitMQ', () => {
       'import tasks\nfor s in [0] * 3 + [600] * 7: tasks.rest.delay(s)',
     )
     await flowerShows('7 2 5 1')
-    assert.match(await team('logs', 'rabbitmq'), /COOKIE has no effect.*are not read.*:15672/s)
+    assert.match(await team('logs', 'rabbitmq'), /COOKIE has no effect.*:15672/s)
+    assert.doesNotMatch(await team('logs', 'rabbitmq'), /are not read/)
     assert.match(await team('exec', '-T', 'rabbitmq', 'compasso', 'queues'), /celery \(myvhost\)/)
     const list = ['rabbitmqctl', '-s', 'list_queues', '-p', 'myvhost']
     assert.match(await team('exec', '-T', '--user=4567', 'rabbitmq', ...list), /^celery\t7$/m)
@@ -61,7 +63,7 @@ describe('in place of RabbitMQ', () => {
     test(`RabbitMQ's files in ${path} stay as they are, with the user ${user}`, async (t) => {
       const volume = `--volume=${name}:${path}`
       const list = `find ${path}/old -printf '%p %U %m %C@'`
-      const fill = `cd ${path}; mkdir old; touch old/queue; chown 999 . old; chmod 700 .; ${list}`
+      const fill = `cd ${path}; mkdir old; touch old/schema.DAT; chown 999 . old; chmod 700 .; ${list}`
       t.after(() => docker('rm', '--force', name).then(() => docker('volume', 'rm', name)))
       const old = await docker('run', '--rm', volume, '--entrypoint=sh', name, '-c', fill)
       await docker(
@@ -80,7 +82,7 @@ describe('in place of RabbitMQ', () => {
         MINUTE_MS,
         500,
       )
-      assert.match(await docker('logs', name), /listener.* active/)
+      assert.match(await runScript(`docker logs ${name} 2>&1`, {}), /are not read.*listener.* active/s)
       assert.equal(await docker('exec', name, 'sh', '-c', `test -d ${path}/compasso/server-1 && ${list}`), old)
     })
 
@@ -105,7 +107,7 @@ describe('in place of RabbitMQ', () => {
     for (const user of ['root', 'rabbitmq', '4567']) await run('rabbitmq-diagnostics -q check_local_alarms', user)
     await assert.rejects(run('rabbitmqctl list_queues', '4567'), { code: 77 })
     await assert.rejects(run('rabbitmq-plugins enable rabbitmq_mqtt'), { stderr: /not have the plug-in rabbitmq_mqtt/ })
-    await assert.rejects(run('rabbitmq-queues rebalance all'), { stderr: /compasso queues/ })
+    await assert.rejects(run('rabbitmq-streams list_stream_consumers'), { stderr: /compasso queues/ })
     await assert.rejects(run('rabbitmqctl add_vhost shop', '4567'), { code: 77 })
     await run('rabbitmqctl add_vhost shop')
 

@@ -174,6 +174,47 @@ test('of two volumes, the data goes to mnesia', async () => {
   assert.equal(await send('guest:guest'), 1)
 })
 
+const OF_OPERATOR = `queue_master_locator = min-masters
+disk_free_limit.absolute = 2GB
+cluster_partition_handling = pause_minority
+cluster_formation.peer_discovery_backend = rabbit_peer_discovery_k8s
+cluster_formation.k8s.host = kubernetes.default
+cluster_formation.target_cluster_size_hint = 1
+cluster_name = shop
+auth_mechanisms.1 = PLAIN
+`
+
+test("a pod of RabbitMQ's Cluster Operator, with its files, its probe and its commands", async () => {
+  const files = {
+    '10-operatorDefaults.conf': OF_OPERATOR,
+    '11-default_user.conf': 'default_user = u\ndefault_pass = p\n',
+  }
+  const plugins = 'rabbitmq_peer_discovery_k8s rabbitmq_prometheus rabbitmq_management'
+  const pod = [
+    ...['--user=999:0', '--read-only', '--cap-drop=ALL', '--hostname=shop-server-0'],
+    `--volume=${folderWith('home', { '.erlang.cookie': 'QWERTYUIOPASDFGHJKLZ' })}:/var/lib/rabbitmq`,
+    `--volume=${folderWith('persistence')}:/var/lib/rabbitmq/mnesia`,
+    `--volume=${folderWith('operator', { enabled_plugins: `[${plugins.replaceAll(' ', ',')}].` })}:/operator`,
+    `--volume=${folderWith('conf.d', files)}:/etc/rabbitmq/conf.d:ro`,
+    ...variables({
+      RABBITMQ_ENABLED_PLUGINS_FILE: '/operator/enabled_plugins',
+      RABBITMQ_NODENAME: 'rabbit@shop-server-0.shop-nodes.default',
+    }),
+  ]
+  await start(pod)
+  await send('u:p')
+  await inside(`curl -f 127.0.0.1:15672/api/health/checks/reached-target-cluster-size
+    rabbitmqctl enable_feature_flag all; rabbitmqctl -s list_feature_flags name state stability
+    rabbitmq-plugins set ${plugins}; rabbitmq-queues rebalance all
+    for hook in await_online_quorum_plus_one await_online_synchronized_mirror drain; do
+      rabbitmq-upgrade $hook -t 604800
+    done
+    curl -f --anyauth -u u:p 127.0.0.1:15672/api/overview; wget -qO- --user=u --password=p 127.0.0.1:15672/api/overview`)
+  assert.doesNotMatch(await log(), /are not read|runs alone/)
+  await start(pod)
+  assert.equal(await send('u:p'), 1)
+})
+
 const DOCKERFILE = `FROM ${name}
 RUN apk update && apk add --no-cache --virtual .tools curl jq=1.7-r0
 COPY --chown=rabbitmq:rabbitmq delay.ez $RABBITMQ_HOME/plugins/

@@ -15,6 +15,7 @@ import type { RoleContext } from '../../platform/process/role.ts'
 import type { DirectServer } from '../../protocol/direct-link.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { UNPROTECTED } from '../../protocol/listener-health.ts'
+import type { Members } from '../../protocol/members.ts'
 import { createMethods } from '../../rpc/methods.ts'
 import { createApplication, NO_HOST } from '../../services/index.ts'
 import { type Admit, createLogins, warnOfGuest } from './access/logins.ts'
@@ -51,9 +52,11 @@ export type Neighbours = {
   ownServer?: () => DirectServer | null
   /** Gets the URL for clients. */
   onBound?: (url: string) => void
+  members?: Members
 }
 
-export async function startListener(context: RoleContext, { ownServer, onBound }: Neighbours = {}): Promise<Listener> {
+export async function startListener(context: RoleContext, neighbours: Neighbours = {}): Promise<Listener> {
+  const { ownServer, onBound, members } = neighbours
   const { config, logger, clientKey, clusterKey, audit, onStop, setClock, fatal } = context
   const { bindHost: host, listenerTls, managementPort, httpPort: consolePort } = config
   const wanted = config.amqpPort ?? fatal('AMQP_PORT must be set, for example to 5672')
@@ -161,7 +164,7 @@ export async function startListener(context: RoleContext, { ownServer, onBound }
     [listenerTls ? 'amqp/ssl' : 'amqp', port],
     [listenerTls ? 'https' : 'http', managementPort],
   ])
-  const api = new Api({ listener, ports, consolePort, warn })
+  const api = new Api({ listener, ports, tls: listenerTls, members, consolePort, warn })
   addSealedDoor(context, { api, listener, client: forUsers })
   const ownNames = [config.advertiseHost, ...config.httpHosts]
   const management: Management = new Management({

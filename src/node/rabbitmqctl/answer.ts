@@ -1,5 +1,5 @@
 /**
- * Answers `rabbitmqctl` and `rabbitmq-diagnostics`. The image's script of those names only passes its words on, so a
+ * Answers `rabbitmqctl` and RabbitMQ's tools like it. The image's script of those names only passes its words on, so a
  * health check starts no Node. No subcommand here changes anything, because any program on this host may ask; main.ts
  * has those that do. None succeeds unless this node serves AMQP clients.
  */
@@ -12,10 +12,14 @@ import { type Call, CommandError, misuse, readWords, type Subcommand } from './c
 import { CHECKS } from './checks.ts'
 import { choose, isForPrograms } from './choose.ts'
 import { CLUSTER, requireServingOrWaiting } from './cluster.ts'
+import { describeUsage, listSubcommands } from './help.ts'
 import { LIST_QUEUES } from './list-queues.ts'
+import { MAINTENANCE } from './maintenance.ts'
 import { VERBS } from './verbs/index.ts'
 
-const SUBCOMMANDS = new Map<string, Subcommand>(Object.entries({ ...CHECKS, ...CLUSTER, list_queues: LIST_QUEUES }))
+export const SUBCOMMANDS: ReadonlyMap<string, Subcommand> = new Map(
+  Object.entries({ ...CHECKS, ...CLUSTER, ...MAINTENANCE, list_queues: LIST_QUEUES }),
+)
 
 /**
  * The query has a `word` for each argument. The answer's first line is the exit code, and the rest is the output.
@@ -36,8 +40,11 @@ export function createRabbitmqctl(config: Config, token: string | undefined, giv
 
 async function run(words: string[], context: Omit<Call, 'operands' | 'flags'>): Promise<string[]> {
   const { positionals, flags } = readWords(words)
-  if (positionals[0] === 'help' || flags.help)
-    return ['Compasso has these subcommands:', ...[...SUBCOMMANDS.keys(), ...VERBS.keys()].sort()]
+  if (positionals[0] === 'help' || flags.help) {
+    const names = [...SUBCOMMANDS.keys(), ...VERBS.keys()]
+    const name = positionals[positionals[0] === 'help' ? 1 : 0] ?? ''
+    return names.includes(name) ? describeUsage(name) : listSubcommands(names)
+  }
   const { chosen: subcommand, operands } = choose(words, SUBCOMMANDS)
   const call = { ...context, operands, flags }
   requireOwnNode(call)

@@ -55,6 +55,10 @@ const OPTIONS = {
   'erlang-cookie': { type: 'string' },
   pid: { type: 'string', short: 'P' },
   unit: { type: 'string' },
+  'opt-in': { type: 'boolean' },
+  experimental: { type: 'boolean' },
+  'vhost-pattern': { type: 'string' },
+  'queue-pattern': { type: 'string' },
   force: { type: 'boolean' },
   'skip-if-unchanged': { type: 'boolean' },
 } as const

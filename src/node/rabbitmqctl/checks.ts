@@ -21,6 +21,8 @@ export const CHECKS: Readonly<Record<string, Subcommand>> = {
   check_running: { run: showRunning },
   is_running: { run: showRunning },
   check_virtual_hosts: { run: (call) => passed(call, `Node ${call.nodeName} reported all vhosts as running`) },
+  check_if_metadata_store_is_initialized: { run: showRunning },
+  check_if_metadata_store_is_initialized_with_data: { run: showRunning },
   await_startup: { run: (call) => passed(call) },
   wait: { operands: [0, 1], run: (call) => passed(call) },
   await_online_nodes: { operands: [1, 1], run: checkOnlineNodes },
@@ -35,7 +37,7 @@ export const CHECKS: Readonly<Record<string, Subcommand>> = {
   status: { run: showStatus },
 }
 
-const passed = ({ flags }: Call, ...lines: string[]): Result => ({ lines: flags.silent ? [] : lines, json: {} })
+export const passed = ({ flags }: Call, ...lines: string[]): Result => ({ lines: flags.silent ? [] : lines, json: {} })
 export const section = (title: string, lines: string[]): string[] => [title, '', lines.join('\n') || '(none)', '']
 const showPort = (one: Port): string => `Interface: ${one.interface}, port: ${one.port}, protocol: ${one.protocol}`
 const noAlarms = ({ nodeName }: Call): string => `Node ${nodeName} reported no alarms, local or clusterwide`

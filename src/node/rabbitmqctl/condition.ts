@@ -58,6 +58,12 @@ export async function alarmsOf(config: Config, name: string, peer?: Peer): Promi
   ]
 }
 
+const isRunning = async (config: Config, peer?: Peer): Promise<boolean> =>
+  (await ask(config, 'server', '/healthz', peer)).ready === true
+
+export const countRunning = async (config: Config): Promise<number> =>
+  (await Promise.all([undefined, ...othersOf(config)].map((peer) => isRunning(config, peer)))).filter(Boolean).length
+
 /** All nodes, this one first. */
 export function readNodes(
   config: Config,
@@ -66,11 +72,8 @@ export function readNodes(
   return Promise.all(
     [undefined, ...othersOf(config)].map(async (peer) => {
       const name = peer === undefined ? ownName : `rabbit@${showPeer(peer)}`
-      const [server, alarms] = await Promise.all([
-        ask(config, 'server', '/healthz', peer),
-        alarmsOf(config, name, peer),
-      ])
-      return { name, isRunning: server.ready === true, alarms }
+      const [runs, alarms] = await Promise.all([isRunning(config, peer), alarmsOf(config, name, peer)])
+      return { name, isRunning: runs, alarms }
     }),
   )
 }

@@ -34,7 +34,8 @@ await run().catch((error: unknown) => {
 })
 
 async function run(): Promise<void> {
-  if (readWords(words).flags.help) return print([(await askNode(['help'])).output.trimEnd()])
+  const { positionals, flags: given } = readWords(words)
+  if (given.help) return print([(await askNode(['help', ...positionals.slice(0, 1)])).output.trimEnd()])
   if (findGarbled(words) !== -1) throw misuse(`argument ${findGarbled(words) + 1} ${NOT_UTF8}`)
   const { chosen: verb, operands, flags } = choose(words, VERBS)
   keepTime(flags)

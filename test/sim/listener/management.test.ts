@@ -69,7 +69,8 @@ virtualTest('a long list comes whole, and what is missing is refused by name', O
   }))
     assert.match(await ask(scene, `/api/${path}`), answer)
   assert.match(await ask(scene, '/api/queues', undefined, 'DELETE'), /405.*takes GET/)
-  assert.match((await ask(scene, '/', '')).message, /console, on port 8080/)
+  for (const page of ['/', '/api', '/api/index.html'])
+    assert.match((await ask(scene, page, '')).message, /console, on port 8080/)
 })
 
 virtualTest('monitors get what they ask for, without a figure that the listener lacks', ON, async (scene) => {

@@ -18,7 +18,7 @@ const NEEDED = {
   topology: /^(PUT|POST|DELETE) (queues|exchanges|bindings)\//,
   opening: /^GET aliveness-test/,
   looking:
-    /^GET (queues|exchanges|bindings|connections|consumers|vhosts|policies|operator-policies|whoami|cluster-name|federation-links|shovels|overview|health)/,
+    /^GET (queues|exchanges|bindings|connections|consumers|vhosts|policies|operator-policies|whoami|cluster-name|federation-links|shovels|feature-flags|deprecated-features|overview|health)/,
 }
 
 export const MANAGER: Ability[] = ['looking', 'opening', 'topology', 'messages']

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import amqplib from 'amqplib'
 import { Dealer, Subscriber } from 'zeromq'
-import { ROUTES as MANAGEMENT_ROUTES } from '../../../src/amqp/listener/management/routes.ts'
+import { ROUTES as MANAGEMENT_ROUTES, PROBES } from '../../../src/amqp/listener/management/routes.ts'
 import { ENDPOINTS } from '../../../src/amqp/listener/prometheus/server.ts'
 import { connect, type Data } from '../../../src/client/client.ts'
 import { ask } from '../../../src/platform/net/ask.ts'
@@ -211,6 +211,7 @@ async function checkManagement(port: number): Promise<void> {
   for (const { pattern, routes } of MANAGEMENT_ROUTES)
     for (const method of Object.keys(routes))
       assert.equal((await http(port, pattern.join('/'), undefined, undefined, method)).status, 401)
+  for (const path of PROBES.keys()) assert.equal((await http(port, path)).text, '{"status":"ok"}')
   // Without a session, the console's other routes do not exist here.
   const open: Record<string, number> = { '/': 200, '/session': 200, '/page/*': 404 }
   for (const route of (await readHttp(ROOT)).routes) {

@@ -9,6 +9,9 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { exportOf } from '../../../src/amqp/listener/definitions/stored/items.ts'
 import { connectWith } from '../../../src/node/rabbitmqadmin/connection.ts'
+import { SUBCOMMANDS } from '../../../src/node/rabbitmqctl/answer.ts'
+import { USAGES } from '../../../src/node/rabbitmqctl/help.ts'
+import { VERBS } from '../../../src/node/rabbitmqctl/verbs/index.ts'
 import { USER_VERBS } from '../../../src/node/rabbitmqctl/verbs/users.ts'
 import { ROOT } from '../../runner/files.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
@@ -30,6 +33,12 @@ test('authenticate_user knows the password of the built-in guest', async () => {
   assert.deepEqual(await authenticate('guest', true), ['Success'])
   await assert.rejects(authenticate('other', true), /invalid credentials/)
   await assert.rejects(authenticate('guest', false), /invalid credentials/)
+})
+
+test('help has the arguments of each subcommand that takes some, and of no unknown one', () => {
+  const all = new Map<string, { operands?: readonly number[] }>([...SUBCOMMANDS, ...VERBS])
+  for (const [name, { operands: [, most = 0] = [] }] of all) assert.ok(most === 0 || name in USAGES, name)
+  for (const name of Object.keys(USAGES)) assert.ok(all.has(name), name)
 })
 
 /** Runs the script without variables. @param failing a pattern of the calls that fail  @returns the calls */

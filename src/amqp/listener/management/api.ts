@@ -6,12 +6,16 @@ import type { Holder } from '../buffers.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Listener } from '../listener.ts'
 import type { Vhosts } from '../vhosts.ts'
-import { badRequest, httpErrorOf, IN_DOUBT, unavailable } from './errors.ts'
+import { badRequest, httpErrorOf, IN_DOUBT, unavailable, wrongMethod } from './errors.ts'
 import type { Answer, Request } from './request.ts'
-import { findRoutes, routeFor } from './routes.ts'
+import { findRoutes, PROBES, routeFor } from './routes.ts'
 import type { Viewer } from './viewer.ts'
 
-export type ApiOptions = Pick<Request, 'ports'> & { listener: Listener; consolePort: number; warn: ThrottledWarn }
+export type ApiOptions = Pick<Request, 'ports' | 'tls' | 'members'> & {
+  listener: Listener
+  consolePort: number
+  warn: ThrottledWarn
+}
 
 export type Call = {
   method: string
@@ -24,6 +28,9 @@ export type Call = {
   /** The door aborts it when the answer is over. If the API aborts it, the door must break the answer off. */
   ending: AbortController
 }
+
+/** RabbitMQ has pages here that need no login, and probes ask for them. */
+const PAGES = /^\/(api\/?|(api\/)?index\.html)?$/
 
 export const isRead = (method: string | undefined): boolean => method === 'GET' || method === 'HEAD'
 
@@ -53,16 +60,21 @@ export class Api {
   }
 
   async #carryOut({ method, url, logIn, readBody, ending }: Call): Promise<Answer> {
-    const { listener, ports, consolePort } = this.#options
+    const { listener, ports, tls, members, consolePort } = this.#options
     const { standing } = listener
     if (standing.is !== 'active') throw unavailable('no listener is active')
     if (standing.term.isCutOff) throw unavailable('the cluster does not answer')
     const [path = '', ...rest] = url.split('?')
-    if (path === '/' && isRead(method)) {
+    if (PAGES.test(path) && isRead(method)) {
       const message = `Compasso does not have RabbitMQ's management page. Open its console, on port ${consolePort}.`
       return { status: 200, body: [JSON.stringify({ message })] }
     }
     const [{ vhosts }, ended] = [standing, ending.signal]
+    const probe = PROBES.get(path.replace(/\/$/, ''))
+    if (probe !== undefined) {
+      if (!isRead(method)) throw wrongMethod(['GET'])
+      return { status: 200, body: await probe({ common: vhosts.common, clients: listener, members }) }
+    }
     const { routes, names } = findRoutes(partsOf(path))
     let viewer = await logIn(vhosts)
     const route = routeFor(routes, method)
@@ -85,6 +97,8 @@ export class Api {
       common: vhosts.common,
       clients: listener,
       ports,
+      tls,
+      members,
       ended,
       hold: (rows) => this.#hold(rows, ended),
       holdBytes,

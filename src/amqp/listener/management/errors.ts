@@ -6,6 +6,12 @@ import { Refusal } from '../wire/refusal.ts'
 /** For a write without an outcome. */
 export const IN_DOUBT = 'the request may still take effect'
 
+/**
+ * Some clients answer only a realm that they know. Most take the first, and programs may rely on Compasso's. Python 2,
+ * which many monitors of RabbitMQ run on, takes the last.
+ */
+const CHALLENGES = 'Basic realm="Compasso", Basic realm="RabbitMQ Management"'
+
 export class HttpError extends Error {
   readonly status: number
   readonly body: Data
@@ -15,7 +21,7 @@ export class HttpError extends Error {
     super(reason)
     this.status = status
     this.body = { ...fields, reason }
-    this.headers = status === 401 ? { 'www-authenticate': 'Basic realm="Compasso"' } : headers
+    this.headers = status === 401 ? { 'www-authenticate': CHALLENGES } : headers
   }
 
   get why(): string {

@@ -1,20 +1,18 @@
-/** The routes that show queues, virtual hosts and totals, and the health checks. */
+/** The routes that show queues, virtual hosts and totals. */
 import { version } from '../../../platform/base/version.ts'
 import { ownCluster } from '../../../platform/net/own-cluster.ts'
 import type { Data } from '../../../protocol/envelope.ts'
-import { mayOpen } from '../access/logins.ts'
 import type { Common } from '../common.ts'
 import { paced } from '../inspection/pace.ts'
 import { connectionRows } from '../inspection/rows.ts'
-import { LISTENER_LIMITS } from '../limits.ts'
 import type { Queue } from '../queues/queue.ts'
 import { isQuorum } from '../queues/settings.ts'
 import { deliveryLimitOf, fullVersionOf, modeOf } from '../queues/versions.ts'
 import { TRAFFIC_KINDS, type Traffic } from '../traffic.ts'
 import type { Vhost } from '../vhost.ts'
 import { type DepthOf, readDepth, readDepths } from './depths.ts'
-import { notAuthorised, notFound, unavailable } from './errors.ts'
-import { isLowOnMemory, nodeNameOf } from './nodes.ts'
+import { notFound } from './errors.ts'
+import { nodeNameOf } from './nodes.ts'
 import { policyDefinitionOf, policyNameOf } from './policies.ts'
 import { type Body, type Fields, showList, showOne } from './query.ts'
 import type { Request } from './request.ts'
@@ -134,45 +132,4 @@ export async function showOverview({ viewer, query, common, clients, ports }: Re
     message_stats: (queues) => statsOf(login.guard === null ? vhosts : queues),
   }
   return paced(() => showOne(viewer.queuesOf(vhosts), fields, query))
-}
-
-/** A server gives a fresh answer only while it belongs to a majority. */
-export async function checkCluster({ common: { term } }: Request, fields: Data = {}): Promise<Body> {
-  if ((await term.readFresh('listener', {})).term !== term.n) throw unavailable('another listener has taken over')
-  return [JSON.stringify({ status: 'ok', ...fields })]
-}
-
-export function checkVhost(request: Request, name: string): Promise<Body> {
-  if (!mayOpen(request.viewer.login, request.viewer.vhost(name).name)) throw notAuthorised('Access refused.')
-  return checkCluster(request)
-}
-
-export function checkAlarms(request: Request): Promise<Body> {
-  if (request.common.term.disk.isFull) throw unavailable('publishers are blocked: a disk is full')
-  if (isLowOnMemory(request.common)) throw unavailable('publishers are blocked: the listener is low on memory')
-  return checkCluster(request)
-}
-
-export function checkPort(request: Request, port: string): Promise<Body> {
-  if (![...request.ports.values()].includes(Number(port))) throw unavailable('No active listener')
-  return checkCluster(request, { port: Number(port) })
-}
-
-export function checkRoomForClients(request: Request): Promise<Body> {
-  const isFull = request.clients.connections.size >= LISTENER_LIMITS.connections
-  if (isFull) throw unavailable(`the listener takes at most ${LISTENER_LIMITS.connections} connections`)
-  return checkCluster(request)
-}
-
-const protocolNamed = (name: string): string =>
-  name
-    .toLowerCase()
-    .replace(/^amqp0[-._]?9[-._]?1$/, 'amqp')
-    .replace(/^amqps$/, 'amqp/ssl')
-
-/** @param names with commas between them */
-export function checkProtocols(request: Request, names: string): Promise<Body> {
-  const wanted = names.split(',').map(protocolNamed)
-  if (!wanted.every((protocol) => request.ports.has(protocol))) throw unavailable('No active listener')
-  return checkCluster(request, { protocol: wanted.join() })
 }

@@ -1,4 +1,6 @@
 /** What a route of the management API gets, and what it returns. */
+import type { TlsFiles } from '../../../platform/config/tls.ts'
+import type { Members } from '../../../protocol/members.ts'
 import type { Common } from '../common.ts'
 import type { Clients } from '../inspection/rows.ts'
 import type { Vhosts } from '../vhosts.ts'
@@ -15,6 +17,9 @@ export type Request = {
   clients: Clients
   /** The active listener's ports, by RabbitMQ's names for their protocols. */
   ports: ReadonlyMap<string, number | null>
+  tls: TlsFiles | undefined
+  /** Only the listener of a node knows them. */
+  members: Members | undefined
   /** Aborted when the answer has been sent, or never will be. */
   ended: AbortSignal
   /** Counts rows that were made for this answer, and stay in memory until it is read. @throws {HttpError} */

@@ -2,25 +2,25 @@
 import { ownCluster } from '../../../platform/net/own-cluster.ts'
 import { notImplemented, wrongMethod } from './errors.ts'
 import { exportDefinitions } from './export.ts'
+import { listQueues, listVhosts, showOverview, showQueue, showVhost } from './figures.ts'
 import {
   checkAlarms,
+  checkCertificate,
   checkCluster,
   checkPort,
   checkProtocols,
+  checkQuorum,
   checkRoomForClients,
+  checkSize,
   checkVhost,
-  listQueues,
-  listVhosts,
-  showOverview,
-  showQueue,
-  showVhost,
-} from './figures.ts'
+  type Probe,
+} from './health.ts'
 import { importDefinitions } from './import.ts'
 import { getMessages, publishMessage } from './messages.ts'
 import { findNode, listNodes, showMemory, showNode } from './nodes.ts'
 import { listBindings, listConnections, listConsumers, listExchanges, showBinding, showExchange } from './objects.ts'
 import { deletePolicy, listPolicies, putPolicy, showPolicy } from './policy-routes.ts'
-import { showOne } from './query.ts'
+import { type Body, showOne } from './query.ts'
 import type { Route } from './request.ts'
 import {
   addBinding,
@@ -76,6 +76,20 @@ const policiesAt = (path: string, kind: 'policies' | 'parameters'): Record<strin
     DELETE: (request, vhost, name) => deletePolicy(request, kind, vhost, name),
   },
 })
+
+/** An active listener has loaded all virtual hosts, and all queues have its majority. So these checks are one. */
+const OF_CLUSTER = [
+  ...['virtual-hosts', 'is-in-service', 'metadata-store/initialized', 'metadata-store/initialized/with-data'],
+  ...['all-vhosts', 'all-vhosts/pattern/*', 'vhost/*', 'vhost/*/pattern/*'].map(
+    (scope) => `quorum-queues-without-elected-leaders/${scope}`,
+  ),
+]
+
+/** As in RabbitMQ, these reads need no login, because the probes of Kubernetes send none. */
+export const PROBES: ReadonlyMap<string, (probe: Probe) => Promise<Body>> = new Map([
+  ['/api/health/checks/reached-target-cluster-size', checkSize],
+  ['/api/health/checks/below-node-connection-limit', checkRoomForClients],
+])
 
 /** A route alone is for GET. */
 export const ROUTES = Object.entries<Route | Routes>({
@@ -137,14 +151,20 @@ export const ROUTES = Object.entries<Route | Routes>({
   // Monitors ask for these, and there are never any.
   'federation-links': () => ['[]'],
   shovels: () => ['[]'],
+  'feature-flags': () => ['[]'],
+  'deprecated-features': () => ['[]'],
+  'deprecated-features/used': () => ['[]'],
   overview: showOverview,
   'aliveness-test/*': checkVhost,
   'healthchecks/node': checkAlarms,
   'healthchecks/node/*': (request, name) => checkAlarms({ ...request, common: findNode(request, name) }),
   'health/checks/alarms': checkAlarms,
   'health/checks/local-alarms': checkAlarms,
-  'health/checks/virtual-hosts': (request) => checkCluster(request),
-  'health/checks/is-in-service': (request) => checkCluster(request),
+  ...Object.fromEntries(
+    OF_CLUSTER.map((name): [string, Route] => [`health/checks/${name}`, (one) => checkCluster(one)]),
+  ),
+  'health/checks/node-is-quorum-critical': checkQuorum,
+  'health/checks/certificate-expiration/*/*': checkCertificate,
   'health/checks/ready-to-serve-clients': checkRoomForClients,
   'health/checks/port-listener/*': checkPort,
   'health/checks/protocol-listener/*': checkProtocols,
