@@ -16,7 +16,7 @@ import { Refused } from '../own-request.ts'
 import type { TaskHost } from './tasks.ts'
 
 const BUSY = refuse('unavailable', 'too many requests wait for the files; try again', 'overloaded')
-const NO_ROOM = refuse('unavailable', 'the reply to this batch has no room for the jobs; try again')
+const NO_SPACE = refuse('unavailable', 'the reply to this batch has no space for the jobs; try again')
 const UNREADABLE = refuse('unavailable', 'this server cannot read the lines of the jobs; try again')
 export const UNCERTAIN = refuse('unavailable', 'it is not certain whether there is such a job; try again', 'uncertain')
 
@@ -82,7 +82,7 @@ export function createAnswering({ position, onError, onRequests }: TaskHost): An
           if (found !== null && fits(replyTo, found)) return answerFound(replyTo, found, first.stale, first.park)
           // The refusal must not be final, because jobs may have been leased.
           found?.release()
-          answer(replyTo, { refusal: found === null ? BUSY : NO_ROOM })
+          answer(replyTo, { refusal: found === null ? BUSY : NO_SPACE })
         },
         (error: Error) => {
           if (error instanceof Refused) return answer(replyTo, { refusal: error.refusal })

@@ -42,7 +42,7 @@ export function createLineReader(): LineReader {
   const rests = new WeakMap<object, Buffer>()
   /** Whether the rest of the last read has served a job. Then the next read goes on to the end of its stretch. */
   let isDense = false
-  const rooms = new BufferPool()
+  const buffers = new BufferPool()
   const bytesFor = (positions: number): number => Math.ceil(1.25 * positions * density) + SPARE_BYTES
 
   /** A piece that begins at or before position `n`, and probably reaches to `last`. */
@@ -84,7 +84,7 @@ export function createLineReader(): LineReader {
       if (isDense && runs.length === 1) runs[0]!.likely.end = runs[0]!.bounds.end
       if (runs.length > 0) isDense = false
       const reads = runs.map((run) =>
-        readRun(file, run, rooms, (bytes) => {
+        readRun(file, run, buffers, (bytes) => {
           note(run.positions, detached(pickLines(bytes, run.positions)))
           if (runs.length > 1) return
           rests.set(owner, Buffer.from(bytes.subarray(offsetFrom(bytes, run.positions.at(-1)! + 1))))

@@ -31,7 +31,7 @@ export type LoaderOptions = QueueHost & { rank: number; files: Files }
 export type Loader = {
   /** Begins the loads that these queues want, now or when others have ended. */
   look(queues: Iterable<Queue>): void
-  /** Call this several times a second. It finds the loads that have failed, or that other queues have made room for. */
+  /** Call this several times a second. It finds the loads that have failed, or for which others have freed memory. */
   review(): void
   /** Resolves when the load that a queue needs has ended, with whether it has succeeded; null if it needs none. */
   awaited(queue: Queue): Promise<boolean> | null

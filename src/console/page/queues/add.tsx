@@ -1,10 +1,11 @@
 /** The form that adds a job. It keeps what was typed, and sends the payload as that text, so no digit is lost. */
-import { useRef, useState } from 'preact/hooks'
+import { useRef } from 'preact/hooks'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { ApiError } from '../api.ts'
 import { shownName } from '../queue-names.ts'
 import { linkTo } from '../route.ts'
 import { t } from '../words.ts'
+import { SendingForm, useSending } from './sending-form.tsx'
 import { problemOf, useWriting } from './writing.ts'
 
 const LONGEST_DELAY_SECONDS = 400 * 86_400
@@ -35,26 +36,18 @@ function paramsOf(channel: string, form: FormData): string {
 export function AddJob({ queue: { queue, channel, workflow } }: { queue: QueueView }) {
   const write = useWriting()
   const dialog = useRef<HTMLDialogElement>(null)
-  const [outcome, setOutcome] = useState<'sending' | ApiError | null>(null)
-  const add = async (event: SubmitEvent): Promise<void> => {
-    event.preventDefault()
-    if (outcome === 'sending') return
-    setOutcome('sending')
+  const sending = useSending(async (form) => {
     try {
-      const { n } = await write<{ n: number }>(
-        'enqueue',
-        paramsOf(channel, new FormData(event.target as HTMLFormElement)),
-      )
-      setOutcome(null)
+      const { n } = await write<{ n: number }>('enqueue', paramsOf(channel, form))
       // Whoever has left this queue meanwhile is not brought back.
       if (dialog.current === null) return
       dialog.current.close()
       location.assign(linkTo('queues', queue, n))
     } catch (error) {
-      setOutcome(error as ApiError)
       dialog.current?.showModal()
+      throw error
     }
-  }
+  })
   const title = t('Add a job', 'Adicionar uma tarefa')
   return (
     <>
@@ -69,7 +62,12 @@ export function AddJob({ queue: { queue, channel, workflow } }: { queue: QueueVi
             `Todas as filas do canal #${shownName(channel)} a recebem.`,
           )}
         </p>
-        <form class="queue-add" onSubmit={add} onInput={() => outcome === 'sending' || setOutcome(null)}>
+        <SendingForm
+          sending={sending}
+          waiting={t('Waiting for the servers…', 'Esperando os servidores…')}
+          explain={problemOf}
+          onCancel={() => dialog.current!.close()}
+        >
           <label>
             {t('Payload, as JSON', 'Payload, em JSON')}
             <textarea name="payload" required rows={6} spellcheck={false} placeholder='{"to": "ana"}' />
@@ -96,20 +94,7 @@ export function AddJob({ queue: { queue, channel, workflow } }: { queue: QueueVi
             {t('Meta, as JSON', 'Meta, em JSON')}
             <input name="meta" spellcheck={false} />
           </label>
-          <div class="row">
-            <button type="button" onClick={() => dialog.current!.close()}>
-              {t('Cancel', 'Cancelar')}
-            </button>
-            <button type="submit" class="primary">
-              {t('Add', 'Adicionar')}
-            </button>
-            <output class={outcome === 'sending' ? 'faint' : 'bad'}>
-              {outcome === 'sending'
-                ? t('Waiting for the servers…', 'Esperando os servidores…')
-                : outcome && problemOf(outcome)}
-            </output>
-          </div>
-        </form>
+        </SendingForm>
       </dialog>
     </>
   )

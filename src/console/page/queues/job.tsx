@@ -38,14 +38,14 @@ const STEP = /^(\d{1,15})\/([^/]+)\/(.*)$/s
  */
 function useJobHistory(queue: string, n: number, cursor: number | null): Reading<ShownJob> {
   const steps = useRef<FoundSteps>({ found: [], after: 0, more: false })
-  const hasRoom = (): boolean =>
+  const wantsSteps = (): boolean =>
     cursor === null ? steps.current.found.length < MAX_STEPS : lacksSteps(steps.current, cursor)
   const read = async (): Promise<ShownJob> => {
     const { found, after } = steps.current
     const job = await call<JobReply>('queue.job', {
       queue,
       n,
-      steps_after: hasRoom() ? after : null,
+      steps_after: wantsSteps() ? after : null,
       ...(cursor !== null && { timeline_after: cursor }),
     })
     // The reading of another page may have overtaken this one.
@@ -53,7 +53,7 @@ function useJobHistory(queue: string, n: number, cursor: number | null): Reading
       steps.current = { ...job.steps, found: [...found, ...job.steps.found] }
     return { ...job, steps: steps.current, page: job.timeline && { ...job.timeline, after: cursor! } }
   }
-  return useReading(read, [], (job) => isClosed(job) && !(job.steps.more && hasRoom()), [cursor])
+  return useReading(read, [], (job) => isClosed(job) && !(job.steps.more && wantsSteps()), [cursor])
 }
 
 const takeBackOf = (queue: string, n: number): Action => ({

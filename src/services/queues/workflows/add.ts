@@ -223,7 +223,7 @@ function prepareLines(
 function describe(code: ErrorCode, request: Request): string {
   if (code === 'lease_lost') return describeLostParent(request)
   if (code === 'too_large') return describeLongChain('the steps')
-  if (code === 'full') return `queue ${quote(request.to)} has no room for ${request.jobs.length} more`
+  if (code === 'full') return `queue ${quote(request.to)} has no capacity for ${request.jobs.length} more`
   if (code === 'not_found') return `there is no queue ${quote(request.to)} or ${quote(request.queue)}`
   if (code !== 'already_exists') return `this request was refused with ${code}`
   const which =

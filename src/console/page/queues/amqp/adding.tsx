@@ -3,6 +3,7 @@ import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { ApiError, request } from '../../api.ts'
 import { capitalised, t } from '../../words.ts'
+import { SendingForm, useSending } from '../sending-form.tsx'
 
 type Typed = (field: string) => string
 type Kind = {
@@ -109,33 +110,31 @@ export function Adding({ kinds }: { kinds: readonly (keyof typeof KINDS)[] }): V
 
 function Form({ kind, onSuccess, onClose }: { kind: Kind; onSuccess(text: string): void; onClose(): void }): VNode {
   const dialog = useRef<HTMLDialogElement>(null)
-  const [outcome, setOutcome] = useState<'sending' | ApiError | null>(null)
   const [chosen, setChosen] = useState<string | null>(null)
   const listed = useNames('vhosts')
   const vhosts = listed.length > 0 ? listed : ['/']
   const vhost = chosen ?? vhosts[0]!
   useEffect(() => dialog.current!.showModal(), [])
-  const add = async (event: SubmitEvent): Promise<void> => {
-    event.preventDefault()
-    if (outcome === 'sending') return
-    const form = new FormData(event.target as HTMLFormElement)
+  const sending = useSending(async (form) => {
     const typed: Typed = (field) => String(form.get(field) ?? '')
-    setOutcome('sending')
-    try {
-      const { method, path, body } = kind.requestOf(typed, argumentsOf(typed('arguments')))
-      await manage(method, [path[0], vhost, ...path.slice(1)], body)
-      onSuccess(kind.success(typed))
-      dialog.current?.close()
-    } catch (error) {
-      setOutcome(error as ApiError)
-    }
-  }
+    const { method, path, body } = kind.requestOf(typed, argumentsOf(typed('arguments')))
+    await manage(method, [path[0], vhost, ...path.slice(1)], body)
+    onSuccess(kind.success(typed))
+    dialog.current?.close()
+  })
   // The outcome of a request must not be lost with its form.
-  const keepOpen = (event: Event): unknown => outcome === 'sending' && event.preventDefault()
+  const mayCancel = sending.outcome !== 'sending'
+  const keepOpen = (event: Event): unknown => mayCancel || event.preventDefault()
   return (
     <dialog ref={dialog} aria-labelledby="adding-title" onCancel={keepOpen} onClose={onClose}>
       <h2 id="adding-title">{kind.title()}</h2>
-      <form class="queue-add" onSubmit={add} onInput={() => outcome === 'sending' || setOutcome(null)}>
+      <SendingForm
+        sending={sending}
+        waiting={t('Waiting for the listener…', 'Esperando o listener…')}
+        explain={({ message }) => capitalised(message)}
+        mayCancel={mayCancel}
+        onCancel={() => dialog.current!.close()}
+      >
         <label>
           Virtual host
           <select name="vhost" value={vhost} onInput={({ currentTarget }) => setChosen(currentTarget.value)}>
@@ -147,20 +146,7 @@ function Form({ kind, onSuccess, onClose }: { kind: Kind; onSuccess(text: string
           {t('Arguments, as JSON', 'Argumentos, em JSON')}
           <textarea name="arguments" rows={3} spellcheck={false} placeholder="{}" />
         </label>
-        <div class="row">
-          <button type="button" disabled={outcome === 'sending'} onClick={() => dialog.current!.close()}>
-            {t('Cancel', 'Cancelar')}
-          </button>
-          <button type="submit" class="primary">
-            {t('Add', 'Adicionar')}
-          </button>
-          <output class={outcome === 'sending' ? 'faint' : 'bad'}>
-            {outcome === 'sending'
-              ? t('Waiting for the listener…', 'Esperando o listener…')
-              : outcome && capitalised(outcome.message)}
-          </output>
-        </div>
-      </form>
+      </SendingForm>
     </dialog>
   )
 }
