@@ -8,6 +8,13 @@ const COPIES = { profile: 'late copies, queues', seeds: 60 }
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
+    name: 'queues: a job in a backlog loses its name',
+    file: 'services/queues/name-keeping.js',
+    find: '&& !wasLoadedAtOnce',
+    replace: '&& false',
+    ...URGENT,
+  },
+  {
     name: 'queues: their events pass the id window',
     file: 'core/writes/ordering.js',
     find: 'const isFirst = knownOutcome === NO_OUTCOME',

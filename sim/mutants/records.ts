@@ -14,7 +14,7 @@ const library = inFolder('client/queues')
 export const RECORD_MUTANTS: readonly Mutant[] = [
   server('Q98: an older worker is not told why', 'take', 'queue.isWorkflow !== (request.workflow === true)', 'false'),
   server('Q99: an open job loses its name', 'dedupe-names', 'names?.find(hash) ?? 0', '0'),
-  server('Q99: a plain job loses its name', 'name-keeping', 'queue.jobs.has(Math.floor(forgotten.entry))', 'false'),
+  server('Q99: a plain job loses its name', 'name-keeping', 'queue.jobs.has(Math.floor(entry))', 'false'),
   server('Q100: a retry forgets finished runs', 'records/reopening', "run.state === 'failed' && run.end", 'run.end'),
   server('Q100: a workflow with a record is fresh', 'records/running', '!queue.waits?.hasWaited(n) &&', ''),
   server('Q101: a retry reopens a final run', 'records/reopening', "'failed' && run.end > final", "'failed'"),

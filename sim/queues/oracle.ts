@@ -13,6 +13,7 @@ import type { Cluster } from '../cluster/types.ts'
 import { countFault } from '../world.ts'
 import type { Call } from './callers.ts'
 import { type Handed, type Judge, Ledger } from './ledger.ts'
+import { NameLedger } from './names.ts'
 import { SCHEDULED } from './plan.ts'
 import { findUnreleased } from './released.ts'
 import { ScheduleLedger } from './schedules.ts'
@@ -41,9 +42,7 @@ export class Oracle {
   readonly #leastQuorum: number
   readonly #hasNewEvents: boolean
   readonly #hasUploads: boolean
-  readonly #dedupes: string[] = []
-  /** A job that an operator has retried counts as taken. */
-  readonly #retried = new Set<number>()
+  readonly #names: NameLedger
   /** The large publications, whose lines are follow-ups. uploads.ts checks those. */
   readonly #claims = new Set<unknown>()
   readonly #witness: Witness
@@ -64,7 +63,15 @@ export class Oracle {
       fail: (what) => check.fail(`${what} (at ${this.position})`),
       count: (kind) => countFault(world, kind),
     }
-    const facts = { judge: this.#judge, queues: this.ledgers, calls, isTaken: (name: unknown) => this.#isHeld(name) }
+    this.#names = new NameLedger({
+      judge: this.#judge,
+      capacity: this.queues.sizes.dedupe,
+      ledgersOf: (channel) => this.#ledgersOf(channel),
+      hasErased: () => hasErased(this.#witness.state.storage),
+      hasExpired: (n) => this.hasExpired(n, this.position),
+    })
+    const isTaken = (name: unknown): boolean => this.#names.useOf(name) === 'used'
+    const facts = { judge: this.#judge, queues: this.ledgers, calls, isTaken }
     this.#schedules = SCHEDULED.map((channel) => new ScheduleLedger(channel, facts))
     this.terms = new TermLedger(this.#judge)
     // Servers may be taken away, down to one.
@@ -88,9 +95,9 @@ export class Oracle {
     while (this.#lines.has(this.position + 1)) {
       const line = this.#lines.get(++this.position)!
       const { size } = this.#witness.state.channels
+      this.#names.noteLoaded((n) => [...this.queues.byName].flatMap(([name, { jobs }]) => (jobs.has(n) ? name : [])))
       this.#witness.follow(line)
-      // Each erased channel takes the place of one dedupe, to end its own.
-      for (let left = this.#witness.state.channels.size; left < size; left++) this.#dedupes.push('')
+      for (let left = this.#witness.state.channels.size; left < size; left++) this.#names.add(null, this.level)
       if (line.skipped !== null) this.#skipped(line)
       else if (this.terms.isOld(line.body.term)) this.#judge.fail(`Q19: ${line.id} counts, although its term is over`)
       else if (line.log === ROUTES_LOG) this.#ofListener(line)
@@ -113,13 +120,14 @@ export class Oracle {
 
   /** Only weather with priorities, terms or uploads has events that earlier releases do not know. */
   #checkBytes(): void {
+    for (const { name, names } of this.queues.byName.values())
+      if (names !== undefined && !this.#names.mayKeepAny(this.ledgers.get(name)!))
+        this.#judge.fail(`Q99: queue ${name} keeps the name of a job that is not open`)
     const hasOvertakers = [...this.queues.byName.values()].some(({ overtakers }) => overtakers !== undefined)
     if (this.level >= LEVELS.ageing && (this.queues.packed > 0 || hasOvertakers)) return
-    const keepsNames = [...this.queues.byName.values()].some(({ names }) => names !== undefined)
-    if (this.level >= LEVELS.records && keepsNames) return
     if (this.#hasNewEvents && this.level >= LEVELS.fullJobs) return
     if (this.#hasUploads && this.level >= LEVELS.largeValues) return
-    const part = findUnreleased(this.queues)
+    const part = findUnreleased(this.queues, this.level)
     if (part !== null) this.#judge.fail(`Q17: earlier releases would write ${part} otherwise`)
   }
 
@@ -131,35 +139,12 @@ export class Oracle {
     return this.#ledgersOf(channel).some(({ rules, open }) => rules.limit > 0 && open.size + more > rules.limit)
   }
 
-  #isRecent(dedupe: unknown): boolean {
-    return this.#dedupes.slice(-this.queues.sizes.dedupe).includes(dedupe as string)
-  }
-
-  /** Whether a name may be in use. From level 18 on, an open job may keep one that is not recent (Q99). */
-  #isTaken(dedupe: unknown): boolean {
-    if (this.#isRecent(dedupe)) return true
-    const line = this.level >= LEVELS.records && this.messages.findLast(({ body }) => body.dedupe === dedupe)
-    return line ? this.#ledgersOf(line.body.channel).some(({ open }) => open.has(line.n)) : false
-  }
-
-  /** Whether a name is certainly in use. An erasure may end the name of a job in a backlog early. */
-  #isHeld(dedupe: unknown): boolean {
-    if (!this.#isRecent(dedupe)) return false
-    const { n, body } = this.messages.findLast((line) => line.body.dedupe === dedupe)!
-    if (body.dedupe_until === undefined) return true
-    if (hasErased(this.#witness.state.storage)) return false
-    const jobs = this.#ledgersOf(body.channel).map(({ open }) => open.get(n))
-    return body.dedupe_until === 'taken'
-      ? !this.#retried.has(n) && jobs.every((job) => job?.isNew)
-      : jobs.some((job) => job !== undefined)
-  }
-
   #published(line: ParsedLine): void {
     const { fail, count } = this.#judge
     const { channel, dedupe, limited, payload, large } = line.body
     if (limited === true && this.#isFull(channel)) fail(`${line.id} exceeds the limit of a queue`)
-    if (this.#isHeld(dedupe)) fail(`${line.id} has the dedupe of a recent job`)
-    if (typeof dedupe === 'string') this.#dedupes.push(dedupe)
+    if (this.#names.useOf(dedupe) === 'used') fail(`Q45, Q99: ${line.id} has a dedupe that is in use`)
+    if (typeof dedupe === 'string') this.#names.add(line, this.level)
     this.messages.push(line)
     for (const schedule of this.#schedules) schedule.published(line, this.level)
     for (const ledger of this.#ledgersOf(channel)) ledger.add(line)
@@ -197,7 +182,8 @@ export class Oracle {
     if (log === 'publications' && body.with !== undefined && skipped === 'already_exists') {
       if (body.index !== undefined) count('job of a batch existed')
       const next = this.owed.get(body.with as string)?.shift()
-      if (next?.dedupe !== body.dedupe || !this.#isTaken(body.dedupe)) fail(`Q4, Q16: ${id} is left out for no reason`)
+      if (next?.dedupe !== body.dedupe || this.#names.useOf(body.dedupe) === 'free')
+        fail(`Q4, Q16: ${id} is left out for no reason`)
       return
     }
     if (body.with !== undefined) return count(skipped === DUPLICATE ? 'follow-up doubled' : 'follow-up orphaned')
@@ -228,7 +214,7 @@ export class Oracle {
       isTrue = isEarly || this.#isFull(data.channel, body.count as number | undefined)
     } else if (skipped === 'already_exists' && service === 'enqueue') {
       count('job refused by its dedupe')
-      isTrue = isEarly ? this.#dedupes.includes(data.dedupe as string) : this.#isTaken(data.dedupe)
+      isTrue = isEarly ? this.#names.wasEverUsed(data.dedupe) : this.#names.useOf(data.dedupe) !== 'free'
     }
     if (!isTrue) fail(`${id} (${service}) is refused with ${skipped}, which is not true`)
   }
@@ -269,7 +255,7 @@ export class Oracle {
       this.#checkLarge(id, handed)
       ledger.take(line, handed, this.level)
     } else ledger.manage(body)
-    if (op === 'retry') for (const job of body.jobs as number[]) this.#retried.add(job)
+    if (op === 'retry') this.#names.noteRetry(body.jobs as number[])
     this.#compare(ledger, queue)
     this.#checkMemory()
   }

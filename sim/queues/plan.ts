@@ -35,6 +35,7 @@ export const QUEUE_CASES: readonly string[] = [
   ...['job refused by its dedupe', 'queue paused', 'queue deleted', 'request parked', 'wake'],
   ...['call served', 'slow call', 'call for a second worker', 'lease spared', 'outage longer than a lease'],
   ...['take made after an enqueue', 'take made after a finish', 'job taken ahead', 'job packed'],
+  'name kept by its job',
 ]
 
 /** The further settings in weather with priorities. The rate leaves room for the last job of a run. */

@@ -2,6 +2,7 @@
  * Q17: events that earlier releases know give a state that those releases can read, and would write alike. The ledgers
  * check what such events do. This checks that the state's bytes have nothing that a later level has added.
  */
+import { LEVELS } from '../../src/protocol/levels.ts'
 import { encodeQueues } from '../../src/services/queues/snapshot.ts'
 import type { Queues } from '../../src/services/queues/types.ts'
 
@@ -49,10 +50,13 @@ function differenceOf(value: unknown, form: unknown, path: string): string | nul
 }
 
 /** @returns the part of the state that an earlier release would write otherwise, or null */
-export function findUnreleased(queues: Queues): string | null {
+export function findUnreleased(queues: Queues, level: number): string | null {
   const [head, jobs] = encodeQueues(queues)
   const numbers = new Float64Array(jobs!.buffer)
   if (numbers.length !== queues.entries * JOB_NUMBERS) return 'the numbers of the jobs'
   if (numbers.some((number, at) => at % JOB_NUMBERS === PLACE_AT && number >= PLACES)) return "a job's place"
-  return differenceOf(JSON.parse(`${Buffer.from(head!)}`), HEAD, 'head')
+  // From level 18 on, open jobs keep their names (Q99), which takes these two fields and no others.
+  const withoutNames = (key: string, value: unknown): unknown =>
+    level >= LEVELS.records && (key === 'tags' || key === 'namesCheckedUpTo') ? undefined : value
+  return differenceOf(JSON.parse(`${Buffer.from(head!)}`, withoutNames), HEAD, 'head')
 }

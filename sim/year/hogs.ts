@@ -185,6 +185,16 @@ export const HOGS: Readonly<Record<string, Hog>> = {
       }),
     wayOut: dropAll,
   },
+  'kept-names': {
+    cap: 'kept_names',
+    grow: (node, prefix) =>
+      call(node, 'enqueue', {
+        channel: HOG,
+        jobs: variantsOf(prefix, JOBS).map((dedupe) => ({ payload: 'x', dedupe })),
+      }),
+    wayOut: dropAll,
+    onlyWarns: true,
+  },
   policies: {
     cap: 'policies',
     async grow(node, name) {

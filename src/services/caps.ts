@@ -16,7 +16,7 @@ import { nonEmptyQueues } from './queues/activity.ts'
 import { countBlocked, countUnparkedTimers, maxDelayed, maxIdle } from './queues/admission.ts'
 import { bytesOf } from './queues/listeners/state.ts'
 import { countReady, fullAt } from './queues/memory-limits.ts'
-import { countIds, maxIds } from './queues/name-keeping.ts'
+import { countIds, countOtherNames, maxIds, maxOtherNames } from './queues/name-keeping.ts'
 import type { Queue, Route } from './queues/types.ts'
 import { senderOf } from './queues/uploads/shares.ts'
 import { maxWaitRows, rowsOf } from './queues/waits/shares.ts'
@@ -101,10 +101,19 @@ export const STATE_CAPS: readonly Cap<State>[] = [
   {
     name: 'workflow_ids',
     what: 'ids of open workflows',
-    used: ({ queues }) => Array.from(nonEmptyQueues(queues), countIds).reduce((sum, ids) => sum + ids, 0),
+    used: ({ queues }) => queues.naming.ids,
     limit: ({ queues }) => maxIds(queues),
     users: byQueue(countIds),
     remedy: 'start workers, drop workflows with compasso queue, or raise JOBS_IN_MEMORY',
+  },
+  {
+    // This cap refuses nothing. Beyond it, jobs in a backlog lose their names.
+    name: 'kept_names',
+    what: 'old dedupe names that open jobs keep',
+    used: ({ queues }) => queues.naming.others,
+    limit: ({ queues }) => maxOtherNames(queues),
+    users: byQueue(countOtherNames),
+    remedy: 'start workers for that queue, or use compasso queue drop; otherwise jobs in its backlog lose their names',
   },
   {
     name: 'uploads',

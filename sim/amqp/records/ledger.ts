@@ -106,12 +106,12 @@ export class RecordLedger {
   /** The paths of the runs whose functions have returned, by their values. */
   readonly pathsOfValues = new Map<unknown, string>()
   readonly count: Count
-  readonly #memory: { loadsAll: boolean; keepsAllNames: boolean }
+  readonly #keepsAllNames: boolean
 
-  /** @param memory whether no job stays in a backlog, and whether the ring of names forgets none */
-  constructor(count: Count, memory: { loadsAll: boolean; keepsAllNames: boolean }) {
+  /** @param keepsAllNames whether the ring of names forgets none */
+  constructor(count: Count, keepsAllNames: boolean) {
     this.count = count
-    this.#memory = memory
+    this.#keepsAllNames = keepsAllNames
   }
 
   get roots(): Job[] {
@@ -140,9 +140,7 @@ export class RecordLedger {
       noteRenewal(parent)
       parent.hasGoneOn ||= job.task.undoes !== undefined
     } else if (namesake !== undefined && !namesake.isErased) {
-      const { loadsAll, keepsAllNames } = this.#memory
-      if (keepsAllNames || (namesake.isOpen && (queue === TRIPS || loadsAll)))
-        fail('doubled', `${job} has the id of ${namesake}`)
+      if (this.#keepsAllNames || namesake.isOpen) fail('doubled', `${job} has the id of ${namesake}`)
       this.count('id used again')
     }
   }

@@ -20,6 +20,7 @@ export async function beginRecord(node: AgeingNode, secret: string): Promise<num
   await call(node, 'queue:signal', { queue, id, name: 'early', value: secret })
   await call(node, 'workflow:again', { ...(await takeOne(node, queue)), payload: secret })
   const held = await takeOne(node, queue)
+  await call(node, 'queue.extend', { queue, lease: held.lease, progress: [{ n, value: secret }] })
   await call(node, 'workflow:run', { ...held, name: secret, result: largeOf(secret) })
   await call(node, 'workflow:run', { ...held, name: 'book', error: secret, final: true })
   await addStep(node, { ...held, inherit: { user: 'ana' } }, 'steps', 'charge')
@@ -47,6 +48,8 @@ export async function replayRecord(node: AgeingNode): Promise<void> {
     await node.pass(30 * DAY_MS, 3)
   }
   await node.restart()
+  assert.equal((await node.client.call('queue.job', { queue, n })).progress, secret)
+  assert.equal((await node.client.call('queue.jobs', { queue, parked: true })).jobs[0]?.progress, secret)
   assert.equal((await node.client.call('queue:signal', { queue, id, name: 'late', value: 2 })).n, n)
   const { entries } = await node.client.call('workflow:record', { ...(await takeOne(node, queue)), large: true })
   assert.deepEqual(

@@ -23,7 +23,12 @@ export async function readDeadGroups(
   const { dead, next } = deadAfter(queue, after, now)
   // The jobs may change while the files are read.
   const since = Math.max(0, ...dead.map((job) => changedAt(queue, job)))
-  const unread = dead.map((job) => ({ view: viewJob(queue, job, now), failedAt: job.failedAt, lease: 0, lastLine: 0 }))
+  const unread = dead.map((job) => ({
+    view: viewJob(queue, job, now),
+    failedAt: job.failedAt,
+    lease: 0,
+    progressAt: 0,
+  }))
   const groups = new Map<string, DeadGroup>()
   while (unread.length > 0 && groups.size < MOST_GROUPS) {
     const some = unread.splice(0, READ_AT_ONCE)

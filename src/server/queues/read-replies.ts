@@ -150,8 +150,9 @@ export function createReadReplies(
     const linesOf = ({ jobs }: JobPage) =>
       jobs.map(({ n, state, parked, diverged }) => {
         const { failedAt = 0, lease = 0, lastLine = 0 } = queue.jobs.get(n) ?? {}
-        if (state === 'leased') return { failedAt, lease, lastLine }
-        return { failedAt, lease: 0, lastLine: parked !== undefined || diverged ? lastLine : 0 }
+        const ofPlainJob = state === 'leased' || parked !== undefined ? lastLine : 0
+        const progressAt = queue.isWorkflow ? (queue.waits?.records?.progressAt(n) ?? 0) : ofPlainJob
+        return { failedAt: diverged ? lastLine : failedAt, lease: state === 'leased' ? lease : 0, progressAt }
       })
     const wanted = { ...shown, meta: request.meta === true, head: request.head === true }
     const lines = wanted.head || !mayListBacklog(queue, request, state.level) ? linesOf(page) : null

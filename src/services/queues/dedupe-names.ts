@@ -13,19 +13,10 @@ import { hashOf } from '../../protocol/hash.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import type { Storage } from '../../protocol/storage.ts'
 import { isMarkedDropped, retriedAt } from './backlog.ts'
-import { isUrgentLine } from './message.ts'
-import { addToRing, keepName } from './name-keeping.ts'
+import { flagsOf, makeEntry, UNTIL_CLOSED, UNTIL_TAKEN, URGENT } from './job-names.ts'
+import { isFollowUpLine, isUrgentLine } from './message.ts'
+import { addToRing, keepId, tagOf } from './name-keeping.ts'
 import type { Queue, QueueState, Queues } from './types.ts'
-
-/**
- * An entry of the ring is one float: the job's number, plus these flags as eighths. So job 70 has the entry 70 without
- * `dedupe_until`, and 70.25 with UNTIL_CLOSED. URGENT marks a job with a priority and no key, which a queue gets at
- * once, ahead of the earlier messages that it has left on disk.
- */
-const UNTIL_TAKEN = 1
-const UNTIL_CLOSED = 2
-const URGENT = 4
-const EIGHTHS = 8
 
 /** The newest entry for a name; 0 if there is none, or if the channel was erased since. */
 function entryOf({ dedupe, channels }: Queues, channel: string, name: string): number {
@@ -45,8 +36,8 @@ export const findDedupe = (allQueues: Queues, channel: string, name: string): nu
  * itself, with the newest job number. `entryOf` ignores the channel's names up to that number.
  */
 export function forgetDedupes({ queues, level }: QueueState, channel: string): void {
-  if (queues.dedupe !== null)
-    addToRing(queues, { hash: hashOf(channel), entry: queues.dedupe.highest }, level >= LEVELS.records)
+  const tag = level >= LEVELS.records ? tagOf(channel) : 0
+  if (queues.dedupe !== null) addToRing(queues, { hash: hashOf(channel), entry: queues.dedupe.highest }, tag)
 }
 
 /**
@@ -56,19 +47,20 @@ export function forgetDedupes({ queues, level }: QueueState, channel: string): v
 export function addName({ queues: allQueues, level }: QueueState, n: number, fields: Data): void {
   const until = level >= LEVELS.fairJobs ? fields.dedupe_until : undefined
   const end = until === 'taken' ? UNTIL_TAKEN : until === 'closed' ? UNTIL_CLOSED : 0
-  const flags = end !== 0 && isUrgentLine(fields) ? end | URGENT : end
-  const name = { hash: hashOf(`${fields.channel}\n${fields.dedupe}`), entry: n + flags / EIGHTHS }
-  addToRing(allQueues, name, level >= LEVELS.records)
-  for (const queue of allQueues.channels.get(fields.channel as string)!.queues)
-    if (queue.isWorkflow) keepName(queue, name)
+  const channel = allQueues.channels.get(fields.channel as string)!
+  const keepsNames = level >= LEVELS.records
+  const flags = (end !== 0 || keepsNames) && isUrgentLine(fields) ? end | URGENT : end
+  const name = { hash: hashOf(`${channel.name}\n${fields.dedupe}`), entry: makeEntry(n, flags) }
+  addToRing(allQueues, name, keepsNames ? tagOf(channel.name) : 0)
+  for (const queue of channel.queues) if (queue.isWorkflow) keepId(allQueues, queue, name, isFollowUpLine(fields))
 }
 
 /** @returns the job that keeps a new one from having this name, or 0 */
 export function jobUsingName(state: Pick<QueueState, 'queues' | 'storage'>, channel: string, name: string): number {
   const entry = entryOf(state.queues, channel, name)
   const n = Math.floor(entry)
-  const flags = (entry % 1) * EIGHTHS
-  if (flags === 0) return n
+  const flags = flagsOf(entry)
+  if ((flags & ~URGENT) === 0) return n
   const queues = state.queues.channels.get(channel)?.queues ?? []
   const stages = queues.map((queue) => stageOf(queue, n, (flags & URGENT) !== 0, state.storage))
   // The name is free as soon as any queue has begun the job. That run may miss the change for which a new job is sent.

@@ -2,7 +2,8 @@
  * A hash table of fixed size that remembers the latest `dedupe` names, which senders give their jobs so that no job is
  * added twice. It maps the hash of a name to a job's number; dedupe-names.ts uses it. The entries are in a ring buffer,
  * where a new one overwrites the oldest. Each entry links to the previous one of its bucket, so nothing has to be
- * removed: a search ends where the ring has been overwritten.
+ * removed: a search ends where the ring has been overwritten. From level 18 on, an entry also has a *tag*, which stands
+ * for its channel (name-keeping.ts). Earlier entries have the tag 0.
  */
 const BUCKETS = 1 << 18
 
@@ -10,6 +11,7 @@ export class Dedupe {
   readonly #capacity: number
   /** Two numbers for each slot of the ring: a hash, and its job. */
   readonly #pairs: Float64Array
+  readonly #tags: Uint32Array
   /**
    * For each slot, how many entries earlier the previous one of its bucket was added; 0 if there is none in the ring.
    */
@@ -24,11 +26,17 @@ export class Dedupe {
   constructor(capacity: number) {
     this.#capacity = capacity
     this.#pairs = new Float64Array(2 * capacity)
+    this.#tags = new Uint32Array(capacity)
     this.#distanceToPrevious = new Uint32Array(capacity)
   }
 
   get size(): number {
     return Math.min(this.#count, this.#capacity)
+  }
+
+  /** Whether any entry has a tag. Once one has, all later ones have. */
+  get hasTags(): boolean {
+    return this.#count > 0 && this.#tags[(this.#count - 1) % this.#capacity] !== 0
   }
 
   /** The highest job of any name, or 0. */
@@ -46,11 +54,12 @@ export class Dedupe {
   }
 
   /** The name that the next `add` overwrites, unless the ring has space, or a newer entry for that name. */
-  get nextForgotten(): { hash: number; entry: number } | undefined {
+  get nextForgotten(): { hash: number; entry: number; tag: number } | undefined {
     if (this.#count < this.#capacity) return undefined
     const slot = this.#count % this.#capacity
-    const [hash, entry] = [this.#pairs[2 * slot]!, this.#pairs[2 * slot + 1]!]
-    return this.find(hash) === entry ? { hash, entry } : undefined
+    const hash = this.#pairs[2 * slot]!
+    const entry = this.#pairs[2 * slot + 1]!
+    return this.find(hash) === entry ? { hash, entry, tag: this.#tags[slot]! } : undefined
   }
 
   /** @returns the newest job whose name has this hash, or 0 */
@@ -63,11 +72,12 @@ export class Dedupe {
     return 0
   }
 
-  add(hash: number, n: number): void {
+  add(hash: number, n: number, tag = 0): void {
     const slot = this.#count++ % this.#capacity
     const previous = this.#newest[hash % BUCKETS]!
     this.#pairs[2 * slot] = hash
     this.#pairs[2 * slot + 1] = n
+    this.#tags[slot] = tag
     this.#distanceToPrevious[slot] =
       previous > 0 && this.#count - previous < this.#capacity ? this.#count - previous : 0
     this.#newest[hash % BUCKETS] = this.#count
@@ -77,11 +87,18 @@ export class Dedupe {
 
   /** A copy of all pairs of hash and job, oldest first. */
   encode(): Float64Array {
-    const next = 2 * (this.#count % this.#capacity)
-    if (this.#count < this.#capacity) return this.#pairs.slice(0, next)
-    const pairs = new Float64Array(this.#pairs.length)
-    pairs.set(this.#pairs.subarray(next))
-    pairs.set(this.#pairs.subarray(0, next), pairs.length - next)
-    return pairs
+    return this.#copyInOrder(this.#pairs, new Float64Array(2 * this.size))
+  }
+
+  /** A copy of all tags, oldest first. It is empty if no entry has one. */
+  encodeTags(): Uint32Array {
+    return this.hasTags ? this.#copyInOrder(this.#tags, new Uint32Array(this.size)) : new Uint32Array()
+  }
+
+  #copyInOrder<Numbers extends Float64Array | Uint32Array>(ring: Numbers, copy: Numbers): Numbers {
+    const next = (ring.length / this.#capacity) * (this.#count % this.#capacity)
+    copy.set(ring.subarray(next, copy.length))
+    copy.set(ring.subarray(0, next), copy.length - next)
+    return copy
   }
 }

@@ -17,6 +17,7 @@ import { orderedService } from '../define.ts'
 import { ANY_TYPE, omissible, refusing } from '../schema.ts'
 import { awaitsSweep } from './erased.ts'
 import { findQueue, flag, jobField, lacksQueue, leaseField, listOf, mapOf, noQueue, queueField } from './fields.ts'
+import { noteProgress } from './job-hooks.ts'
 import { jobsLeasedBy, noteWorker, unpack } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
 import type { Lease, Queue, QueueEvent, QueueState, Queues } from './types.ts'
@@ -103,7 +104,10 @@ export function applyExtend({ n, now, body }: QueueEvent, queue: Queue, allQueue
   if (lease === undefined || now >= lease.deadline) return 'lease_lost'
   prolong(queue, lease, now)
   // `lastLine` points to the job's newest stored event, so that readers find the progress there.
-  for (const report of Array.isArray(body.progress) ? body.progress : [])
-    if (queue.jobs.has(report?.n)) unpack(allQueues, queue, report.n, now).lastLine = n
+  for (const report of Array.isArray(body.progress) ? body.progress : []) {
+    if (!queue.jobs.has(report?.n)) continue
+    unpack(allQueues, queue, report.n, now).lastLine = n
+    noteProgress(queue, report.n, n)
+  }
   return null
 }

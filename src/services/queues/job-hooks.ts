@@ -25,8 +25,9 @@ export {
 export { KeySlots } from './keys/slots.ts'
 // The delivery order that a listener has asked for, and the dead jobs that no limit counts.
 export { countExhausted, DELIVERY_ORDER_KINDS, DeliveryOrder } from './listeners/delivery-order.ts'
-// What the retry of a dead workflow does to its record, and which of a workflow's waits takes which signal.
+// What a retry and a report of progress do to a workflow's record, and which of its waits takes which signal.
 export { reopen, whyStaysDead } from './records/reopening.ts'
+export { noteProgress } from './records/rows.ts'
 export { deliverSignals } from './records/signals.ts'
 // The fields of a stored event that say who has set a schedule.
 export { authorSchema } from './schedules/owners.ts'

@@ -1,9 +1,23 @@
 /**
  * The `dedupe` names that the open jobs of one queue keep, although the ring of recent names (dedupe.ts) may forget
- * them (invariant Q99 in records/README.md). dedupe-names.ts says which names come here. As in the ring, a name is a
- * hash, and its *entry* is the job's number with some flags as a fraction.
+ * them (invariant Q99 in records/README.md). name-keeping.ts says which names come here. As in the ring, a name is a
+ * hash with an *entry*.
  */
 import { Table } from './packing/table.ts'
+
+/**
+ * An entry is one float: the job's number, plus these flags as eighths. So job 70 has the entry 70 without
+ * `dedupe_until`, and 70.25 with UNTIL_CLOSED. URGENT marks a job with a priority and no key, which a queue gets at
+ * once, ahead of the earlier messages that it has left on disk.
+ */
+export const UNTIL_TAKEN = 1
+export const UNTIL_CLOSED = 2
+export const URGENT = 4
+const EIGHTHS = 8
+
+export const makeEntry = (n: number, flags: number): number => n + flags / EIGHTHS
+
+export const flagsOf = (entry: number): number => (entry % 1) * EIGHTHS
 
 export type JobName = { hash: number; entry: number }
 

@@ -32,7 +32,7 @@ import {
 import type { StoredDeliveryOrder } from './listeners/delivery-order.ts'
 import { hasCapacityToUnpack } from './memory-limits.ts'
 import type { Message } from './message.ts'
-import { releaseNames } from './name-keeping.ts'
+import { indexByTag, releaseNames } from './name-keeping.ts'
 import { OpenJobs } from './open-jobs.ts'
 import { isPacked, PackedJobs } from './packing/packed-jobs.ts'
 import { adoptCopy, move, needsKeySlot, passKeySlots, transition } from './transitions.ts'
@@ -107,6 +107,7 @@ export function addQueue(allQueues: Queues, name: string, channel: Channel, sett
   allQueues.channels.set(channel.name, channel)
   channel.queues.push(queue)
   noteCreation(allQueues, queue)
+  indexByTag(allQueues, queue)
   return queue
 }
 

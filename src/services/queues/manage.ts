@@ -32,6 +32,7 @@ import { closeJob, restartJob } from './jobs.ts'
 import { leasedAtDrop, noteDrop } from './leased-drops.ts'
 import { endLeases } from './leasing.ts'
 import { QUEUES_LOG } from './logs.ts'
+import { forgetNamesOf, releaseNames } from './name-keeping.ts'
 import {
   afterRetry,
   DELETE_FENCES,
@@ -93,7 +94,7 @@ const describeNotDead = (queue: string): string =>
   `a job of queue ${quote(queue)} has not stayed dead; nothing was changed`
 
 const describeDamaged = ({ name }: Queue, n: number): string =>
-  `job ${n} of queue ${quote(name)} is damaged: its message is lost, or one of its waits, so it can only be dropped; nothing was changed`
+  `job ${n} of queue ${quote(name)} is damaged: its message is lost, or one of its waits or runs, so it can only be dropped; nothing was changed`
 
 function describeNotOpen(queue: Queue, n: number, level: number): string {
   const job = `job ${n} of queue ${quote(queue.name)}`
@@ -279,6 +280,7 @@ export function applyDrop(event: QueueEvent, queue: Queue, allQueues: Queues, le
   noteDrop(allQueues, queue, jobs, event.n)
   const mayExpire = expiresDeadJobs(queue)
   for (const n of backlog) markDropped(allQueues, queue, n)
+  for (const n of backlog) releaseNames(allQueues, queue, n, n)
   for (const job of jobs) closeJob(allQueues, queue, job, event.now)
   queue.dropped += jobs.length + backlog.length
   if (queue.dead === 0 && mayExpire) forgetUnusedAges(allQueues, event.now)
@@ -309,6 +311,7 @@ export function applyDelete(queue: Queue, allQueues: Queues): null {
   noteDeleted(allQueues, queue)
   allQueues.byName.delete(queue.name)
   noteDeletion(allQueues, queue)
+  forgetNamesOf(allQueues, queue)
   if (allQueues.waiting.queues.delete(queue)) allQueues.waiting.rows -= queue.waits!.counted
   allQueues.entries -= queue.jobs.sizeInMemory
   allQueues.packed -= queue.jobs.packed?.size ?? 0

@@ -61,6 +61,12 @@ export const isUrgent = ({ key, priority = 0 }: Message): boolean => priority > 
 
 export const isUrgentLine = (line: Data): boolean => line.key === undefined && priorityOf(line) > 0
 
+/**
+ * A *follow-up* was sent by another write (`with`), and was never checked against a memory limit. The jobs of a list in
+ * `enqueue` have `with` too, but they were checked, and their `index` tells them apart.
+ */
+export const isFollowUpLine = (line: Data): boolean => line.with !== undefined && line.index === undefined
+
 /** Earlier feature levels ignore the priority of a job with a key. */
 const priorityCounts = (hasKey: boolean, level: number): boolean => !hasKey || level >= LEVELS.postponing
 

@@ -1,36 +1,109 @@
 /**
  * Lets an open job keep its `dedupe` name for longer than the ring of recent names does (invariant Q99 in
  * records/README.md). The id of a workflow is in its queue's `names` from its start, and goes into the ring again at
- * its end. The name of any other job gets there when the ring forgets it, if the job is loaded by then: the ring does
- * not know to which channel a job in a backlog belongs.
+ * its end. The name of any other job gets there when the ring forgets it. The ring has a *tag* for each name, a short
+ * hash of its channel, which leads to the queues that may still have the job.
+ *
+ * A *backlog*, the jobs that are only on disk, has no limit, and its names take memory. So a queue keeps those only
+ * within its share of a budget. Stored events depend on that share.
  */
+import { hashOf } from '../../protocol/hash.ts'
 import { nonEmptyQueues } from './activity.ts'
+import { backlogSize, mayBeInBacklog } from './backlog.ts'
 import { Dedupe } from './dedupe.ts'
-import { type JobName, JobNames } from './job-names.ts'
-import { SHARE_OF_FREE } from './memory-limits.ts'
+import { flagsOf, type JobName, JobNames, URGENT } from './job-names.ts'
+import { packedBudget, SHARE_OF_FREE } from './memory-limits.ts'
 import type { Queue, Queues } from './types.ts'
 
-export function keepName(queue: Queue, name: JobName): void {
-  queue.names ??= new JobNames()
-  queue.names.add(name)
+/** It has 32 bits, and is never 0. If two channels have one tag, a queue merely keeps some names in vain. */
+export const tagOf = (channel: string): number => (hashOf(channel) % (2 ** 32 - 1)) + 1
+
+const kindOf = ({ isWorkflow }: Queue): 'ids' | 'others' => (isWorkflow ? 'ids' : 'others')
+
+const countNames = ({ names }: Queue): number => names?.size ?? 0
+
+/** Call this for a queue that is created or restored. */
+export function indexByTag({ naming }: Queues, queue: Queue): void {
+  const tag = tagOf(queue.channel.name)
+  naming.queuesByTag.set(tag, [...(naming.queuesByTag.get(tag) ?? []), queue])
 }
 
-/** @param keepsOpen whether the feature level lets an open job keep the name that the ring now forgets */
-export function addToRing(allQueues: Queues, { hash, entry }: JobName, keepsOpen: boolean): void {
+/** Call this when the tables of a queue have been restored. */
+export function countRestoredNames({ naming }: Queues, queue: Queue): void {
+  naming[kindOf(queue)] += countNames(queue)
+}
+
+/** Call this for a queue that is deleted. */
+export function forgetNamesOf({ naming }: Queues, queue: Queue): void {
+  const tag = tagOf(queue.channel.name)
+  const others = naming.queuesByTag.get(tag)!.filter((other) => other !== queue)
+  if (others.length > 0) naming.queuesByTag.set(tag, others)
+  else naming.queuesByTag.delete(tag)
+  naming[kindOf(queue)] -= countNames(queue)
+}
+
+function keepName({ naming }: Queues, queue: Queue, name: JobName): void {
+  const before = countNames(queue)
+  queue.names ??= new JobNames()
+  queue.names.add(name)
+  naming[kindOf(queue)] += queue.names.size - before
+}
+
+/** Usually 1,000,000, for the ids of workflows and for the other names each. A name takes about 25 bytes. */
+const budgetOfBacklogs = (allQueues: Queues): number => packedBudget(allQueues) / 3
+
+/** Whether a queue may keep another name of its backlog: up to four times what is free, or a small guarantee. */
+function hasCapacityForBacklog(allQueues: Queues, queue: Queue): boolean {
+  const budget = budgetOfBacklogs(allQueues)
+  return countNames(queue) < Math.max(budget / 10_000, SHARE_OF_FREE * (budget - allQueues.naming[kindOf(queue)]))
+}
+
+/**
+ * Keeps the id of a new workflow.
+ * @param isFollowUp whether another write has sent it, so that `hasCapacityForId` could not refuse it
+ */
+export function keepId(allQueues: Queues, queue: Queue, name: JobName, isFollowUp: boolean): void {
+  if (!isFollowUp || hasCapacityForBacklog(allQueues, queue)) keepName(allQueues, queue, name)
+}
+
+/** For a message of the queue's channel that is not among its loaded jobs. */
+function isInBacklog(queue: Queue, entry: number): boolean {
+  const n = Math.floor(entry)
+  const wasLoadedAtOnce = (flagsOf(entry) & URGENT) !== 0 && n > queue.since
+  return (backlogSize(queue) > 0 || queue.loaded < queue.since) && mayBeInBacklog(queue, n) && !wasLoadedAtOnce
+}
+
+function keepIfOpen(allQueues: Queues, name: JobName & { tag: number }): void {
+  const { hash, entry, tag } = name
+  // A name from below level 18 has no tag. So all queues are searched, until those names have left the ring.
+  for (const queue of tag === 0 ? nonEmptyQueues(allQueues) : (allQueues.naming.queuesByTag.get(tag) ?? [])) {
+    const keeps =
+      queue.jobs.has(Math.floor(entry)) ||
+      (tag !== 0 && isInBacklog(queue, entry) && hasCapacityForBacklog(allQueues, queue))
+    // The erasure of a channel has freed its names, although a new queue may not have found out that their jobs are gone.
+    if (keeps && entry > allQueues.dedupe!.find(hashOf(queue.channel.name))) keepName(allQueues, queue, { hash, entry })
+  }
+}
+
+/** @param tag that of the name's channel; 0 below the feature level from which open jobs keep their names */
+export function addToRing(allQueues: Queues, { hash, entry }: JobName, tag: number): void {
   allQueues.dedupe ??= new Dedupe(allQueues.sizes.dedupe)
-  const forgotten = keepsOpen ? allQueues.dedupe.nextForgotten : undefined
-  if (forgotten !== undefined)
-    for (const queue of nonEmptyQueues(allQueues))
-      if (queue.jobs.has(Math.floor(forgotten.entry))) keepName(queue, forgotten)
-  allQueues.dedupe.add(hash, entry)
+  const forgotten = tag === 0 ? undefined : allQueues.dedupe.nextForgotten
+  if (forgotten !== undefined) keepIfOpen(allQueues, forgotten)
+  allQueues.dedupe.add(hash, entry, tag)
 }
 
 function release(allQueues: Queues, queue: Queue, name: JobName): void {
   queue.names!.delete(name)
-  if (queue.isWorkflow && allQueues.dedupe!.find(name.hash) <= name.entry) addToRing(allQueues, name, true)
+  allQueues.naming[kindOf(queue)]--
+  if (queue.isWorkflow && allQueues.dedupe!.find(name.hash) <= name.entry)
+    addToRing(allQueues, name, tagOf(queue.channel.name))
 }
 
-/** Releases the names of the closed jobs between two numbers, with both. @returns the last job that it has looked at */
+/**
+ * Releases the names of the closed jobs between two numbers, with both. No open job of the backlog may be among them.
+ * @returns the last job that it has looked at
+ */
 export function releaseNames(allQueues: Queues, queue: Queue, first: number, last: number): number {
   let reached = first - 1
   for (let name = queue.names?.from(first); name !== undefined && name.entry < last + 1; ) {
@@ -43,27 +116,30 @@ export function releaseNames(allQueues: Queues, queue: Queue, first: number, las
   return reached
 }
 
-/** Releases the ids of the messages up to a position that have not become jobs, such as erased ones. */
+/** Releases the names of the messages up to a position that have not become jobs, such as erased ones. */
 export function releaseSkippedNames(allQueues: Queues, queue: Queue, upTo: number): void {
   const reached = releaseNames(allQueues, queue, queue.names!.checkedUpTo + 1, upTo)
   if (queue.names !== undefined) queue.names.checkedUpTo = reached
 }
 
-/** The budget is this many ids for each job of the setting JOBS_IN_MEMORY (`accepted`). An id takes about 25 bytes. */
+/** The budget is this many ids for each job of the setting JOBS_IN_MEMORY (`accepted`). */
 const IDS_PER_JOB = 6
-/** A queue may always have this part of the budget. */
+/** A queue may always have this part of that budget. */
 const GUARANTEED = 1 / 1000
 
-export const countIds = ({ isWorkflow, names }: Queue): number => (isWorkflow ? (names?.size ?? 0) : 0)
+export const countIds = (queue: Queue): number => (queue.isWorkflow ? countNames(queue) : 0)
 
-/** What a single queue can have. */
-export const maxIds = ({ accepted }: Queues): number =>
-  Math.floor((IDS_PER_JOB * accepted * SHARE_OF_FREE) / (SHARE_OF_FREE + 1))
+export const countOtherNames = (queue: Queue): number => (queue.isWorkflow ? 0 : countNames(queue))
 
-/** Whether a queue may get another id. Its share is four times what is free. No stored event depends on this. */
-export function hasCapacityForId(allQueues: Queues, queue: Queue): boolean {
-  let free = IDS_PER_JOB * allQueues.accepted
-  if (countIds(queue) < GUARANTEED * free) return true
-  for (const other of nonEmptyQueues(allQueues)) free -= countIds(other)
-  return countIds(queue) < SHARE_OF_FREE * free
+/** What a single queue can have of a budget. */
+const largestShareOf = (budget: number): number => Math.floor((budget * SHARE_OF_FREE) / (SHARE_OF_FREE + 1))
+
+export const maxIds = ({ accepted }: Queues): number => largestShareOf(IDS_PER_JOB * accepted)
+
+export const maxOtherNames = (allQueues: Queues): number => largestShareOf(budgetOfBacklogs(allQueues))
+
+/** Whether a request may add another id. A queue's share is four times what is free. No stored event depends on this. */
+export function hasCapacityForId({ accepted, naming }: Queues, queue: Queue): boolean {
+  const budget = IDS_PER_JOB * accepted
+  return countIds(queue) < Math.max(GUARANTEED * budget, SHARE_OF_FREE * (budget - naming.ids))
 }

@@ -81,9 +81,9 @@ export function applyPurge({ n, now, body }: QueueEvent, queue: Queue, allQueues
   for (const job of jobs) closeJob(allQueues, queue, job, now)
   queue.dropped += jobs.length + backlogSize(queue)
   queue.waits?.forgetWhere((job) => !queue.jobs.has(job))
-  releaseNames(allQueues, queue, 0, NO_JOB)
   queue.lineup?.notePurge()
   queue.unloaded = 0
   setLoaded(queue, n)
+  releaseNames(allQueues, queue, 0, NO_JOB)
   return null
 }

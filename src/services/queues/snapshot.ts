@@ -18,6 +18,7 @@ import { leasesWith } from './feature.ts'
 import { FEATURE_LIST, FEATURES } from './features.ts'
 import { JobNames } from './job-names.ts'
 import { addLease, addQueue } from './jobs.ts'
+import { countRestoredNames } from './name-keeping.ts'
 import { createUptime } from './outages.ts'
 import { PackedJobs } from './packing/packed-jobs.ts'
 import type { Reader } from './packing/page.ts'
@@ -57,6 +58,8 @@ type Head = {
   ages?: Queues['ages']
   /** How many more columns the row of each job has (stored-jobs.ts). */
   extensionColumns?: number | undefined
+  /** The number of `dedupe` names, if their tags come before them (dedupe.ts). */
+  tags?: number | undefined
 }
 
 const FEATURE_PARTS = FEATURE_LIST.flatMap(({ snapshot }) => snapshot ?? [])
@@ -73,6 +76,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     waiting: { queues: new Set(), rows: 0 },
     schedules: FEATURES.schedules.createState(),
     dedupe: null,
+    naming: { queuesByTag: new Map(), ids: 0, others: 0 },
     uploads: FEATURES.uploads.createState(),
     swept: 0,
     accepted: FROZEN.jobsInMemory,
@@ -89,7 +93,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     return [
       headOf(allQueues, fields),
       [...encodeJobs(allQueues), ...numbers.flatMap((part) => [...part])],
-      [...(allQueues.dedupe?.encode() ?? [])],
+      [...(allQueues.dedupe?.encodeTags() ?? []), ...(allQueues.dedupe?.encode() ?? [])],
       ...tables,
     ]
   }
@@ -105,7 +109,7 @@ function encodeFeatures(allQueues: Queues): { fields: object; numbers: Float64Ar
   }
 }
 
-function headOf({ sizes, channels, byName, ages }: Queues, fieldsOfFeatures: object): Head {
+function headOf({ sizes, channels, byName, ages, dedupe }: Queues, fieldsOfFeatures: object): Head {
   return {
     sizes,
     channels: [...channels.values()]
@@ -115,6 +119,7 @@ function headOf({ sizes, channels, byName, ages }: Queues, fieldsOfFeatures: obj
     ...fieldsOfFeatures,
     ...(ages.length > 0 && { ages }),
     extensionColumns: countExtensionColumns(byName) || undefined,
+    tags: dedupe?.hasTags ? dedupe.size : undefined,
   }
 }
 
@@ -190,12 +195,13 @@ export const encodeQueues = (allQueues: Queues): Uint8Array[] => encodeQueuePart
 /** Like `encodeQueues`, but the many small parts of the tables stay together in one nested list. */
 export function encodeQueueParts(allQueues: Queues): (Uint8Array | Uint8Array[])[] {
   const { fields, numbers } = encodeFeatures(allQueues)
-  const bytesOf = ({ buffer }: Float64Array): Uint8Array => new Uint8Array(buffer)
+  const bytesOf = ({ buffer }: Float64Array | Uint32Array): Uint8Array => new Uint8Array(buffer)
   return [
     Buffer.from(`${JSON.stringify(headOf(allQueues, fields))}\n`),
     bytesOf(encodeJobs(allQueues)),
     ...numbers.map(bytesOf),
     tablesOf(allQueues).flatMap((table) => table.encode()),
+    bytesOf(allQueues.dedupe?.encodeTags() ?? new Uint32Array()),
     bytesOf(allQueues.dedupe?.encode() ?? new Float64Array()),
   ]
 }
@@ -256,9 +262,11 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
   }
   for (const part of FEATURE_PARTS) part.restoreShared?.(allQueues, head, nextNumber)
   readTables(allQueues, { number: nextNumber, bytes: nextBytes })
+  const tags = nextBytes((head.tags ?? 0) * Uint32Array.BYTES_PER_ELEMENT)
   // All remaining numbers are the `dedupe` names, as pairs of a hash and a job's number.
   if (hasMore()) allQueues.dedupe = new Dedupe(head.sizes.dedupe)
-  while (hasMore()) allQueues.dedupe!.add(nextNumber(), nextNumber())
+  for (let offset = 0; hasMore(); offset += Uint32Array.BYTES_PER_ELEMENT)
+    allQueues.dedupe!.add(nextNumber(), nextNumber(), tags.length > 0 ? tags.readUInt32LE(offset) : 0)
   return allQueues
 }
 
@@ -267,6 +275,7 @@ function readTables(allQueues: Queues, reader: Reader): void {
   for (const queue of allQueues.byName.values()) {
     allQueues.packed += queue.jobs.packed?.size ?? 0
     queue.dead += queue.jobs.packed?.count(DEAD) ?? 0
+    countRestoredNames(allQueues, queue)
     for (const part of FEATURE_PARTS) part.afterRestore?.(allQueues, queue)
   }
 }

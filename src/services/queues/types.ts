@@ -287,6 +287,11 @@ export type Queues = {
   schedules: Schedules
   /** @internal */
   dedupe: Dedupe | null
+  /**
+   * @internal See name-keeping.ts: the queues by the tags of their channels, oldest first; and how many names the queues
+   * of workflows keep, and the others.
+   */
+  naming: { queuesByTag: Map<number, Queue[]>; ids: number; others: number }
   /** @internal */
   uploads: Uploads
   /** The last erasure for which this server has dropped the leased jobs (erased.ts). No event or snapshot has it. */

@@ -28,11 +28,12 @@ test('exactly the last dedupe names are remembered, also if they share a bucket'
   const dedupe = new Dedupe(7)
   const hashOf = (n: number): number => (n % 3) + n * 2 ** 18
   for (let n = 1; n < 40; n++) {
-    dedupe.add(hashOf(n), n)
+    dedupe.add(hashOf(n), n, n)
     for (let other = 1; other < 42; other++)
       assert.equal(dedupe.find(hashOf(other)), other <= n && other > n - 7 ? other : 0)
     assert.equal(dedupe.encode().at(-1), n)
     assert.equal(dedupe.encode()[1], Math.max(1, n - 6))
+    assert.deepEqual([...dedupe.encodeTags()], [...dedupe.encode().filter((_, index) => index % 2 === 1)])
   }
 })
 

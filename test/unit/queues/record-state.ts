@@ -74,6 +74,7 @@ export function createFilledRecordBench(level?: number) {
   wait(first, [waitFor('cancel')])
   call('workflow:again', { ...first, after: 1, payload: { month: 2 }, withdraw: [{ name: 'cancel' }] })
   const endless = take()
+  call('queue.extend', { queue: 'trips', lease: endless.lease, progress: [{ n: endless.n, value: 'quoting' }] })
   run(endless, 'quote', { result: { price: 9.5 } })
   failStep(endless, 'charge', { key: 'ana' })
   run(endless, undefined, { after: 2 })

@@ -2,13 +2,16 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
+import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { forget } from '../../../src/services/forget.ts'
+import { backlogQuestionIn } from '../../../src/services/queues/backlog-question.ts'
 import { findDedupe } from '../../../src/services/queues/dedupe-names.ts'
 import { pinnedLinesOf } from '../../../src/services/queues/pinned-lines.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createWatch } from '../../../src/services/queues/troubles/watch.ts'
+import type { Sizes } from '../../../src/services/queues/types.ts'
 import { sourceOf } from '../../../src/services/queues/workflows/wait.ts'
 import { createBench } from './harness.ts'
 import { createFilledRecordBench, createRecordBench, SMALL } from './record-state.ts'
@@ -88,6 +91,90 @@ test('Q99: an open job of a plain queue keeps its name from level 18 on, until i
     call('queue.drop', { queue: 'subs', jobs: [n] })
     assert.equal(state.queues.byName.get('subs')!.names, undefined)
   }
+})
+
+/** `subs` loads two jobs, and the ring has four names. */
+function createBacklogBench(sizes: Partial<Sizes> = {}, level?: number) {
+  const bench = createBench({ ...SMALL, ...sizes }, level)
+  const { call, state } = bench
+  for (const queue of ['subs', 'others']) call('queue.set', { queue })
+  const add = (dedupe?: string, job: Data = {}) => call('enqueue', { channel: 'subs', payload: 0, dedupe, ...job })
+  const flood = (): void => {
+    for (let left = SMALL.dedupe; left > 0; left--) {
+      const { n } = call('enqueue', { channel: 'others', payload: 0, dedupe: `${bench.lines.length}` })
+      call('queue.drop', { queue: 'others', jobs: [n] })
+    }
+  }
+  const drop = (n: number): void => {
+    const question = backlogQuestionIn(call('queue.drop', { queue: 'subs', jobs: [n] }))
+    question?.confirm(new Set(question.jobs))
+    if (question !== undefined) call('queue.drop', { queue: 'subs', jobs: [n] })
+  }
+  const known = (names: string[]): string[] => names.filter((name) => findDedupe(state.queues, 'subs', name) > 0)
+  for (const _ of [1, 2]) add()
+  return { bench, call, state, add, flood, drop, known }
+}
+
+test('Q99: a plain job keeps its name in a backlog, also through a snapshot, and a closed one does not', () => {
+  const { call, state, add, flood, drop, known } = createBacklogBench()
+  const names = ['open', 'dropped early', 'dropped late', 'urgent']
+  const [, early, late, urgent] = names.map((name) => add(name, name === 'urgent' ? { priority: 1 } : {}).n)
+  for (const n of [early, urgent]) drop(n)
+  state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
+  flood()
+  assert.deepEqual([known(names), add('open').code], [['open', 'dropped late'], 'already_exists'])
+  drop(late)
+  assert.deepEqual(known(names), ['open'])
+  assert.deepEqual(readQueues([Buffer.concat(encodeQueues(state.queues))]).naming.others, 1)
+  call('queue.purge', { queue: 'subs' })
+  assert.deepEqual([known(names), state.queues.naming.others], [[], 0])
+})
+
+test('Q99: a name from below level 18 stays if its job is loaded', () => {
+  const { state, add, flood, known } = createBacklogBench({ ready: 3 }, 17)
+  for (const name of ['loaded', 'in the backlog']) add(name)
+  state.level = LEVELS.records
+  add('later')
+  state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
+  flood()
+  assert.deepEqual(known(['loaded', 'in the backlog', 'later']), ['loaded', 'later'])
+})
+
+test('Q99: a new queue keeps the names of older messages, unless their channel was erased', () => {
+  for (const isErased of [false, true]) {
+    const { bench, call, state, add, flood, known } = createBacklogBench()
+    add('old')
+    if (isErased) forget(state, { kind: 'channel', channel: 'subs' }, bench.now)
+    else call('queue.delete', { queue: 'subs' })
+    state.channels.add('subs')
+    call('queue.set', { queue: 'subs' })
+    flood()
+    assert.deepEqual(known(['old']), isErased ? [] : ['old'])
+  }
+})
+
+test('Q10, Q99: the names of a backlog stay within a share, also the ids of follow-ups, which nothing refuses', () => {
+  for (const workflow of [false, true]) {
+    const { bench, call, state } = createBacklogBench({ packed: 30 })
+    call('queue.set', { queue: 'long', workflow })
+    for (let i = 0; i < 50; i++) {
+      call('enqueue', { channel: 'others', payload: 0 })
+      const { lease, jobs } = call('queue.take', { queue: 'others' })
+      const send = [{ channel: 'long', payload: 0, dedupe: `${i}` }]
+      call('queue.finish', { queue: 'others', lease, done: [{ n: jobs[0].n }], send })
+    }
+    const queue = state.queues.byName.get('long')!
+    assert.deepEqual([queue.unloaded, queue.names!.size], [48, 8])
+    bench.call('queue.delete', { queue: 'long' })
+    assert.deepEqual([state.queues.naming.ids, state.queues.naming.others], [0, 0])
+  }
+})
+
+test("Q44: a name that the ring forgets is looked for only in its channel's queues", (t) => {
+  const { state, flood } = createBacklogBench()
+  const has = t.mock.method(state.queues.byName.get('subs')!.jobs, 'has')
+  for (const _ of [1, 2]) flood()
+  assert.equal(has.mock.callCount(), 0)
 })
 
 test('Q100: a run keeps its first value, and needs the lease', () => {
@@ -351,7 +438,7 @@ test('Q108: the lines of a record are pinned, and no row stays of a workflow tha
   for (const end of ['queue.drop', 'queue.purge', 'erasure']) {
     const { call, bench, state, endless } = createFilledRecordBench()
     const pinned = pinnedLinesOf(state).pinned.get('queues')!
-    for (const text of ['"month":2', '9.5', 'ECONNRESET', '"click"', 'the record has run'])
+    for (const text of ['"month":2', '9.5', 'ECONNRESET', '"click"', 'quoting', 'the record has run'])
       assert.ok(pinned.includes(1 + bench.lines.findIndex((line) => line.includes(text))), text)
     const jobs = [endless.n, findDedupe(state.queues, 'trips', 'dead')]
     if (end === 'erasure') for (const message of jobs) forget(state, { kind: 'message', message }, bench.now)

@@ -44,7 +44,7 @@ const KNOWN: Record<number, object> = {
   15: { effects: 'c17b38dd3dc8c18e', erasures: '7ed4aa897b8326bc' },
   16: { effects: '9c81f9bc7635536d', erasures: '44ff03e1e6f7873b' },
   17: { effects: 'bfa2c708cd05865e', erasures: '46588462d6a779c3' },
-  18: { effects: 'c5fdd864541666c9', erasures: '06ab40d23745fdac' },
+  18: { effects: '02e20a9a05e4f924', erasures: 'd45a617fa7914f84' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in docs/internals/levels.md'
 

@@ -21,13 +21,12 @@ import { jobField, listOf } from '../fields.ts'
 import { closeJob, unpack } from '../jobs.ts'
 import { keyOf } from '../message.ts'
 import type { Queue, QueueEvent, QueueState, Queues, Step } from '../types.ts'
-import type { Records } from '../waits/record-tables.ts'
-import { Waits } from '../waits/tables.ts'
 import { dropOrphans } from '../workflows/cascade.ts'
 import { isDeadInLease } from '../workflows/inheritance.ts'
 import { isJobInLease, queueOfSteps } from '../workflows/line.ts'
 import { countEnds, isInherited, keepFailure, keepsFailure } from '../workflows/links.ts'
 import { needsWorkflows } from './kind.ts'
+import { recordsFor } from './rows.ts'
 
 export const afterField = optional(
   0,
@@ -52,13 +51,6 @@ export function goingOnOf({ after, received }: GoingOn, queue: Queue, { workflow
   if (queue.isWorkflow) return { after: after ?? undefined }
   const uncaught = received?.filter((n) => !workflows.steps.get(n)?.isCaught) ?? []
   return uncaught.length > 0 ? { received: uncaught } : {}
-}
-
-/** Gives the workflow a record if it has none. From then on it counts as a job that has waited. */
-export function recordsFor(queue: Queue, n: number): Records {
-  queue.waits ??= new Waits()
-  queue.waits.setEnds(n, countEnds(queue, n))
-  return queue.waits.withRecords()
 }
 
 /** Call this for the queue of a step that has changed, because the event need not name that queue. */

@@ -10,7 +10,8 @@ import { NEVER } from '../job.ts'
 import { letWait, unpack } from '../jobs.ts'
 import { DEAD, type Queue, type QueueEvent, type Queues, type Step } from '../types.ts'
 import { packSteps } from '../waits/step-packing.ts'
-import { makeFinal, recordsFor } from './going-on.ts'
+import { makeFinal } from './going-on.ts'
+import { noteProgress, recordsFor } from './rows.ts'
 
 const entriesOf = (list: unknown): Data[] => (Array.isArray(list) ? list.filter(isMap) : [])
 
@@ -32,6 +33,7 @@ export function applyWorkflowOutcomes(allQueues: Queues, queue: Queue, event: Qu
     recordsFor(queue, n).diverged.add([n])
     letWait(queue, unpack(allQueues, queue, n, now), NEVER, now)
   }
+  for (const { n } of entriesOf(body.progress)) if (isCount(n) && released.has(n)) noteProgress(queue, n, event.n)
   for (const { n, after } of entriesOf(body.parked)) {
     if (!isCount(n) || !released.has(n)) continue
     Object.assign(unpack(allQueues, queue, n, now), { attempt: 0, failedAt: 0 })

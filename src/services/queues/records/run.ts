@@ -26,9 +26,10 @@ import type { Run } from '../waits/record-tables.ts'
 import { mayPackMoreSteps, refuseForShare } from '../waits/shares.ts'
 import { describeLostParent, isJobInLease } from '../workflows/line.ts'
 import { countEnds } from '../workflows/links.ts'
-import { goOn, makeFinal, recordsFor } from './going-on.ts'
+import { goOn, makeFinal } from './going-on.ts'
 import { describePlainQueue } from './kind.ts'
 import { headOf } from './reopening.ts'
+import { recordsFor } from './rows.ts'
 import { findRunning, indexField, RUNNING_FIELDS } from './running.ts'
 
 const schema = z

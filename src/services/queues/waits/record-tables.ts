@@ -58,18 +58,29 @@ export class Records {
   readonly #taken = new Table()
   /** Rows of job, position of a signal, and hash of its `dedupe`. */
   readonly #dedupes = new Table()
+  /** Rows of job and position of its newest progress. */
+  readonly #progress = new Table()
 
   get tables(): Table[] {
-    return [this.diverged, this.#heads, this.#runs, this.#taken, this.#dedupes]
+    return [this.diverged, this.#heads, this.#runs, this.#taken, this.#dedupes, this.#progress]
   }
 
   get size(): number {
-    return this.diverged.size + this.#heads.size + this.#runs.size + this.#taken.size + this.#dedupes.size
+    return this.tables.reduce((sum, { size }) => sum + size, 0)
   }
 
   /** The positions of the events that have the names and values, which retention must keep. No row has two. */
   get lines(): Float64Array[] {
-    return [this.#heads.values(4).filter((at) => at > 0), this.#runs.values(RUN_COLUMNS.line), this.#taken.values(2)]
+    const ofAgain = this.#heads.values(4).filter((at) => at > 0)
+    return [ofAgain, this.#runs.values(RUN_COLUMNS.line), this.#taken.values(2), this.#progress.values(1)]
+  }
+
+  /** Those of one job, as far as its replay needs them. */
+  linesOf(job: number): number[] {
+    const taken = this.#taken.values(2, [job], [job + 1])
+    return [this.headOf(job).againAt, ...this.#runs.values(RUN_COLUMNS.line, [job], [job + 1]), ...taken].filter(
+      Boolean,
+    )
   }
 
   headOf(job: number): Head {
@@ -134,8 +145,19 @@ export class Records {
     if (this.#dedupes.count([job], [job + 1]) > MAX_DEDUPES) this.#dedupes.delete([job])
   }
 
+  /** @returns 0 if the workflow has reported no progress in this round */
+  progressAt(job: number): number {
+    return this.#progress.find([job])?.[1] ?? 0
+  }
+
+  setProgressAt(job: number, position: number): void {
+    this.#progress.delete([job])
+    this.#progress.add([job, position])
+  }
+
   /** For a workflow that begins again. */
   forgetEntries(job: number): void {
+    deleteJob(this.#progress, job)
     deleteJob(this.#runs, job)
     deleteJob(this.#taken, job)
   }

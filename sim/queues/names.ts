@@ -1,0 +1,103 @@
+/** Q45 and Q99: which `dedupe` names are in use. No two channels of a run have a name in common. */
+import type { ParsedLine } from '../../src/core/records/lines.ts'
+import { LEVELS } from '../../src/protocol/levels.ts'
+import type { Judge, Ledger } from './ledger.ts'
+
+type Facts = {
+  judge: Judge
+  /** How many names the cluster remembers. */
+  capacity: number
+  ledgersOf(channel: unknown): Ledger[]
+  hasErased(): boolean
+  hasExpired(n: number): boolean
+}
+
+/** `keepers` has the queues in which the job was open when its name was forgotten. */
+type Named = { line: ParsedLine; level: number; keepers: Ledger[] }
+
+/** The files decide whether a job of a backlog is still there, so the state may be wrong after erasure or expiry. */
+export type Use = 'used' | 'free' | 'uncertain'
+
+export class NameLedger {
+  /** The latest names. Each erased channel takes the place of one, to end its own. */
+  readonly #recent: (Named | null)[] = []
+  /** By name, oldest first. */
+  readonly #all = new Map<unknown, Named[]>()
+  /** A job that an operator has retried counts as taken. */
+  readonly #retried = new Set<number>()
+  /** The queues that have loaded the job whose name is forgotten next. */
+  #loaders: readonly string[] = []
+  readonly #facts: Facts
+
+  constructor(facts: Facts) {
+    this.#facts = facts
+  }
+
+  /** Call this before each line. A name from below level 18 stays only where its job is loaded. */
+  noteLoaded(queuesWith: (n: number) => string[]): void {
+    const [oldest] = this.#recent
+    this.#loaders = oldest && oldest.level < LEVELS.records ? queuesWith(oldest.line.n) : []
+  }
+
+  /** @param line a message with a name, or null for an erased channel */
+  add(line: ParsedLine | null, level: number): void {
+    const named = line && { line, level, keepers: [] }
+    const oldest = this.#recent.length === this.#facts.capacity ? this.#recent.shift() : null
+    if (oldest && level >= LEVELS.records) this.#keep(oldest)
+    this.#recent.push(named)
+    if (named !== null) this.#all.set(named.line.body.dedupe, [...this.#namesakesOf(named.line.body.dedupe), named])
+  }
+
+  noteRetry(jobs: readonly number[]): void {
+    for (const n of jobs) this.#retried.add(n)
+  }
+
+  wasEverUsed(name: unknown): boolean {
+    return this.#all.has(name)
+  }
+
+  useOf(name: unknown): Use {
+    for (const named of this.#namesakesOf(name).toReversed()) {
+      if (this.#recent.includes(named)) return this.#useBy(named)
+      if (named.keepers.length > 0 && this.#facts.hasExpired(named.line.n)) return 'uncertain'
+      if (this.#isKept(named)) return this.#useBy(named)
+    }
+    return 'free'
+  }
+
+  /** Whether a queue has a name that the cluster would otherwise have forgotten. */
+  mayKeepAny(ledger: Ledger): boolean {
+    const mayKeep = ({ line: { n }, keepers }: Named): boolean =>
+      keepers.includes(ledger) && (ledger.open.has(n) || this.#facts.hasExpired(n))
+    return [...this.#all.values()].some((namesakes) => namesakes.some(mayKeep))
+  }
+
+  #namesakesOf(name: unknown): Named[] {
+    return this.#all.get(name) ?? []
+  }
+
+  #keep(named: Named): void {
+    const { n, body } = named.line
+    if (this.#namesakesOf(body.dedupe).at(-1) !== named) return
+    named.keepers = this.#facts
+      .ledgersOf(body.channel)
+      .filter(({ name, open }) =>
+        named.level < LEVELS.records ? this.#loaders.includes(name) : open.has(n) || this.#facts.hasExpired(n),
+      )
+    if (this.#isKept(named)) this.#facts.judge.count('name kept by its job')
+  }
+
+  #isKept({ line: { n, body }, keepers }: Named): boolean {
+    return this.#facts.ledgersOf(body.channel).some((ledger) => keepers.includes(ledger) && ledger.open.has(n))
+  }
+
+  #useBy({ line: { n, body } }: Named): Use {
+    if (body.dedupe_until === undefined) return 'used'
+    if (this.#facts.hasExpired(n)) return 'uncertain'
+    const jobs = this.#facts.ledgersOf(body.channel).map(({ open }) => open.get(n))
+    const isUsed =
+      jobs.some((job) => job !== undefined) &&
+      (body.dedupe_until === 'closed' || (!this.#retried.has(n) && jobs.every((job) => job?.isNew)))
+    return !isUsed ? 'free' : this.#facts.hasErased() ? 'uncertain' : 'used'
+  }
+}
