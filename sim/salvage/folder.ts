@@ -83,8 +83,8 @@ export class Folder {
   }
 
   /** Adds a step to a job of the queue `q` that is in a lease. */
-  addStep(parent: number, lease: number, name: string): number {
-    this.add('queues', { op: 'add', channel: 'steps', now: TIME, count: 1 })
+  addStep(parent: number, lease: number, name: string, fieldsOfAdd: Data = {}): number {
+    this.add('queues', { op: 'add', channel: 'steps', now: TIME, count: 1, ...fieldsOfAdd })
     const link = { parent, parent_queue: 'q', parent_lease: lease, digest: 1 }
     return this.add('publications', { channel: 'steps', ...link, index: 0, dedupe: `${parent}/q/${name}`, payload: 1 })
   }

@@ -35,6 +35,7 @@ import { MARKS } from '../../src/protocol/stored-definitions.ts'
 import { checkRestored } from '../../src/server/ref/restored.ts'
 import { isDeclared } from '../../src/services/declared.ts'
 import { countEnds, findLink, isParked } from '../../src/services/queues/job-hooks.ts'
+import { whyFinal } from '../../src/services/queues/request-hooks.ts'
 import type { Step } from '../../src/services/queues/types.ts'
 import { copyMarks } from '../../src/store/directory/mark-copies.ts'
 import { copyOpenErasures } from '../../src/store/directory/open-erasures.ts'
@@ -54,6 +55,15 @@ function withParent(folder: Folder): { parent: number; lease: number } {
   for (const name of ['q', 'steps']) folder.setQueue(name)
   const [parent] = folder.addJobs('q', 1)
   return { parent: parent!, lease: folder.event('take', 'q', { max: 1, waits: true }) }
+}
+
+const takeWorkflow = (folder: Folder): number => folder.event('take', 'q', { max: 1, waits: true, workflow: true })
+
+/** The same with a workflow, whose steps have one attempt. */
+function withWorkflow(folder: Folder): { made: number; parent: number; lease: number } {
+  const made = folder.setQueue('q', { workflow: true })
+  folder.setQueue('steps', { attempts: 1 })
+  return { made, parent: folder.addJobs('q', 1)[0]!, lease: takeWorkflow(folder) }
 }
 
 function claim(folder: Folder, user: string, hash: string): number {
@@ -260,6 +270,60 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     folder.zero(lost)
     await folder.salvage()
     assert.deepEqual(await seen(), before)
+  },
+
+  async 'D4: after a loss the failure that a workflow has compensated stays final'(folder) {
+    const lost = folder.add('channels', { channel: 'news' })
+    const { made, parent, lease } = withWorkflow(folder)
+    const addStep = (name: string, lease: number, after: number): number =>
+      folder.addStep(parent, lease, name, { went_on: { made, parent, lease, after } })
+    const charge = addStep('charge', lease, 0)
+    folder.event('finish', 'q', { lease, released: [parent], parked: [{ n: parent, after: 0 }] })
+    const failed = [{ n: charge, attempt: 1, error: 'declined' }]
+    folder.event('finish', 'steps', { lease: folder.event('take', 'steps', { max: 1 }), failed })
+    const next = takeWorkflow(folder)
+    folder.work('steps', [addStep('undo', next, 1)])
+    folder.event('finish', 'q', { lease: next, failed: [{ n: parent, attempt: 1, error: 'x', final: true, cause: 1 }] })
+    await folder.stop()
+    folder.zero(lost)
+    await folder.salvage()
+    const { queues } = await folder.state()
+    assert.match(`${whyFinal(queues, queues.byName.get('q')!, parent, false)}`, /has gone on after the failure/)
+    assert.equal(queues.byName.get('steps')!.jobs.size, 0)
+  },
+
+  async 'D4: a step is named if it lives again because the end of its last lease is left out'(folder) {
+    const lost = folder.add('channels', { channel: 'news' })
+    const { parent, lease } = withWorkflow(folder)
+    const charge = folder.addStep(parent, lease, 'charge')
+    folder.event('expire', 'steps', { now: NOW + 1e6, ends: [folder.event('take', 'steps', { max: 1 })] })
+    await folder.stop()
+    folder.zero(lost)
+    await folder.salvage()
+    assert.deepEqual(positionsIn(folder.report, /queue "steps".*may run again/), [charge])
+  },
+
+  async 'D3: a workflow is dead and named if its record needs a lost run'(folder) {
+    const { parent, lease } = withWorkflow(folder)
+    const lost = folder.event('run', 'q', { jobs: [parent], lease, name: 'book', index: 0, result: 1 })
+    folder.event('finish', 'q', { lease, released: [parent] })
+    await folder.compact()
+    folder.zero(lost)
+    await folder.salvage()
+    assert.deepEqual(await folder.jobs('q'), { waiting: [], damaged: [parent] })
+    assert.deepEqual(positionsIn(folder.report, /queue "q" has .* lost/), [parent])
+  },
+
+  async 'D3: a queue that is made again has workflows if a later declaration says so'(folder) {
+    const lost = folder.setQueue('q', { workflow: true })
+    const [job] = folder.addJobs('q', 1)
+    folder.event('retry', 'q', { jobs: [job] })
+    folder.event('set', 'q', { workflow: true, attempts: 7 })
+    await folder.stop()
+    folder.zero(lost)
+    await folder.salvage()
+    const { isWorkflow, settings } = (await folder.state()).queues.byName.get('q')!
+    assert.deepEqual([isWorkflow, settings.attempts], [true, 7])
   },
 
   async 'D4: after a loss a sleep has ended if its job was taken again'(folder) {

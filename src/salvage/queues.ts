@@ -5,7 +5,7 @@
  */
 import type { Line } from '../compaction/file-access.ts'
 import type { ParsedLine } from '../core/records/lines.ts'
-import type { Data } from '../protocol/envelope.ts'
+import { type Data, isMap } from '../protocol/envelope.ts'
 import { jobsIn } from '../protocol/logs.ts'
 import { type Gap, isInGap } from '../protocol/losses.ts'
 import type { Application } from '../protocol/service.ts'
@@ -22,6 +22,7 @@ import { NO_TERM } from '../services/queues/listeners/state.ts'
 import { JOB_LINES, QUEUES_LOG } from '../services/queues/logs.ts'
 import { applyDelete } from '../services/queues/manage.ts'
 import { isUrgent, messageOfLine } from '../services/queues/message.ts'
+import { applyWentOn } from '../services/queues/request-hooks.ts'
 import { move, transition } from '../services/queues/transitions.ts'
 import { DEAD, DETACHED, LEASED, type Queue } from '../services/queues/types.ts'
 import type { Output } from './output.ts'
@@ -65,8 +66,10 @@ export class QueueRepair {
   readonly #orphans = new Set<string>()
   readonly #deleted = new Set<string>()
   readonly #madeAgain = new WeakSet<Queue>()
-  /** The same as `doubtsUpTo` for one queue: where it was made again, or where a take that ended leases was left out. */
+  /** The same as `doubtsUpTo` for one queue: where it was made again, or where the end of a lease was left out. */
   readonly #doubts = new WeakMap<Queue, number>()
+  /** By parent, the field `went_on` of its last `add`. That needs a lease, which only the step's message vouches for. */
+  readonly #wentOn = new Map<unknown, Data>()
 
   /** @param gaps the lost lines so far; the caller adds to them */
   constructor(app: Application, state: State, output: Output, channels: Map<string, string>, gaps: readonly Gap[]) {
@@ -122,7 +125,11 @@ export class QueueRepair {
     const before = { ...line, n: line.n - 1, body: {} }
     if (!channels.has(String(channel))) this.#makeAgain(before, String(channel))
     const queue = byName.get(name) ?? this.#makeAgain(before, name, parent)
-    if (queue !== undefined && this.#load(queue, parent, line)) this.#lease(queue, parent, lease, line.time)
+    if (queue === undefined || !this.#load(queue, parent, line)) return
+    this.#lease(queue, parent, lease, line.time)
+    // The step may undo something because of a failure, which no retry may then repeat.
+    const body = { went_on: { ...this.#wentOn.get(parent), made: queue.since } }
+    if (this.#wentOn.delete(parent)) applyWentOn({ n: line.n, rank: 1, now: line.time, body }, this.#state)
   }
 
   /** @returns false if the event has had no effect */
@@ -132,14 +139,14 @@ export class QueueRepair {
     if (op === 'set') return this.#applySet(line)
     if (typeof name !== 'string') {
       if (op === 'add') this.keepChannel(channel)
+      if (isMap(body.went_on)) this.#wentOn.set(body.went_on.parent, body.went_on)
       return this.#apply(line, body)
     }
     const numbers = jobsIn(JOB_LINES, body) as number[]
     const queue = this.#state.queues.byName.get(name) ?? this.#makeAgain(line, name, numbers[0])
     if (queue === undefined) return false
-    // Only the lost line that has made the queue says that it has workflows, but each of their takes shows it.
-    if (this.#madeAgain.has(queue) && (body.workflow === true || op === 'run' || op === 'again'))
-      queue.isWorkflow = true
+    this.#noteKind(queue, body)
+    if (op === 'expire') this.#doubts.set(queue, line.n)
     if (op === 'take') {
       if (body.ends !== undefined) this.#doubts.set(queue, line.n)
       return true
@@ -240,6 +247,7 @@ export class QueueRepair {
     const old = queues.byName.get(name)
     // No queue changes its channel, so its deletion is lost.
     if (old !== undefined && body.channel !== undefined && body.channel !== old.channel.name) applyDelete(old, queues)
+    else if (old !== undefined) this.#noteKind(old, body)
     const isNew = !queues.byName.has(name)
     // A lost line may have made the channel of `dead_to`, or allowed the policy.
     this.keepChannel(body.dead_to || undefined)
@@ -250,6 +258,12 @@ export class QueueRepair {
     // This line has only repeated the lost one, so the queue began earlier than it says.
     if (isNew && this.#orphans.delete(queue.channel.name)) this.#rewind(queue)
     return true
+  }
+
+  /** The lost line that has made a queue has said whether it has workflows. Some later events show that too. */
+  #noteKind(queue: Queue, { op, workflow, dedupe }: Data): void {
+    const isOfWorkflow = workflow === true || op === 'run' || op === 'again' || dedupe !== undefined
+    if (isOfWorkflow && this.#madeAgain.has(queue)) queue.isWorkflow = true
   }
 
   /** @param job one of its jobs, whose line shows the channel */

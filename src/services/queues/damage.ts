@@ -16,18 +16,24 @@ import { failAttempt } from './attempts.ts'
 import { unpack } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
 import { DEAD, type Job, type Queue, type QueueEvent, type QueueState, type Queues } from './types.ts'
+import type { Wait } from './waits/tables.ts'
 
 /** Whether the message at a position, if there was one, has lost its line or a piece of its payload. */
 export const isLostMessage = ({ losses }: WithLosses, n: number): boolean =>
   losses?.some(({ gaps, messages }) => isInGap(gaps, PUBLICATIONS, n) || messages?.includes(n)) ?? false
 
-/** Whether a job can never replay its waits: the line with a signal's value, or with the name of a wait, is lost. */
-export function hasLostWait(gaps: readonly Gap[], { waits }: Queue, n: number): boolean {
+/**
+ * Whether a job can never replay its waits: the line with a signal's value, or with the name of a wait, is lost. A
+ * workflow needs every line of its record.
+ */
+export function hasLostWait(gaps: readonly Gap[], { waits, isWorkflow }: Queue, n: number): boolean {
   if (waits === undefined) return false
   const isLost = (line: number): boolean => isInGap(gaps, QUEUES_LOG, line)
-  // A signal has the name too, so only a wait that ends by time needs its own line.
-  const timed = waits.waitsOf(n).filter(({ kind, state }) => kind === 'sleep' || state === 'timeout')
-  return waits.signalsOf(n).some(isLost) || timed.some(({ line }) => isLost(line))
+  // A signal has the name too, so in a plain queue only a wait that ends by time needs its own line.
+  const needsLine = ({ kind, state }: Wait): boolean =>
+    isWorkflow ? state !== 'void' : kind === 'sleep' || state === 'timeout'
+  const ofWaits = waits.waitsOf(n).flatMap((wait) => (needsLine(wait) ? wait.line : []))
+  return [...waits.signalsOf(n), ...ofWaits, ...(waits.records?.linesOf(n) ?? [])].some(isLost)
 }
 
 /** Whether a job lacks a line without which it cannot run. */

@@ -354,13 +354,20 @@ test('whole jobs keep their only attempt while a block waits to be given up, and
   await Promise.all([worker.stop(), parent.stop(), connection.close()])
 })
 
-test('a parent learns of its lost step in a backlog of several channels, and dies of its lost signal', async (t) => {
+test('a parent learns of its lost step in a backlog of several channels, and dies of its lost signal or run', async (t) => {
   const started = await start(t, { servers: 1 })
   const { cluster, client } = started
   for (const queue of ['albums', 'orders', 'other']) await client.call('queue.set', { queue })
   const [albums, orders] = [client.queue('albums'), client.queue('orders')]
   const [album, order] = [await albums.add(null), await orders.add(null)]
   await orders.signal(order.n, 'approval', 'the-lost-signal')
+  const trips = client.workflow('trips')
+  await trips.set()
+  const trip = await trips.start('lisbon', null)
+  const { lease } = await client.call('queue.take', { queue: 'trips', workflow: true, waits: true })
+  const held = { queue: 'trips', lease: lease! }
+  await client.call('workflow:run', { ...held, n: trip.n, name: 'book', result: 'the-lost-run' })
+  await client.call('queue.finish', { ...held, released: [trip.n] })
   await fill(client, 'backlog', 10_500, 20)
   await fill(client, 'padding', 10, 2000)
   const neighbour = await client.queue('other').add('neighbour')
@@ -377,12 +384,14 @@ test('a parent learns of its lost step in a backlog of several channels, and die
   cluster.kill('server-1')
   await cluster.back('server-1', starts)
   for (const text of ['"neighbour"', '"single"', 'step-payload']) zero(fileWith(cluster, 'publications', text))
-  zero(fileWith(cluster, 'queues', 'the-lost-signal'))
+  for (const text of ['the-lost-signal', 'the-lost-run']) zero(fileWith(cluster, 'queues', text))
   await untilLosses(cluster, 1)
 
   const approver = orders.work({ onError() {} }, (job) => job.waitFor('approval'))
   await assert.rejects(order.result(), /damaged/)
   await assert.rejects(client.call('queue.retry', { queue: 'orders', jobs: [order.n] }), /can only be dropped/)
+  const booker = trips.work({ onError() {} }, (job) => job.run('book', () => 'booked twice'))
+  await assert.rejects(trip.result(), /damaged/)
   await waitFor(
     async () => {
       const { lease, jobs } = await client.call('queue.take', { queue: 'backlog', max: 1000 })
@@ -404,5 +413,5 @@ test('a parent learns of its lost step in a backlog of several channels, and die
     assert.ok(losses.some(({ gaps }) => isInGap(gaps, 'publications', job.n)))
     await assert.rejects(job.result(), /damaged/)
   }
-  await Promise.all([parent.stop(), approver.stop()])
+  await Promise.all([parent.stop(), approver.stop(), booker.stop()])
 })

@@ -1,14 +1,21 @@
 /** The server's half of the feature *records*: it completes the pages of `workflow:record` from its files. */
-import type { RecordPage } from '../../../protocol/records.ts'
+import { refuse } from '../../../protocol/errors.ts'
+import type { RecordEntry, RecordPage } from '../../../protocol/records.ts'
+import { damage, isLostJob } from '../../../services/queues/damage.ts'
 import type { RECORDS } from '../../../services/queues/records/index.ts'
 import { readRecord } from '../../../services/queues/records/read.ts'
 import type { Queue } from '../../../services/queues/types.ts'
 import { loseSteps } from '../../../services/queues/workflows/wait.ts'
 import { answer, type ReplyTo } from '../../clients/replies.ts'
-import { completing, withQueue } from '../answering.ts'
+import { Refused } from '../../own-request.ts'
+import { completing, fieldsOf, withQueue } from '../answering.ts'
 import type { FeatureHost, ServerHalf } from '../feature.ts'
 import { checkReadsLarge } from '../read-replies.ts'
 import { completeRecord } from './entries.ts'
+
+const LOST = refuse('lease_lost', "a line of the workflow's record is lost")
+
+const isErased = ({ state }: RecordEntry): boolean => state === 'erased'
 
 export function serveRecords(host: FeatureHost): ServerHalf<typeof RECORDS> {
   const { state, completion } = host
@@ -19,6 +26,12 @@ export function serveRecords(host: FeatureHost): ServerHalf<typeof RECORDS> {
     if (page.entries.length === 0) return answer(replyTo, { data: page, stale })
     complete(replyTo, stale, async (upTo) => {
       const { reply, lost } = await completeRecord(completion, state, queue, page, upTo)
+      const isReplay = queue.isWorkflow && fieldsOf(replyTo).lease != null
+      // Q96: no later replay could read a lost line either, so the workflow dies, which its parent and its waiters learn.
+      if (isReplay && reply.entries.some(isErased) && isLostJob(state.storage, queue, page.n)) {
+        await host.ask(damage.name, { queue: queue.name, jobs: [page.n] })
+        throw new Refused(LOST)
+      }
       checkReadsLarge(
         replyTo,
         reply.entries.map(({ n = page.n, large }) => ({ n, large })),
