@@ -10,7 +10,6 @@ import { describeTooLarge, type LargeForm } from '../../protocol/large.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { decodePayload, Encoded, encodeExactly } from '../../protocol/msgpack/codec.ts'
 import { packJson } from '../../protocol/msgpack/from-json.ts'
-import { decodeLongIntegers } from '../../protocol/msgpack/integers.ts'
 import { asValue } from '../../protocol/msgpack/payload-values.ts'
 import { KEEP, type ReadPayload } from '../../protocol/msgpack/split-payloads.ts'
 import { toPayloadBytes } from '../../protocol/msgpack/to-json.ts'
@@ -80,10 +79,15 @@ export function captureValue(value: unknown, field: string): LargeValue | Encode
   return copy === undefined ? undefined : prepareValue(copy, field)
 }
 
-/** The value that a reader gets once the result of `captureValue` is stored. */
-export function decodeCaptured(value: LargeValue | Encoded | undefined): unknown {
-  if (value instanceof LargeValue) return fromLarge(value, asValue)
-  return value && decodeLongIntegers(Buffer.concat(value.pieces), asValue)
+/** The value that a client with this `readPayload` gets once the result of `captureValue` is stored. */
+export function decodeCaptured(value: LargeValue | Encoded | undefined, readPayload: ReadPayload): unknown {
+  if (value instanceof LargeValue) return fromLarge(value, readPayload)
+  return value && readPacked(Buffer.concat(value.pieces), readPayload)
+}
+
+function readPacked(packed: Buffer, readPayload: ReadPayload): unknown {
+  const value = readPayload(packed, 0, packed.length)
+  return value === KEEP ? decodePayload(packed) : value
 }
 
 /**
@@ -154,8 +158,7 @@ export function fromLarge({ as, bytes }: LargeValue, readPayload: ReadPayload): 
     if (as === 'json' && !isValidJson(bytes)) throw new SyntaxError()
     const packed =
       as === 'json' ? Buffer.from(packJson(bytes)) : encodeExactly(as === 'text' ? new Utf8Text(bytes) : bytes)
-    const value = readPayload(packed, 0, packed.length)
-    return value === KEEP ? decodePayload(packed) : value
+    return readPacked(packed, readPayload)
   } catch (error) {
     // The parser's message is not used, because it quotes the value, which a log would keep after an erasure.
     const why = error instanceof SyntaxError ? 'it has a syntax error' : (error as Error).message

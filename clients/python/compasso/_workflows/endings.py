@@ -75,6 +75,9 @@ class Endings:
 
     def expect(self, key: str, entry: Data) -> None:
         """Begins to expect the ending of a stored step, sleep or wait."""
+        if entry["kind"] == "step":
+            # The record has only as much of a step's name as its key shows, and its error must be the same in a replay.
+            entry = entry | {"name": key.split("/", 2)[2] if "/" in key else None}
         self._open[entry["n"] if entry["kind"] == "step" else key] = key, entry
         self._polled_count += 1
 

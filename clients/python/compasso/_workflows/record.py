@@ -82,7 +82,7 @@ def label_of(kind: str, name: str | None) -> str:
 
 def ending_of(key: str, entry: Data) -> Ending:
     """Raises if the outcome is unknown. The handler must not act on that, because a later replay may know it."""
-    kind, name, state, end = entry["kind"], entry.get("name") or "", entry["state"], entry["end"]
+    kind, name, state, end = entry["kind"], entry.get("name") or "…", entry["state"], entry["end"]
     if state == "done":
         return Ending(key, end, entry.get("result"))
     if state in GONE:

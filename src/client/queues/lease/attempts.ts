@@ -94,7 +94,7 @@ export function createAttempts(
     report,
   }
   if (worker.runsWorkflows) {
-    const { stopping, givenUp, onError } = worker
+    const { stopping, givenUp, onError, readPayload } = worker
     const fresh = new Set(reply.fresh)
     const workflowHost: WorkflowHost = {
       call,
@@ -102,6 +102,7 @@ export function createAttempts(
       stopping,
       givenUp,
       onError,
+      readPayload,
       suspend,
       leave,
       hurryProgress,

@@ -4,6 +4,7 @@
  * options, ways to reach the cluster, and callbacks.
  */
 import type { Data } from '../../../protocol/envelope.ts'
+import type { ReadPayload } from '../../../protocol/msgpack/split-payloads.ts'
 import type { Finishing } from '../finish.ts'
 import type { Attempt } from '../job.ts'
 import type { Linger } from '../steps/linger.ts'
@@ -47,6 +48,8 @@ export type LeaseOwner = Pick<StepsHost, 'call' | 'warn' | 'strictSteps'> & {
   park: boolean
   /** Whether the queue is one of workflows. */
   runsWorkflows: boolean
+  /** Gives a payload or result the form in which the worker's client reads it. */
+  readPayload: ReadPayload
   linger: Linger
   watching: Watching
   /** Makes a request about the queue, and repeats it until it is answered or the signal is aborted. */

@@ -25,7 +25,7 @@ import type { Kind } from './replay.ts'
 import type { WorkflowContext } from './types.ts'
 
 /** What a workflow needs from its lease and its worker, beside what a plain job needs. */
-export type WorkflowHost = Pick<ExecutionHost, 'warn' | 'stopping' | 'linger'> & {
+export type WorkflowHost = Pick<ExecutionHost, 'warn' | 'stopping' | 'linger' | 'readPayload'> & {
   call: Requests['call']
   /** Aborted when a stopping worker no longer waits for the cluster. */
   givenUp: AbortSignal
@@ -175,6 +175,7 @@ export class WorkflowAttempt extends Attempt {
           warn,
           stopping,
           linger,
+          readPayload: this.#host.readPayload,
           ended: this.#ended,
           jobSignal: () => this.signal,
           isCutShort: () => this.handlerRun.isCutShort,

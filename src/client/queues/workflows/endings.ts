@@ -7,7 +7,7 @@
 import { pause } from '../../../platform/base/waiting.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { firstWhere } from '../../../protocol/search.ts'
-import type { EndedSteps } from '../../../protocol/steps.ts'
+import { type EndedSteps, readStepDedupe } from '../../../protocol/steps.ts'
 import { isEarly, pauseAfter } from '../polling.ts'
 import type { Ask, Parent } from '../steps/step.ts'
 import { keyOf } from '../steps/wait.ts'
@@ -79,7 +79,10 @@ export class Endings {
 
   /** Begins to expect the ending of a stored step, sleep or wait. */
   expect(open: Open): void {
-    this.#open.set(open.n ?? open.key, open)
+    const { n, queue } = this.#host.parent
+    // The record has only as much of a step's name as its key shows, and its error must be the same in a replay.
+    const name = open.kind === 'step' ? readStepDedupe(open.key, n, queue)?.name : open.name
+    this.#open.set(open.n ?? open.key, { ...open, name })
     this.#polledCount++
   }
 

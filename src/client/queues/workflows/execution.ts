@@ -49,6 +49,7 @@ export type Verdict =
   | { kind: 'released' }
 
 export type ExecutionHost = Pick<RunsHost, 'parent' | 'ask' | 'jobSignal' | 'isCutShort' | 'onCalled' | 'onError'> &
+  Pick<RunsHost, 'readPayload'> &
   Pick<SendersHost, 'warn'> & {
     /** It is aborted when the execution has ended. Aborting it ends the execution as failed, with the reason. */
     ended: AbortController

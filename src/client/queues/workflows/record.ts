@@ -92,7 +92,7 @@ export const labelOf = ({ kind, name }: Pick<Outcome, 'kind' | 'name'>): string 
  * @throws if the outcome is unknown. The handler must not act on that, because a later replay may know it.
  */
 export function endingOf(key: string, outcome: Outcome): Ending {
-  const { kind, name = '', state, end, result } = outcome
+  const { kind, name = '…', state, end, result } = outcome
   if (state === 'done') return { key, end, value: kind === 'signal' ? (result ?? null) : result }
   if (state === 'erased') throw new Diverged(`the value of the ${labelOf(outcome)} was erased, or is lost`)
   if (kind === 'run') return { key, end, error: new RunError(name, outcome.error ?? '', outcome.code) }

@@ -7,6 +7,7 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { pause } from '../../../platform/base/waiting.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { splitError } from '../../../protocol/job-error.ts'
+import type { ReadPayload } from '../../../protocol/msgpack/split-payloads.ts'
 import type { RecordEntry, StoredRun } from '../../../protocol/records.ts'
 import { LONGEST_TIMER_MS } from '../../calls/waits.ts'
 import { CallError } from '../../error.ts'
@@ -27,6 +28,8 @@ export type RunsHost = {
   /** Aborted when the attempt has ended. */
   signal: AbortSignal
   endings: Endings
+  /** Gives a value the form in which a replay reads it. */
+  readPayload: ReadPayload
   /** The handler's `job.signal`. */
   jobSignal(): AbortSignal
   /** Whether `close()` has disturbed the handler, so that the outcome of a function must not count. */
@@ -143,7 +146,7 @@ export class Runs {
       return this.#fail(run, unstorable(error))
     }
     try {
-      await this.#store(run, { result }, () => decodeCaptured(result))
+      await this.#store(run, { result }, () => decodeCaptured(result, this.#host.readPayload))
     } catch (error) {
       if (!(error instanceof CallError && UNSTORABLE_CODES.includes(error.code))) throw error
       await this.#fail(run, unstorable(error))
