@@ -157,6 +157,25 @@ class Rules(Scene):
         self.assertEqual((len(seen), len(self.effects)), (2, len(values)))
         self.assertTrue(seen[0] == seen[1], [one[:300] for one in seen])
 
+    def test_the_error_of_a_step_has_the_same_text_in_a_replay_whatever_its_name(self) -> None:
+        failing = self.steps("-failing", lambda _: fail(Declined("no bank")), attempts=1)
+
+        async def handler(job: Context) -> None:
+            for index, name in enumerate(("a/b", "a/b", "v#1.2", "x" * 200)):
+                try:
+                    await job.step(name, failing, None)
+                except CallError as error:
+                    self.effects.append((index, error.description))
+            await job.sleep("pause", DAY)
+
+        flows = self.flows()
+        self.work(flows, handler)
+        flows.start("a", None)
+        self.until(lambda: len(dict(self.effects)) == 4 and flows.counts().get("parked"))
+        flows.skip_wait("a", deadline_ms=LIMIT_MS)
+        self.finish(flows)
+        self.assertEqual([text.split("'")[1] for _, text in sorted(set(self.effects))], ["a/b", "a/b", "v#1.2", "…"])
+
     def test_a_failed_run_is_tried_again_with_its_id_while_the_workflow_is_parked(self) -> None:
         errors: list[Any] = []
 
@@ -621,6 +640,24 @@ class Tasks(Rules):
 
         self.assert_parks("", handler)
         self.assertEqual(self.effects, ["mail"] * 5)
+
+    def test_branches_of_as_completed_need_names_of_their_own(self) -> None:
+        async def handler(job: Context) -> Any:
+            async def fetch(item: int) -> list[int]:
+                value = await job.run(job.payload.format(item), self.effect(item))
+                return [item, value, await job.run("save", lambda _: item)]
+
+            rows = [await row for row in asyncio.as_completed([fetch(item) for item in range(12)])]
+            await job.sleep("replay", 50)
+            return sorted(rows)
+
+        flows = self.flows()
+        self.work(flows, handler)
+        with self.refused("job_dead", "two branches of asyncio.as_completed have begun the run 'fetch'"):
+            flows.start("shared", "fetch").result(deadline_ms=LIMIT_MS)
+        self.assertEqual(self.effects, [])
+        rows = flows.start("own", "fetch {}").result(deadline_ms=LIMIT_MS)
+        self.assertEqual((rows, sorted(self.effects)), ([[item] * 3 for item in range(12)], list(range(12))))
 
     def test_a_run_that_is_cancelled_ends_and_is_stored_with_the_variables_of_its_caller(self) -> None:
         customer: ContextVar[str] = ContextVar("customer")

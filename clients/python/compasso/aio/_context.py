@@ -22,6 +22,7 @@ from .._workflows.execution import Verdict
 from .._workflows.record import Ending
 from .._workflows.replay import Demand
 from .._workflows.runs import Called, OnCalled, RunContext
+from ._order import BranchOrder
 from ._plans import post, resolve
 
 if TYPE_CHECKING:
@@ -54,6 +55,7 @@ class WorkflowContext(BaseContext[Payload]):
         self._has_other_tasks = False
         self._waiters: dict[Demand, Waiter] = {}
         self._functions: set[asyncio.Task[Called]] = set()
+        self._order = BranchOrder()
         self._ticks_left = 0
         self._is_counting = False
         self._coming_end: Verdict | None = None
@@ -119,6 +121,8 @@ class WorkflowContext(BaseContext[Payload]):
             raise RuntimeError(f"the operation {demand.name!r} must be awaited in the event loop of its handler")
         if self._is_over:
             raise asyncio.CancelledError
+        if (refusal := self._order.refusal_of(demand, self._deliveries)) is not None:
+            self._loop.soon(partial(self._execution.fail, refusal))
         waiter = self._waiters[demand] = Waiter(self._event_loop.create_future(), function, copy_context())
         self._changes.append(("begun", demand))
         self._has_other_tasks |= asyncio.current_task() is not self._root
