@@ -1,4 +1,5 @@
 /** A job for a unit test of a handler, which needs no cluster. */
+import { setImmediate } from 'node:timers/promises'
 import { CallError } from '../client/error.ts'
 import { textOf } from '../client/error-text.ts'
 import type { Job, PostponeOptions, StepOptions, WaitForOptions, WorkflowJob } from '../client/queues/types.ts'
@@ -74,16 +75,16 @@ export type WorkflowJobFields<Payload = unknown> = Pick<
 
 /**
  * Like `makeJob`, for the handler of a workflow. Each run calls its function once, and fails with `run_failed` if that
- * throws.
+ * throws. Without `waitFor`, no signal comes: a wait loses its race against a sleep, and is rejected otherwise.
  */
 export function makeWorkflowJob<Payload>(
   payload: Payload,
   fields: WorkflowJobFields<Payload> = {},
 ): WorkflowContext<Payload> {
-  const { id, n, timestamp, attempt, key, priority, meta, signal, progress, step, sleep, waitFor } = makeJob(
-    payload,
-    fields,
-  )
+  const { id, n, timestamp, attempt, key, priority, meta, signal, progress, step, sleep, waitFor } = makeJob(payload, {
+    ...fields,
+    waitFor: fields.waitFor ?? missSignal,
+  })
   const { run = (_, call) => call(), beginAgain } = fields
   let runs = 0
   return {
@@ -110,6 +111,13 @@ export function makeWorkflowJob<Payload>(
     },
     beginAgain: async (next) => beginAgain?.(next) as never,
   }
+}
+
+async function missSignal(name: string): Promise<never> {
+  await setImmediate()
+  throw new TypeError(
+    `the signal ${JSON.stringify(name)} needs a value, as in makeWorkflowJob(payload, { waitFor: () => value })`,
+  )
 }
 
 function refuseStep(name: string): never {

@@ -54,3 +54,11 @@ test("a workflow's job for a test calls its runs, unless the test stands in for 
     'again with 2',
   )
 })
+
+test("a wait of a workflow's job for a test loses its race against a sleep, unless the test answers it", async () => {
+  const handler: WorkflowFunction<null, string> = async (job) =>
+    (await Promise.race([job.waitFor<string>('cancel'), job.sleep('a month', 1e9)])) ?? 'renewed'
+  assert.equal(await handler(makeWorkflowJob(null)), 'renewed')
+  assert.equal(await handler(makeWorkflowJob(null, { waitFor: () => 'too dear' })), 'too dear')
+  await assert.rejects(makeWorkflowJob(null).waitFor('go'), /"go" needs a value, as in makeWorkflowJob/)
+})
