@@ -154,7 +154,7 @@ function* itemsIn(chunk: Buffer, { log, fields, mark, mayMatch }: Source): Gener
 }
 
 /** @returns null if the message is erased, or has never been a job of this queue */
-async function describe({ completion, see, position }: Searched, match: Match): Promise<FoundJob | null> {
+async function describe({ completion, see, position, queue }: Searched, match: Match): Promise<FoundJob | null> {
   const { seen, known } = see(match.n)
   const job = await completion.job(seen, known, null, position())
   if (job === null || job === 'erased') return null
@@ -163,7 +163,8 @@ async function describe({ completion, see, position }: Searched, match: Match): 
   const { n, state, attempt, error } = { ...job, ...match }
   const timestamp = message.timestamp as number
   const preview = previewOf(message, true)
-  return { n, state, attempt, timestamp, preview, ...(error !== undefined && { error }) }
+  const id = queue.isWorkflow && typeof message.dedupe === 'string' && { id: message.dedupe }
+  return { n, ...id, state, attempt, timestamp, preview, ...(error !== undefined && { error }) }
 }
 
 /** The share of the files' bytes that come after a position. */

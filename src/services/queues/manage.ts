@@ -96,8 +96,8 @@ const describeNotDead = (queue: string): string =>
 const describeDamaged = ({ name }: Queue, n: number): string =>
   `job ${n} of queue ${quote(name)} is damaged: its message is lost, or one of its waits or runs, so it can only be dropped; nothing was changed`
 
-function describeNotOpen(queue: Queue, n: number, level: number): string {
-  const job = `job ${n} of queue ${quote(queue.name)}`
+function describeNotOpen(queue: Queue, n: number, level: number, id?: string): string {
+  const job = `${id === undefined ? `job ${n}` : `workflow ${quote(id)}`} of queue ${quote(queue.name)}`
   const why =
     level < LEVELS.ageing && n > queue.loaded && queue.unloaded > 0 ? 'is too far back in the queue' : 'is not open'
   return `${job} ${why}; nothing was changed`
@@ -152,7 +152,10 @@ const retryOrDropService = <const Op extends 'retry' | 'drop', Reply extends { s
       const reachesBacklog = state.level >= LEVELS.ageing && deadSince == null && isBehind(queue)
       const found = confirmedFor(state.queues, { id, queue, numbers })
       const missing = backlog.find((n) => !reachesBacklog || !mayBeInBacklog(queue, n) || found?.has(n) === false)
-      if (missing !== undefined) return { refusal: refuse('not_found', describeNotOpen(queue, missing, state.level)) }
+      if (missing !== undefined) {
+        const missingId = request.ids?.[listed.indexOf(missing)]
+        return { refusal: refuse('not_found', describeNotOpen(queue, missing, state.level, missingId)) }
+      }
       const lost = op === 'retry' ? numbers.find((n) => isLostJob(state.storage, queue, n)) : undefined
       if (lost !== undefined) return { refusal: refuse('bad_request', describeDamaged(queue, lost)) }
       // The server looks for these jobs in its files, and then calls `prepare` again.

@@ -36,7 +36,7 @@ export type FinishedJob = {
 }
 
 /** A job that a search has found. */
-export type FoundJob = Pick<OpenJob, 'n' | 'attempt' | 'timestamp' | 'error'> & {
+export type FoundJob = Pick<OpenJob, 'n' | 'id' | 'attempt' | 'timestamp' | 'error'> & {
   state: OpenState | FinishedJob['state']
   preview: string
 }

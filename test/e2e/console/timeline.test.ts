@@ -117,6 +117,11 @@ describe('the timeline of a workflow', { skip: hasNoBrowser() }, () => {
       else assert.match(rows[index]!, row)
     await page.locator('.queue-timeline summary').last().click()
     assert.match((await rowsOf(page)).at(-1)!, /word end"$/)
+    const lines = await page.locator('.queue-job p.faint').allInnerTexts()
+    assert.deepEqual(
+      lines.filter((line) => /^(id|dedupe|number) /.test(line)),
+      [`number ${(await flows.get(id))!.n}`],
+    )
     await assertAccessible(page)
   })
 

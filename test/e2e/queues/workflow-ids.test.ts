@@ -110,6 +110,44 @@ test('workflows that have left their path are listed, and retried together', asy
   assert.deepEqual([await flows.result('a'), await flows.result('b')], ['a', 'b'])
 })
 
+test('whatever names a workflow gives its id, and the remedy for a refused retry works', async (t) => {
+  const warnings: string[] = []
+  const log = { ...console, warn: (...parts: unknown[]) => warnings.push(JSON.stringify(parts)) }
+  const logging = connect({ key: keyFile, log })
+  t.after(() => logging.close(0))
+  const [flows, mails] = [logging.workflow<string>('plans'), logging.queue('mails')]
+  await Promise.all([flows.set({ attempts: 1 }), mails.set({ attempts: 1 })])
+  let isDown = true
+  const send = (): void => {
+    if (isDown) throw new Error('no connection')
+  }
+  mails.work(QUIET, send)
+  flows.work(async (job) => {
+    if (job.payload === 'step') return job.step('receipt', mails, null)
+    return job.run('charge', send).catch((error) => job.run('undo', () => {}).then(() => Promise.reject(error)))
+  })
+  for (const [id, payload] of [
+    ['-ana b', 'step'],
+    ['trip', 'saga'],
+  ] as const)
+    await assert.rejects((await flows.start(id, payload)).result(), { code: 'job_dead' })
+  assert.match(warnings.join('\n'), /"id":"trip","why":"no connection \(.*workflow-ids\.test/)
+
+  const step = (await client.call('queue.jobs', { queue: 'mails' })).jobs[0]!.n
+  assert.match(await run('queue dead plans'), /workflow "-ana b"/)
+  assert.match(await run('queue search plans saga'), /^0: workflow "trip" +dead/)
+  assert.match(await run(`job plans --number ${(await flows.get('trip'))!.n}`), /^0: workflow "trip" \(job \d+\)/)
+  assert.match(await run(`job mails ${step}`), /parent: workflow "-ana b" of plans/)
+  assert.match(await run('job plans nobody'), /^1: .*knows no job with the id "nobody"/)
+  assert.match(await run('queue retry plans trip'), /^1: .*can only be dropped — .* queue drop plans trip\n/)
+  for (const words of [`queue retry mails ${step}`, 'queue retry mails --dead'])
+    assert.match(await run(words), /so retry that — .* queue retry plans -- '-ana b'\n/)
+  isDown = false
+  assert.match(await run(['queue', 'retry', 'plans', '--', '-ana b']), /^0: workflow "-ana b" will run again/)
+  await flows.result('-ana b')
+  await assert.rejects(flows.retry(['-ana b']), /workflow "-ana b" of queue "plans" is not open/)
+})
+
 test('HTTP starts, signals and reads a workflow by its id', async () => {
   const { flows } = await startWaiting('web', 'other')
   const token = makeToken(cluster.config, 'web', { send: ['web'], read: ['web'] })

@@ -10,6 +10,8 @@ import { Failure } from '../../failure.ts'
 import { printJson, printTable, say } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
 import { quotedName, typedName } from '../../terminal/queue-names.ts'
+import { describeJob, nameOf } from './ids.ts'
+import { readQueue } from './list.ts'
 import { explainOlderServer } from './search.ts'
 
 /** The jobs of one `queue.retry` or `queue.drop`. */
@@ -33,16 +35,19 @@ export function addDead(queue: Command): void {
     .option('--json', 'print JSON: {"groups": […]}')
     .addHelpText('after', HELP)
     .action(async (name: string, { json }: { json?: true }) => {
-      const groups = await withClient((client) => readGroups(client, name))
+      const { groups, examples } = await withClient(async (client) => {
+        const groups = await readGroups(client, name)
+        return { groups, examples: json === true ? [] : await examplesOf(client, name, groups) }
+      })
       if (json === true) return printJson({ groups: groups.map(({ parts: _, ...group }) => group) })
       if (groups.length === 0) return say(`queue ${quotedName(name)} has no dead jobs`)
       printTable(
         ['group', 'jobs', 'error', 'example'],
-        groups.map(({ group, jobs, pattern, error }) => [
+        groups.map(({ group, jobs, pattern, error }, index) => [
           group,
           jobs.length,
           pattern,
-          `job ${jobs[0]}${error === pattern ? '' : `: ${error}`}`,
+          `${examples[index]}${error === pattern ? '' : `: ${error}`}`,
         ]),
       )
       const command = (verb: string, group: string): string =>
@@ -52,6 +57,14 @@ export function addDead(queue: Command): void {
       if (groups.some(({ group }) => group === DAMAGED_GROUP))
         say(`a job whose message is lost to damage can only be dropped — ${command('drop', DAMAGED_GROUP)}`)
     })
+}
+
+async function examplesOf(client: Client, queue: string, groups: Group[]): Promise<string[]> {
+  const hasIds = groups.length > 0 && (await readQueue(client, queue))?.workflow === true
+  const examples: string[] = []
+  for (const { jobs } of groups)
+    examples.push(describeJob(hasIds ? await nameOf(client, queue, jobs[0]!) : { n: jobs[0]! }))
+  return examples
 }
 
 async function readGroups(client: Client, queue: string): Promise<Group[]> {

@@ -13,7 +13,7 @@ import { misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, printTable } from '../../terminal/output.ts'
 import { shownName } from '../../terminal/queue-names.ts'
 import { timeOf } from '../../terminal/reply.ts'
-import { describeJob, isJobNumber, type NamedJob, NUMBER_OPTION, withNamedJobs } from './ids.ts'
+import { describeJob, isJobNumber, type NamedJob, NUMBER_OPTION, nameOf, withNamedJobs } from './ids.ts'
 import { readQueue } from './list.ts'
 import { describeEvent, describeWait } from './waits.ts'
 
@@ -51,10 +51,10 @@ export function addJob(program: Command): void {
         async (client) => {
           const details = { queue, content: true, steps_after: json ? undefined : 0 }
           const read = async ([named]: NamedJob[]) => ({
-            id: named?.id,
+            givenId: named?.id,
             reply: await client.call('queue.job', { ...details, n: named?.n, dedupe: named?.id ?? dedupe }),
           })
-          const { id, reply } = await (word === undefined
+          const { givenId, reply } = await (word === undefined
             ? read([])
             : withNamedJobs(client, { queue, words: [word], number }, read))
           const { item: content, ...job } = reply
@@ -62,10 +62,14 @@ export function addJob(program: Command): void {
           const lacksPayload = content === undefined || (json === true && content.large !== undefined)
           const item = lacksPayload ? await readFromHistory(client, queue, job) : content
           if (json === true) return printJson({ ...job, key: item?.key, meta: item?.meta, payload: item?.payload })
+          const id = job.workflow === true ? (givenId ?? (item?.dedupe as string | undefined)) : undefined
           printHistory(
             id === undefined ? { n: job.n } : { id },
             job,
             item,
+            item?.parent === undefined
+              ? undefined
+              : await nameOf(client, item.parent_queue as string, item.parent as number),
             job.behind !== undefined && (await readQueue(client, queue))?.serial === true,
           )
         },
@@ -97,7 +101,13 @@ function describeState(
   return `${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`
 }
 
-function printHistory(named: NamedJob, job: JobHistory, item: Data | undefined, isSerial: boolean): void {
+function printHistory(
+  named: NamedJob,
+  job: JobHistory,
+  item: Data | undefined,
+  parent: NamedJob | undefined,
+  isSerial: boolean,
+): void {
   const { result, large, progress, steps, history } = job
   print(`${describeJob(named)}${named.id === undefined ? '' : ` (job ${job.n})`} is ${describeState(job, isSerial)}`)
   for (const wait of job.waits_for ?? []) print(`waits for: ${escapeControls(describeWait(wait))}`)
@@ -106,8 +116,8 @@ function printHistory(named: NamedJob, job: JobHistory, item: Data | undefined, 
   else
     print('payload: a retention policy has removed it from the history; a worker still gets it while the job is open')
   if (item?.key !== undefined) print(`key: ${escapeControls(item.key as string)}`)
-  if (item?.parent !== undefined)
-    print(`parent: job ${item.parent} of ${escapeControls(shownName(item.parent_queue as string))}`)
+  if (parent !== undefined)
+    print(`parent: ${describeJob(parent)} of ${escapeControls(shownName(item!.parent_queue as string))}`)
   if (item?.priority !== undefined) print(`priority: ${item.priority}`)
   if (item?.meta !== undefined) print(`meta: ${stringify(item.meta)}`)
   if (progress !== undefined) print(`progress: ${stringify(progress)}`)

@@ -1,16 +1,19 @@
 /** `compasso queue retry` and `compasso queue drop`, which choose their jobs in the same ways. */
 import type { Command } from 'commander'
 import { CallError, type Client } from '../../../client/client.ts'
+import { commandName } from '../../../platform/base/installation.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { DAMAGED } from '../../../protocol/losses.ts'
+import { shellWord } from '../../../protocol/shell.ts'
 import type { OpenJob } from '../../../services/queues/view.ts'
 import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
-import { quotedName } from '../../terminal/queue-names.ts'
+import { quotedName, typedName } from '../../terminal/queue-names.ts'
 import { confirmGroup, type Part, stillDead } from './dead.ts'
 import { examples } from './examples.ts'
-import { describeJob, type NamedJob, NUMBER_OPTION, withNamedJobs } from './ids.ts'
+import { describeJob, type NamedJob, NUMBER_OPTION, nameOf, withNamedJobs } from './ids.ts'
 import { readJobs } from './jobs.ts'
 import { readTroubles } from './list.ts'
 
@@ -81,7 +84,10 @@ async function run(client: Client, verb: Verb, queue: string, words: string[], o
     await send(dead === true ? stillDead(client, queue, parts) : parts)
   }
   const { jobs, ids, leased, skipped } = changes
-  if (skipped.length > 0) sayWhySkipped(skipped)
+  if (skipped.length > 0) {
+    sayWhySkipped(skipped)
+    await sayRemedy(client, queue, { n: skipped[0]! })
+  }
   const count = jobs.length + ids.length
   if (json === true) printJson({ jobs, ...nonEmpty({ ids, leased, skipped }) })
   else if (count === 0)
@@ -111,7 +117,10 @@ async function sendAll(
   changes: Changes,
 ): Promise<void> {
   for await (const request of requests) {
-    const { leased = [], skipped = [] } = await sendOne(client, verb, queue, request).catch((error) => {
+    const { leased = [], skipped = [] } = await sendOne(client, verb, queue, request).catch(async (error) => {
+      const named = 'ids' in request ? request.ids.map((id) => ({ id })) : request.jobs.map((n) => ({ n }))
+      if (error instanceof CallError && error.reason === 'final' && named.length === 1)
+        await sayRemedy(client, queue, named[0]!)
       const count = changes.jobs.length + changes.ids.length
       if (count > 0) say(`the first ${count} jobs ${OUTCOMES[verb]}; the error concerns the others`)
       throw error
@@ -141,6 +150,30 @@ function sayWhySkipped(skipped: number[]): void {
   const jobs =
     skipped.length === 1 ? `job ${skipped[0]} stays` : `jobs ${skipped.slice(0, MAX_NAMED).join(', ')}${more} stay`
   say(`${jobs} dead — a workflow or parent job has gone on from the failure, or must repeat it itself`)
+}
+
+/**
+ * Prints the command for a dead job whose retry is refused: the retry of the dead workflow whose step it is, or the
+ * drop of a workflow that is nobody's step. It prints nothing if the key may not read the job.
+ */
+async function sayRemedy(client: Client, queue: string, { n, id }: NamedJob): Promise<void> {
+  const job = await client.call('queue.job', { queue, n, dedupe: id, content: true }).catch(() => null)
+  if (job?.item === undefined) return
+  const { parent, parent_queue: parentQueue } = job.item as { parent?: number; parent_queue: string }
+  if (parent === undefined) {
+    if (job.workflow !== true) return
+    const named = await nameOf(client, queue, job.n)
+    return say(`${describeJob(named)} can only be dropped — ${commandFor('drop', queue, named)}`)
+  }
+  const above = await client.call('queue.job', { queue: parentQueue, n: parent }).catch(() => null)
+  if (above?.workflow !== true || above.state !== 'dead') return
+  const named = await nameOf(client, parentQueue, parent)
+  say(`job ${job.n} is a step of a dead workflow, so retry that — ${commandFor('retry', parentQueue, named)}`)
+}
+
+function commandFor(verb: Verb, queue: string, { n, id }: NamedJob): string {
+  const job = id === undefined ? `--number ${n}` : `${id.startsWith('-') ? '-- ' : ''}${shellWord(id)}`
+  return escapeControls(`${commandName()} queue ${verb} ${typedName(queue)} ${job}`)
 }
 
 /** The retry of a damaged job is refused, which must not keep the other dead jobs from running. */

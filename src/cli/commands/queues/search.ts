@@ -11,6 +11,7 @@ import { print, printJsonLine, say, untilPrinted } from '../../terminal/output.t
 import { createProgress } from '../../terminal/progress.ts'
 import { quotedName } from '../../terminal/queue-names.ts'
 import { timeOf } from '../../terminal/reply.ts'
+import { describeJob } from './ids.ts'
 
 const LARGE = 'of a payload above 256 KiB, only the first 200 characters are searched'
 
@@ -69,7 +70,8 @@ async function run(client: Client, queue: string, text: string, { limit, json }:
   else if (printed.size === 0) say(`no job of queue ${quotedName(queue)} has ${quote(text)} — ${LARGE}`)
 }
 
-function printJob({ n, state, timestamp, preview, error }: FoundJob): void {
-  print(`job ${n}  ${state.padEnd('waiting'.length)}  ${timeOf(timestamp)}  ${escapeControls(preview)}`)
+function printJob({ n, id, state, timestamp, preview, error }: FoundJob): void {
+  const job = describeJob(id === undefined ? { n } : { id })
+  print(`${job}  ${state.padEnd('waiting'.length)}  ${timeOf(timestamp)}  ${escapeControls(preview)}`)
   if (error !== undefined) print(`  error: ${escapeControls(error)}`)
 }

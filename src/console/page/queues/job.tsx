@@ -140,7 +140,7 @@ export function Job({ queue: { queue, channel, workflow }, n }: { queue: QueueVi
           ) : (
             <Timeline page={job.page} steps={job.steps} trail={trail} onTurn={setTrail} />
           )}
-          {item === undefined ? <Status of={sent} /> : <Sent item={item} />}
+          {item === undefined ? <Status of={sent} /> : <Sent item={item} isWorkflow={workflow === true} />}
           {result !== undefined && <Text title={t('Result', 'Resultado')} text={result} />}
           <h3>{t('History', 'Histórico')}</h3>
           <ol>
@@ -183,8 +183,12 @@ function Parent({ item: { parent, parent_queue: parentQueue, dedupe = '' } }: { 
 }
 
 /** A job is a message of the queue's channel. One from `publish` may have a text in place of a payload. */
-function Sent({ item }: { item: Item }) {
+function Sent({ item, isWorkflow }: { item: Item; isWorkflow: boolean }) {
   const payload = shownPayload(item)
+  // The heading has a workflow's id, which is its `dedupe`. The `id` of its message would be mistaken for that.
+  const fields = (Object.keys(LINE_FIELDS) as LineField[]).filter(
+    (field) => !(isWorkflow && (field === 'id' || field === 'dedupe')),
+  )
   return (
     <>
       {payload === undefined ? (
@@ -192,7 +196,12 @@ function Sent({ item }: { item: Item }) {
       ) : (
         <Text title="Payload" text={payload} />
       )}
-      {(Object.keys(LINE_FIELDS) as LineField[]).map(
+      {isWorkflow && (
+        <p class="faint">
+          {t('number', 'número')} <code>{item.n}</code>
+        </p>
+      )}
+      {fields.map(
         (field) =>
           item[field] !== undefined && (
             <p key={field} class="faint">

@@ -335,7 +335,7 @@ export const readJob = readService({
       return {
         refusal: refuse(
           'not_found',
-          `queue ${quote(queue.name)} knows no job with the dedupe ${quote(request.dedupe)}`,
+          `queue ${quote(queue.name)} knows no job with the ${queue.isWorkflow ? 'id' : 'dedupe'} ${quote(request.dedupe)}`,
         ),
       }
     return { data: seeJob(queue, n, now) }
