@@ -1,5 +1,7 @@
 /** The blocks of docs/operate/one-node.md, in a reader's order, from the newest release to this checkout. */
 import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
@@ -19,6 +21,7 @@ const BUILD = `--build-arg BASE_IMAGE=${env.BASE_IMAGE ?? 'node:24-bookworm-slim
 /** The word `compasso` as the name of an image, a container or a volume, and not as the command. */
 const NAME = /(?<!(?<!docker tag )compasso )\bcompasso\b(?!\.env)/g
 const BLOCKS = readFileSync(join(CHECKOUT, 'docs/operate/one-node.md'), 'utf8').match(/```sh\n/g)!.length
+const QUESTION = 'Salvage the folder?'
 const MESSAGES = Array.from({ length: 300 }, (_, index) => `order ${index} `.padEnd(200, '.'))
 
 const shell = (script: string): Promise<string> => runScript(script, { cwd })
@@ -62,6 +65,45 @@ const waiting = (): Promise<string[]> =>
     return texts
   })
 
+/** Zeroes a sector of a stopped node's file, and starts it. @returns the line that it then says to paste */
+async function damageUntilAdvised(): Promise<string> {
+  const zero = `if=/dev/zero of=/data/server-1/publications.jsonl bs=512 seek=40 count=1 conv=notrunc`
+  await shell(`docker stop ${name}; docker run --rm -v ${name}-data:/data --entrypoint dd ${name} ${zero}`)
+  await shell(`docker start ${name}`)
+  const advice = async (): Promise<string | undefined> =>
+    /docker stop .* compasso salvage$/m.exec(await shell(`docker logs --tail 30 ${name} 2>&1`))?.[0]
+  await waitFor(async () => (await advice()) !== undefined, 'the advice to salvage', MINUTE_MS, 500)
+  return (await advice())!
+}
+
+/** Runs a line in a terminal, and agrees to the salvage. @returns what the terminal has shown */
+async function paste(line: string): Promise<string> {
+  const terminal = spawn('script', ['--quiet', '--return', '--command', line, '/dev/null'], { cwd, timeout: MINUTE_MS })
+  let screen = ''
+  terminal.stdout.on('data', (text: Buffer) => {
+    const wasAsked = screen.includes(QUESTION)
+    screen += text
+    if (!wasAsked && screen.includes(QUESTION)) terminal.stdin.write('y\n')
+  })
+  const [code] = await once(terminal, 'close')
+  assert.equal(code, 0, screen)
+  assert.ok(screen.includes(QUESTION) && screen.includes('/data is salvaged'), screen)
+  return screen
+}
+
+/** The node must serve with all messages but those that the report counts as lost. */
+async function checkSalvaged(report: string): Promise<void> {
+  await shell(`docker exec ${name} rabbitmqctl await_startup`)
+  const lost = Number(/has (\d+) lost job/.exec(report)?.[1] ?? 0)
+  const left = await waiting()
+  assert.ok(lost < 100, report)
+  assert.equal(left.length, MESSAGES.length - lost, report)
+  assert.deepEqual(
+    left,
+    MESSAGES.filter((text) => left.includes(text)),
+  )
+}
+
 test('the page leads through a start, an upgrade, a backup, a salvage and a restore', {
   skip: lacksCommit(NEWEST_RELEASE.commit),
 }, async (t) => {
@@ -80,23 +122,10 @@ test('the page leads through a start, an upgrade, a backup, a salvage and a rest
   await publish(MESSAGES.slice(200))
   await follow('docker exec compasso compasso backup --tar')
 
-  const zero = 'if=/dev/zero of=/data/server-1/publications.jsonl bs=512 seek=40 count=1 conv=notrunc'
-  await shell(`docker stop ${name}; docker run --rm -v ${name}-data:/data --entrypoint dd ${name} ${zero}`)
-  await shell(`docker start ${name}`)
-  const advises = async (): Promise<boolean> =>
-    /compasso salvage/.test(await shell(`docker logs --tail 30 ${name} 2>&1`))
-  await waitFor(advises, 'the advice to salvage', MINUTE_MS, 500)
+  await damageUntilAdvised()
   const report = await follow('compasso salvage')
   t.diagnostic(report)
-  await shell(`docker exec ${name} rabbitmqctl await_startup`)
-  const lost = Number(/has (\d+) lost job/.exec(report)?.[1] ?? 0)
-  const left = await waiting()
-  assert.ok(lost < 100, report)
-  assert.equal(left.length, MESSAGES.length - lost, report)
-  assert.deepEqual(
-    left,
-    MESSAGES.filter((text) => left.includes(text)),
-  )
+  await checkSalvaged(report)
 
   await publish(['after the backup'])
   await follow('old-data.tar')
@@ -105,4 +134,10 @@ test('the page leads through a start, an upgrade, a backup, a salvage and a rest
   await start()
   assert.deepEqual(await waiting(), MESSAGES)
   assert.equal(followed.size, BLOCKS, 'the page has a block that this test does not run')
+
+  t.diagnostic('the line that the node prints, unchanged, in a terminal')
+  const line = await damageUntilAdvised()
+  const screen = await paste(line)
+  await shell(`docker start ${name}`)
+  await checkSalvaged(screen)
 })

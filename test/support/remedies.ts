@@ -164,7 +164,9 @@ export const REMEDIES: Readonly<Record<string, Readonly<Record<string, Scene | E
   },
   'sudo chown': { 'src/cli/commands/doctor/machine.ts': { not: 'it needs root and a second user' } },
   'sudo install': { 'src/cli/commands/doctor/machine.ts': NO_DATA },
-  'docker run': { 'src/platform/base/installation.ts': NEEDS_DOCKER },
+  'docker run': {
+    'src/platform/base/installation.ts': { not: 'it needs Docker; docker/one-node pastes the line that salvages' },
+  },
   'docker compose down': { 'src/ref/directory.ts': NEEDS_DOCKER, 'src/platform/base/installation.ts': NEEDS_DOCKER },
   ...Object.fromEntries(
     [
