@@ -16,10 +16,10 @@ async function until(isSo: () => boolean): Promise<void> {
   while (!isSo()) await sleep(5)
 }
 
-function drawWound({ scheduler: { random } }: Cluster, ledger: LossLedger): Wound | null {
+function drawWound({ scheduler: { random } }: Cluster, ledger: LossLedger, chosen?: Message): Wound | null {
   const whole = ledger.messages.filter(({ isLost }) => !isLost)
   const open = whole.filter(({ isDone }) => !isDone)
-  const victim: Message | undefined = random.pick(open.length > 0 ? open : whole)
+  const victim: Message | undefined = chosen ?? random.pick(open.length > 0 ? open : whole)
   if (victim === undefined) return null
   if (victim.pieces.length > 0 && random.chance(0.7)) {
     const piece = random.pick([...victim.pieces])
@@ -29,9 +29,12 @@ function drawWound({ scheduler: { random } }: Cluster, ledger: LossLedger): Woun
   return { log: PUBLICATIONS, first: victim.n, last: messages.at(-1)!.n, messages }
 }
 
-/** @param ms how long the lines stay unreadable */
-export async function damageLines(cluster: Cluster, ledger: LossLedger, ms: number): Promise<void> {
-  const [{ servers, scheduler }, wound] = [cluster, drawWound(cluster, ledger)]
+/**
+ * @param ms how long the lines stay unreadable
+ * @param victim the first damaged message; by default it is drawn
+ */
+export async function damageLines(cluster: Cluster, ledger: LossLedger, ms: number, victim?: Message): Promise<void> {
+  const [{ servers, scheduler }, wound] = [cluster, drawWound(cluster, ledger, victim)]
   if (wound === null) return
   const { log, first, last } = wound
   await until(() => servers.every((server) => server.position() >= last))

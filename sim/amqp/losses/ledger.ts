@@ -9,7 +9,7 @@ import { fail } from '../ledger/records.ts'
 /** What many seeds together must have met. */
 export const LOSS_CASES = [
   ...['line is lost', 'piece is lost', 'damage is repaired', 'lost job is only in the files', 'lost job is finished'],
-  ...['take is released', 'switch meets a query', 'dead job is retried'],
+  ...['take is released', 'switch meets a query', 'dead job is retried', "dead job has a neighbour's number"],
 ]
 
 export type Message = {
@@ -80,7 +80,7 @@ export class LossLedger {
     return living && `the lost job ${living.n} of ${name} does not die`
   }
 
-  /** A dead job of a backlog may have a neighbour's number, so only the number of dead jobs is compared. */
+  /** A dead job of a backlog may have a neighbour's number, but not that of a whole job, or of a done one of its queue. */
   findUnsettled(queues: Queues, name: string): string | undefined {
     const open = this.of(name).filter(({ isDone }) => !isDone)
     const whole = open.find(({ isLost }) => !isLost)
@@ -89,6 +89,10 @@ export class LossLedger {
     const left = [...jobs.values()]
     const living = left.find((job) => !isDamaged(job))
     if (living !== undefined) return `job ${living.n} of ${name} is neither done nor dead of damage`
+    const misleads = ({ n, queue, isLost, isDone }: Message) => jobs.has(n) && (!isLost || (isDone && queue === name))
+    const namesake = this.messages.find(misleads)
+    if (namesake !== undefined) fail('wrong', `a dead job of ${name} has the number of job ${namesake.n}`)
+    if (left.some(({ n }) => !open.some((message) => message.n === n))) this.count("dead job has a neighbour's number")
     if (left.length !== open.length) return `${name} has lost ${open.length} jobs, and has ${left.length} dead ones`
     return unloaded === 0 ? undefined : `${name} counts ${unloaded} jobs that it never loads`
   }

@@ -12,7 +12,7 @@ import { fail } from '../ledger/records.ts'
 import type { AmqpOutcome } from '../outcome.ts'
 import { SMALL_PIECES } from '../pieces.ts'
 import { damageLines, LEASE_MS } from './damage.ts'
-import { LossLedger } from './ledger.ts'
+import { LossLedger, type Message } from './ledger.ts'
 
 export const LOSSES_PROFILE = 'amqp losses'
 
@@ -40,7 +40,7 @@ export async function runLosses(seed: number): Promise<AmqpOutcome> {
     ledger.take(line)
   }
   const error = await cluster
-    .run(options, () => play({ cluster, ledger, isBusy: true }))
+    .run(options, () => play({ cluster, ledger, isBusy: true }, seed % 5 === 1))
     .catch((thrown: Error) => thrown)
   return {
     profile: LOSSES_PROFILE,
@@ -56,7 +56,7 @@ export async function runLosses(seed: number): Promise<AmqpOutcome> {
   }
 }
 
-async function play(scene: Scene): Promise<void> {
+async function play(scene: Scene, losesDoneJob: boolean): Promise<void> {
   const { cluster, ledger } = scene
   const [{ random }, client] = [cluster.scheduler, cluster.connect()]
   const settle = async (names: string[], find: 'findLiving' | 'findUnsettled'): Promise<void> => {
@@ -71,6 +71,7 @@ async function play(scene: Scene): Promise<void> {
   setTimeout(() => fail('stuck', 'a request never gets its answer'), LONGEST_RUN_MS)
   for (const name of [WORKED, UNATTENDED])
     await client.queue(name).set({ attempts: random.pick([1, 3]), leaseMs: LEASE_MS, backoffMs: 0 })
+  if (losesDoneJob) await damageLines(cluster, ledger, 100, await finishAhead(scene))
   const senders = [await useAmqp(scene), addJobs(scene), disturb(scene)]
   work(scene, WORKED)
   for (let left = random.pick([1, 2]); left > 0; left--) {
@@ -84,6 +85,13 @@ async function play(scene: Scene): Promise<void> {
   const all = [WORKED, UNATTENDED, OF_AMQP]
   await settle(all, 'findUnsettled')
 
+  // As `compasso damage` advises, an operator adds a job at a lost position again unless it is done.
+  for (const { n, queue, isDone } of ledger.messages.filter(({ isLost, queue }) => isLost && queue !== OF_AMQP)) {
+    const { state } = await client.call('queue.job', { queue, n }).catch((error: CallError) => ({ state: error.code }))
+    if (!(isDone ? ['done'] : ['dead', 'not_found']).includes(state))
+      fail(isDone ? 'doubled' : 'lost', `the lost job ${n} of ${queue} is said to be ${state}`)
+  }
+
   const { byName } = cluster.servers[0]!.state.queues
   for (const queue of [WORKED, UNATTENDED])
     for (const { n } of [...byName.get(queue)!.jobs.values()].slice(0, 1)) {
@@ -92,6 +100,17 @@ async function play(scene: Scene): Promise<void> {
       if (!(answer instanceof CallError)) fail('wrong', `the retry of the lost job ${n} is accepted`)
     }
   await settle(all, 'findUnsettled')
+}
+
+/** Finishes an urgent job in the middle of a backlog. Chance would rarely damage such a job. */
+async function finishAhead({ cluster, ledger }: Scene): Promise<Message> {
+  const [client, queue] = [cluster.connect(), UNATTENDED]
+  for (let index = 0; index < 20; index++) await client.queue(queue).add('x', index === 10 ? { priority: 1 } : {})
+  const { lease, jobs } = await client.call('queue.take', { queue, max: 1 })
+  const urgent = ledger.of(queue).find(({ n }) => n === jobs[0]!.n)!
+  ledger.delivered(urgent, 1)
+  await client.call('queue.finish', { queue, lease: lease!, done: [{ n: urgent.n }] })
+  return urgent
 }
 
 /** Sends bursts, so that the queues have backlogs, and their messages lie between each other. */

@@ -2,7 +2,8 @@
  * Loads the jobs of a backlog whose lines are lost, so that they become dead like any others (Q96). Nothing says which
  * channel a lost line had. But a queue counts its unloaded messages, so it has lost as many as the files have fewer.
  * Those whose numbers the state knows keep them. The others get the lowest lost positions that can have been messages.
- * If several channels were written at that time, some of those numbers may have been another channel's.
+ * If several channels were written at that time, some of those numbers may have been another channel's. But none is
+ * that of a job which this queue has closed, so the answer about any real job stays true.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { type Gap, isInGap } from '../../protocol/losses.ts'
@@ -13,6 +14,7 @@ import { QUEUES_LOG } from '../../services/queues/logs.ts'
 import { isUrgent } from '../../services/queues/message.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
+import type { FileQuery } from '../../store/files/query.ts'
 import { type Files, MissingLines, snapshotOf } from './completion.ts'
 import { createLineReader } from './lines.ts'
 
@@ -29,7 +31,7 @@ export function createBacklogReader(
   /** How many messages the files have for a queue between a gap and the position `upTo`. A wide gap takes many loads. */
   const counts = new WeakMap<Queue, { gapEnd: number; upTo: number; count: number }>()
 
-  const read = async (query: Query, upTo: number): Promise<NextMessages> => {
+  const read = async (query: FileQuery, upTo: number): Promise<NextMessages> => {
     const { position } = snapshotOf(files)
     const { items, next, stale } = await files.query(query, upTo)
     // After a switch, a query goes on in the new files. It would then pass over a gap that its caller does not know.
@@ -64,6 +66,23 @@ export function createBacklogReader(
     const known = [tailAfter, ...waiting, ...queue.unloadedSteps, ...queue.cancelled, ...named]
     return known.filter((n) => isUnloaded(n) && isInGap(gaps, PUBLICATIONS, n))
   }
+  /** The first of some positions that were no urgent jobs, which the queue may have closed ahead of its backlog. */
+  const firstUnclosed = async (queue: Queue, positions: number[], most: number, upTo: number): Promise<number[]> => {
+    const anyOf = ['finish', 'drop'].map((op) => ({ queue: queue.name, op }))
+    const found: number[] = []
+    for (const n of positions) {
+      if (found.length === most) break
+      const query = { log: QUEUES_LOG, anyOf, job: n, limit: 1, before: null }
+      let isClosed = false
+      for (let after = n; n <= (queue.urgentAt ?? 0) && !isClosed && after < upTo; ) {
+        const { items, to } = await read({ ...query, after }, upTo)
+        isClosed = items.length > 0
+        after = to
+      }
+      if (!isClosed) found.push(n)
+    }
+    return found
+  }
   /** The first gap that may have had messages which the queue has counted, and is still to load. */
   const nextGap = ({ loaded, since }: Queue): (Gap & { time: number }) | undefined =>
     lossesOfFiles()
@@ -89,9 +108,10 @@ export function createBacklogReader(
       return file === null ? [] : createLineReader()(file, positions, upTo, files.manifest())
     })
     const unused = positions.filter((n, index) => others[index] == null && !queue.jobs.has(n) && !known.has(n))
+    const guessed = await firstUnclosed(queue, unused, missing, upTo)
     // The load of the last missing message leaves the gap, because `recount` would assume one more in the rest of it.
-    const to = unused.length >= missing ? gap.last : last
-    const lost = [...unused.slice(0, missing), ...[...known].filter((n) => n <= to)].sort((a, b) => a - b)
+    const to = guessed.length === missing ? gap.last : last
+    const lost = [...guessed, ...[...known].filter((n) => n <= to)].sort((a, b) => a - b)
     return { items: lost.map((n) => ({ n, timestamp: gap.time })), to }
   }
 }

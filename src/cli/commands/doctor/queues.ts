@@ -58,7 +58,7 @@ function remedyFor({ kind, job }: Trouble, queue: string, workflow: true | undef
   if (kind === 'growing_backlog') return 'add workers, or slow the producers down'
   if (kind === 'old_lease') return `restart the worker or AMQP consumer of job ${job} if it hangs`
   if (kind === 'damaged_jobs')
-    return `their messages are lost, so add them again, and drop these: ${command} drop ${queue} --group ${DAMAGED_GROUP} --yes`
+    return `their messages are lost, so add them again as ${commandName()} damage says, and drop these: ${command} drop ${queue} --group ${DAMAGED_GROUP} --yes`
   if (kind === 'diverged')
     return `deploy code that follows the path in ${command} jobs ${queue} --state diverged, and run: ${command} retry ${queue} --diverged`
   if (kind === 'dead_jobs') return `retry or drop the dead jobs, which this lists: ${command} dead ${queue}`
