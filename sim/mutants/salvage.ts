@@ -5,6 +5,8 @@ import type { Mutant } from './mutant.ts'
 /** With the name of a rule behind it, this is the profile of that rule's scenes in sim/salvage/scenes.ts. */
 export const SALVAGE = 'salvage '
 
+const [DISCARDS, TORN_END] = ['../store/directory/discards', '../store/journal/torn-end']
+
 const CHANGES: readonly [name: string, file: string, find: string, replace: string][] = [
   ['D1: a line beside the damage stays', 'replay', "if (trust === 'whole')", "if (trust !== 'doubtful')"],
   ['D1: a doubtful line acts on the state', 'lines', "isExplained ? 'likely' : 'doubtful'", "'likely'"],
@@ -18,7 +20,7 @@ const CHANGES: readonly [name: string, file: string, find: string, replace: stri
   ['D2: a flipped bit is given up', 'salvage', 'wrong.size > 0', 'true'],
   ['D2: a later line does not protect the last group', '../store/directory/load', 'recovery.hasLaterLines', 'false'],
   ['D2: a flipped bit tears the last group', '../store/directory/load', 'tornEnd.isFlipped ||', ''],
-  ['D2: a copy of a running node is damaged', '../store/journal/torn-end', '!BEGUN.test(textAt(end))', 'false'],
+  ['D2: a copy of a running node is damaged', TORN_END, '(isIdle || !isGarbled)', 'false'],
   ['D2: the journal is not asked', 'merge', 'position + 1 >= end', 'true'],
   ['D2: a line beside the damage is ignored', 'lines', "isExplained ? 'likely' : 'doubtful'", "'doubtful'"],
   ['D2: the registry is not asked', 'rebuild', 'replay.queues.keepChannel(channel)', ''],
@@ -73,6 +75,31 @@ const CHANGES: readonly [name: string, file: string, find: string, replace: stri
   ['D8: an interrupted salvage is not completed', 'salvage', 'if (wasInterrupted)', 'if (false)'],
   ['D8: a server starts during a salvage', '../server/ref/restored', 'existsSync(salvagedPath(dataDir))', 'false'],
   ["D8: the operator's files are deleted", 'install', '!isReplaced(name)', 'false'],
+  ['D9: the log is silent', DISCARDS, 'logger.warn(describeDiscard({ ...note, folder }))', ''],
+  ['D9: a commit line is no trace', TORN_END, 'commitAt === -1 && lastNewAt', 'lastNewAt'],
+  ['D9: an event is no trace', TORN_END, 'lastNewAt === -1 &&', ''],
+  ['D9: zeros are no trace', TORN_END, 'FOREIGN.test(textAt(0)) ||', ''],
+  ['D9: other text is no trace', TORN_END, 'lineEnd > 0 &&', 'false &&'],
+  ['D9: a public line is no trace', DISCARDS, 'recovery.hasLaterLines ?', 'false ?'],
+  ['D9: no queue is named', DISCARDS, 'names.add(name)', ''],
+  ['D9: waiting events have no positions', DISCARDS, 'isAlone ? waiting : 0', '0'],
+  ['D9: only the last segment is looked at', '../store/journal/load', 'found.end ??=', 'found.end ='],
+  ['D9: a salvage is silent', 'rebuild', 'readDiscarded(journal, replay.last)', 'null'],
+  ['D10: the bytes are cut short', TORN_END, 'Math.max(0, commitAt, lastNewAt)))', '0) - 1)'],
+  ['D10: each start names an old discard again', '../store/journal/load', 'number >= lastListed && segment', 'segment'],
+  ['D10: a salvage deletes the journal', 'salvage', 'rebuilt?.discarded != null', 'false'],
+  ['D11: discards pile up', DISCARDS, 'index >= most', 'false'],
+  ['D11: a discard never expires', DISCARDS, 'Date.now() - time > KEPT_MS', 'false'],
+  ['D11: a discard has any size', DISCARDS, 'bytes.subarray(0, left)', 'bytes'],
+  [
+    'D11: an erasure spares discards',
+    '../store/directory/aside',
+    "name.startsWith('damaged-')",
+    '/^damaged-(?!end)/.test(name)',
+  ],
+  ['D12: an old event is a trace', DISCARDS, 'seq > receivedOf(restored, origin)', 'true'],
+  ['D12: an earlier crash is a trace', DISCARDS, 'members.has(origin) ||', 'true ||'],
+  ['D12: what follows an empty group is a trace', TORN_END, 'commits > groups', 'false'],
 ]
 
 export const SALVAGE_MUTANTS: readonly Mutant[] = CHANGES.map(([name, file, find, replace]) => ({

@@ -1,17 +1,20 @@
 /** Writes the folder of a stopped node from a list of events, damages it, and reads what a salvage has made of it. */
+import assert from 'node:assert/strict'
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { eventsRecord, knownRecord, makeGroup } from '../../src/core/records/journal.ts'
+import { eventsRecord, installedRecord, knownRecord, makeGroup, type Pieces } from '../../src/core/records/journal.ts'
 import { makeLine } from '../../src/core/records/lines.ts'
 import { BLOCK_BYTES, BlockSums } from '../../src/core/records/sums.ts'
+import { createLogger } from '../../src/platform/logger/logger.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { makeCluster, NEWEST_LEVEL } from '../../src/protocol/levels.ts'
-import type { Origin } from '../../src/protocol/replica.ts'
+import type { Instance, Origin, Rank } from '../../src/protocol/replica.ts'
 import { type SalvageOptions, salvage } from '../../src/salvage/salvage.ts'
 import { createApplication, type State, withInternal } from '../../src/services/index.ts'
 import { isDamaged } from '../../src/services/queues/damage.ts'
 import { DEAD } from '../../src/services/queues/types.ts'
+import { createDamageTracker } from '../../src/store/directory/damage-tracker.ts'
 import {
   BUILTIN_CHECKPOINT_FILE,
   checkpointPath,
@@ -21,11 +24,14 @@ import {
 } from '../../src/store/directory/format.ts'
 import { loadDirectory } from '../../src/store/directory/load.ts'
 import { putMarker } from '../../src/store/directory/marker.ts'
+import { openStore } from '../../src/store/directory/open.ts'
 import { writeStateCache } from '../../src/store/directory/state-cache-file.ts'
+import type { Store } from '../../src/store/directory/store.ts'
 import { closeFiles } from '../../src/store/files/check.ts'
 
 const app = withInternal(createApplication())
 const ORIGIN = 'server-1@1' as Origin
+const RANK = 1 as Rank
 const TIME = 1_800_000_000_000
 
 export class Folder {
@@ -133,12 +139,22 @@ export class Folder {
 
   /**
    * Leaves the folder as a kill just after the last event does: the journal has a group for each, and no empty one.
+   * @param together how many events share the last group
    * @returns the offsets at which the last group begins and ends
    */
-  async kill(): Promise<[start: number, end: number]> {
-    const view = { number: 1, nonce: 'test', cluster: makeCluster('test', NEWEST_LEVEL), quorum: 1, members: [] }
-    const events = this.#events.map(({ log, text }, n) => eventsRecord(ORIGIN, n + 1, [[log, 1]], Buffer.from(text)))
-    const groups = [knownRecord(view), ...events].map((record, index) => makeGroup(record, index + 1, 1))
+  async kill(together = 1, quorum = 1): Promise<[start: number, end: number]> {
+    const members = [
+      { rank: RANK, origin: ORIGIN, instance: 'test' as Instance, endpoint: { peer: 'tcp://127.0.0.1:1' } },
+    ]
+    const view = { number: 1, nonce: 'test', cluster: makeCluster('test', NEWEST_LEVEL), quorum, members }
+    const recordOf = (from: number, to?: number): Pieces => {
+      const events = this.#events.slice(from, to)
+      const logs = events.map(({ log }): [string, number] => [log, 1])
+      return eventsRecord(ORIGIN, from + 1, logs, Buffer.from(events.map(({ text }) => text).join('')))
+    }
+    const singles = this.#events.slice(0, -together).map((_, index) => recordOf(index, index + 1))
+    const views = [...knownRecord(view), ...installedRecord({ view, position: 0, seals: {} })]
+    const groups = [views, ...singles, recordOf(singles.length)].map((record, index) => makeGroup(record, index + 1, 1))
     const written = Buffer.concat(groups)
     await writeCheckpointFile(this.directory, initialCheckpoint(1))
     writeFileSync(this.path('private/journal-1.wal'), Buffer.concat([written, Buffer.alloc(4096, '\n')]))
@@ -189,6 +205,25 @@ export class Folder {
     }
     await salvage({ dataDir, keysDir, app, hasSecret: false, isLastCopy: false, agree, ...options })
     if (existsSync(join(dataDir, 'restored'))) renameSync(join(dataDir, 'restored'), this.directory)
+  }
+
+  /** Opens the store as a server does that finds no others, and closes it. @returns what it has said of discards */
+  async start(use: (store: Store) => Promise<void> = async () => {}): Promise<string> {
+    const said: string[] = []
+    const write = (line: string): void => void said.push(JSON.parse(line).msg)
+    const logger = createLogger({ logLevel: 'info', logFormat: 'json' }, 'test', { write })
+    const { store } = await openStore({
+      directory: this.directory,
+      rank: RANK,
+      app,
+      logger,
+      changes: createDamageTracker(logger),
+      others: { areThere: async () => false, lend: () => assert.fail('nobody is there') },
+      onFailure: assert.ifError,
+      onFull: () => assert.fail('the disk is full'),
+    })
+    await use(store).finally(() => store.close())
+    return said.filter((text) => text.includes('discard')).join('\n')
   }
 
   /** The state with which a server starts. @throws if it would find damage */

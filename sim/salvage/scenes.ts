@@ -39,6 +39,7 @@ import { whyFinal } from '../../src/services/queues/request-hooks.ts'
 import type { Step } from '../../src/services/queues/types.ts'
 import { copyMarks } from '../../src/store/directory/mark-copies.ts'
 import { copyOpenErasures } from '../../src/store/directory/open-erasures.ts'
+import { DISCARD_SCENES } from './discards.ts'
 import { Folder, positionsIn } from './folder.ts'
 
 const NOW = 1_800_000_000_000
@@ -72,6 +73,8 @@ function claim(folder: Folder, user: string, hash: string): number {
 }
 
 export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>> = {
+  ...DISCARD_SCENES,
+
   async 'D2: a flipped bit in any file is put right in place'(folder) {
     withJobs(folder)
     await folder.compact()
@@ -623,7 +626,7 @@ export async function runScene(name: string): Promise<void> {
 
 /** @param rule such as `D3`  @returns the first failure among that rule's scenes, if there is one */
 export async function trySalvage(rule: string): Promise<string[]> {
-  for (const name of Object.keys(SCENES).filter((one) => one.split(':')[0]!.includes(rule)))
+  for (const name of Object.keys(SCENES).filter((one) => one.split(':')[0]!.split(', ').includes(rule)))
     try {
       await runScene(name)
     } catch (error) {

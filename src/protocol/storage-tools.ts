@@ -3,6 +3,7 @@
  * Times are in ms since 1970. `askStorage` in platform/net/ask-storage.ts gives each request an id and waits for it.
  */
 
+import type { Discard } from './discards.ts'
 import type { DiskStatus } from './disk.ts'
 import type { Loss } from './losses.ts'
 import type { Cluster, Rank } from './replica.ts'
@@ -110,6 +111,8 @@ export type StorageReport = DiskStatus & {
   backupAt?: number
   /** The lines that were given up as damaged, if any were. */
   losses?: Loss[]
+  /** What this server's starts have discarded at the end of its journal, if they have. */
+  discards?: Discard[]
   base: SnapshotReport | null
   /** The last compaction that is agreed, or 0. It is above that of `base` until this server has switched to it. */
   agreed: number

@@ -7,7 +7,10 @@ import { crc32 } from 'node:zlib'
 import { correctBit } from '../core/records/correct.ts'
 import { type JournalRecord, makeGroup, readSegment } from '../core/records/journal.ts'
 import { NEWLINE, type ParsedLine, parseLine, spans, textOf } from '../core/records/lines.ts'
+import type { DiscardedWrites } from '../protocol/discards.ts'
 import { readOrigin, type View } from '../protocol/replica.ts'
+import { readWrites } from '../store/directory/discards.ts'
+import { endOf, findTornEnd, type IsNew } from '../store/journal/torn-end.ts'
 import { readAll } from './blocks.ts'
 import { namesIn } from './survey.ts'
 
@@ -59,6 +62,27 @@ export function readJournalRemains(folder: string): JournalRemains {
       }
     }
   return { events: [...byKey.values()].sort(compareStamps), byKey, view, paths }
+}
+
+/**
+ * What the unreadable groups show of writes after the last line that a salvage keeps (D9).
+ * @returns null if no segment ends in such a group
+ */
+export function readDiscarded(
+  { paths }: JournalRemains,
+  last: Pick<ParsedLine, 'origin' | 'seq'>,
+): DiscardedWrites | null {
+  const { incarnation } = readOrigin(last.origin)!
+  const isNew: IsNew = (origin, seq) =>
+    origin === last.origin ? seq > last.seq : readOrigin(origin)!.incarnation > incarnation
+  const ends = paths.flatMap((path) => {
+    if (path.endsWith('.free')) return []
+    const [bytes, number] = [readAll(path), Number(/(\d+)\.\w+$/.exec(path)![1])]
+    const segment = readSegment(bytes, number)
+    const tornEnd = segment.next === null ? findTornEnd(endOf(bytes, number, segment), isNew) : null
+    return tornEnd === null ? [] : [tornEnd.bytes, Buffer.of(NEWLINE)]
+  })
+  return ends.length === 0 ? null : readWrites(Buffer.concat(ends), isNew)
 }
 
 function* recordsIn(bytes: Buffer): Generator<JournalRecord> {

@@ -10,6 +10,7 @@ import { EMPTY_CHECKPOINT } from '../core/restart/recovery.ts'
 import { syncPathSync } from '../platform/disk/atomic.ts'
 import { clusterOfFolder } from '../platform/disk/marks.ts'
 import { privateFolder } from '../platform/disk/private-folder.ts'
+import type { DiscardedWrites } from '../protocol/discards.ts'
 import { type Data, parseJson } from '../protocol/envelope.ts'
 import { isStoredName } from '../protocol/frozen.ts'
 import { LEVELS, makeCluster } from '../protocol/levels.ts'
@@ -33,7 +34,7 @@ import { lock, lockedUsers } from './accounts.ts'
 import { AmqpUserLocks, type Locked } from './amqp-users.ts'
 import { findBeginning } from './beginning.ts'
 import { readAll } from './blocks.ts'
-import type { JournalRemains } from './journal.ts'
+import { type JournalRemains, readDiscarded } from './journal.ts'
 import { mergeLogs } from './merge.ts'
 import { Output } from './output.ts'
 import type { QueueReport } from './queues.ts'
@@ -45,6 +46,8 @@ import type { Survey } from './survey.ts'
 export type Rebuilt = {
   /** The last position of the old folder. */
   position: number
+  /** Set if the journal ends in a group that cannot be read. */
+  discarded: DiscardedWrites | null
   gaps: Gap[]
   /** The logs of which the state lacks an event. */
   unapplied: ReadonlySet<string>
@@ -100,6 +103,7 @@ export async function rebuild(
   for (const step of mergeLogs(survey, { journal, snapshotAt, stateAt, allLogs: ownLogs(app) })) replay.take(step)
 
   const { n: position, time } = replay.last
+  const discarded = readDiscarded(journal, replay.last)
   const views = Math.max(replay.views, journal.view?.number ?? 0, pastOf(cluster).views) + 1
   if (!replay.isExact) {
     replay.raiseLevelTo(markedLevel)
@@ -139,6 +143,7 @@ export async function rebuild(
   await requireWhole(directory, app)
   return {
     position,
+    discarded,
     gaps: replay.gaps,
     unapplied: replay.unapplied,
     stateLostAt,

@@ -2,6 +2,7 @@
 import { relative } from 'node:path'
 import { commandName } from '../platform/base/installation.ts'
 import { count } from '../platform/logger/phrases.ts'
+import { describeWrites } from '../protocol/discards.ts'
 import { quote } from '../protocol/errors.ts'
 import { LEVELS } from '../protocol/levels.ts'
 import type { Gap } from '../protocol/losses.ts'
@@ -67,7 +68,7 @@ function describeDamage({ dataDir, survey, keys, refFile }: Findings): string[] 
 }
 
 function describeLosses({ stored, otherDamage, manifest, cut }: Survey, rebuilt: Rebuilt): string[] {
-  const { gaps, position, stateLostAt, queues } = rebuilt
+  const { gaps, position, discarded, stateLostAt, queues } = rebuilt
   const byLog = new Map(gaps.map(({ log }) => [log, new Ranges()]))
   for (const { log, first, last } of gaps) byLog.get(log)!.add(first, last)
   const names = queues.map(({ queue }) => quote(queue)).join(', ')
@@ -88,9 +89,15 @@ function describeLosses({ stored, otherDamage, manifest, cut }: Survey, rebuilt:
       'the checksums of archive/. Its lines can be read, but are not proven whole.',
     ),
     ...onlyIf(
-      otherDamage !== null && !hasStoppedCleanly,
+      discarded !== null || (otherDamage !== null && !hasStoppedCleanly),
       `any writes after position ${position}. Repeat the erasures and changes of passwords from just before the stop.`,
     ),
+    ...(discarded !== null && discarded.names.length + discarded.logs.length > 0
+      ? [
+          `The journal's unreadable end has ${describeWrites(discarded, Number.POSITIVE_INFINITY)}. ` +
+            'Those after that position were either never confirmed, or are lost.',
+        ]
+      : []),
   ]
 }
 
@@ -122,7 +129,7 @@ function describeTasks({ rebuilt, keys, unproven }: Findings): string[] {
     ),
     ...onlyIf(
       rebuilt?.queues.some(({ lost }) => lost.length > 0),
-      `Add the lost jobs again, and drop the dead ones as ${command} doctor says. They hold back later jobs of their keys.`,
+      `Add the lost jobs again, with new dedupe names or ids, and drop the dead ones as ${command} doctor says. They hold back later jobs of their keys.`,
     ),
     ...onlyIf(
       rebuilt?.concernsWorkflows,

@@ -139,7 +139,8 @@ async function keepAside(
 ): Promise<string> {
   const aside = await makeAside(directory)
   const damaged = [...survey.damaged.map(({ path }) => path), ...keys.paths, ...(refFile === null ? [] : [refFile])]
-  const journals = survey.otherDamage === null ? [] : journal.paths.filter((path) => !path.endsWith('.free'))
+  const lacksJournal = survey.otherDamage !== null || rebuilt?.discarded != null
+  const journals = lacksJournal ? journal.paths.filter((path) => !path.endsWith('.free')) : []
   // A link would change with a file that is corrected in place.
   const keep = rebuilt === null ? copyFileSync : linkOrCopy
   try {

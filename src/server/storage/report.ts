@@ -20,6 +20,7 @@ import {
 } from '../../protocol/storage-tools.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
 import { stateOfErasure } from '../../services/storage/erase.ts'
+import { readDiscards } from '../../store/directory/discards.ts'
 import type { SnapshotStore } from '../../store/directory/snapshot-store.ts'
 import { findHeld, type HeldChannel, keptAtSnapshot } from './held.ts'
 import type { StorageHost } from './host.ts'
@@ -148,6 +149,7 @@ export function reportStorage(
   const { storage } = opened.state
   const { pending, receipts, policies } = storage
   const complete = receipts.filter(({ waiting }) => waiting.length === 0).slice(-COMPLETE)
+  const discards = readDiscards(opened.snapshots.archive.directory)
   return {
     rank,
     engine: engineOf(config),
@@ -163,6 +165,7 @@ export function reportStorage(
     jump: jumpOf(host, opened),
     ...(storage.backups && { backupAt: storage.backups.at(-1)!.time }),
     ...(storage.losses && { losses: storage.losses }),
+    ...(discards.length > 0 && { discards }),
     base: snapshotOf(opened.snapshots),
     agreed: storage.bases.at(-1)?.cut ?? 0,
     cut: pending && {

@@ -30,6 +30,8 @@ import { offsetAfter, type Readable, readRange } from '../files/lines.ts'
 import { checkedFile } from '../files/sums.ts'
 import { type JournalFound, type JournalLayout, PRIVATE_LAYOUT, readJournal } from '../journal/load.ts'
 import { findSegments } from '../journal/segments.ts'
+import { findTornEnd, type TornEnd } from '../journal/torn-end.ts'
+import { newEventsOf } from './discards.ts'
 import {
   ANY_RANK,
   BUILTIN_CHECKPOINT_FILE,
@@ -72,6 +74,8 @@ export type Loaded = Omit<CheckedDirectory, 'stateFile'> & {
   recovery: Recovery | null
   /** How the state at the checkpoint was found; null if there is damage. */
   folded: LoadedState | null
+  /** Set if the journal ends in a group that cannot be read, and nothing else is damaged. */
+  tornEnd?: TornEnd | null
 }
 
 /**
@@ -102,8 +106,9 @@ export async function loadDirectory(
     // Every checksum matched, and still the content cannot be used, so no single file can be blamed and repaired.
     damages.push({ of: 'all', text: await messageOfDamage(error, files) })
   }
+  if (loaded.recovery && journal.end) loaded.tornEnd = findTornEnd(journal.end, newEventsOf(loaded.recovery.restored))
   if (!hasLostLastGroup(loaded)) return loaded
-  damages.push({ of: 'journal', text: `${journal.tornEnd!.place}: the last write is damaged` })
+  damages.push({ of: 'journal', text: `${journal.end!.place}: the last write is damaged` })
   return { ...loaded, recovery: null, folded: null }
 }
 
@@ -111,7 +116,7 @@ export async function loadDirectory(
  * Whether the journal's unreadable end was once complete. A line gets into a public file only after the journal has
  * its event (R2). With other servers, the end may count as torn, because they have what was confirmed.
  */
-function hasLostLastGroup({ journal: { tornEnd }, recovery }: Loaded): boolean {
+function hasLostLastGroup({ tornEnd, recovery }: Loaded): boolean {
   if (!tornEnd || recovery?.restored.known?.quorum !== 1) return false
   return tornEnd.isFlipped || recovery.hasLaterLines
 }

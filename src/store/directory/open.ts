@@ -22,6 +22,7 @@ import { Journal } from '../journal/journal.ts'
 import { FLAT_LAYOUT } from '../journal/load.ts'
 import { segmentPath } from '../journal/segments.ts'
 import { bytesToCheckUnlessListed, CHECKED_AT_ONCE } from './checked.ts'
+import { keepDiscarded } from './discards.ts'
 import { BUILTIN_CHECKPOINT_FILE, type StoredCheckpoint, suspectPath, writeCheckpointFile } from './format.ts'
 import { arrangeLayout, isFlat } from './layout.ts'
 import {
@@ -141,6 +142,7 @@ async function openForWriting(
 ): Promise<{ store: Store; restored: Restored }> {
   const { stored: saved, archive, recovery } = loaded
   await closeFiles(loaded.files)
+  await keepDiscarded(options, loaded)
   // `server.json` is written first, so a directory that has content but lacks this file is known to be damaged.
   if (loaded.journal.used.length === 0) await storeCheckpoint(options, saved)
   const files = new PublicFiles(options, archive)

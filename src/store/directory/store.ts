@@ -26,6 +26,7 @@ import type { Journal } from '../journal/journal.ts'
 import type { WriterOptions } from '../journal/writer.ts'
 import type { CheckOptions } from './checked.ts'
 import type { DamageTracker } from './damage-tracker.ts'
+import { removeOldDiscards } from './discards.ts'
 import { BUILTIN_CHECKPOINT_FILE, FORMAT, PLAIN_FORMAT, type StoredCheckpoint, writeCheckpointFile } from './format.ts'
 import type { Guard } from './guard.ts'
 import { putMarker } from './marker.ts'
@@ -35,6 +36,8 @@ import { storeWindow } from './window.ts'
 
 /** How many places in the files are remembered, so that several servers can go on copying without a search. */
 const MAX_COPY_HINTS = 4
+/** How often a running server looks for discards that have expired. */
+const TIDY_MS = 86_400_000
 
 /** What a start has opened. */
 type Opened = {
@@ -57,6 +60,7 @@ export class Store {
   readonly #window: Window
   readonly #stateCache: StateCache
   readonly #copyForSalvage: () => void
+  readonly #tidying: NodeJS.Timeout
   /** The content of `server.json`. */
   #storedCheckpoint: StoredCheckpoint
   #copyHints: CopyOffsets[] = []
@@ -75,6 +79,8 @@ export class Store {
     this.#window = window
     this.#stateCache = stateCache
     this.#copyForSalvage = copyForSalvage
+    const warn = ({ message }: Error): void => options.logger.warn(`old discards cannot be deleted: ${message}`)
+    this.#tidying = setInterval(() => removeOldDiscards(options.directory).catch(warn), TIDY_MS).unref()
   }
 
   /**
@@ -212,6 +218,7 @@ export class Store {
    * ordered since.
    */
   async close(finalCheckpoint: CheckpointEffect | null = null): Promise<void> {
+    clearInterval(this.#tidying)
     await this.#guard?.stop()
     if (finalCheckpoint !== null) this.checkpoint(finalCheckpoint, finalCheckpoint.checkpoint.position, () => {})
     await this.#checkpointing

@@ -15,7 +15,7 @@ import { DamageError, reading } from '../../platform/disk/damage.ts'
 import { PRIVATE } from '../../platform/disk/private-folder.ts'
 import type { ExpectedSegment } from './segments.ts'
 import { findSegments, SEGMENT_ENDING, segmentPath } from './segments.ts'
-import { findTornEnd, type TornEnd } from './torn-end.ts'
+import { endOf, type JournalEnd } from './torn-end.ts'
 
 /** The folder of a server's directory that contains its private files, and the ending of the segments' names. */
 export type JournalLayout = { folder: string; ending: string }
@@ -35,8 +35,8 @@ export type JournalFound = {
   next: number
   /** The damage, with file and place; null if there is none. */
   damage: string | null
-  /** Set if the last segment ends in a group that cannot be read. */
-  tornEnd?: TornEnd | null
+  /** Missing if the last process has made no segment. `place` has the file and the offset, for people. */
+  end?: JournalEnd & { place: string }
 }
 
 /**
@@ -87,7 +87,9 @@ async function readSegments(
     // The checkpoint file does not list this segment, so the one before it must announce it.
     if (number > lastListed) checkOrder(nameOf, number, segment.commits, previous)
     previous = { number, end: segment.end, next: segment.next }
-    if (number === needed.at(-1)) found.tornEnd = findTornEnd(nameOf(number), bytes, number, segment)
+    // The last process began with the last listed segment. It may have made a segment before it had closed this one.
+    if (number >= lastListed && segment.next === null)
+      found.end ??= { ...endOf(bytes, number, segment), place: `${nameOf(number)}, byte ${segment.end}` }
     for (const record of segment.records) found.records.push(record)
     found.expectedSegments.push({ segment: number, groups: segment.groups, bytes: bytes.length })
   }

@@ -2,12 +2,14 @@ import assert from 'node:assert/strict'
 import { cpSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { runScene, SCENES } from '../../../sim/salvage/scenes.ts'
 import { BLOCK_BYTES } from '../../../src/core/records/sums.ts'
 import { salvageCommand } from '../../../src/platform/base/installation.ts'
 import { createStorage } from '../../../src/protocol/storage.ts'
 import { readJournalRemains } from '../../../src/salvage/journal.ts'
 import { linesOfLog } from '../../../src/salvage/lines.ts'
+import { readDiscards } from '../../../src/store/directory/discards.ts'
 import { copyOpenErasures, readOpenErasures } from '../../../src/store/directory/open-erasures.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
@@ -35,6 +37,15 @@ test('the copy of the open erasures is read, and ends with them', (t) => {
   ])
   copyOpenErasures(directory, createStorage())
   assert.deepEqual(readOpenErasures(directory), [])
+})
+
+test('a stored discard is read', () => {
+  const directory = fileURLToPath(new URL('../../../../test/vectors/discard-1', import.meta.url))
+  const folder = join(directory, 'private/damaged-end-1-8')
+  const writes = { names: ['late'], logs: ['publications', 'queues'] }
+  assert.deepEqual(readDiscards(directory), [
+    { time: 1_800_000_000_000, first: 8, last: 11, isAlone: true, ...writes, folder },
+  ])
 })
 
 test('the command to paste needs no running container', () => {

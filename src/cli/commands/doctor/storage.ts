@@ -2,6 +2,7 @@
 
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
+import { count } from '../../../platform/logger/phrases.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
 import { describeForecast } from '../../../protocol/disk.ts'
 import { describeLosses, unacknowledged } from '../../../protocol/losses.ts'
@@ -9,7 +10,7 @@ import { describeJump, type StorageReport } from '../../../protocol/storage-tool
 import { peerPortsOf, readStatus } from '../../cluster/status.ts'
 import { shownName, typedName } from '../../terminal/queue-names.ts'
 import { showProgress } from '../storage/receipt.ts'
-import { type Finding, firstOf, MAKE_ROOM, warning, wrong } from './finding.ts'
+import { type Finding, fine, firstOf, MAKE_ROOM, warning, wrong } from './finding.ts'
 
 /** A compaction that is younger is simply being built. */
 const COMPACTION_OVERDUE_MS = 60_000
@@ -65,6 +66,12 @@ export function storageFindings(reports: readonly StorageReport[], now: number):
   if (losses.length > 0) {
     const next = `check the disk, and add the lost jobs again; then end this warning: ${command} damage --acknowledge`
     findings.push(warning('storage', `damaged lines were given up: ${describeLosses(losses)}`, next))
+  }
+  // An ordinary crash leaves these too, so they are no warning.
+  const discards = reports.flatMap((report) => report.discards ?? []).length
+  if (discards > 0) {
+    const what = `${count(discards, 'unreadable last write')} of a journal, either never confirmed or lost`
+    findings.push(fine('storage', `discarded after a crash: ${what}; see ${command} damage`))
   }
   if (jump != null) {
     const next = `correct the servers' clocks; if they are right, run ${command} keep --confirm-time`

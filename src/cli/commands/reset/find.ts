@@ -29,6 +29,7 @@ const OF_SERVER = [
   /^private\/(?:cut-\d+|unclean|index|checked|snapshot(?:\.new)?)$/,
   /^private\/(?:publications|messages|plays|queues|_pieces)\.index$/,
   /^(?:private\/)?damaged-\d{4}-\d\d-\d\dT[\d-]+Z(?:-\d+)?$/,
+  /^private\/damaged-end-\d+-\d+$/,
 ]
 const OF_REF = /^ref_servers\.json(?:\.new)?$/
 const OF_CONSOLE = /^queues\.history(?:\.new)?$/

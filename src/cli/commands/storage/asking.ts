@@ -18,6 +18,8 @@ const MAY_PASS: readonly string[] = ['timeout', 'unavailable', 'expelled', 'inte
 export type Servers = {
   /** As they were at the last look. */
   rows(): readonly Row[]
+  /** The peer ports of those that have answered then. */
+  ports(): AskTarget[]
   /**
    * Puts a question to the server that is furthest, and to others while it gets no final answer.
    * @param isChange whether the request may have an effect
@@ -43,6 +45,7 @@ export async function reachServers(): Promise<Servers> {
   let status = await readStatus(config)
   return {
     rows: () => status.rows,
+    ports: () => peerPortsOf(status),
     async ask(question, isChange = false) {
       let isTold = false
       const onPending = (): void => {

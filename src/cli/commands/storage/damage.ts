@@ -2,6 +2,8 @@
 import type { Command } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
+import { escapeControls } from '../../../platform/text/controls.ts'
+import { type Discard, describeDiscard } from '../../../protocol/discards.ts'
 import { describeLosses, type Loss, unacknowledged } from '../../../protocol/losses.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
 import { timeOf } from '../../terminal/reply.ts'
@@ -9,9 +11,8 @@ import { reachServers, type Servers } from './asking.ts'
 
 const HELP = `
 The servers give up lines only if none of them has a good copy. The jobs of those lines are dead with the error
-"damaged". Add them again from their source, and drop the dead ones. A job's number is its position. A dead job of a
-long backlog may have another of the lost positions as its number, so look up all of those in the source. The command
-needs the cluster's key.
+"damaged". Add them again from their source, as the command says, and drop the dead ones. It also lists the unreadable
+last writes that a start has discarded after a crash, which raise no warning. It needs the cluster's key.
 
 Examples:
   ./compasso damage
@@ -35,12 +36,20 @@ export function addDamage(program: Command): void {
         await servers.ask((to, asking) => askStorage(to, 'damage', { acknowledge: newest.n }, asking), true)
         losses = losses.map((loss) => ({ ...loss, isAcknowledged: true }))
       }
-      if (json) return printJson({ losses })
-      print(losses.length === 0 ? 'No line was lost to damage.' : losses.map(describeLoss).join('\n'))
+      const discards = await askDiscards(servers)
+      if (json) return printJson({ losses, ...(discards.length > 0 && { discards }) })
+      const lines = [
+        ...losses.map(describeLoss),
+        ...discards.map((one) => `${timeOf(one.time)}  ${describeDiscard(one, Number.POSITIVE_INFINITY)}`),
+      ]
+      print(lines.length === 0 ? 'No line was lost to damage.' : lines.map(escapeControls).join('\n'))
       // Every command loads this file, and the services are slow to load.
       const { PUBLICATIONS } = await import('../../../services/publication.ts')
       if (newest?.gaps.some(({ log }) => log === PUBLICATIONS))
-        say('look up all lost positions in the source of your jobs: a dead job of a long backlog may have another one')
+        say(
+          "a dead job of a backlog may have a neighbour's number, so go by your source: add each job again whose number " +
+            `is a lost position, with a new dedupe name or id, unless this says that it is done — ${commandName()} job QUEUE NUMBER`,
+        )
       if (!acknowledge && newest !== undefined) say(`to end the warnings — ${commandName()} damage --acknowledge`)
     })
 }
@@ -51,6 +60,15 @@ const describeLoss = (loss: Loss): string =>
 async function askLosses(servers: Servers): Promise<Loss[]> {
   const { losses = [] } = await servers.ask((to, asking) => askStorage(to, 'storage', { brief: true }, asking))
   return losses
+}
+
+/** Each server knows only its own. */
+async function askDiscards(servers: Servers): Promise<Discard[]> {
+  const asked = servers.ports().map((to) => askStorage(to, 'storage', { brief: true }).catch(() => null))
+  const reports = await Promise.all(asked)
+  if (reports.includes(null) || reports.length < servers.rows().length)
+    say('a server does not answer, so the writes that it has discarded are not listed')
+  return reports.flatMap((report) => report?.discards ?? []).sort((a, b) => a.time - b.time)
 }
 
 /** Tells the user of a command that has read the files which lines it could not count. */
