@@ -13,7 +13,7 @@ import { sendNamesOf } from './access/rights.ts'
 import type { Common } from './common.ts'
 import { emptyVhost, type VhostDefinition } from './definitions/definitions.ts'
 import type { Open } from './definitions/open-choices.ts'
-import { alternateByPolicy, withPolicy } from './definitions/policies.ts'
+import { alternateByPolicy, type Policy, withPolicy } from './definitions/policies.ts'
 import type { VhostRules } from './definitions/stored/in-force.ts'
 import type { LargeBodies } from './large/bodies.ts'
 import { LISTENER_LIMITS } from './limits.ts'
@@ -77,6 +77,8 @@ export class Vhost {
   readonly #deleting = new AbortController()
   /** How often a queue has come or gone, or has got another policy. */
   #queueChanges = 0
+  /** The policies that it will have when a change of them is stored. */
+  #comingPolicies: readonly Policy[] = []
 
   constructor(name: string, common: Common) {
     const { term, options, memory, unacked, unread, totals } = common
@@ -215,7 +217,7 @@ export class Vhost {
   /** Gives its queues and exchanges the policies that they would have in a new term. */
   async changeRules(rules: VhostRules): Promise<void> {
     const { policies } = Object.assign(this.defined, rules)
-    const perTick = Math.ceil((BINDINGS_PER_TICK * POLICIES_PER_BINDING) / (policies.length + POLICIES_PER_BINDING))
+    const perTick = namesPerTick(policies)
     let count = 0
     for (const exchange of [...this.exchanges.all]) {
       if (++count % perTick === 0) await tick()
@@ -225,16 +227,22 @@ export class Vhost {
       if (++count % perTick === 0) await tick()
       if (!queue.isGone && takesPolicies(queue.name)) this.#reviewPolicy(queue)
     }
-    await this.#saveWithAlternates()
   }
 
-  /** D51: an alternate that a policy gives may lead to a replicated queue. The policy holds even if this is refused. */
-  async #saveWithAlternates(): Promise<void> {
-    const unsaved = [...this.exchanges.all].filter((one) => one.alternate !== null && !this.#lasting.has(one))
-    await Promise.all(unsaved.map((exchange) => this.#lasting.save(exchange))).catch((error) => {
-      if (!isRefused(error, 'too_large', 'full')) throw error
-      this.warn('cannot store an exchange that a policy gives an alternate', { why: error.description })
-    })
+  /**
+   * D51: an alternate may lead to a replicated queue. So before policies are stored, this saves the exchanges to which
+   * they give one. Until the next call, that also applies to new exchanges.
+   * @throws {CallError}
+   */
+  async expectPolicies(policies: readonly Policy[]): Promise<void> {
+    this.#comingPolicies = policies
+    if (policies.every(({ alternate }) => alternate === null)) return
+    const [perTick, found] = [namesPerTick(policies), [] as Exchange[]]
+    for (const [at, exchange] of [...this.exchanges.all].filter(({ settings }) => !settings.durable).entries()) {
+      if ((at + 1) % perTick === 0) await tick()
+      if (alternateByPolicy(policies, exchange.name) !== null) found.push(exchange)
+    }
+    await Promise.all(found.map((one) => this.exchanges.get(one.name) === one && this.#lasting.save(one)))
   }
 
   #reviewPolicy(queue: Queue): void {
@@ -367,7 +375,8 @@ export class Vhost {
     const known = this.exchanges.get(name)
     const exchange = known ?? this.#addExchange(name, settings, settings.alternate === null ? {} : ownedBy(by))
     // An alternate exchange may lead to a replicated queue, now or later.
-    const mustLast = exchange.settings.durable || (exchange.settings.alternate ?? exchange.alternate) !== null
+    const alternate = exchange.settings.alternate ?? exchange.alternate ?? alternateByPolicy(this.#comingPolicies, name)
+    const mustLast = exchange.settings.durable || alternate !== null
     if (known === undefined && mustLast) await this.#save(exchange, undefined, () => this.exchanges.delete(exchange))
     else if (this.#lasting.has(exchange)) await this.#saved.written
     return exchange
@@ -519,6 +528,9 @@ export class Vhost {
     return queue
   }
 }
+
+const namesPerTick = ({ length }: readonly Policy[]): number =>
+  Math.ceil((BINDINGS_PER_TICK * POLICIES_PER_BINDING) / (length + POLICIES_PER_BINDING))
 
 /** In RabbitMQ, direct replies and delays pass through no queue. */
 const takesPolicies = (name: string): boolean => !name.startsWith('amq.rabbitmq.') && name !== DELAY_QUEUE

@@ -36,6 +36,7 @@ export class Vhosts {
     this.common = new Common(term, options)
     this.root = this.#add(ROOT)
     this.stored = new StoredDefinitions(this.common, {
+      expect: async (name, policies) => this.byName.get(name)?.expectPolicies(policies),
       change: (name, rules) => (this.byName.get(name) ?? this.#add(name)).changeRules(rules),
       delete: (name) => this.#delete(name),
     })

@@ -7,6 +7,7 @@ import '../../../sim/virtual/seam.ts'
 import type { Cluster } from '../../../sim/amqp/cluster/cluster.ts'
 import type { StoredDefinitions } from '../../../src/amqp/listener/definitions/stored/stored.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { FROZEN } from '../../../src/protocol/frozen.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { AT_LEAST_ONCE, deadTo, KINDS, range, type Scene, SETTLE_MS, virtualTest } from '../../support/virtual.ts'
 
@@ -65,6 +66,39 @@ virtualTest('a transient exchange lasts once a policy leads it to a replicated q
   const { channel, drain } = await scene.restart()
   for (const name of ['front', 'back']) channel.publish(name, '', Buffer.from(name))
   assert.deepEqual(await drain('q'), ['front', 'back'])
+})
+
+const TO_FANOUT = policy({ 'alternate-exchange': 'amq.fanout' }, '^front')
+
+virtualTest('at the cap of routes, no policy gives an alternate to an exchange that is not stored', {}, async (scene) => {
+  await scene.declare({ q: {} })
+  await scene.channel.bindQueue('q', 'amq.fanout', '')
+  await scene.channel.assertExchange('front', 'direct', { durable: false })
+  await stored(scene, (all) => all.put('policies', { ...TO_FANOUT, pattern: '^none$' }))
+  scene.cluster.override(FROZEN.routes, { count: (await routesOf(scene)).length })
+  const put = () => stored(scene, (all) => all.put('policies', TO_FANOUT))
+  await assert.rejects(put(), /PRECONDITION_FAILED.*gives an alternate must be stored.*delete unused/)
+  assert.equal(inForce(scene).list('policies')[0]!.pattern, '^none$')
+  await scene.channel.assertExchange('front-2', 'direct', { durable: false })
+  await scene.channel.deleteExchange('front-2')
+  await scene.channel.unbindQueue('q', 'amq.fanout', '')
+  await put()
+  await assert.rejects((await scene.newChannel()).assertExchange('front-2', 'direct', { durable: false }), /406/)
+  await (await scene.restart()).channel.checkExchange('front')
+})
+
+virtualTest('an exchange that is declared while its policy is being stored lasts too', {}, async (scene) => {
+  await scene.declare({ q: {} })
+  await scene.channel.bindQueue('q', 'amq.fanout', '')
+  scene.delayRequest('alternate-exchange', 50)
+  const putting = stored(scene, (all) => all.put('policies', TO_FANOUT))
+  await sleep(10)
+  assert.deepEqual(inForce(scene).list('policies'), [])
+  await scene.channel.assertExchange('front', 'direct', { durable: false })
+  await putting
+  const { channel, drain } = await scene.restart()
+  channel.publish('front', '', Buffer.from('kept'))
+  assert.deepEqual(await drain('q'), ['kept'])
 })
 
 virtualTest("guest's permissions and password can change, and an export never locks it out", {}, async (scene) => {

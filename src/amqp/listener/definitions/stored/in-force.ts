@@ -19,6 +19,11 @@ type Placed = { policy: Policy; place: number }
 const isFull = (permissions: Permissions | undefined): boolean =>
   permissions?.topics.size === 0 && Object.values(permissions.patterns).every((pattern) => pattern === EVERYTHING)
 
+const isPolicy = ({ section }: Item): boolean => section === 'policies' || section === 'parameters'
+
+const inOrder = (placed: Iterable<Placed>): Policy[] =>
+  [...placed].sort((a, b) => a.place - b.place || (a.policy.name < b.policy.name ? -1 : 1)).map(({ policy }) => policy)
+
 const rankOf = ({ item }: Change): number => (item === undefined ? -1 : STORED_SECTIONS.indexOf(item.section))
 
 export class InForce {
@@ -43,13 +48,25 @@ export class InForce {
    * @param prefersQuorum for a virtual host that names no default type
    */
   rulesOf(vhost: string, prefersQuorum = false): VhostRules {
-    const placed = [...(this.#policies.get(vhost)?.values() ?? [])]
-    placed.sort((a, b) => a.place - b.place || (a.policy.name < b.policy.name ? -1 : 1))
     const type = (this.vhosts.get(vhost)?.entry.metadata as Data | undefined)?.default_queue_type
     return {
-      policies: placed.map(({ policy }) => policy),
+      policies: inOrder(this.#policies.get(vhost)?.values() ?? []),
       prefersQuorum: type === undefined ? prefersQuorum : type === 'quorum',
     }
+  }
+
+  /** For each virtual host whose policies these changes concern, those that it would have afterwards. */
+  policiesAfter(changes: readonly Change[]): Map<string, Policy[]> {
+    const byVhost = new Map<string, Map<string, Placed>>()
+    for (const { id, item } of changes) {
+      const subject = item ?? this.items.get(id)
+      if (subject === undefined || !isPolicy(subject)) continue
+      const vhost = vhostOf(subject) as string
+      if (!byVhost.has(vhost)) byVhost.set(vhost, new Map(this.#policies.get(vhost)))
+      if (item === undefined) byVhost.get(vhost)!.delete(id)
+      else this.#place(item, byVhost.get(vhost)!)
+    }
+    return new Map([...byVhost].map(([vhost, all]) => [vhost, inOrder(all.values())]))
   }
 
   apply(changes: readonly Change[]): void {
@@ -101,9 +118,12 @@ export class InForce {
 
   #setPolicy(item: Item): void {
     const vhost = vhostOf(item)
+    if (!this.#policies.has(vhost)) this.#policies.set(vhost, new Map())
+    this.#place(item, this.#policies.get(vhost)!)
+  }
+
+  #place(item: Item, all: Map<string, Placed>): void {
     const [policy] = this.#read(item).policies
-    const all = this.#policies.get(vhost) ?? new Map<string, Placed>()
-    this.#policies.set(vhost, all)
     if (policy === undefined) return void all.delete(idOf(item))
     // D32: version 0.3.0 has only seen the policies of the file.
     if (item.source !== 'file') policy.skippedBy = {}
@@ -118,7 +138,7 @@ export class InForce {
       this.vhosts.delete(name)
       this.#policies.delete(name)
     } else if (section === 'users') this.#removeUser(name)
-    else if (section === 'policies' || section === 'parameters') this.#policies.get(entry.vhost)?.delete(idOf(item))
+    else if (isPolicy(item)) this.#policies.get(entry.vhost)?.delete(idOf(item))
     else {
       const [permissions, topics] = [this.users.get(entry.user as string)?.permissions, this.#topicsOf(item)]
       if (section === 'permissions') permissions?.delete(entry.vhost as string)

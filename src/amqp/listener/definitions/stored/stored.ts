@@ -16,6 +16,7 @@ import { LISTENER_LIMITS } from '../../limits.ts'
 import { ROOT } from '../../saved.ts'
 import { isRefused } from '../../term.ts'
 import { refuse } from '../../wire/refusal.ts'
+import type { Policy } from '../policies.ts'
 import {
   createHashSeals,
   type HashSeals,
@@ -46,9 +47,12 @@ import { describeItem, type Present, planDelete, planPut } from './plan.ts'
 const REQUEST_BYTES = 100 << 10
 const REQUEST_ROUTES = 500
 const MOST_LOGGED = 20
+const ALTERNATES = 'the exchanges to which a policy gives an alternate must be stored, but '
 
 /** The virtual hosts that run. */
 export type Hosts = {
+  /** Saves what one needs for the policies that it is about to get. @throws {CallError} */
+  expect(name: string, policies: readonly Policy[]): Promise<void>
   /** Gives one its rules, and creates it if it is new. */
   change(name: string, rules: VhostRules): Promise<void>
   /** Closes its connections, and deletes all that it has. */
@@ -239,11 +243,16 @@ export class StoredDefinitions {
     steps[0]!.routes.push(...this.#routesOfNew([MARKS.provisioned]))
     if (endsGuest) steps.find(({ change }) => change === guest)!.routes.push(...this.#routesOfNew([MARKS.lostGuest]))
     for (const batch of inBatches(steps)) {
-      await this.#write(batch.flatMap(({ routes }) => routes)).catch((error) => {
-        if (!isRefused(error, 'full')) throw error
-        refuse('PRECONDITION_FAILED', `${error.description}; delete unused queues, bindings, users or policies`)
-      })
-      await this.#apply(batch.map(({ change }) => change))
+      const part = batch.map(({ change }) => change)
+      // The deletion of a virtual host must not need room.
+      const coming = this.#inForce.policiesAfter(changes[0]!.item?.isDeleted ? [] : part)
+      try {
+        for (const [name, policies] of coming) await this.#hosts.expect(name, policies).catch(refuseIfFull(ALTERNATES))
+        await this.#write(batch.flatMap(({ routes }) => routes)).catch(refuseIfFull())
+        await this.#apply(part)
+      } finally {
+        for (const name of coming.keys()) await this.#hosts.expect(name, [])
+      }
     }
   }
 
@@ -324,6 +333,14 @@ export class StoredDefinitions {
 const isStoredAs = (item: Item, old: Item | undefined): boolean =>
   old !== undefined &&
   isDeepStrictEqual([plainPartOf(item), item.hash, item.unreadable], [plainPartOf(old), old.hash, old.unreadable])
+
+const refuseIfFull =
+  (context = '') =>
+  (error: unknown): never => {
+    if (!isRefused(error, 'full')) throw error
+    const next = 'delete unused queues, exchanges, bindings, users or policies'
+    return refuse('PRECONDITION_FAILED', `${context}${error.description}; ${next}`)
+  }
 
 function refuseIfTooLarge(routes: readonly RouteChange[]): void {
   for (const { value } of routes) {
