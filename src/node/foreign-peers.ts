@@ -68,7 +68,7 @@ export async function watchForForeignPeers(node: Node, { beginsAlone, isMember }
     if (isStarting) {
       const why = verdict === 'wait' ? (what ?? UNUSED) : isFounded(own) ? null : await whyNoPlace(node, answers)
       const ofPeers = why === null ? null : `${why}; ${START_THEM}`
-      const reason = ofPeers ?? (isMember && own === NO_CLUSTER ? whyNotOpen(node, answers) : null)
+      const reason = ofPeers ?? (isMember && own === NO_CLUSTER ? whyOtherAccess(node, answers) : null)
       if (reason !== null) {
         warn(`this node waits: ${reason}`)
         return 'wait'
@@ -130,17 +130,22 @@ async function askPeer({ config, identity, clusterKey }: Node, peer: Peer): Prom
 }
 
 /**
- * Under RabbitMQ, only the first container needs to define the users. Here the others would then admit `guest`, and
- * anybody on the native ports. So a new one without users first learns what its cluster has.
+ * Under RabbitMQ, only one container needs to define the users. Here the others would then admit `guest`, and anybody on
+ * the native ports. So a new one first learns what its cluster has. One with users goes by the members, or else by the
+ * first peer, because any other open one waits too.
  */
-function whyNotOpen({ config: { peers, peerName }, identity }: Node, answers: readonly Answer[]): string | null {
-  if (identity.access !== 'open') return null
-  const closed = answers.find(({ access }) => access === 'passwords' || access === 'keys')
-  if (closed !== undefined)
-    return `${showPeer(closed.peer)} checks logins, but this container would admit anybody; give every container the same users, definitions file and ACCESS`
+function whyOtherAccess({ config: { peers, peerName }, identity }: Node, answers: readonly Answer[]): string | null {
+  const next = 'give every container the same users, definitions file and ACCESS'
   const [first] = peers as [Peer]
-  const isKnown = answers.some(({ peer, cluster, access }) => access && (peer === first || isFounded(cluster)))
-  return isKnown || showPeer(first) === peerName
+  const members = answers.filter(({ cluster, access }) => access && isFounded(cluster))
+  const deciding = members.length > 0 ? members : answers.filter(({ peer, access }) => access && peer === first)
+  const closed = answers.find(({ access }) => access === 'passwords' || access === 'keys')
+  const open = deciding.find(({ access }) => access === 'open')
+  if (identity.access === 'open' && closed !== undefined)
+    return `${showPeer(closed.peer)} checks logins, but this container would admit anybody; ${next}`
+  if (identity.access !== 'open' && open !== undefined)
+    return `${showPeer(open.peer)} admits anybody, so this container's logins would protect nothing; ${next}`
+  return deciding.length > 0 || showPeer(first) === peerName
     ? null
     : `${showPeer(first)} does not answer with this secret; ${START_THEM}`
 }
