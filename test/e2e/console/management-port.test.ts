@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { hashedNameOf } from '../../../src/platform/text/amqp-names.ts'
-import { hasNoBrowser, openConsole, shows, startBrowser } from '../../support/clients/browser.ts'
+import { hasNoBrowser, NAME_OF_LOOPBACK, openConsole, shows, startBrowser } from '../../support/clients/browser.ts'
 import { compasso } from '../../support/clients/command.ts'
 import { startListener } from '../../support/cluster/listener.ts'
 import { planNodes } from '../../support/cluster/nodes.ts'
@@ -164,6 +164,21 @@ for (const ACCESS of ['open', 'passwords', 'keys'])
     })
     await t.test('commands take a virtual host and a name', () => checkCommands(node.env))
   })
+
+test('a page reads as guest only at a known host name', { skip: hasNoBrowser() }, async (t) => {
+  const { port } = await start(t, {})
+  const browser = await startBrowser()
+  t.after(() => browser.close())
+  const page = await browser.newPage()
+  const authorization = `Basic ${btoa('guest:guest')}`
+  for (const [host, status] of Object.entries({ [NAME_OF_LOOPBACK]: 403, '127.0.0.1': 200 })) {
+    await page.goto(`http://${host}:${port}/`)
+    for (const more of [{}, { 'accept-language': '' }, { 'accept-encoding': 'br', 'sec-fetch-mode': 'cors' }]) {
+      const options = JSON.stringify({ headers: { authorization, ...more } })
+      assert.equal(await page.evaluate(`fetch('/api/definitions', ${options}).then(({ status }) => status)`), status)
+    }
+  }
+})
 
 test("guest's stream outlasts the port's time limit, and ends with guest's login", async (t) => {
   const { node, port } = await start(t, {})

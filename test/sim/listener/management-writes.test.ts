@@ -256,6 +256,23 @@ virtualTest("another site's page cannot write", ON, async (scene) => {
   }
 })
 
+virtualTest('a browser reads as guest only at a known host name, and programs at any', ON, async (scene) => {
+  await ask(scene, 'PUT users/ana', { password: 'ana', tags: 'administrator' })
+  const [host, browser] = ['rabbitmq:15672', { 'accept-language': 'en', 'accept-encoding': 'gzip, deflate' }]
+  const cases: [headers: object, status: number][] = [
+    [{ host, ...browser }, 403],
+    [{ host, ...browser, 'accept-language': '', 'user-agent': 'curl' }, 403],
+    [{ host, ...browser, 'sec-fetch-site': 'same-origin', 'sec-fetch-mode': 'cors' }, 403],
+    [{ host, ...browser, ...as('ana') }, 200],
+    [{ host: 'localhost:15672', ...browser }, 200],
+    [{ host }, 200],
+    [{ host, ...browser, 'accept-language': '*', 'sec-fetch-mode': 'cors' }, 200],
+    [{ host, 'accept-language': '*', 'accept-encoding': 'gzip,br' }, 200],
+  ]
+  for (const [headers, status] of cases)
+    assert.match(await ask(scene, 'GET definitions', '', headers), new RegExp(`^${status}`), JSON.stringify(headers))
+})
+
 const ALL = { configure: '.*', write: '.*', read: '.*' }
 const as = (user: string) => ({ authorization: `Basic ${Buffer.from(`${user}:${user}`).toString('base64')}` })
 const fileWith = (queues: number) => ({

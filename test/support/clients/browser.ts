@@ -24,11 +24,14 @@ export function hasNoBrowser(): string | false {
   return reason
 }
 
-/** The browser resolves no names, so it cannot reach anything beyond this machine. */
+/** The only name that the browser resolves, so it cannot reach anything beyond this machine. */
+export const NAME_OF_LOOPBACK = 'loopback.example'
+const NAMES = `MAP ${NAME_OF_LOOPBACK} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1`
+
 export const startBrowser = (): Promise<Browser> =>
   chromium.launch({
     executablePath: executablePath!,
-    args: ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'],
+    args: ['--disable-gpu', '--disable-quic', `--host-resolver-rules=${NAMES}`],
   })
 
 export const consoleUrl = (cluster: Pick<Cluster, 'config'>): string => `http://127.0.0.1:${cluster.config.httpPort}`

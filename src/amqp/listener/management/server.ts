@@ -17,7 +17,7 @@ import { type Api, isRead } from './api.ts'
 import { readAtMost, tooLarge } from './bodies.ts'
 import type { ConsoleRelay } from './console-relay.ts'
 import { badRequest, forbidden, HttpError } from './errors.ts'
-import { GUEST_ELSEWHERE, isFromOtherSite, isGuestElsewhere, OTHER_SITE } from './other-sites.ts'
+import { GUEST_ELSEWHERE, isFromBrowser, isFromOtherSite, isGuestElsewhere, OTHER_SITE } from './other-sites.ts'
 import type { Answer } from './request.ts'
 import { Viewer } from './viewer.ts'
 
@@ -105,14 +105,11 @@ export class Management {
 
   /** D50 */
   async #logIn(request: IncomingMessage): Promise<Login> {
-    const { authorization, origin } = request.headers
-    const given = readBasic(authorization)
-    if (!isRead(request.method)) {
-      if (isFromOtherSite(request)) throw forbidden(OTHER_SITE)
-      // Browsers send an origin with every write. Other programs may use any host name.
-      if (origin !== undefined && given !== null && isGuestElsewhere(request, given.password, this.#options.ownNames))
-        throw forbidden(GUEST_ELSEWHERE)
-    }
+    const given = readBasic(request.headers.authorization)
+    if (!isRead(request.method) && isFromOtherSite(request)) throw forbidden(OTHER_SITE)
+    // Other programs may use any host name.
+    if (given !== null && isFromBrowser(request) && isGuestElsewhere(request, given.password, this.#options.ownNames))
+      throw forbidden(GUEST_ELSEWHERE)
     const login = given && (await this.#options.admit(given.user, given.password))
     // Only here does RabbitMQ spell it with a z.
     if (!login) throw new HttpError(401, 'Login failed', { error: 'not_authorized' })
