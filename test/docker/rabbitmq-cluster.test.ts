@@ -36,7 +36,7 @@ async function createTeam(t: TestContext, { isChain = false } = {}) {
         environment: {
           RABBITMQ_DEFAULT_USER: 'app',
           RABBITMQ_DEFAULT_PASS: 'secret',
-          RABBITMQ_ERLANG_COOKIE: 'SWQOKODSQALRPCLNMEQG',
+          RABBITMQ_ERLANG_COOKIE: 'HZKVNTRQBWYGMDJXCLPF',
           ...variables,
           ...(at > 0 && ofLater),
         },

@@ -6,9 +6,10 @@
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CallError, type Client, type Data } from '../../client/client.ts'
-import { checksLogins } from '../../platform/config/access.ts'
+import { checksLogins, hasKeyOfCookie } from '../../platform/config/access.ts'
 import type { Pass } from '../../platform/keys/pass.ts'
 import { isSameSecret, monitoringToken } from '../../platform/keys/tokens.ts'
+import { isLoopback } from '../../platform/process/open-ports.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
 import { quote } from '../../protocol/errors.ts'
 import type { Application } from '../../protocol/service.ts'
@@ -32,6 +33,8 @@ const NO_MONITORING_TOKEN =
   'this cluster has ACCESS=keys: send the token that compasso monitoring-token prints as "Authorization: Bearer", or one from POST /session'
 const NO_LOGIN =
   'this cluster has ACCESS=passwords: send a token from POST /session, or for monitoring that of compasso monitoring-token, as "Authorization: Bearer"'
+const ONLY_HERE =
+  "the cluster's key is its Erlang cookie, so this port serves only its own host; open the console on the management port, or found the cluster with a CLUSTER_SECRET"
 const RATE_LIMITED = new CallError('unavailable', TOO_FAST, true, 'rate_limited')
 
 /** Each is undefined unless the cluster has such callers. `anonymousClient` makes the calls of anonymous clients. */
@@ -51,6 +54,13 @@ export type Access = {
 /** The routes give back their resources on `close`, which they would have missed. */
 function requireOpen({ socket }: FastifyRequest): void {
   if (socket.destroyed) throw new HttpError(400, 'the connection is closed')
+}
+
+/** The cluster's key makes passes and tokens. In RabbitMQ, the cookie opens no port that is meant for clients. */
+async function requireThisHost(request: FastifyRequest): Promise<void> {
+  const { remoteAddress = '', localAddress } = request.socket
+  const isHere = isLoopback(remoteAddress) || remoteAddress === localAddress
+  if (!isHere && request.routeOptions.url !== '/healthz') throw new HttpError(403, ONLY_HERE)
 }
 
 export function createAccess(
@@ -174,6 +184,7 @@ export function createAccess(
   return {
     clientFor,
     addTo(http) {
+      if (checksLogins(config) && hasKeyOfCookie()) http.addHook('onRequest', requireThisHost)
       http.addHook('onRequest', async (request, reply) => throttle.admit(request, reply))
       http.addHook('onRequest', async (request, reply) => {
         const pass = passes.get(request)

@@ -9,6 +9,7 @@ import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { StartError } from '../../platform/base/start-error.ts'
+import { KEY_OF_COOKIE } from '../../platform/config/access.ts'
 import type { Environment } from '../../platform/config/config.ts'
 import { itemsOf } from '../../platform/config/variable.ts'
 import { awaitsFounding } from '../../platform/disk/marks.ts'
@@ -70,8 +71,11 @@ export async function joinRabbitCluster(
     keysDir: env.KEYS_DIR || join(dataDir, 'keys'),
   }
   const variables = await (env.PEERS ? withGivenPeers(container, env.PEERS) : withoutPeers(container))
-  if (!existsSync(markIn(dataDir)) || hasOwnSecret(env))
+  if (!isMarked(container) || hasOwnSecret(env))
     for (const name of COOKIE_VARIABLES) if (env[name]) note(`the environment: ${name} has no effect`)
+  const hasPeers = variables.PEERS !== undefined || notedNodes(dataDir) !== null
+  // A lone container takes no weak cookie, and its programs may use the console's port.
+  if (hasPeers && isMarked(container) && !hasOwnSecret(env)) variables[KEY_OF_COOKIE] = '1'
   const targetSize = targetSizeIn(settings)
   return targetSize > 1 ? { ...variables, ...told({ ...membershipIn(variables), targetSize }) } : variables
 }
@@ -191,9 +195,14 @@ function secretFor(container: Container): Environment {
     )
     return {}
   }
+  // Keys are for clients of the native ports, where the cluster's key has all rights.
+  if (isWeak(cookie) && env.ACCESS === 'keys')
+    throw new StartError(
+      'with ACCESS=keys, the Erlang cookie must not be easy to guess; give every container the same random RABBITMQ_ERLANG_COOKIE, after compasso keys retire if it has run',
+    )
   if (isWeak(cookie))
     note(
-      "the Erlang cookie is easy to guess, and it is the cluster's secret: whoever guesses it has all rights on every port that they reach. A new cluster should get a random one",
+      "the Erlang cookie is easy to guess, and it is the cluster's secret. So publish only the ports of AMQP, management and Prometheus; the others take the place of Erlang's. A new cluster should get a random cookie",
     )
   return { CLUSTER_SECRET: secret }
 }

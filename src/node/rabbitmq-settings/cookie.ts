@@ -12,6 +12,8 @@ const SALT = 'compasso erlang cookie'
 const COST = { N: 16_384, r: 8, p: 1 }
 /** Erlang's own cookies have 20 random letters. */
 const LEAST = { length: 20, distinct: 8 }
+/** The usual words of placeholders, and two cookies that many tutorials have. */
+const WELL_KNOWN = /secret|cookie|rabbit|SWQOKODSQALRPCLNMEQG|WIWVHCDTCIUAWANLMQAW/i
 
 export const COOKIE_VARIABLES = ['RABBITMQ_ERLANG_COOKIE', 'RABBITMQ_ERL_COOKIE']
 /** In the home folders of the official image and of Bitnami's. */
@@ -35,7 +37,8 @@ function isReadableFile(path: string): boolean {
   }
 }
 
-export const isWeak = (cookie: string): boolean => cookie.length < LEAST.length || new Set(cookie).size < LEAST.distinct
+export const isWeak = (cookie: string): boolean => 
+  cookie.length < LEAST.length || new Set(cookie).size < LEAST.distinct || WELL_KNOWN.test(cookie)
 
 /** In the form of CLUSTER_SECRET that is the key itself. */
 export const secretOfCookie = (cookie: string): string => scryptSync(cookie, SALT, KEY_BYTES, COST).toString('hex')

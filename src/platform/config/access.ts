@@ -15,6 +15,12 @@ export const LEFT_OPEN = 'COMPASSO_LEFT_OPEN'
 /** Whether a cluster with defined users is open only because an older release has founded it. */
 export const isLeftOpen = (): boolean => process.env[LEFT_OPEN] === '1'
 
+/** Only a container's entry point sets this variable (node/rabbitmq-settings/cluster.ts). */
+export const KEY_OF_COOKIE = 'COMPASSO_KEY_OF_COOKIE'
+
+/** Whether the cluster's key comes from an Erlang cookie. Many are public, because RabbitMQ's clients meet none. */
+export const hasKeyOfCookie = (): boolean => process.env[KEY_OF_COOKIE] === '1'
+
 export const checksLogins = ({ access }: Pick<Config, 'access'>): boolean => access === 'keys' || access === 'passwords'
 
 /** It does not read the definitions, which may have no users. */

@@ -1,17 +1,19 @@
 /**
  * Nodes with defined users, and clients from beyond loopback.
- * Run it as root: unshare --net node dist/test/support/programs/passwords-main.js container|namesake|missing|older|compose|nodes
+ * Run it as root: unshare --net node dist/test/support/programs/passwords-main.js container|namesake|missing|cookie|older|compose|nodes
  */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { get } from 'node:http'
 import { networkInterfaces, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import amqplib, { type ConfirmChannel } from 'amqplib'
 import { connect, type Data } from '../../../src/client/client.ts'
 import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { createPassSeal, PASS_HEADER } from '../../../src/platform/keys/pass.ts'
 import { createTokens, monitoringToken, OPERATOR } from '../../../src/platform/keys/tokens.ts'
 import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { LISTENER_POLICY } from '../../../src/protocol/storage.ts'
@@ -417,6 +419,30 @@ async function compose(): Promise<void> {
   await checkIdentities()
 }
 
+async function cookie(): Promise<void> {
+  // Nothing answers for the second peer, whose name has no address here.
+  await start({ ...APP, PEERS: `${FAR},second`, PEER_NAME: FAR, RABBITMQ_ERLANG_COOKIE: 'SWQOKODSQALRPCLNMEQG' })
+  await send(await open('app:secret'))
+  const key = readClusterKey(join(BASE.DATA_DIR, 'keys'))
+  const pass = createPassSeal(key).close({ address: FAR, user: { name: 'app', isUnlimited: true } }, Date.now() + 600_000)
+  /** The connection's two ends differ, as for a client of another host. */
+  const statusOf = (port: number, path: string, headers = {}, localAddress = FAR): Promise<unknown> =>
+    new Promise((resolve, reject) => {
+      const options = { host: '127.0.0.1', localAddress, port, path, headers }
+      get(options, (answer) => resolve(answer.resume().statusCode)).on('error', reject)
+    })
+  for (const headers of [{ [PASS_HEADER]: pass }, { authorization: `Bearer ${monitoringToken(key)}` }]) {
+    assert.equal(await statusOf(8080, '/amqp', headers, '127.0.0.1'), 200)
+    assert.equal(await statusOf(8080, '/amqp', headers), 403)
+    assert.equal(await statusOf(15672, '/amqp', headers), 501)
+    assert.equal(await statusOf(15672, '/api/queues', headers), 401)
+  }
+  assert.equal(await statusOf(8080, '/healthz'), 200)
+  const body = JSON.stringify({ user: 'app', password: 'secret' })
+  const { headers } = await fetch(`http://${FAR}:15672/session`, { method: 'POST', body })
+  assert.equal(await statusOf(15672, '/amqp', { cookie: headers.get('set-cookie')!.split(';')[0] }), 200)
+}
+
 async function nodes(): Promise<void> {
   const offsets = [0, 200, 400]
   const common = {
@@ -450,7 +476,7 @@ async function nodes(): Promise<void> {
 }
 
 try {
-  await { container, namesake, missing, older, compose, nodes }[process.argv[2] as 'nodes']()
+  await { container, namesake, missing, cookie, older, compose, nodes }[process.argv[2] as 'nodes']()
 } finally {
   await Promise.all(running.map((child) => endProcess(child)))
   rmSync(home, { recursive: true, force: true })

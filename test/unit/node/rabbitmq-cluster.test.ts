@@ -11,6 +11,7 @@ import { secretOfCookie } from '../../../src/node/rabbitmq-settings/cookie.ts'
 import type { Network } from '../../../src/node/rabbitmq-settings/discovery.ts'
 import { membershipIn } from '../../../src/node/rabbitmq-settings/membership.ts'
 import { takeRabbitSettings } from '../../../src/node/rabbitmq-settings/take.ts'
+import { KEY_OF_COOKIE } from '../../../src/platform/config/access.ts'
 import type { Environment } from '../../../src/platform/config/config.ts'
 import { clusterKeyFile, makeClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { markUsed } from '../../../src/platform/keys/unused.ts'
@@ -122,6 +123,22 @@ test('the cookie comes from an argument, a variable or a file, and a secret wins
   const { notes } = await withVariables({ RABBITMQ_ERLANG_COOKIE: 'hush' })
   assert.match(notes, /easy to guess/)
   assert.doesNotMatch(notes, /hush/)
+})
+
+test('a node learns whether its key comes from a cookie, and ACCESS=keys needs a random one', async (t) => {
+  const options = { hostname: 'b', conf: list('a', 'b', 'c') }
+  const { set, folder } = await start(t, options)
+  assert.equal(set[KEY_OF_COOKIE], '1')
+  markAsRun(folder, SECRET, 'a,b,c')
+  const markOf = async (env: Environment) => (await start(t, { ...options, folder, env })).set[KEY_OF_COOKIE]
+  assert.equal(await markOf({ RABBITMQ_ERLANG_COOKIE: '' }), '1')
+  assert.equal(await markOf({ CLUSTER_SECRET: SECRET }), undefined)
+  assert.equal(await markOf({ ACCESS: 'keys' }), '1')
+  for (const cookie of ['hush', 'SWQOKODSQALRPCLNMEQG', 'my-shared-cluster-secret-value'])
+    await assert.rejects(
+      start(t, { ...options, env: { ACCESS: 'keys', RABBITMQ_ERLANG_COOKIE: cookie } }),
+      /must not be easy to guess/,
+    )
 })
 
 test('only the first peer begins alone, and only while no other has an address', async (t) => {
