@@ -124,6 +124,11 @@ export const LISTENER_LIMITS = {
     consoleRequests: 128,
     /** Time for which a login to the console on the management port lasts. */
     sessionMs: 28_800_000,
+    /**
+     * Time without a majority for which both ports of the console still admit `guest` and the users that were added to
+     * a running broker. After that they get 503.
+     */
+    unconfirmedMs: 30_000,
   },
   prometheus: {
     /** Connections to the Prometheus port. A further one replaces a silent one, or is closed at once. */

@@ -22,7 +22,7 @@ import { type Admit, createLogins, warnOfGuest } from './access/logins.ts'
 import { Owners } from './access/owners.ts'
 import type { User } from './access/users.ts'
 import { loadDefinitions, settingsOf } from './definitions/load.ts'
-import { followUsers } from './definitions/stored/follow.ts'
+import { followUsers, isInDoubt, type KnownUsers, USER_IN_DOUBT } from './definitions/stored/follow.ts'
 import { createHashSeals } from './definitions/stored/format.ts'
 import { isUnprotected } from './definitions/stored/risks.ts'
 import { openFurtherPorts } from './further-ports.ts'
@@ -32,6 +32,7 @@ import { throughBrokers } from './link/link.ts'
 import { Listener } from './listener.ts'
 import { Api } from './management/api.ts'
 import { ConsoleRelay } from './management/console-relay.ts'
+import { pageError } from './management/errors.ts'
 import { listQueueRows } from './management/queue-list.ts'
 import { addSealedDoor } from './management/sealed-door.ts'
 import { Management } from './management/server.ts'
@@ -89,9 +90,9 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
   const secret = clusterKey.secretFor('listeners')
   const [settings, hashSeals] = [settingsOf(definitions, config), createHashSeals(clusterKey)]
   const followed = followUsers(forUsers, settings, hashSeals)
-  const users = async (): Promise<ReadonlyMap<string, User>> =>
-    listener.standing.is === 'active' ? listener.standing.vhosts.stored.users : (await followed.read()).users
-  // People need the console most while the servers are in trouble, so only other logins wait for them.
+  const known = async (): Promise<KnownUsers> =>
+    listener.standing.is === 'active' ? listener.standing.vhosts.stored.known : followed.read()
+  const users = async (): Promise<ReadonlyMap<string, User>> => (await known()).users
   const admitAtOnce = createLogins({
     client: forUsers,
     audit,
@@ -102,6 +103,11 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
     keys: keys ? { list: keys.list, clusterKey, connectWith } : null,
   })
   const admit: Admit = (user, password) => listener.requireCurrentUsers().then(() => admitAtOnce(user, password))
+  // People need the console most while the servers are in trouble, so only other logins wait for them.
+  const admitToConsole: Admit = async (user, password) => {
+    if (isInDoubt(await known(), user)) throw pageError(503, USER_IN_DOUBT)
+    return admitAtOnce(user, password)
+  }
   const httpPrefix = httpPrefixOf(secret)
   const tryPort = (scheme: 'amqp' | 'http', port: number): Promise<Server> =>
     openPort({
@@ -152,10 +158,10 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
     logUnknown: createUnknownLog((text, fields = {}) => logger.warn(fields, text)),
     onChange(standing) {
       report(standing)
-      if (standing.is === 'active') followed.note(standing.vhosts.stored.users)
+      if (standing.is === 'active') followed.note(standing.vhosts.stored.known)
       if (standing.is === 'waiting' || hasWarned) return
       hasWarned = true
-      void users().then((known) => warnOfGuest(forUsers, config, known, (line) => logger.warn(line)))
+      void users().then((all) => warnOfGuest(forUsers, config, all, (line) => logger.warn(line)))
     },
   })
   addInspectionRoutes(context, listener)
@@ -178,7 +184,7 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
       ownNames,
       clusterKey,
       audit,
-      admit: admitAtOnce,
+      admit: admitToConsole,
       warn,
     }),
     open,

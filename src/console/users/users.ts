@@ -3,11 +3,12 @@ import { hasPassword, type User } from '../../amqp/listener/access/users.ts'
 import { DefinitionsError, readDefinitionsFile } from '../../amqp/listener/definitions/file.ts'
 import { settingsOf } from '../../amqp/listener/definitions/load.ts'
 import { parseDefinitions } from '../../amqp/listener/definitions/parse.ts'
-import { followUsers } from '../../amqp/listener/definitions/stored/follow.ts'
+import { followUsers, isInDoubt, USER_IN_DOUBT } from '../../amqp/listener/definitions/stored/follow.ts'
 import { createHashSeals } from '../../amqp/listener/definitions/stored/format.ts'
 import { userId } from '../../amqp/listener/definitions/stored/items.ts'
-import type { Client, Data } from '../../client/client.ts'
+import { CallError, type Client, type Data } from '../../client/client.ts'
 import type { DefinedUser, DefinedUsers } from '../../gateway/access/visitor.ts'
+import { HttpError } from '../../gateway/http-error.ts'
 import { createTokens, readToken, TOKEN_MS } from '../../platform/keys/tokens.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
 import { createUserCalls } from './calls.ts'
@@ -45,17 +46,19 @@ export function loadUsers(
     ...createUserCalls(user, { own, anonymousClient, declarations }),
   })
   /** A token is valid for one `version`. The built-in `guest` logs in as an account. */
-  const find = async (name: string): Promise<{ user: User; version: string } | undefined> => {
-    const { users, named } = await current()
-    const user = users.get(name)
+  const find = async (name: string): Promise<{ user: User; version: string; isDoubted: boolean } | undefined> => {
+    const known = await current()
+    const user = known.users.get(name)
     if (user === undefined || user.isBuiltIn) return undefined
-    const password = named.has(userId(name)) ? ofSettings : user.hash?.bytes.toString('hex')
-    return { user, version: `${config.access} ${password}` }
+    const password = known.named.has(userId(name)) ? ofSettings : user.hash?.bytes.toString('hex')
+    return { user, version: `${config.access} ${password}`, isDoubted: isInDoubt(known, name) }
   }
   return {
     has: async (name) => (await find(name)) !== undefined,
     async named(name) {
-      const user = (await current()).users.get(name)
+      const known = await current()
+      if (isInDoubt(known, name)) throw new HttpError(503, USER_IN_DOUBT)
+      const user = known.users.get(name)
       return user && visitorOf(user)
     },
     async logIn(name, password) {
@@ -63,13 +66,16 @@ export function loadUsers(
       if (found === undefined || !hasPassword(found.user, password)) return null
       if (config.access === 'keys' && name === 'guest' && password === 'guest') return null
       if (name === 'guest' && config.amqpDefaults.conf?.refusesGuest) return null
+      if (found.isDoubted) throw new CallError('unavailable', USER_IN_DOUBT, true)
       const expires = Date.now() + TOKEN_MS
       return { token: tokens.make(name, found.version, expires), expires }
     },
     async ofToken(token) {
       const name = readToken(token)?.user
       const found = name === undefined ? undefined : await find(name)
-      return found && tokens.isValid(token, found.user.name, found.version) ? visitorOf(found.user) : undefined
+      if (found === undefined || !tokens.isValid(token, found.user.name, found.version)) return undefined
+      if (found.isDoubted) throw new HttpError(503, USER_IN_DOUBT)
+      return visitorOf(found.user)
     },
   }
 }

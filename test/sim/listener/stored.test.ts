@@ -4,7 +4,12 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import '../../../sim/virtual/seam.ts'
-import type { Cluster } from '../../../sim/amqp/cluster/cluster.ts'
+import { type Cluster, KEY } from '../../../sim/amqp/cluster/cluster.ts'
+import { askManagement } from '../../../sim/amqp/management.ts'
+import { Process } from '../../../sim/virtual/scheduler.ts'
+import { createRole } from '../../../sim/virtual/role.ts'
+import { loadUsers } from '../../../src/console/users/users.ts'
+import { loadConfig } from '../../../src/platform/config/config.ts'
 import type { StoredDefinitions } from '../../../src/amqp/listener/definitions/stored/stored.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { FROZEN } from '../../../src/protocol/frozen.ts'
@@ -391,6 +396,46 @@ virtualTest('a replaced listener admits no deleted user', { listeners: 2 }, asyn
   const { stored: all } = listener!.standing.vhosts
   await second!.run(() => all.delete('users', { name: 'ana' }))
   await assert.rejects(scene.open(0, 'ana:pw'))
+})
+
+for (const outageTimeoutMs of [0, 5000])
+  virtualTest(
+    `after 30 s without a majority, a listener's console admits only the users of the settings (${outageTimeoutMs})`,
+    { ...APP, listeners: 2, hasManagement: true, outageTimeoutMs },
+    async (scene) => {
+      const { cluster } = scene
+      await stored(scene, (all) => all.put('users', { name: 'ana', password: 'secret', tags: 'administrator' }))
+      const [first, second] = cluster.listeners
+      const logIn = async (user: string) =>
+        (await askManagement(first!, '/session', '', 'POST', { user, password: 'secret' })).status
+      cluster.network.separate([first!.process], [...cluster.brokers, second!.process], 60_000)
+      while (second!.listener!.standing.is !== 'active') await sleep(1)
+      assert.equal((await askManagement(second!, '/api/users/ana', APP.login, 'DELETE')).status, 204)
+      assert.equal((await askManagement(first!, '/api/whoami', 'ana:secret')).status, 503)
+      await sleep(30_000)
+      assert.deepEqual([await logIn('ana'), await logIn('app')], [503, 200])
+      await sleep(60_000)
+      assert.equal(await logIn('ana'), 401)
+    },
+  )
+
+virtualTest('a console that is cut off ends the session of an added user, until it is back', APP, async (scene) => {
+  const { cluster } = scene
+  await addUser(scene, 'ana')
+  const own = new Process(cluster.scheduler, 'console')
+  const config = { ...loadConfig({ ACCESS: 'passwords' }), amqpDefaults: APP.amqpDefaults }
+  const users = await own.run(async () => loadUsers(createRole(config, KEY, assert.fail), cluster.connect(), undefined)!)
+  const ask = async (work: () => Promise<unknown>) =>
+    own.run(() => work().then((answer) => (answer ? 'admitted' : 'refused'), String))
+  const { token } = (await own.run(() => users.logIn('ana', 'pw')))!
+  cluster.network.separate([own], cluster.brokers, 60_000)
+  assert.equal(await ask(() => users.ofToken(token)), 'admitted')
+  await sleep(30_000)
+  for (const work of [() => users.ofToken(token), () => users.named('ana'), () => users.logIn('ana', 'pw')])
+    assert.match(await ask(work), /the cluster does not answer/)
+  assert.equal(await ask(() => users.logIn('app', 'secret')), 'admitted')
+  await sleep(60_000)
+  assert.equal(await ask(() => users.ofToken(token)), 'admitted')
 })
 
 async function fillShop(scene: Scene) {

@@ -10,6 +10,7 @@ import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.
 import { mayConnect } from '../../../platform/net/descriptors.ts'
 import { sharedLookup } from '../../../platform/net/names.ts'
 import type { Data } from '../../../protocol/envelope.ts'
+import type { Login } from '../access/logins.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { isRead } from './api.ts'
 import { HttpError, pageError } from './errors.ts'
@@ -86,9 +87,10 @@ export class ConsoleRelay {
     if (login === null) throw pageError(401, 'the session has ended; log in again')
     if (this.#requests >= LISTENER_LIMITS.management.consoleRequests)
       throw pageError(503, 'too many pages are open on the management port; try again', 'overloaded')
-    // A stream ends with its session, but not because the servers are in trouble.
+    // A stream ends with its session, or when its user is in doubt, but not as soon as the servers are in trouble.
+    const afterError = (error: unknown): Login | null => (error instanceof HttpError ? null : login)
     const recheck = setInterval(async () => {
-      if ((await this.#sessions.loginOf(request).catch(() => login)) === null) response.destroy()
+      if ((await this.#sessions.loginOf(request).catch(afterError)) === null) response.destroy()
       else prolong()
     }, RECHECK_MS)
     this.#requests++

@@ -11,7 +11,7 @@ import type { Data } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
 import type { Admit, Login } from '../access/logins.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
-import { pageError } from './errors.ts'
+import { HttpError, pageError } from './errors.ts'
 import { GUEST_ELSEWHERE, isGuestElsewhere } from './other-sites.ts'
 import { isManagementUser } from './viewer.ts'
 
@@ -43,7 +43,7 @@ export class Sessions {
       ?.slice(start.length)
   }
 
-  /** @throws {Refusal} if the password cannot be checked now */
+  /** @throws {Refusal} if the password cannot be checked now  @throws {HttpError} if the user is in doubt */
   async loginOf(request: IncomingMessage): Promise<Login | null> {
     const credentials = this.#seal.open(this.cookieOf(request) ?? '')
     const login = credentials && (await this.#options.admit(credentials.user, credentials.password))
@@ -53,7 +53,9 @@ export class Sessions {
   /** @throws {HttpError | Refusal} */
   async answer(request: IncomingMessage, response: ServerResponse): Promise<Data> {
     if (request.method === 'POST') return this.#logIn(request, response)
-    const login = request.method === 'DELETE' ? null : await this.loginOf(request)
+    // A user who is in doubt must get the form, in order to log in as another.
+    const unlessInDoubt = (error: unknown): null | Promise<never> => (error instanceof HttpError ? null : Promise.reject(error))
+    const login = request.method === 'DELETE' ? null : await this.loginOf(request).catch(unlessInDoubt)
     // A page that goes on sending an old password would use up the user's attempts.
     if (login === null && this.cookieOf(request) !== undefined) this.#setCookie(response, '', 0)
     return { user: login?.user ?? null, required: true, amqp: true }

@@ -3,9 +3,11 @@ import { CallError, type Client } from '../../../../client/client.ts'
 import { isDoneWithin } from '../../../../platform/base/done-within.ts'
 import { DEFINITION_PREFIX, MARKS } from '../../../../protocol/stored-definitions.ts'
 import type { User } from '../../access/users.ts'
+import { LISTENER_LIMITS } from '../../limits.ts'
 import { readRoutes } from '../../saved.ts'
 import { type HashSeals, readStored, type Stored } from './format.ts'
 import { InForce } from './in-force.ts'
+import { userId } from './items.ts'
 import { merge, type Settings } from './merge.ts'
 
 /** People need the console most while the servers are in trouble. So after this time, the last reading counts. */
@@ -14,27 +16,40 @@ const DEADLINE_MS = 30_000
 /** A reading lasts so long for each item, so its cost per second is the same for any number. */
 const FRESH_MS_PER_ITEM = 0.2
 
-/** `named` has the ids of the items that the settings name. */
-export type KnownUsers = { users: ReadonlyMap<string, User>; named: ReadonlySet<string> }
+export type KnownUsers = {
+  users: ReadonlyMap<string, User>
+  /** The ids of the items that the settings name. */
+  named: ReadonlySet<string>
+  /** When a majority was last known to have these users, by `performance.now`. */
+  readonly confirmedAt: number
+}
+
+export const USER_IN_DOUBT =
+  'the cluster does not answer, so only the users of the variables and the definitions file can log in now'
+
+/** D43: whether a majority may have deleted this user long ago. It cannot delete one that the settings name. */
+export const isInDoubt = ({ users, named, confirmedAt }: KnownUsers, name: string): boolean =>
+  users.has(name) && !named.has(userId(name)) && performance.now() - confirmedAt > LISTENER_LIMITS.management.unconfirmedMs
 
 export type FollowedUsers = {
   /** It never rejects. */
   read(): Promise<KnownUsers>
   /** Takes users that are newer than the last reading. */
-  note(users: KnownUsers['users']): void
+  note(known: KnownUsers): void
 }
 
 export function followUsers(client: Client, settings: Settings, seals: HashSeals): FollowedUsers {
-  const usersOf = (stored: Stored): KnownUsers => {
+  const usersOf = (stored: Stored, confirmedAt = performance.now()): KnownUsers => {
     const { items, named } = merge(stored, settings)
     for (const [id, { section }] of items) if (section === 'policies' || section === 'parameters') items.delete(id)
-    return { users: new InForce(undefined, items).users, named }
+    return { users: new InForce(undefined, items).users, named, confirmedAt }
   }
   let known: KnownUsers | undefined
   let freshUntil = 0
   let reading: { done: Promise<void>; waitsUntil: number } | null = null
 
   const read = async (): Promise<void> => {
+    const askedAt = performance.now()
     let isStale = false
     const routes = await readRoutes(async (after) => {
       const options = { builtIn: true, deadlineMs: DEADLINE_MS }
@@ -44,7 +59,7 @@ export function followUsers(client: Client, settings: Settings, seals: HashSeals
     })
     if (isStale && known !== undefined) return
     const stored = readStored(routes, seals)
-    known = usersOf(stored)
+    known = usersOf(stored, isStale ? Number.NEGATIVE_INFINITY : askedAt)
     freshUntil = performance.now() + FRESH_MS_PER_ITEM * stored.items.size
   }
   const noteFailure = (error: unknown): void => {
@@ -65,8 +80,8 @@ export function followUsers(client: Client, settings: Settings, seals: HashSeals
   }
   return {
     read: current,
-    note(users) {
-      known = { users, named: new Set() }
+    note(newer) {
+      known = newer
     },
   }
 }

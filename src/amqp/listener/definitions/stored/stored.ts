@@ -28,6 +28,7 @@ import {
   routeOfMark,
   type Stored,
 } from './format.ts'
+import type { KnownUsers } from './follow.ts'
 import { type Change, InForce, type VhostRules } from './in-force.ts'
 import {
   exportOf,
@@ -84,6 +85,18 @@ export class StoredDefinitions {
 
   get users(): ReadonlyMap<string, User> {
     return this.#inForce.users
+  }
+
+  /** It stays up to date, and tells after the term's end how old its users are. */
+  get known(): KnownUsers {
+    const { term } = this.#common
+    return {
+      users: this.users,
+      named: this.#named,
+      get confirmedAt() {
+        return term.answeredAt
+      },
+    }
   }
 
   /** With those that are being deleted. */
