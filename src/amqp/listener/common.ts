@@ -2,6 +2,7 @@
 
 import { fitMemory } from '../../platform/base/memory.ts'
 import type { RabbitConf } from '../../platform/config/rabbitmq-conf.ts'
+import type { Audit } from '../../platform/logger/audit.ts'
 import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import type { Owners } from './access/owners.ts'
 import { Budget } from './budget.ts'
@@ -26,6 +27,7 @@ export type TermOptions = {
   /** The listener takes jobs under this name. */
   name: string
   warn: ThrottledWarn
+  audit?: Audit
   logUnknown?: LogUnknown
   answers: Answers
   /** Missing if clients need no keys. */

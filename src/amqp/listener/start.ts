@@ -155,6 +155,7 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
     ...(keys && { owners: new Owners(keys) }),
     answers: createAnswers(forUsers, createMethods(app.services), clusterKey.secretFor('amqp ids'), warn),
     warn,
+    audit,
     logUnknown: createUnknownLog((text, fields = {}) => logger.warn(fields, text)),
     onChange(standing) {
       report(standing)

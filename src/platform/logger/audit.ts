@@ -19,6 +19,7 @@ const LEVELS = {
   connection_closed: 'info',
   login_failed: 'warn',
   password_changed: 'info',
+  definition_changed: 'info',
   token_refused: 'warn',
   rate_limited: 'warn',
   forget: 'info',
@@ -42,6 +43,7 @@ const MORE_LINES: { readonly [Event in AuditEvent]?: number } = {
   jobs_dropped: 100,
   connection_closed: Number.POSITIVE_INFINITY,
   key_changed: Number.POSITIVE_INFINITY,
+  definition_changed: Number.POSITIVE_INFINITY,
 }
 const PERIOD_MS = 30_000
 

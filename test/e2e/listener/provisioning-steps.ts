@@ -229,6 +229,11 @@ const users: Step[] = [
   ['POST users/bulk-delete', { users: ['bare', 'empty', 'none'] }],
   ['DELETE users/locked'],
   ['DELETE users/locked'],
+  ['PUT users/granted', { password: 'a', tags: '', permissions: { '/': { ...ALL, read: '^a' } } }],
+  ['GET users/granted/permissions'],
+  ['PUT users/granted', { password: 'a', tags: '', permissions: { '/': ALL } }],
+  ['GET users/granted/permissions'],
+  ['DELETE users/granted'],
   ['GET users?columns=name,tags'],
 ]
 

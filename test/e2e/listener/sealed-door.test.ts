@@ -7,6 +7,7 @@ import { monitoringToken } from '../../../src/platform/keys/tokens.ts'
 import { manageAmqp, readAmqp } from '../../../src/platform/net/ask-listener.ts'
 import { startCluster } from '../../support/cluster/cluster.ts'
 import { startActiveListener, startListener } from '../../support/cluster/listener.ts'
+import { waitFor } from '../../support/wait.ts'
 import { open } from './connecting.ts'
 
 test("a call needs the cluster's key, finds the active listener, and counts once", async (t) => {
@@ -24,6 +25,18 @@ test("a call needs the cluster's key, finds the active listener, and counts once
   assert.equal((await manageAmqp([url], key, { ...declaration, body: {} })).status, 400)
   const asStranger = { ...declaration, as: { user: 'stranger', isDefined: true } }
   assert.equal((await manageAmqp([url], key, asStranger)).status, 401)
+
+  const ana = { path: 'users/ana', body: { password: 'hush', tags: '' } }
+  await manageAmqp([url], key, { method: 'PUT', ...ana })
+  await manageAmqp([url], key, { method: 'PATCH', ...ana, body: { password: 'hush-hush' } })
+  await manageAmqp([url], key, { method: 'DELETE', path: ana.path, as: { user: 'guest', isDefined: true } })
+  const changes = () => cluster.records().flatMap(({ audit, msg }) => (audit === 'definition_changed' ? [msg] : []))
+  await waitFor(() => changes().length === 3, 'the audit log')
+  assert.deepEqual(changes(), [
+    `"rabbitmqctl" has added user 'ana'`,
+    `"rabbitmqctl" has changed the password of user 'ana'`,
+    `"guest" has deleted user 'ana'`,
+  ])
 
   const { term } = (await readAmqp([url], { lists: '' }, monitoringToken(key))) as { term: number }
   const [seals, expires] = [createApiSeals(key), Date.now() + 60_000]

@@ -42,10 +42,10 @@ export function showEntry({ vhosts, query }: Request, section: Shown, id: Data):
   return showOne(entry, FIELDS[section], query)
 }
 
-export const putEntry = async ({ vhosts }: Request, section: StoredSection, entry: Data): Promise<Answer> =>
-  afterPut(await vhosts.stored.put(section, entry))
+export const putEntry = async ({ vhosts, viewer }: Request, section: StoredSection, entry: Data): Promise<Answer> =>
+  afterPut(await vhosts.stored.put(section, entry, viewer.login.user))
 
-export async function deleteEntry({ vhosts }: Request, section: StoredSection, id: Data): Promise<Answer> {
-  if (!(await vhosts.stored.delete(section, id))) throw notFound()
+export async function deleteEntry({ vhosts, viewer }: Request, section: StoredSection, id: Data): Promise<Answer> {
+  if (!(await vhosts.stored.delete(section, id, viewer.login.user))) throw notFound()
   return NO_CONTENT
 }

@@ -36,7 +36,7 @@ export async function importDefinitions(request: Request, vhost?: string): Promi
   let topology = await readTopology(request, file, vhost, vhost === undefined ? file.vhosts : [])
   await checkEnds(request, topology.vhosts)
   const changes = vhosts.stored.changes
-  const notes = await vhosts.stored.import(withCreatorsPermissions(request, file), vhost).catch((error) => {
+  const notes = await vhosts.stored.import(withCreatorsPermissions(request, file), vhost, viewer.login.user).catch((error) => {
     throw error instanceof Refusal && error.code === 404 ? badRequest(error.why) : error
   })
   // What a queue's entry means depends on the default type that its virtual host has now.

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { isEmpty } from '../definitions/schemas.ts'
 import { fullPermissions } from '../definitions/stored/items.ts'
-import { readBody, text } from './bodies.ts'
+import { map, readBody, text } from './bodies.ts'
 import { deleteEntry, listEntries, putEntry, showEntry } from './entries.ts'
 import { badRequest, notFound } from './errors.ts'
 import type { Body } from './query.ts'
@@ -22,6 +22,7 @@ const USER = z.object({
 const NAMES = z.object({ users: z.array(text) })
 const TOPIC_PERMISSIONS = z.object({ exchange: text, write: text, read: text })
 const PERMISSIONS = z.object({ configure: text, write: text, read: text })
+const FIRST_PERMISSIONS = z.object({ permissions: map.pipe(z.record(z.string(), PERMISSIONS)) })
 
 const lacking = z.literal([false, 'false'], 'Compasso does not have this').nullish()
 const VHOST = z.object({
@@ -39,21 +40,29 @@ export const listUsersWithoutPermissions = (request: Request): Promise<Body> =>
 export const showUser = (request: Request, name: string): Body => showEntry(request, 'users', { name })
 export const deleteUser = (request: Request, name: string): Promise<Answer> => deleteEntry(request, 'users', { name })
 
-/** As in RabbitMQ, a user who is put without a password loses the one that it has. */
-export function putUser(request: Request, name: string): Promise<Answer> {
-  const user = readBody(USER, request.body)
-  return putEntry(request, 'users', { ...user, name, password_hash: user.password_hash ?? '' })
+/** As in RabbitMQ, a user who is put without a password loses the one that it has. Only a new one takes `permissions`. */
+export async function putUser(request: Request, name: string): Promise<Answer> {
+  const { vhosts, viewer, body } = request
+  const given = readBody(USER, body)
+  const user = { ...given, name, password_hash: given.password_hash ?? '' }
+  const byVhost = vhosts.stored.users.has(name) ? {} : (readBody(FIRST_PERMISSIONS.partial(), body).permissions ?? {})
+  const permissions = Object.entries(byVhost).map(([vhost, patterns]) => ({ ...patterns, vhost, user: name }))
+  if (permissions.length === 0) return putEntry(request, 'users', user)
+  if (permissions.some(({ vhost }) => !vhosts.byName.has(vhost))) throw badRequest('vhost_or_user_not_found')
+  await vhosts.stored.import({ users: [user], permissions }, undefined, viewer.login.user)
+  return afterPut(true)
 }
 
 /** `rabbitmqctl` changes either the password or the tags. */
-export async function patchUser({ vhosts, body }: Request, name: string): Promise<Answer> {
-  if (!(await vhosts.stored.update('users', { ...readBody(USER.partial(), body), name }))) throw notFound()
+export async function patchUser({ vhosts, viewer, body }: Request, name: string): Promise<Answer> {
+  const fields = { ...readBody(USER.partial(), body), name }
+  if (!(await vhosts.stored.update('users', fields, viewer.login.user))) throw notFound()
   return NO_CONTENT
 }
 
-export async function deleteUsers({ vhosts, body }: Request): Promise<Answer> {
+export async function deleteUsers({ vhosts, viewer, body }: Request): Promise<Answer> {
   for (const name of readBody(NAMES, body).users)
-    if (vhosts.stored.users.has(name)) await vhosts.stored.delete('users', { name })
+    if (vhosts.stored.users.has(name)) await vhosts.stored.delete('users', { name }, viewer.login.user)
   return NO_CONTENT
 }
 
@@ -83,7 +92,7 @@ export async function putPermissions(request: Request, kind: Kind, vhost: string
   const patterns = readBody(kind === 'permissions' ? PERMISSIONS : TOPIC_PERMISSIONS, request.body)
   // For RabbitMQ, only the first topic permissions of a user in a virtual host are new.
   const isFirst = kind === 'permissions' || topicsOf(request, vhost, user).length === 0
-  return afterPut((await stored.put(kind, { ...patterns, vhost, user })) && isFirst)
+  return afterPut((await stored.put(kind, { ...patterns, vhost, user }, request.viewer.login.user)) && isFirst)
 }
 
 const topicsOf = ({ vhosts }: Request, vhost: string, user: string) =>
@@ -105,7 +114,7 @@ export async function deleteTopicPermissions(
   if (entries.length === 0) throw notFound()
   for (const entry of entries)
     if (exchange === undefined || entry.exchange === exchange)
-      await request.vhosts.stored.delete('topic_permissions', entry)
+      await request.vhosts.stored.delete('topic_permissions', entry, request.viewer.login.user)
   return NO_CONTENT
 }
 
@@ -124,7 +133,7 @@ export async function putVhost(request: Request, name: string): Promise<Answer> 
   const entry = { name, description, tags, default_queue_type: type ?? defaultqueuetype }
   if (request.vhosts.stored.find('vhosts', { name }) !== undefined) return putEntry(request, 'vhosts', entry)
   // With two writes, a repetition after a crash would find the virtual host, and give no permissions.
-  await request.vhosts.stored.import(withCreatorsPermissions(request, { vhosts: [entry] }))
+  await request.vhosts.stored.import(withCreatorsPermissions(request, { vhosts: [entry] }), undefined, request.viewer.login.user)
   return afterPut(true)
 }
 

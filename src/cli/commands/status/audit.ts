@@ -19,6 +19,7 @@ const WORDS: Readonly<Record<AuditEvent, string>> = {
   connection_closed: 'closed AMQP connections',
   login_failed: 'failed logins',
   password_changed: 'password changes',
+  definition_changed: 'changes of AMQP users and policies',
   token_refused: 'refused tokens',
   rate_limited: 'rate limits',
   forget: 'forget',

@@ -1,10 +1,12 @@
 /**
  * The users, virtual hosts, permissions and policies of one term. Changes happen one after the other. Each takes effect
- * when the cluster has it, and is answered after that (D43). The callers check who may ask.
+ * when the cluster has it, and is answered after that (D43). The callers check who may ask. `by` is the name of
+ * who has asked, for the audit log.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { ClusterKey } from '../../../../platform/keys/cluster-key.ts'
 import type { Data } from '../../../../protocol/envelope.ts'
+import { quote } from '../../../../protocol/errors.ts'
 import { checkJson } from '../../../../protocol/json-values.ts'
 import { LEVELS } from '../../../../protocol/levels.ts'
 import { LIMITS } from '../../../../protocol/limits.ts'
@@ -33,6 +35,8 @@ import { type Change, InForce, type VhostRules } from './in-force.ts'
 import {
   exportOf,
   GUEST,
+  haveSamePassword,
+  saySame,
   type Item,
   idOf,
   STORED_SECTIONS,
@@ -48,6 +52,7 @@ import { describeItem, type Present, planDelete, planPut } from './plan.ts'
 const REQUEST_BYTES = 100 << 10
 const REQUEST_ROUTES = 500
 const MOST_LOGGED = 20
+const OPERATOR = 'rabbitmqctl'
 const ALTERNATES = 'the exchanges to which a policy gives an alternate must be stored, but '
 
 /** The virtual hosts that run. */
@@ -176,19 +181,19 @@ export class StoredDefinitions {
   }
 
   /** A field that a user or a virtual host lacks keeps its value. @returns whether it is new  @throws {Refusal} */
-  put(section: StoredSection, entry: Data): Promise<boolean> {
+  put(section: StoredSection, entry: Data, by = OPERATOR): Promise<boolean> {
     return this.#inTurn(async () => {
       const isNew = this.find(section, { vhost: ROOT, ...entry }) === undefined
-      await this.#put(section, entry)
+      await this.#put(section, entry, by)
       return isNew
     })
   }
 
   /** Like `put`, but it adds nothing. @returns false if there is no such entry  @throws {Refusal} */
-  update(section: StoredSection, entry: Data): Promise<boolean> {
+  update(section: StoredSection, entry: Data, by = OPERATOR): Promise<boolean> {
     return this.#inTurn(async () => {
       const exists = this.find(section, entry) !== undefined
-      if (exists) await this.#put(section, entry)
+      if (exists) await this.#put(section, entry, by)
       return exists
     })
   }
@@ -199,20 +204,20 @@ export class StoredDefinitions {
    * @returns notes, as on entries that it has skipped because the settings name them
    * @throws {Refusal}
    */
-  import(file: Data, vhost?: string): Promise<string[]> {
+  import(file: Data, vhost?: string, by = OPERATOR): Promise<string[]> {
     return this.#inTurn(async () => {
       const { changes, refused, notes } = planPut(this.#present, file, vhost)
-      await this.#commit(changes)
+      await this.#commit(changes, by)
       for (const why of refused) this.#common.options.warn('skipped a part of imported definitions', { why })
       return [...refused.map((why) => `skipped, because ${why}`), ...notes]
     })
   }
 
   /** A user or a virtual host takes along all that it has. @returns false if there was none  @throws {Refusal} */
-  delete(section: StoredSection, id: Data): Promise<boolean> {
+  delete(section: StoredSection, id: Data, by = OPERATOR): Promise<boolean> {
     return this.#inTurn(async () => {
       const old = this.#inForce.items.get(idOf({ section, entry: id }))
-      await this.#commit(old === undefined ? [] : planDelete(this.#present, old))
+      await this.#commit(old === undefined ? [] : planDelete(this.#present, old), by)
       if (old?.section === 'vhosts') await this.#endVhost(old.entry.name as string)
       return old !== undefined
     })
@@ -233,13 +238,13 @@ export class StoredDefinitions {
     return result
   }
 
-  async #put(section: StoredSection, entry: Data): Promise<void> {
+  async #put(section: StoredSection, entry: Data, by: string): Promise<void> {
     const { changes, refused } = planPut(this.#present, { [section]: [entry] })
     if (refused.length > 0) refuse('PRECONDITION_FAILED', refused[0]!)
-    await this.#commit(changes)
+    await this.#commit(changes, by)
   }
 
-  async #commit(changes: readonly Change[]): Promise<void> {
+  async #commit(changes: readonly Change[], by: string): Promise<void> {
     const { term } = this.#common
     // Without a write, nothing would show that another listener has taken over, and has changed the same item.
     if (changes.length === 0 && (await term.checkCurrent()) === false) term.ended.throwIfAborted()
@@ -262,11 +267,25 @@ export class StoredDefinitions {
       try {
         for (const [name, policies] of coming) await this.#hosts.expect(name, policies).catch(refuseIfFull(ALTERNATES))
         await this.#write(batch.flatMap(({ routes }) => routes)).catch(refuseIfFull())
+        this.#logChanges(part, by)
         await this.#apply(part)
       } finally {
         for (const name of coming.keys()) await this.#hosts.expect(name, [])
       }
     }
+  }
+
+  /** Call this before the changes are applied. */
+  #logChanges(changes: readonly Change[], by: string): void {
+    const texts = changes.flatMap(({ id, item }) => {
+      const old = this.#inForce.items.get(id)
+      if (item === undefined || item.isDeleted) return old === undefined ? [] : `deleted ${describeItem(old)}`
+      if (old === undefined) return `added ${describeItem(item)}`
+      if (saySame(old, item)) return []
+      return `changed ${haveSamePassword(old, item) ? '' : 'the password of '}${describeItem(item)}`
+    })
+    if (texts.length > 0)
+      this.#common.options.audit?.('definition_changed', `${quote(by)} has ${firstOf(texts).join(', ')}`, { by })
   }
 
   async #apply(changes: readonly Change[]): Promise<void> {
@@ -335,13 +354,15 @@ export class StoredDefinitions {
   #logRemoved(removed: readonly Item[]): void {
     if (removed.length === 0) return
     const usersFirst = removed.toSorted((a, b) => Number(b.section === 'users') - Number(a.section === 'users'))
-    const names = usersFirst.slice(0, MOST_LOGGED).map(describeItem)
-    if (removed.length > MOST_LOGGED) names.push(`${removed.length - MOST_LOGGED} more`)
+    const names = firstOf(usersFirst.map(describeItem))
     this.#common.options.warn('removed what the variables and the definitions file no longer name', {
       why: `${names.join(', ')}; if that is a mistake, restore the settings, as in .env, and set added permissions again`,
     })
   }
 }
+
+const firstOf = (texts: readonly string[]): string[] =>
+  texts.length > MOST_LOGGED ? [...texts.slice(0, MOST_LOGGED), `${texts.length - MOST_LOGGED} more`] : [...texts]
 
 const isStoredAs = (item: Item, old: Item | undefined): boolean =>
   old !== undefined &&
