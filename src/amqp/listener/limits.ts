@@ -118,6 +118,8 @@ export const LISTENER_LIMITS = {
     writeMs: 25_000,
     /** Time for sending a management request and reading its answer. A slower connection is closed. */
     connectionMs: 30_000,
+    /** One entry of an import, and any other body of a management request apart from a payload. More gets 400. */
+    entryBytes: 256 * KIB,
     /** Connections, consumers, exchanges and bindings in unread management answers. Further lists get 503. */
     unreadRows: 400_000,
     /** The console's requests and streams on the management port. Further ones get 503. */

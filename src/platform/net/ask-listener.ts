@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { json } from 'node:stream/consumers'
 import type { AmqpAbsence, AmqpClient, AmqpOpenChoices, AmqpReport, AmqpScope } from '../../protocol/console/amqp.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
-import { type ApiCall, CALL_MS, createApiSeals } from '../keys/api-calls.ts'
+import { type ApiCall, CALL_MS, createApiSeals, sealCall } from '../keys/api-calls.ts'
 import type { ClusterKey } from '../keys/cluster-key.ts'
 import { acceptingToken, closingToken, monitoringToken } from '../keys/tokens.ts'
 import { httpGet, httpPost } from './http.ts'
@@ -131,7 +131,7 @@ export async function manageAmqp(
   if (report.state !== 'active') throw new ListenerError(503, WHY_ABSENT[report.state])
   const [seals, id, expires] = [createApiSeals(key), randomUUID(), Date.now() + CALL_MS]
   const send: typeof httpGet = (to, signal, token) =>
-    httpPost(to, signal, token, seals.calls.close({ id, call }, expires))
+    httpPost(to, signal, token, sealCall(seals, id, call, expires))
   const ticket = seals.tickets.close({ id, term: report.term, expires }, expires)
   const { status, body } = await ask(send, url, '/amqp/api', ticket, API_LIMIT_MS)
   if (status === 404) throw new ListenerError(503, 'the active listener is of an older release — upgrade the listeners')

@@ -1,7 +1,7 @@
 /** The management API on a listener's health port, as `rabbitmqctl` and the console call it (D50). */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createApiSeals } from '../../../src/platform/keys/api-calls.ts'
+import { createApiSeals, sealCall } from '../../../src/platform/keys/api-calls.ts'
 import { ClusterKey, readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { monitoringToken } from '../../../src/platform/keys/tokens.ts'
 import { manageAmqp, readAmqp } from '../../../src/platform/net/ask-listener.ts'
@@ -42,7 +42,7 @@ test("a call needs the cluster's key, finds the active listener, and counts once
   const [seals, expires] = [createApiSeals(key), Date.now() + 60_000]
   const message = { routing_key: 'q', properties: {}, payload: 'hush', payload_encoding: 'string' }
   const call = { method: 'POST', path: 'exchanges/%2F/amq.default/publish', body: message }
-  const body = seals.calls.close({ id: 'a', call }, expires)
+  const body = sealCall(seals, 'a', call, expires)
   const post = async (token: string): Promise<number> =>
     (await fetch(`${url}/amqp/api`, { method: 'POST', headers: { authorization: `Bearer ${token}` }, body })).status
   const ticket = { id: 'a', term, expires }

@@ -12,6 +12,7 @@ import { hashOf, Permissions, type User } from '../access/users.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { isReplicated } from '../queues/settings.ts'
 import { ROOT } from '../saved.ts'
+import { nextSlice, noteWork } from '../slices.ts'
 import { Refusal } from '../wire/refusal.ts'
 import { type Definitions, emptyVhost } from './definitions.ts'
 import { type Context, READERS } from './entries.ts'
@@ -26,6 +27,7 @@ const ABOUT_THE_EXPORT = /^(rabbit(mq)?_(version|definition_format)|product_(nam
 const MOST_PROBLEMS = 1000
 /** The items of the variables come first: a virtual host, a user and its permissions. */
 const MOST_OF_VARIABLES = 3
+const STEPS_PER_ENTRY = 20
 
 export function parseDefinitions(file: Data, defaults: AmqpDefaults = {}): Definitions {
   for (const steps = parseInSteps(file, defaults); ; ) {
@@ -34,8 +36,19 @@ export function parseDefinitions(file: Data, defaults: AmqpDefaults = {}): Defin
   }
 }
 
-/** It pauses before each entry, so that a running listener can do other work meanwhile (D40). */
-export function* parseInSteps(file: Data, defaults: AmqpDefaults = {}): Generator<void, Definitions> {
+/** For a running listener, which must do other work meanwhile (D40). */
+export async function parseInSlices(file: Data, defaults: AmqpDefaults = {}): Promise<Definitions> {
+  for (const steps = parseInSteps(file, defaults); ; ) {
+    const { done, value } = steps.next()
+    if (done) return value
+    noteWork(STEPS_PER_ENTRY)
+    const turn = nextSlice()
+    if (turn !== null) await turn
+  }
+}
+
+/** It pauses before each entry. */
+function* parseInSteps(file: Data, defaults: AmqpDefaults): Generator<void, Definitions> {
   const [all, refused] = [fromVariables(defaults), new Set<string>()]
   all.version = defaults.version ?? readVersion(all, file)
   for (const name of Object.keys(file))

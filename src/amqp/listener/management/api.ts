@@ -21,6 +21,7 @@ export type Call = {
   method: string
   /** The path and the query. */
   url: string
+  contentType?: string | undefined
   /** @throws {HttpError | Refusal} */
   logIn(vhosts: Vhosts): Viewer | Promise<Viewer>
   /** It is asked only after the login, and not for a read. @param onBytes gets how many have come so far */
@@ -59,7 +60,7 @@ export class Api {
     }
   }
 
-  async #carryOut({ method, url, logIn, readBody, ending }: Call): Promise<Answer> {
+  async #carryOut({ method, url, contentType = '', logIn, readBody, ending }: Call): Promise<Answer> {
     const { listener, ports, tls, members, consolePort } = this.#options
     const { standing } = listener
     if (standing.is !== 'active') throw unavailable('no listener is active')
@@ -93,6 +94,7 @@ export class Api {
       viewer,
       query: new URLSearchParams(rest.join('?')),
       body,
+      contentType,
       vhosts,
       common: vhosts.common,
       clients: listener,

@@ -8,6 +8,7 @@ import { LISTENER_LIMITS } from '../limits.ts'
 import { badRequest, type HttpError } from './errors.ts'
 
 const SHORT_BYTES = 255
+const [QUOTE, BACKSLASH] = [0x22, 0x5c]
 /** It drops a byte order mark. */
 const UTF_8 = new TextDecoder('utf-8', { fatal: true })
 
@@ -47,8 +48,20 @@ export const table = map.superRefine((given, context) => {
   if (why !== undefined) context.addIssue(why)
 })
 
+/** Whether a JSON text has more than this many bytes beside its longest string. */
+function isLargeBesideString(bytes: Buffer, most: number): boolean {
+  let longest = 0
+  for (let at = 0; at < bytes.length && at - longest <= most; at++) {
+    if (bytes[at] !== QUOTE) continue
+    const start = at
+    for (at++; at < bytes.length && bytes[at] !== QUOTE; at++) if (bytes[at] === BACKSLASH) at++
+    longest = Math.max(longest, at - start)
+  }
+  return bytes.length - longest > most
+}
+
 /** An empty body is an empty object. @throws {HttpError} */
-export function readObject(bytes: Buffer): Data {
+function readObject(bytes: Buffer): Data {
   let value: unknown
   try {
     value = bytes.length === 0 ? null : JSON.parse(UTF_8.decode(bytes))
@@ -62,8 +75,15 @@ export function readObject(bytes: Buffer): Data {
   return value
 }
 
-/** @throws {HttpError} */
-export function readBody<Schema extends z.ZodType>(schema: Schema, bytes: Buffer): z.output<Schema> {
+/**
+ * D40: a body is parsed in one step, and many small values take much longer than one long string.
+ * @param hasPayload whether one string may have any length
+ * @throws {HttpError}
+ */
+export function readBody<Schema extends z.ZodType>(schema: Schema, bytes: Buffer, hasPayload = false): z.output<Schema> {
+  const most = LISTENER_LIMITS.management.entryBytes
+  if (bytes.length > most && (!hasPayload || isLargeBesideString(bytes, most)))
+    throw badRequest(`the body of this request may have at most ${most} bytes${hasPayload ? ' beside its payload' : ''}`)
   const { success, data, error } = schema.safeParse(readObject(bytes))
   if (success) return data
   const { path, message } = error.issues[0]!

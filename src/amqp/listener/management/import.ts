@@ -1,12 +1,11 @@
 /** Adds what a definitions file has to a running broker. It reads the file as a start does, and declares as AMQP does. */
 import { isDeepStrictEqual } from 'node:util'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
-import { LIMITS } from '../../../protocol/limits.ts'
 import type { ChannelContext } from '../channels/context.ts'
 import { addBinding, declareQueue } from '../channels/declaring.ts'
 import type { Definitions, VhostDefinition } from '../definitions/definitions.ts'
-import { DefinitionsError, readDefinitions } from '../definitions/file.ts'
-import { parseInSteps } from '../definitions/parse.ts'
+import { DefinitionsError } from '../definitions/file.ts'
+import { parseInSlices } from '../definitions/parse.ts'
 import { metadataOf, STORED_SECTIONS } from '../definitions/stored/items.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Binding } from '../routing/exchange.ts'
@@ -15,8 +14,10 @@ import { comparableExchange } from '../routing/settings.ts'
 import { forEachInSlices, nextSlice, noteWork } from '../slices.ts'
 import { Refusal } from '../wire/refusal.ts'
 import { badRequest, missing } from './errors.ts'
+import { readLargeUpload } from './large-upload.ts'
 import { type Answer, NO_CONTENT, type Request } from './request.ts'
 import { channelOf } from './request-channel.ts'
+import { listOf, readUpload } from './upload.ts'
 import { withCreatorsPermissions } from './users.ts'
 
 /** The number of entries that are declared at once, so that they share their commits. */
@@ -32,7 +33,7 @@ type Step = [what: string, work: () => Promise<string | undefined>]
 export async function importDefinitions(request: Request, vhost?: string): Promise<Answer> {
   const { vhosts, common, viewer } = request
   if (vhost !== undefined && !vhosts.byName.has(vhost)) throw missing('vhost_not_found')
-  const file = readFile(request.body)
+  const file = await readFile(request)
   let topology = await readTopology(request, file, vhost, vhost === undefined ? file.vhosts : [])
   await checkEnds(request, topology.vhosts)
   const changes = vhosts.stored.changes
@@ -41,7 +42,7 @@ export async function importDefinitions(request: Request, vhost?: string): Promi
   })
   // What a queue's entry means depends on the default type that its virtual host has now.
   if (vhosts.stored.changes !== changes) topology = await readTopology(request, file, vhost, [])
-  for (const why of [...notes, ...topology.notes]) common.options.warn('a note on imported definitions', { why })
+  await forEachInSlices([...notes, ...topology.notes], (why) => common.options.warn('a note on imported definitions', { why }))
 
   // As in RabbitMQ, an administrator needs no permissions for an import (D48).
   const login = { user: viewer.login.user, guard: null, client: viewer.login.client }
@@ -53,27 +54,13 @@ export async function importDefinitions(request: Request, vhost?: string): Promi
   return NO_CONTENT
 }
 
-function readFile(bytes: Buffer): Data {
-  let file: Data
-  try {
-    file = readDefinitions('the body', () => bytes)
-  } catch (error) {
+function readFile(request: Request): Promise<Data> {
+  const upload = { body: request.body, contentType: request.contentType }
+  const isLarge = upload.body.length > LISTENER_LIMITS.management.entryBytes
+  return (isLarge ? readLargeUpload(upload, request.ended) : readUpload(upload)).catch((error) => {
     throw error instanceof DefinitionsError ? badRequest(error.message) : error
-  }
-  const { storedDefinitions, exchanges, bindings, memoryQueues } = LISTENER_LIMITS
-  const limits: [sections: readonly string[], most: number][] = [
-    [STORED_SECTIONS, storedDefinitions],
-    [['exchanges'], exchanges],
-    [['queues'], LIMITS.queues + memoryQueues],
-    [['bindings'], bindings],
-  ]
-  for (const [sections, most] of limits)
-    if (sections.reduce((sum, section) => sum + listOf(file[section]).length, 0) > most)
-      throw badRequest(`the file may have at most ${most} ${sections.join(', ')}`)
-  return file
+  })
 }
-
-const listOf = (section: unknown): unknown[] => (Array.isArray(section) ? section : [])
 
 /** @param added the entries of virtual hosts that are not stored yet  @throws {HttpError} */
 async function readTopology(
@@ -91,16 +78,10 @@ async function readTopology(
   for (const section of vhost === undefined ? [] : TOPOLOGY)
     if (Array.isArray(file[section]))
       part[section] = file[section].map((entry) => (isMap(entry) ? { ...entry, vhost } : entry))
-  const steps = parseInSteps(part)
-  for (;;) {
-    const { done, value } = steps.next()
-    if (done && value.problems.length > 0) throw badRequest(value.problems[0]!)
-    // The ends of a binding may exist already, which `checkEnds` finds out.
-    if (done) return { ...value, notes: value.notes.filter((note) => !note.includes('the file lacks its')) }
-    noteWork(STEPS_PER_ENTRY)
-    const turn = nextSlice()
-    if (turn !== null) await turn
-  }
+  const { vhosts: defined, problems, notes } = await parseInSlices(part)
+  if (problems.length > 0) throw badRequest(problems[0]!)
+  // The ends of a binding may exist already, which `checkEnds` finds out.
+  return { vhosts: defined, notes: notes.filter((note) => !note.includes('the file lacks its')) }
 }
 
 /** The file's queues with names of the server are skipped, and so are their bindings. @throws {HttpError} */

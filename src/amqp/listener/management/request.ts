@@ -12,6 +12,7 @@ export type Request = {
   query: URLSearchParams
   /** It is empty for a read. */
   body: Buffer
+  contentType: string
   vhosts: Vhosts
   common: Common
   clients: Clients

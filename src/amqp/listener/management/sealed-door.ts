@@ -1,13 +1,15 @@
 /** The management API on the health port, for processes with the cluster's key (platform/keys/api-calls.ts). */
-import { type ApiCall, CALL_MS, createApiSeals } from '../../../platform/keys/api-calls.ts'
+import type { Readable } from 'node:stream'
+import { type ApiCall, type ApiSeals, CALL_MS, createApiSeals, LINE_BYTES } from '../../../platform/keys/api-calls.ts'
 import type { JsonAnswer } from '../../../platform/process/health.ts'
 import type { RoleContext } from '../../../platform/process/role.ts'
+import { decodeLines } from '../../../platform/text/decode.ts'
 import type { Login } from '../access/logins.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Listener } from '../listener.ts'
 import type { Vhosts } from '../vhosts.ts'
 import type { Api } from './api.ts'
-import { readAtMost } from './bodies.ts'
+import { tooLarge } from './bodies.ts'
 import { notAuthorised } from './errors.ts'
 import { Viewer } from './viewer.ts'
 
@@ -16,6 +18,22 @@ export type DoorOptions = {
   listener: Listener
   /** It makes the calls that a message sends to `compasso.rpc`. */
   client: Login['client']
+}
+
+/** @returns null unless the request is whole, and has this id  @throws {HttpError | TextError} */
+async function openCall(seals: ApiSeals, id: string, request: Readable): Promise<(ApiCall & { body: Buffer }) | null> {
+  const [lines, texts] = [decodeLines(request.iterator({ destroyOnReturn: false }), 'the request', { maxBytes: LINE_BYTES }), [] as string[]]
+  const first = seals.calls.open((await lines.next()).value ?? '')
+  if (first?.id !== id) return null
+  let bytes = 0
+  for await (const line of lines) {
+    const piece = seals.pieces.open(line)
+    if (piece?.id !== id || piece.index !== texts.length) return null
+    bytes += Buffer.byteLength(piece.text)
+    if (bytes > LISTENER_LIMITS.definitionsBytes) throw tooLarge(LISTENER_LIMITS.definitionsBytes)
+    texts.push(piece.text)
+  }
+  return texts.length === first.pieces ? { ...first.call, body: Buffer.from(texts.join('')) } : null
 }
 
 export function addSealedDoor({ addRoute, clusterKey, audit }: RoleContext, options: DoorOptions): void {
@@ -42,17 +60,16 @@ export function addSealedDoor({ addRoute, clusterKey, audit }: RoleContext, opti
       return [503, { error: 'this listener is not active — it is safe to try again' }]
     for (const [id, expires] of used) if (expires < Date.now()) used.delete(id)
     used.set(ticket.id, ticket.expires)
-    // The seal is in Base64.
-    const sealed = await readAtMost(body, 1.5 * LISTENER_LIMITS.definitionsBytes)
-    const { id, call } = seals.calls.open(sealed.toString()) ?? {}
-    if (call === undefined || id !== ticket.id) return [403, { error: 'the request does not belong to its token' }]
+    const { id } = ticket
+    const call = await openCall(seals, id, body)
+    if (call === null) return [403, { error: 'the request does not belong to its token' }]
     const ending = new AbortController()
     try {
       const answer = await api.answer({
         method: call.method,
         url: `/api/${call.path}`,
         logIn: (vhosts) => logIn(call, vhosts),
-        readBody: async () => Buffer.from(JSON.stringify(call.body ?? null)),
+        readBody: async () => call.body,
         ending,
       })
       let text = ''

@@ -16,7 +16,7 @@ import { nextSlice } from '../slices.ts'
 import { type Api, isRead } from './api.ts'
 import { readAtMost, tooLarge } from './bodies.ts'
 import type { ConsoleRelay } from './console-relay.ts'
-import { badRequest, forbidden, HttpError } from './errors.ts'
+import { forbidden, HttpError } from './errors.ts'
 import { GUEST_ELSEWHERE, isFromBrowser, isFromOtherSite, isGuestElsewhere, OTHER_SITE } from './other-sites.ts'
 import type { Answer } from './request.ts'
 import { Viewer } from './viewer.ts'
@@ -93,6 +93,7 @@ export class Management {
     const answer = await api.answer({
       method,
       url,
+      contentType: request.headers['content-type'],
       logIn: async (vhosts) => new Viewer(await this.#logIn(request), vhosts),
       readBody: (onBytes) => readBody(request, onBytes),
       ending,
@@ -120,16 +121,9 @@ export class Management {
 const isTooLong = ({ headers }: IncomingMessage): boolean =>
   Number(headers['content-length']) > LISTENER_LIMITS.definitionsBytes
 
-/** Of a form, as `curl -F` sends definitions, it gives the field `file`. */
 async function readBody(request: IncomingMessage, onBytes: (bytes: number) => void): Promise<Buffer> {
-  const [most, type = ''] = [LISTENER_LIMITS.definitionsBytes, request.headers['content-type']]
-  if (isTooLong(request)) throw tooLarge(most)
-  const bytes = await readAtMost(request, most, onBytes)
-  if (!/^multipart\/form-data/i.test(type)) return bytes
-  const form = await new Response(bytes, { headers: { 'content-type': type } }).formData().catch(() => null)
-  const file = form?.get('file')
-  if (file == null) throw badRequest('the form must have the field file')
-  return typeof file === 'string' ? Buffer.from(file) : Buffer.from(await file.arrayBuffer())
+  if (isTooLong(request)) throw tooLarge(LISTENER_LIMITS.definitionsBytes)
+  return readAtMost(request, LISTENER_LIMITS.definitionsBytes, onBytes)
 }
 
 /** D49: it asks for the next piece of the body only when the socket has taken the earlier ones. */

@@ -3,8 +3,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { type Data, isMap } from '../../../../protocol/envelope.ts'
 import { LISTENER_LIMITS } from '../../limits.ts'
 import { ROOT } from '../../saved.ts'
+import { forEachInSlices } from '../../slices.ts'
 import { refuse } from '../../wire/refusal.ts'
-import { parseDefinitions } from '../parse.ts'
+import { parseInSlices } from '../parse.ts'
 import { isEmpty } from '../schemas.ts'
 import type { Change, InForce } from './in-force.ts'
 import {
@@ -51,13 +52,13 @@ function whyFixed(item: Item): string {
 }
 
 /** @param vhost the virtual host of all entries, if the request is for one */
-export function planPut(present: Present, file: Data, vhost?: string): Plan {
+export async function planPut(present: Present, file: Data, vhost?: string): Promise<Plan> {
   const { inForce, named } = present
-  const { items, notes } = readItems(present, file, vhost)
+  const { items, notes } = await readItems(present, file, vhost)
   const plan: Plan = { changes: [], refused: [], notes }
   // A long plan takes several writes. If it breaks off, no permissions must lack the topic permissions that narrow them.
   const grants = ({ section }: Item): number => Number(section === 'permissions')
-  for (const item of items.toSorted((a, b) => grants(a) - grants(b))) {
+  await forEachInSlices(items.toSorted((a, b) => grants(a) - grants(b)), (item) => {
     const id = idOf(item)
     const old = inForce.items.get(id)
     if (old?.isDeleted) reject(`the deletion of vhost '${old.entry.name}' has not ended; delete it again`)
@@ -68,10 +69,10 @@ export function planPut(present: Present, file: Data, vhost?: string): Plan {
       const isChanged = old?.isChanged || (old?.source === 'variables' && !isDeepStrictEqual(old.entry, item.entry))
       const own: Item = { ...withSalt(item, old), ...(isChanged && { isChanged }) }
       if (!isSame || needsOwner) plan.changes.push({ id, item: own })
-    } else if (isSame) continue
+    } else if (isSame) return
     else if (old.source === 'file' || !haveSamePassword(old, item)) plan.refused.push(whyFixed(old))
     else plan.changes.push({ id, item: { ...old, entry: item.entry, isChanged: true } })
-  }
+  })
   plan.changes = withImplied(inForce, plan.changes)
   checkCaps(inForce, plan.changes)
   return plan
@@ -99,7 +100,7 @@ function withSalt(given: Item, old: Item | undefined): Item {
 }
 
 /** Checks the entries as those of a file that also has the present users and virtual hosts. */
-function readItems({ inForce, version }: Present, file: Data, vhost?: string): { items: Item[]; notes: string[] } {
+async function readItems({ inForce, version }: Present, file: Data, vhost?: string): Promise<{ items: Item[]; notes: string[] }> {
   const lists = Object.fromEntries(STORED_SECTIONS.map((section) => [section, listOf(inForce, section, file, vhost)]))
   const stubs = new Set<string>()
   for (const [section, field, noun] of [
@@ -116,7 +117,7 @@ function readItems({ inForce, version }: Present, file: Data, vhost?: string): {
       stubs.add(id)
     }
   }
-  const { items, problems, notes } = parseDefinitions(lists, { version })
+  const { items, problems, notes } = await parseInSlices(lists, { version })
   if (problems.length > 0) reject(problems[0]!)
   const keepsPassword = new Set(
     lists.users!.flatMap((user) => (user.password === undefined && user.password_hash === undefined ? user.name : [])),

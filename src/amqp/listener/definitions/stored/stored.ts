@@ -16,6 +16,7 @@ import type { User } from '../../access/users.ts'
 import type { Common } from '../../common.ts'
 import { LISTENER_LIMITS } from '../../limits.ts'
 import { ROOT } from '../../saved.ts'
+import { forEachInSlices } from '../../slices.ts'
 import { isRefused } from '../../term.ts'
 import { refuse } from '../../wire/refusal.ts'
 import type { Policy } from '../policies.ts'
@@ -206,7 +207,7 @@ export class StoredDefinitions {
    */
   import(file: Data, vhost?: string, by = OPERATOR): Promise<string[]> {
     return this.#inTurn(async () => {
-      const { changes, refused, notes } = planPut(this.#present, file, vhost)
+      const { changes, refused, notes } = await planPut(this.#present, file, vhost)
       await this.#commit(changes, by)
       for (const why of refused) this.#common.options.warn('skipped a part of imported definitions', { why })
       return [...refused.map((why) => `skipped, because ${why}`), ...notes]
@@ -239,7 +240,7 @@ export class StoredDefinitions {
   }
 
   async #put(section: StoredSection, entry: Data, by: string): Promise<void> {
-    const { changes, refused } = planPut(this.#present, { [section]: [entry] })
+    const { changes, refused } = await planPut(this.#present, { [section]: [entry] })
     if (refused.length > 0) refuse('PRECONDITION_FAILED', refused[0]!)
     await this.#commit(changes, by)
   }
@@ -256,8 +257,11 @@ export class StoredDefinitions {
       )
     const guest = changes.find(({ id }) => id === userId(GUEST))
     const endsGuest = guest !== undefined && !guest.item?.isBuiltIn && this.users.get(GUEST)?.isBuiltIn === true
-    const steps = changes.map((change) => ({ change, routes: this.#routesOf(change) }))
-    for (const { routes } of steps) refuseIfTooLarge(routes)
+    const steps: { change: Change; routes: RouteChange[] }[] = []
+    await forEachInSlices(changes, (change) => {
+      steps.push({ change, routes: this.#routesOf(change) })
+      refuseIfTooLarge(steps.at(-1)!.routes)
+    })
     steps[0]!.routes.push(...this.#routesOfNew([MARKS.provisioned]))
     if (endsGuest) steps.find(({ change }) => change === guest)!.routes.push(...this.#routesOfNew([MARKS.lostGuest]))
     for (const batch of inBatches(steps)) {
