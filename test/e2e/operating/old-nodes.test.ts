@@ -6,7 +6,9 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import amqplib from 'amqplib'
 import { connect } from '../../../src/client/client.ts'
+import { hasStoredMark } from '../../../src/platform/config/stored-marks.ts'
 import { requireNoPeers } from '../../../src/platform/process/peers-note.ts'
+import { MARKS } from '../../../src/protocol/stored-definitions.ts'
 import { succeeds } from '../../support/backup.ts'
 import { type Nodes, planNodes } from '../../support/cluster/nodes.ts'
 import { AFTER_RESTORE, BACKED_UP, QUEUE, VARIABLES, VECTORS } from '../../support/fixtures/old-nodes.ts'
@@ -99,4 +101,21 @@ for (const { source, charge } of [
     const logIn = (user: string) => amqplib.connect(node.amqp.replace('//', `//${user}:${PASSWORD}@`))
     await assert.rejects(logIn('visitor'), /ACCESS.REFUSED/)
     await (await logIn('clerk')).close()
+  })
+
+for (const isUpgraded of [false, true])
+  test(`the first start of ${isUpgraded ? "0.4.0's" : 'a new'} single node stores its user`, async (t) => {
+    const { nodes, folder, remove } = await planNodes(1)
+    t.after(remove)
+    const node = nodes[0]!
+    if (isUpgraded) execFileSync('tar', ['-xzf', join(VECTORS, 'node-level-17.tar.gz'), '--no-same-owner', '-C', folder])
+    const logIn = async (login: string) => (await amqplib.connect(node.amqp.replace('//', `//${login}@`))).close()
+    void node.start({ RABBITMQ_DEFAULT_USER: 'clerk', RABBITMQ_DEFAULT_PASS: PASSWORD })
+    await node.ready()
+    await waitFor(() => hasStoredMark(node.config.dataDir, MARKS.hadUsers), node.log, 60_000)
+    await node.end('SIGKILL')
+    void node.start()
+    await node.ready()
+    await assert.rejects(logIn('guest:guest'), /ACCESS.REFUSED/)
+    await logIn(`clerk:${PASSWORD}`)
   })
