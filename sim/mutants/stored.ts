@@ -20,7 +20,12 @@ const ROWS: readonly Row[] = [
     'return lacksUsers && (!hasFile || userOf(item) !== undefined)',
     'return true',
   ],
-  ["D41: missing variables remove their user beside the file's", MERGE, 'return !hasUserOf(given, item)', 'return false'],
+  [
+    "D41: missing variables remove their user beside the file's",
+    MERGE,
+    'return !hasUserOf(given, item)',
+    'return false',
+  ],
   ['D41: a stored password wins over the file', MERGE, ' && haveSamePassword(given, old)', ''],
   ['D41: a deleted guest returns', MERGE, 'marks.has(MARKS.lostGuest) || items', 'items'],
   ['D42: a hash is stored in the clear', `${STORED}/format.js`, '{ sealed })', '{ sealed, secret })'],
@@ -33,8 +38,8 @@ const ROWS: readonly Row[] = [
   [
     'D43: a replaced listener admits a deleted user',
     `${LISTENER}/listener.js`,
-    "standing.is !== 'active' || this.#options.outageTimeoutMs === 0",
-    'true',
+    'this.#hasOthers || standing.vhosts.stored.isProvisioned',
+    'false',
   ],
   ['D43: a deleted user keeps its connections', `${STORED}/in-force.js`, 'this.#endings.get(name).abort();', ''],
   [

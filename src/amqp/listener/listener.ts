@@ -142,7 +142,7 @@ export class Listener {
    */
   async requireCurrentUsers(): Promise<void> {
     const { standing } = this
-    if (standing.is !== 'active' || this.#options.outageTimeoutMs === 0) return
+    if (standing.is !== 'active') return
     const check = this.#hasOthers || standing.vhosts.stored.isProvisioned ? standing.term.checkCurrent() : null
     if (check === null || ((await isDoneWithin(check, LISTENER_LIMITS.loginMs)) && (await check))) return
     throw new Refusal('CONNECTION_FORCED', `the password cannot be checked now: ${CUT_OFF}`)

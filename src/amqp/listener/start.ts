@@ -102,7 +102,10 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
     refusesGuest: config.amqpDefaults.conf?.refusesGuest,
     keys: keys ? { list: keys.list, clusterKey, connectWith } : null,
   })
-  const admit: Admit = (user, password) => listener.requireCurrentUsers().then(() => admitAtOnce(user, password))
+  const admitIfCurrent: Admit = (user, password) =>
+    listener.requireCurrentUsers().then(() => admitAtOnce(user, password))
+  // D22: with 0, the queues in memory serve without the cluster.
+  const admit = config.outageTimeoutMs === 0 ? admitAtOnce : admitIfCurrent
   // People need the console most while the servers are in trouble, so only other logins wait for them.
   const admitToConsole: Admit = async (user, password) => {
     if (isInDoubt(await known(), user)) throw pageError(503, USER_IN_DOUBT)
@@ -189,7 +192,7 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
       warn,
     }),
     open,
-    admit,
+    admit: admitIfCurrent,
     warn,
   })
   const http = managementPort === null ? null : await listen('http', managementPort)

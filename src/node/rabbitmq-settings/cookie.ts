@@ -37,7 +37,7 @@ function isReadableFile(path: string): boolean {
   }
 }
 
-export const isWeak = (cookie: string): boolean => 
+export const isWeak = (cookie: string): boolean =>
   cookie.length < LEAST.length || new Set(cookie).size < LEAST.distinct || WELL_KNOWN.test(cookie)
 
 /** In the form of CLUSTER_SECRET that is the key itself. */

@@ -130,8 +130,7 @@ export async function manageAmqp(
   const { url, report } = await find(urls, { lists: '', limit: '1' }, monitoringToken(key))
   if (report.state !== 'active') throw new ListenerError(503, WHY_ABSENT[report.state])
   const [seals, id, expires] = [createApiSeals(key), randomUUID(), Date.now() + CALL_MS]
-  const send: typeof httpGet = (to, signal, token) =>
-    httpPost(to, signal, token, sealCall(seals, id, call, expires))
+  const send: typeof httpGet = (to, signal, token) => httpPost(to, signal, token, sealCall(seals, id, call, expires))
   const ticket = seals.tickets.close({ id, term: report.term, expires }, expires)
   const { status, body } = await ask(send, url, '/amqp/api', ticket, API_LIMIT_MS)
   if (status === 404) throw new ListenerError(503, 'the active listener is of an older release — upgrade the listeners')

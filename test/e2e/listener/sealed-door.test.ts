@@ -30,8 +30,8 @@ test("a call needs the cluster's key, finds the active listener, and counts once
   await manageAmqp([url], key, { method: 'PUT', ...ana })
   await manageAmqp([url], key, { method: 'PATCH', ...ana, body: { password: 'hush-hush' } })
   await manageAmqp([url], key, { method: 'DELETE', path: ana.path, as: { user: 'guest', isDefined: true } })
-  const changes = () => cluster.records().flatMap(({ audit, msg }) => (audit === 'definition_changed' ? [msg] : []))
-  await waitFor(() => changes().length === 3, 'the audit log')
+  const changes = () => (active.log().match(/^.*"definition_changed".*$/gm) ?? []).map((line) => JSON.parse(line).msg)
+  await waitFor(() => changes().length === 3, active.log)
   assert.deepEqual(changes(), [
     `"rabbitmqctl" has added user 'ana'`,
     `"rabbitmqctl" has changed the password of user 'ana'`,

@@ -7,7 +7,6 @@ import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { manageAmqp } from '../../../src/platform/net/ask-listener.ts'
 import { HEALTH_OFFSETS } from '../../../src/protocol/ports.ts'
 import { planNodes } from '../../support/cluster/nodes.ts'
-import { freePorts } from '../../support/cluster/ports.ts'
 import { waitFor } from '../../support/wait.ts'
 
 const LIMIT_MS = 120_000
@@ -18,10 +17,8 @@ const listOf = <Entry>(length: number, make: (name: string) => Entry): Entry[] =
   Array.from({ length }, (_, at) => make(`${at}`))
 
 test('large bodies are read whole or refused, and cause no change of view among three nodes', async (t) => {
-  const { nodes, start, remove } = await planNodes(3, { LOG_FORMAT: 'json', ACCESS: 'open' })
+  const { nodes, start, remove } = await planNodes(3, { LOG_FORMAT: 'json', AMQP_MANAGEMENT_PORT: '5673' })
   t.after(remove)
-  const ports = await freePorts(3)
-  for (const [at, { env }] of nodes.entries()) env.AMQP_MANAGEMENT_PORT = String(ports[at])
   await start()
   const viewsOf = ({ log }: (typeof nodes)[number]): string[] => log().match(/^.*"installed view".*\n/gm) ?? []
   const hasAll = (line: string): boolean => JSON.parse(line).members.length === 3
@@ -30,7 +27,11 @@ test('large bodies are read whole or refused, and cause no change of view among 
   const ask = async (request: string, body?: string | FormData): Promise<string> => {
     const [method, path] = request.split(' ') as [string, string]
     const headers = { authorization: `Basic ${btoa('guest:guest')}` }
-    const response = await fetch(`http://127.0.0.1:${ports[0]}/api/${path}`, { method, headers, ...(body && { body }) })
+    const response = await fetch(`http://127.0.0.1:${nodes[0]!.config.managementPort}/api/${path}`, {
+      method,
+      headers,
+      ...(body && { body }),
+    })
     return `${response.status} ${await response.text()}`
   }
 
@@ -42,7 +43,9 @@ test('large bodies are read whole or refused, and cause no change of view among 
   assert.match(await ask('POST definitions', wide), /^400 .*entry 0 of .*queues.* may have at most/)
   assert.match(await ask('POST definitions', `${'\n'.repeat(1 << 20)}{"users":[}`), /^400 .*line 1048577/)
 
-  const usersOf = (prefix: string) => ({ users: listOf(4000, (at) => ({ name: prefix + at, password: '🐇'.repeat(20), tags: [] })) })
+  const usersOf = (prefix: string) => ({
+    users: listOf(4000, (at) => ({ name: prefix + at, password: '🐇'.repeat(20), tags: [] })),
+  })
   const form = new FormData()
   form.set('file', new Blob([`\ufeff${JSON.stringify(usersOf('form'), null, 2).replaceAll('\n', '\r\n')}`]))
   assert.equal(await ask('POST definitions', form), '204 ')

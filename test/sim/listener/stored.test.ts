@@ -6,11 +6,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import '../../../sim/virtual/seam.ts'
 import { type Cluster, KEY } from '../../../sim/amqp/cluster/cluster.ts'
 import { askManagement } from '../../../sim/amqp/management.ts'
-import { Process } from '../../../sim/virtual/scheduler.ts'
 import { createRole } from '../../../sim/virtual/role.ts'
+import { Process } from '../../../sim/virtual/scheduler.ts'
+import type { StoredDefinitions } from '../../../src/amqp/listener/definitions/stored/stored.ts'
 import { loadUsers } from '../../../src/console/users/users.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
-import type { StoredDefinitions } from '../../../src/amqp/listener/definitions/stored/stored.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { FROZEN } from '../../../src/protocol/frozen.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
@@ -75,22 +75,29 @@ virtualTest('a transient exchange lasts once a policy leads it to a replicated q
 
 const TO_FANOUT = policy({ 'alternate-exchange': 'amq.fanout' }, '^front')
 
-virtualTest('at the cap of routes, no policy gives an alternate to an exchange that is not stored', {}, async (scene) => {
-  await scene.declare({ q: {} })
-  await scene.channel.bindQueue('q', 'amq.fanout', '')
-  await scene.channel.assertExchange('front', 'direct', { durable: false })
-  await stored(scene, (all) => all.put('policies', { ...TO_FANOUT, pattern: '^none$' }))
-  scene.cluster.override(FROZEN.routes, { count: (await routesOf(scene)).length })
-  const put = () => stored(scene, (all) => all.put('policies', TO_FANOUT))
-  await assert.rejects(put(), /PRECONDITION_FAILED.*gives an alternate must be stored.*delete unused/)
-  assert.equal(inForce(scene).list('policies')[0]!.pattern, '^none$')
-  await scene.channel.assertExchange('front-2', 'direct', { durable: false })
-  await scene.channel.deleteExchange('front-2')
-  await scene.channel.unbindQueue('q', 'amq.fanout', '')
-  await put()
-  await assert.rejects((await scene.newChannel()).assertExchange('front-2', 'direct', { durable: false }), /406/)
-  await (await scene.restart()).channel.checkExchange('front')
-})
+virtualTest(
+  'at the cap of routes, no policy gives an alternate to an exchange that is not stored',
+  {},
+  async (scene) => {
+    await scene.declare({ q: {} })
+    await scene.channel.bindQueue('q', 'amq.fanout', '')
+    await scene.channel.bindQueue('q', 'amq.direct', 'unused')
+    await scene.channel.assertExchange('front', 'direct', { durable: false })
+    await stored(scene, (all) => all.put('policies', { ...TO_FANOUT, pattern: '^none$' }))
+    scene.cluster.override(FROZEN.routes, { count: (await routesOf(scene)).length })
+    const put = () => stored(scene, (all) => all.put('policies', TO_FANOUT))
+    await assert.rejects(put(), /PRECONDITION_FAILED.*gives an alternate must be stored.*delete unused/)
+    assert.equal(inForce(scene).list('policies')[0]!.pattern, '^none$')
+    await scene.channel.assertExchange('front-2', 'direct', { durable: false })
+    await scene.channel.deleteExchange('front-2')
+    await scene.channel.unbindQueue('q', 'amq.direct', 'unused')
+    await put()
+    await assert.rejects((await scene.newChannel()).assertExchange('front-2', 'direct', { durable: false }), /406/)
+    const { channel, drain } = await scene.restart()
+    channel.publish('front', '', Buffer.from('kept'))
+    assert.deepEqual(await drain('q'), ['kept'])
+  },
+)
 
 virtualTest('an exchange that is declared while its policy is being stored lasts too', {}, async (scene) => {
   await scene.declare({ q: {} })
@@ -424,7 +431,9 @@ virtualTest('a console that is cut off ends the session of an added user, until 
   await addUser(scene, 'ana')
   const own = new Process(cluster.scheduler, 'console')
   const config = { ...loadConfig({ ACCESS: 'passwords' }), amqpDefaults: APP.amqpDefaults }
-  const users = await own.run(async () => loadUsers(createRole(config, KEY, assert.fail), cluster.connect(), undefined)!)
+  const users = await own.run(
+    async () => loadUsers(createRole(config, KEY, assert.fail), cluster.connect(), undefined)!,
+  )
   const ask = async (work: () => Promise<unknown>) =>
     own.run(() => work().then((answer) => (answer ? 'admitted' : 'refused'), String))
   const { token } = (await own.run(() => users.logIn('ana', 'pw')))!

@@ -424,7 +424,10 @@ async function cookie(): Promise<void> {
   await start({ ...APP, PEERS: `${FAR},second`, PEER_NAME: FAR, RABBITMQ_ERLANG_COOKIE: 'SWQOKODSQALRPCLNMEQG' })
   await send(await open('app:secret'))
   const key = readClusterKey(join(BASE.DATA_DIR, 'keys'))
-  const pass = createPassSeal(key).close({ address: FAR, user: { name: 'app', isUnlimited: true } }, Date.now() + 600_000)
+  const pass = createPassSeal(key).close(
+    { address: FAR, user: { name: 'app', isUnlimited: true } },
+    Date.now() + 600_000,
+  )
   /** The connection's two ends differ, as for a client of another host. */
   const statusOf = (port: number, path: string, headers = {}, localAddress = FAR): Promise<unknown> =>
     new Promise((resolve, reject) => {

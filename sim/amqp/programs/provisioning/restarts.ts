@@ -49,7 +49,12 @@ export async function changeFile(operator: Operator): Promise<void> {
   claims.withdrawAll()
   await restart(stage.cluster, fileWith('kept', 'leaving'), { user: 'variable', password: 'of-variables' })
   for (const file of [fileWith('kept'), {}]) await restart(stage.cluster, file)
-  await claims.add('file', 'lost', 'a user of missing variables stays', operator.admits('variable:of-variables', '', true))
+  await claims.add(
+    'file',
+    'lost',
+    'a user of missing variables stays',
+    operator.admits('variable:of-variables', '', true),
+  )
   await claims.add('file', 'lost', 'a user of a missing file stays', operator.admits('kept:of-file', '', true))
   for (const login of ['kept:earlier', 'leaving:of-file', 'guest:guest'])
     await claims.add('file', 'wrong', `${login} is refused`, operator.admits(login, '', false))

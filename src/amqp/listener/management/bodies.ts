@@ -80,10 +80,16 @@ function readObject(bytes: Buffer): Data {
  * @param hasPayload whether one string may have any length
  * @throws {HttpError}
  */
-export function readBody<Schema extends z.ZodType>(schema: Schema, bytes: Buffer, hasPayload = false): z.output<Schema> {
+export function readBody<Schema extends z.ZodType>(
+  schema: Schema,
+  bytes: Buffer,
+  hasPayload = false,
+): z.output<Schema> {
   const most = LISTENER_LIMITS.management.entryBytes
   if (bytes.length > most && (!hasPayload || isLargeBesideString(bytes, most)))
-    throw badRequest(`the body of this request may have at most ${most} bytes${hasPayload ? ' beside its payload' : ''}`)
+    throw badRequest(
+      `the body of this request may have at most ${most} bytes${hasPayload ? ' beside its payload' : ''}`,
+    )
   const { success, data, error } = schema.safeParse(readObject(bytes))
   if (success) return data
   const { path, message } = error.issues[0]!

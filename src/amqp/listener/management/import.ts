@@ -37,12 +37,16 @@ export async function importDefinitions(request: Request, vhost?: string): Promi
   let topology = await readTopology(request, file, vhost, vhost === undefined ? file.vhosts : [])
   await checkEnds(request, topology.vhosts)
   const changes = vhosts.stored.changes
-  const notes = await vhosts.stored.import(withCreatorsPermissions(request, file), vhost, viewer.login.user).catch((error) => {
-    throw error instanceof Refusal && error.code === 404 ? badRequest(error.why) : error
-  })
+  const notes = await vhosts.stored
+    .import(withCreatorsPermissions(request, file), vhost, viewer.login.user)
+    .catch((error) => {
+      throw error instanceof Refusal && error.code === 404 ? badRequest(error.why) : error
+    })
   // What a queue's entry means depends on the default type that its virtual host has now.
   if (vhosts.stored.changes !== changes) topology = await readTopology(request, file, vhost, [])
-  await forEachInSlices([...notes, ...topology.notes], (why) => common.options.warn('a note on imported definitions', { why }))
+  await forEachInSlices([...notes, ...topology.notes], (why) =>
+    common.options.warn('a note on imported definitions', { why }),
+  )
 
   // As in RabbitMQ, an administrator needs no permissions for an import (D48).
   const login = { user: viewer.login.user, guard: null, client: viewer.login.client }

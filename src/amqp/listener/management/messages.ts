@@ -52,7 +52,12 @@ function decodeBase64(given: string): Buffer {
 }
 
 function readMessage(bytes: Buffer): Pick<Message, 'routingKey' | 'raw' | 'body'> {
-  const { routing_key: routingKey, properties, payload, payload_encoding: encoding } = readBody(PUBLICATION, bytes, true)
+  const {
+    routing_key: routingKey,
+    properties,
+    payload,
+    payload_encoding: encoding,
+  } = readBody(PUBLICATION, bytes, true)
   const raw = writePlainProperties(properties)
   const body = encoding === 'base64' ? decodeBase64(payload) : Buffer.from(payload)
   const { bodyBytes, frameBytes } = LISTENER_LIMITS

@@ -22,7 +22,10 @@ export type DoorOptions = {
 
 /** @returns null unless the request is whole, and has this id  @throws {HttpError | TextError} */
 async function openCall(seals: ApiSeals, id: string, request: Readable): Promise<(ApiCall & { body: Buffer }) | null> {
-  const [lines, texts] = [decodeLines(request.iterator({ destroyOnReturn: false }), 'the request', { maxBytes: LINE_BYTES }), [] as string[]]
+  const [lines, texts] = [
+    decodeLines(request.iterator({ destroyOnReturn: false }), 'the request', { maxBytes: LINE_BYTES }),
+    [] as string[],
+  ]
   const first = seals.calls.open((await lines.next()).value ?? '')
   if (first?.id !== id) return null
   let bytes = 0

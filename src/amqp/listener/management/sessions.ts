@@ -54,7 +54,8 @@ export class Sessions {
   async answer(request: IncomingMessage, response: ServerResponse): Promise<Data> {
     if (request.method === 'POST') return this.#logIn(request, response)
     // A user who is in doubt must get the form, in order to log in as another.
-    const unlessInDoubt = (error: unknown): null | Promise<never> => (error instanceof HttpError ? null : Promise.reject(error))
+    const unlessInDoubt = (error: unknown): null | Promise<never> =>
+      error instanceof HttpError ? null : Promise.reject(error)
     const login = request.method === 'DELETE' ? null : await this.loginOf(request).catch(unlessInDoubt)
     // A page that goes on sending an old password would use up the user's attempts.
     if (login === null && this.cookieOf(request) !== undefined) this.#setCookie(response, '', 0)

@@ -133,7 +133,11 @@ export async function putVhost(request: Request, name: string): Promise<Answer> 
   const entry = { name, description, tags, default_queue_type: type ?? defaultqueuetype }
   if (request.vhosts.stored.find('vhosts', { name }) !== undefined) return putEntry(request, 'vhosts', entry)
   // With two writes, a repetition after a crash would find the virtual host, and give no permissions.
-  await request.vhosts.stored.import(withCreatorsPermissions(request, { vhosts: [entry] }), undefined, request.viewer.login.user)
+  await request.vhosts.stored.import(
+    withCreatorsPermissions(request, { vhosts: [entry] }),
+    undefined,
+    request.viewer.login.user,
+  )
   return afterPut(true)
 }
 

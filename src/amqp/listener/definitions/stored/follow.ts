@@ -29,7 +29,9 @@ export const USER_IN_DOUBT =
 
 /** D43: whether a majority may have deleted this user long ago. It cannot delete one that the settings name. */
 export const isInDoubt = ({ users, named, confirmedAt }: KnownUsers, name: string): boolean =>
-  users.has(name) && !named.has(userId(name)) && performance.now() - confirmedAt > LISTENER_LIMITS.management.unconfirmedMs
+  users.has(name) &&
+  !named.has(userId(name)) &&
+  performance.now() - confirmedAt > LISTENER_LIMITS.management.unconfirmedMs
 
 export type FollowedUsers = {
   /** It never rejects. */

@@ -57,9 +57,11 @@ const WHY_LOST = {
  * moved to the remaining source does not count. Permissions do, because a new password makes a user the operator's own.
  */
 function findLostSource({ items }: Stored, settings: Settings, given: Items): Item['source'] {
-  const namesUser = (source: Item['source']): boolean => settings.items.some((one) => isUser(one) && one.source === source)
+  const namesUser = (source: Item['source']): boolean =>
+    settings.items.some((one) => isUser(one) && one.source === source)
   const source = !namesUser('variables') ? 'variables' : namesUser('file') || settings.hasFile ? undefined : 'file'
-  const isLeft = (item: Item): boolean => item.source === source && userOf(item) !== undefined && !hasUserOf(given, item)
+  const isLeft = (item: Item): boolean =>
+    item.source === source && userOf(item) !== undefined && !hasUserOf(given, item)
   return source !== undefined && [...items.values()].some(isLeft) ? source : undefined
 }
 

@@ -58,21 +58,24 @@ export async function planPut(present: Present, file: Data, vhost?: string): Pro
   const plan: Plan = { changes: [], refused: [], notes }
   // A long plan takes several writes. If it breaks off, no permissions must lack the topic permissions that narrow them.
   const grants = ({ section }: Item): number => Number(section === 'permissions')
-  await forEachInSlices(items.toSorted((a, b) => grants(a) - grants(b)), (item) => {
-    const id = idOf(item)
-    const old = inForce.items.get(id)
-    if (old?.isDeleted) reject(`the deletion of vhost '${old.entry.name}' has not ended; delete it again`)
-    const isSame = old !== undefined && saySame(old, item)
-    if (old === undefined || !named.has(id)) {
-      // What stands in for missing settings becomes the operator's own, and what only has routes becomes lasting.
-      const needsOwner = old?.source !== undefined || (old?.isImplied && old.section === 'vhosts' && !isRoot(old))
-      const isChanged = old?.isChanged || (old?.source === 'variables' && !isDeepStrictEqual(old.entry, item.entry))
-      const own: Item = { ...withSalt(item, old), ...(isChanged && { isChanged }) }
-      if (!isSame || needsOwner) plan.changes.push({ id, item: own })
-    } else if (isSame) return
-    else if (old.source === 'file' || !haveSamePassword(old, item)) plan.refused.push(whyFixed(old))
-    else plan.changes.push({ id, item: { ...old, entry: item.entry, isChanged: true } })
-  })
+  await forEachInSlices(
+    items.toSorted((a, b) => grants(a) - grants(b)),
+    (item) => {
+      const id = idOf(item)
+      const old = inForce.items.get(id)
+      if (old?.isDeleted) reject(`the deletion of vhost '${old.entry.name}' has not ended; delete it again`)
+      const isSame = old !== undefined && saySame(old, item)
+      if (old === undefined || !named.has(id)) {
+        // What stands in for missing settings becomes the operator's own, and what only has routes becomes lasting.
+        const needsOwner = old?.source !== undefined || (old?.isImplied && old.section === 'vhosts' && !isRoot(old))
+        const isChanged = old?.isChanged || (old?.source === 'variables' && !isDeepStrictEqual(old.entry, item.entry))
+        const own: Item = { ...withSalt(item, old), ...(isChanged && { isChanged }) }
+        if (!isSame || needsOwner) plan.changes.push({ id, item: own })
+      } else if (isSame) return
+      else if (old.source === 'file' || !haveSamePassword(old, item)) plan.refused.push(whyFixed(old))
+      else plan.changes.push({ id, item: { ...old, entry: item.entry, isChanged: true } })
+    },
+  )
   plan.changes = withImplied(inForce, plan.changes)
   checkCaps(inForce, plan.changes)
   return plan
@@ -100,7 +103,11 @@ function withSalt(given: Item, old: Item | undefined): Item {
 }
 
 /** Checks the entries as those of a file that also has the present users and virtual hosts. */
-async function readItems({ inForce, version }: Present, file: Data, vhost?: string): Promise<{ items: Item[]; notes: string[] }> {
+async function readItems(
+  { inForce, version }: Present,
+  file: Data,
+  vhost?: string,
+): Promise<{ items: Item[]; notes: string[] }> {
   const lists = Object.fromEntries(STORED_SECTIONS.map((section) => [section, listOf(inForce, section, file, vhost)]))
   const stubs = new Set<string>()
   for (const [section, field, noun] of [

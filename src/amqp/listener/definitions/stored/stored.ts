@@ -20,6 +20,7 @@ import { forEachInSlices } from '../../slices.ts'
 import { isRefused } from '../../term.ts'
 import { refuse } from '../../wire/refusal.ts'
 import type { Policy } from '../policies.ts'
+import type { KnownUsers } from './follow.ts'
 import {
   createHashSeals,
   type HashSeals,
@@ -31,17 +32,16 @@ import {
   routeOfMark,
   type Stored,
 } from './format.ts'
-import type { KnownUsers } from './follow.ts'
 import { type Change, InForce, type VhostRules } from './in-force.ts'
 import {
   exportOf,
   GUEST,
   haveSamePassword,
-  saySame,
   type Item,
   idOf,
   STORED_SECTIONS,
   type StoredSection,
+  saySame,
   userId,
   vhostId,
   vhostOf,
