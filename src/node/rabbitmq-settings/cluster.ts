@@ -130,12 +130,12 @@ function isEvidentlyLater(
 
 /** @throws {StartError} */
 async function requireOnlyReplica(
-  { env, network, patienceMs, replicaPort: port }: Container,
+  { env, network, patienceMs, replicaPort: port, note }: Container,
   { source, peers, listReplicas: list }: Extract<Discovery, { kind: 'guessed' }>,
   isNew: boolean,
 ): Promise<void> {
   if (list === undefined) return
-  const replicas = { list, own: network.addresses, host: env.BIND_HOST || '0.0.0.0', port, patienceMs }
+  const replicas = { list, own: network.addresses, host: env.BIND_HOST || '0.0.0.0', port, patienceMs, note }
   const earlier = await endingOnSignal(() => findEarlierReplica(replicas, isNew))
   if (earlier === null) return
   throw new StartError(

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { get as getPlain, type IncomingMessage } from 'node:http'
 import { get as getSecure } from 'node:https'
-import { json } from 'node:stream/consumers'
+import { text } from 'node:stream/consumers'
 import type { Environment } from '../../platform/config/config.ts'
 import type { Settings } from './read.ts'
 
@@ -14,6 +14,7 @@ type Endpoints = { subsets?: Partial<Record<'addresses' | 'notReadyAddresses', {
 /**
  * Pods that are not ready count, and those that are stopping do not.
  * @returns null if this pod may not ask, or there is no such service. RabbitMQ would then find no other pod either.
+ * @throws if Kubernetes gives no answer
  */
 export async function readEndpoints(settings: Settings, env: Environment): Promise<string[] | null> {
   const setting = (name: string, byDefault: string): string =>
@@ -33,18 +34,15 @@ export async function readEndpoints(settings: Settings, env: Environment): Promi
   } catch {
     return null
   }
-  try {
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const limited = { ...options, agent: false, signal: AbortSignal.timeout(LIMIT_MS) }
-      ;(isPlain ? getPlain : getSecure)(limited, resolve).on('error', reject)
-    })
-    const { subsets = [] } = (await json(response)) as Endpoints
-    if (response.statusCode === 403 || response.statusCode === 404) return null
-    return subsets.flatMap(({ addresses = [], notReadyAddresses = [] }) =>
-      [...addresses, ...notReadyAddresses].map(({ ip }) => ip),
-    )
-  } catch {
-    // The caller asks again.
-    return []
-  }
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    const get = isPlain ? getPlain : getSecure
+    get({ ...options, agent: false, signal: AbortSignal.timeout(LIMIT_MS) }, resolve).on('error', reject)
+  })
+  const body = await text(response)
+  if (response.statusCode === 403 || response.statusCode === 404) return null
+  if (response.statusCode !== 200) throw new Error(`Kubernetes answers with the status ${response.statusCode}`)
+  const { subsets = [] }: Endpoints = JSON.parse(body)
+  return subsets.flatMap(({ addresses = [], notReadyAddresses = [] }) =>
+    [...addresses, ...notReadyAddresses].map(({ ip }) => ip),
+  )
 }

@@ -16,13 +16,14 @@ const ANSWER_MS = 5000
 const AGAIN_MS = 500
 
 export type Replicas = {
-  /** The addresses of all; null if they cannot be listed. */
+  /** The addresses of all; null if RabbitMQ could not list them either. It may fail. */
   list(): Promise<string[] | null>
   own: readonly string[]
   host: string
   port: number
   /** How long this one may be missing from the list. A DNS record may have only the replicas that are ready. */
   patienceMs: number
+  note(text: string): void
 }
 
 /**
@@ -41,9 +42,13 @@ export async function findEarlierReplica(replicas: Replicas, isNew: boolean): Pr
   return earlier
 }
 
-async function decide({ list, own, port, patienceMs }: Replicas): Promise<string | null> {
+async function decide({ list, own, port, patienceMs, note }: Replicas): Promise<string | null> {
   for (const until = performance.now() + patienceMs; ; await sleep(AGAIN_MS)) {
-    const all = await list()
+    let why = 'this one is not among them'
+    const all = await list().catch(({ message }: Error): string[] => {
+      why = message
+      return []
+    })
     if (all === null) return null
     const self = all.find((address) => own.includes(address))
     const others = all.filter((address) => !own.includes(address))
@@ -52,7 +57,11 @@ async function decide({ list, own, port, patienceMs }: Replicas): Promise<string
       self === undefined || address.localeCompare(self, 'en', { numeric: true }) < 0
     const earlier = others.find((address, at) => states[at] === RUNS || (states[at] === DECIDES && isLower(address)))
     if (earlier !== undefined) return earlier
-    if (!states.includes(DECIDES) && (self !== undefined || performance.now() >= until)) return null
+    if (states.includes(DECIDES)) continue
+    if (self !== undefined) return null
+    if (performance.now() < until) continue
+    note(`the list of replicas may be incomplete, so make sure that no other runs: ${why}`)
+    return null
   }
 }
 

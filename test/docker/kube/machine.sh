@@ -94,7 +94,8 @@ ctr --namespace k8s.io images import images.tar
 ctr --namespace k8s.io images tag "docker.io/library/$name:latest" docker.io/library/compasso:latest
 ctr --namespace k8s.io images tag "docker.io/library/$name:pause" docker.io/library/pause:test
 await kubectl get --raw /readyz
-start kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 --flex-volume-plugin-dir plugins
+start kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 --flex-volume-plugin-dir plugins \
+  --root-ca-file cert.pem
 start kube-scheduler --kubeconfig kubeconfig --leader-elect=false --secure-port 0
 start kubelet --kubeconfig kubeconfig --config kubelet.yml --node-ip $address
 start coredns

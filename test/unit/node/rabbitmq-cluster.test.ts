@@ -265,6 +265,10 @@ test('a replica gives way to one that runs, whatever its address, unless its fol
   assert.equal(await startReplica(lower, { folder: markAsRun(temporaryFolder(t)) }), 'runs')
 })
 
+test('a replica that is missing from the record runs, and says that there may be others', async (t) => {
+  assert.match((await start(t, { hostname: 'mq', conf: BY_DNS })).notes, /may be incomplete.*not among them/)
+})
+
 test('the replicas of a Deployment find each other through Kubernetes', { skip }, async (t) => {
   const [first, second, third] = REPLICAS as [string, string, string]
   const asked: string[] = []
