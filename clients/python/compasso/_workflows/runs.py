@@ -11,7 +11,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from .._codec import Data, Fields, decode, encode, encode_fields
-from .._errors import CallError, JobError, text_of
+from .._errors import CallError, FinalStepError, JobError, text_of
 from .._job import wishes_of
 from .._loop import Timer
 from .._stacks import MARK, with_frames
@@ -25,6 +25,8 @@ from .replay import Demand, Operation
 FULL_PAUSE_SECONDS = 1
 # After these refusals of a value, calling the function again would end in the same way.
 UNSTORABLE = ("bad_request", "too_large")
+# The servers' limit for one round.
+MOST_RUNS = 10_000
 
 
 @dataclass(frozen=True)
@@ -103,6 +105,8 @@ class Runs:
         self.calling = 0
         self._under_way = 0
         """How many runs are being called or stored."""
+        self._count = sum(entry["kind"] == "run" for entry in record.entries.values())
+        """How many runs the record has, or will have once the started ones are stored."""
         self._parent = parent
         self._round = record.round
         self._endings = endings
@@ -134,6 +138,11 @@ class Runs:
         due, self._due = self._due, []
         for run in due:
             if run.operation.demand.is_awaited:
+                self._count += run.failures == 0
+                # The servers would refuse it only after its effect, and in every attempt.
+                if self._count > MOST_RUNS:
+                    text = f"a workflow may have at most {MOST_RUNS} runs; let it begin again"
+                    raise FinalStepError("too_large", text)
                 self._under_way += 1
                 # It may undo something because of a failure. From its first effect on, no retry may reopen that.
                 if run.operation.after > self._final:

@@ -7,6 +7,7 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { pause } from '../../../platform/base/waiting.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { splitError } from '../../../protocol/job-error.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
 import type { ReadPayload } from '../../../protocol/msgpack/split-payloads.ts'
 import type { RecordEntry, StoredRun } from '../../../protocol/records.ts'
 import { LONGEST_TIMER_MS } from '../../calls/waits.ts'
@@ -14,7 +15,7 @@ import { CallError } from '../../error.ts'
 import { textOf } from '../../error-text.ts'
 import { captureValue, decodeCaptured } from '../../large/value.ts'
 import { failureOf, JobError } from '../job.ts'
-import type { Ask, Parent } from '../steps/step.ts'
+import { type Ask, FinalStepError, type Parent } from '../steps/step.ts'
 import type { Endings } from './endings.ts'
 import { codeOf, idOfRun, type WorkflowRecord } from './record.ts'
 import type { Operation } from './replay.ts'
@@ -54,6 +55,7 @@ type Run = {
 const FULL_PAUSE_MS = 1000
 /** After these refusals of a value, calling the function again would end in the same way. */
 const UNSTORABLE_CODES: readonly string[] = ['bad_request', 'too_large']
+const TOO_MANY_RUNS = `a workflow may have at most ${LIMITS.waits.runsOfJob} runs; let it begin again`
 
 const enclosingRun = new AsyncLocalStorage<Run>()
 
@@ -65,13 +67,16 @@ export class Runs {
   readonly #calling = new Set<Run>()
   /** How many runs are being called or stored. */
   #underWay = 0
+  /** How many runs the record has, or will have once the started ones are stored. */
+  #count: number
   /** The failures up to this number are known to be final. */
   #final: number
 
-  constructor({ round, final }: WorkflowRecord, host: RunsHost) {
+  constructor({ entries, round, final }: WorkflowRecord, host: RunsHost) {
     this.#host = host
     this.#round = round
     this.#final = final
+    this.#count = [...entries.values()].filter(({ kind }) => kind === 'run').length
   }
 
   get isIdle(): boolean {
@@ -107,11 +112,14 @@ export class Runs {
   /**
    * Starts the runs that are due. One that has lost a race is not started, because the handler may have undone its
    * effect meanwhile. If it has failed before, that failure becomes its last, or it would keep waking the workflow.
+   * @throws {FinalStepError} for a run that the servers would refuse only after its effect, and in every attempt
    */
   startDue(): void {
     for (const run of this.#due) {
       const { hasLost } = run.operation.call.promise
       if (hasLost && run.failures === 0) continue
+      if (run.failures === 0 && ++this.#count > LIMITS.waits.runsOfJob)
+        throw new FinalStepError('too_large', TOO_MANY_RUNS)
       this.#due.delete(run)
       this.#underWay++
       const work = hasLost ? this.#store(run, { ...run.lastFailure, final: true }) : this.#carryOut(run)
