@@ -11,6 +11,7 @@ from contextvars import ContextVar
 from datetime import datetime, timedelta, timezone
 from functools import partial
 from typing import Any, cast
+from unittest.mock import patch
 
 from support import KEY, LIMIT_MS, LIMIT_SECONDS, Case
 
@@ -404,6 +405,16 @@ class Rules(Scene):
         self.assertEqual(self.outcome(handler), sum(range(1100)))
         self.assertEqual(len(self.effects), 1100)
 
+    def test_a_run_beyond_the_limit_is_not_called(self) -> None:
+        async def handler(job: Context) -> None:
+            for index in range(5):
+                await job.run("count", self.effect(index))
+                await job.sleep("replay", 10)
+
+        with patch("compasso._workflows.runs.MOST_RUNS", 3), self.refused("job_dead", "at most 3 runs"):
+            self.outcome(handler)
+        self.assertEqual(self.effects, [0, 1, 2])
+
     def test_a_replay_that_leaves_its_path_runs_nothing(self) -> None:
         async def handler(name: str, job: Context) -> Any:
             await job.run(name, self.effect(name))
@@ -615,15 +626,6 @@ class Tasks(Rules):
         for handler in (limited, completed, waited, shielded):
             with self.subTest(handler.__name__):
                 self.assert_parks(handler.__name__, handler)
-
-    def test_a_loser_that_nobody_cancels_gets_a_warning(self) -> None:
-        async def handler(job: Context) -> None:
-            for _ in range(2):
-                tasks = [asyncio.create_task(job.wait_for("cancel")), asyncio.create_task(job.sleep("a month", 0))]
-                await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-
-        self.outcome(handler)
-        self.until(lambda: self.log.count("an earlier wait 'cancel' is still open"))
 
     def test_a_task_group_mails_the_manager_while_its_body_awaits_the_approval(self) -> None:
         if (task_group := getattr(asyncio, "TaskGroup", None)) is None:

@@ -15,6 +15,7 @@ export const RECORD_CASES = [
   ...['dead job expired', 'steps purged', 'job erased', 'workflow diverged', 'older worker refused'],
   ...['signal taken', 'signal kept', 'signal repeated', 'signal heard in a later round', 'deadline skipped'],
   ...['id in use', 'id used again', 'attempts came back', 'plain parent went on', 'progress read', 'workers stopped'],
+  ...['signal moved', 'trial'],
 ] as const
 
 export type Count = (what: (typeof RECORD_CASES)[number]) => void
@@ -31,6 +32,8 @@ export type Task = {
   /** Whether it begins its operations together, and whether its waits have time-outs. */
   isParallel: boolean
   isTimed: boolean
+  /** Whether its waits are in async functions, where they cannot tell that they have lost a race. */
+  isWrapped: boolean
   /** For a step: the path of its effects, and the beginning of the paths that it undoes. */
   path?: string
   undoes?: string | undefined
@@ -69,6 +72,8 @@ export class Job {
   /** The leases in which its handler has had changed code, and those in which it has thrown a final failure. */
   readonly changedIn = new Set<number>()
   readonly finalIn = new Set<number>()
+  /** The leases in which its handler was called. */
+  readonly calledIn = new Set<number>()
   /** The takes since its last progress, and that number for each lease. */
   takes = 0
   readonly takesAt = new Map<number, number>()
@@ -179,6 +184,7 @@ export class RecordLedger {
 
   #change(job: Job, line: Line): void {
     const { op } = line
+    if (op === 'wait' && line.withdraw !== undefined) this.count('signal moved')
     if (op === 'run') this.#storeRun(job, line)
     else if (op === 'wait') for (const wait of entriesOf(line.waits)) storeWait(job, wait)
     else if (op === 'signal') storeSignal(job, line)

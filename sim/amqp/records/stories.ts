@@ -60,16 +60,16 @@ const STORIES: Readonly<Record<string, Story>> = {
       witness.stumble()
     }
   },
-  /** It begins again until it has had enough signals. */
+  /** It begins again until it has had enough signals. It races either a new wait each time, or one until that wins. */
   async subscription(witness) {
     const { task, context } = witness
     await witness.quote()
-    for (const half of [1, 2]) {
-      await witness.race(`month ${half}`, [
-        ['signal', ''],
-        ['sleep', `half ${half}`],
-      ])
-      await witness.await(task.hasKey ? 'chore' : 'run', `charge ${half}`).catch(rethrowFaults)
+    let wait: Promise<unknown> | undefined
+    for (const part of [1, 2, 3]) {
+      wait ??= witness.begin('signal', '')
+      const signal = await witness.race(`month ${part}`, [['sleep', `part ${part}`]], wait)
+      if (signal !== undefined || !task.isParallel) wait = undefined
+      await witness.await(task.hasKey ? 'chore' : 'run', `charge ${part}`).catch(rethrowFaults)
     }
     witness.stumble()
     if (witness.heard < MOST_SIGNALS)
@@ -108,6 +108,7 @@ export function drawTask(random: Random): { queue: string; task: Task } {
     'saga',
     'agent',
     'subscription',
+    'subscription',
     'race',
     'race',
     'account',
@@ -119,7 +120,9 @@ export function drawTask(random: Random): { queue: string; task: Task } {
   const sameKind = random.chance(0.4) && random.pick<Operation>(['run', 'chore'])
   const operations = Array.from({ length: random.between(1, 3) }, () => sameKind || random.pick(kinds))
   const [hasKey, isTimed] = [random.chance(0.5), random.chance(0.5)]
-  const task = { story, operations, isParallel, hasKey, isTimed, ms: random.pick([100, 300, 900]) }
+  // A run cannot tell that it has lost to an async function, and would be tried again after its undo.
+  const isWrapped = story !== 'race' && random.chance(0.6)
+  const task = { story, operations, isParallel, hasKey, isTimed, isWrapped, ms: random.pick([100, 300, 900]) }
   // These steps wait behind each other.
   if (random.chance(0.12))
     Object.assign(task, { operations: ['chore', 'chore', 'chore'], isParallel: true, hasKey: true })

@@ -29,6 +29,8 @@ export class Witness {
   readonly path: string
   /** How many signals the workflow has had, in all its rounds. */
   heard: number
+  /** A second call in one lease is the library's trial without some signals. It has no effects, and no faults. */
+  readonly #isTrial: boolean
   readonly #client: Client
   readonly #seen: [path: string, outcome: string][] = []
 
@@ -41,6 +43,9 @@ export class Witness {
     this.path = task.path ?? `job ${n} round ${task.round ?? 0}`
     this.heard = task.heard ?? 0
     this.#client = client
+    this.#isTrial = 'run' in context && this.job.calledIn.has(lease)
+    this.job.calledIn.add(lease)
+    if (this.#isTrial) scene.ledger.count('trial')
     const takes = this.job.takesAt.get(lease) ?? fail('doubled', `${this.job} runs without a lease`)
     if (!('run' in context)) return
     if (attempt > takes) fail('wrong', `${this.job} is in attempt ${attempt}, ${takes} takes after its last progress`)
@@ -71,15 +76,15 @@ export class Witness {
   /** Sometimes fails the attempt, as a handler's own code may. */
   stumble(): void {
     const { isBusy, random } = this.scene.stage
-    if (isBusy && random.chance(this.scene.stumbling)) throw new Error('a passing fault')
+    if (isBusy && !this.#isTrial && random.chance(this.scene.stumbling)) throw new Error('a passing fault')
   }
 
   /** The first run of each workflow. Once that is recorded, a deployment may give it another name. */
   async quote(): Promise<void> {
     const { ledger, stage } = this.scene
     const { lease } = this.context
-    const isChanged =
-      stage.isBusy && ledger.effects.wasRecordedBefore(`${this.path}/quote`, lease) && stage.random.chance(0.04)
+    const mayChange = stage.isBusy && !this.#isTrial && ledger.effects.wasRecordedBefore(`${this.path}/quote`, lease)
+    const isChanged = mayChange && stage.random.chance(0.04)
     if (isChanged) this.job.changedIn.add(lease)
     await this.#observe('quote', this.#run(isChanged ? 'price' : 'quote', `${this.path}/quote`))
   }
@@ -90,15 +95,19 @@ export class Witness {
     if (operation === 'signal') this.#hear(value)
   }
 
-  /** @returns the winner's value, which is undefined for a sleep */
-  async race(name: string, contenders: [Operation, string][]): Promise<unknown> {
-    const value = await this.#observe(name, Promise.race(contenders.map((contender) => this.begin(...contender))))
+  /**
+   * @param others contenders that were begun earlier
+   * @returns the winner's value, which is undefined for a sleep
+   */
+  async race(name: string, contenders: [Operation, string][], ...others: Promise<unknown>[]): Promise<unknown> {
+    const begun = contenders.map((contender) => this.begin(...contender))
+    const value = await this.#observe(name, Promise.race([...others, ...begun]))
     if (String(value).startsWith(SIGNAL)) this.#hear(value)
     this.scene.ledger.count('race decided')
     return value
   }
 
-  /** @returns the library's own promise, so that it knows whether that is awaited */
+  /** @returns the library's own promise, so that it knows whether that is awaited, unless it is a wrapped wait */
   begin(operation: Operation, name: string, undoneName?: string): Promise<unknown> {
     const { context, task } = this
     // A plain step loses its own steps when it is dropped, so its replacement repeats them.
@@ -106,7 +115,10 @@ export class Witness {
     const undoes = undoneName && `${this.path}/${undoneName}`
     if (operation === 'run') return this.#run(name, path, undoes)
     if (operation === 'sleep') return context.sleep(name, task.ms)
-    if (operation === 'signal') return context.waitFor(SIGNAL, task.isTimed ? { timeoutMs: this.#timeoutMs } : {})
+    if (operation === 'signal') {
+      const wait = context.waitFor(SIGNAL, task.isTimed ? { timeoutMs: this.#timeoutMs } : {})
+      return task.isWrapped ? (async () => await wait)() : wait
+    }
     const operations = task.operations.map((one) => (one === 'leg' || one === 'signal' ? 'run' : one)).slice(0, 2)
     const story = operation === 'leg' ? (task.isTimed ? 'saga' : 'order') : operation
     const step: Task = { ...task, story, operations, path, ...(undoes && { undoes }) }
@@ -131,6 +143,7 @@ export class Witness {
     const { ledger, attempts } = this.scene
     const seen = this.#seen.length
     return this.context.run(name, ({ id, attempt }) => {
+      if (this.#isTrial) fail('doubled', `${path} is called in a trial`)
       this.#goOn(seen)
       ledger.effects.checkRunId(path, id)
       if (attempt > attempts) fail('wrong', `${path} is in attempt ${attempt} of ${attempts}`)
@@ -153,6 +166,7 @@ export class Witness {
 
   /** @param before how many outcomes the handler had got when it began this operation */
   #see(name: string, outcome: string, isFailed: boolean, before: number): void {
+    if (this.#isTrial) return
     const { past, failures, ledger, stage } = this.scene
     const path = `${this.path}/${name}`
     stage.cluster.note(`OUTCOME ${path}, lease ${this.context.lease}: ${outcome}`)
@@ -183,6 +197,7 @@ export class Witness {
   /** The workflow gets each of its signals once, in the order of their arrival. */
   #hear(value: unknown): void {
     const expected = this.job.signals[this.heard++]?.value
+    if (this.#isTrial) return
     if (value !== expected) fail('wrong', `signal ${this.heard} of ${this.job} is ${expected}, and it gets ${value}`)
     if (this.task.round !== undefined) this.scene.ledger.count('signal heard in a later round')
   }

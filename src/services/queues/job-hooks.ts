@@ -28,7 +28,7 @@ export { countExhausted, DELIVERY_ORDER_KINDS, DeliveryOrder } from './listeners
 // What a retry and a report of progress do to a workflow's record, and which of its waits takes which signal.
 export { reopen, whyStaysDead } from './records/reopening.ts'
 export { noteProgress } from './records/rows.ts'
-export { deliverSignals } from './records/signals.ts'
+export { deliverSignals, moveSignals } from './records/signals.ts'
 // The fields of a stored event that say who has set a schedule.
 export { authorSchema } from './schedules/owners.ts'
 // Whether a job sleeps or waits for a signal, and what a take or a retry does to those waits.

@@ -50,7 +50,7 @@ export {
 } from './records/kind.ts'
 export { applyWorkflowOutcomes } from './records/outcomes.ts'
 export { whyFinal } from './records/reopening.ts'
-export { isFresh } from './records/running.ts'
+export { isFresh, withdrawField } from './records/running.ts'
 // The expiry of dead jobs counts time with the schedules' event.
 export { readClock } from './schedules/fire.ts'
 // A write names uploads in place of its payloads or results.

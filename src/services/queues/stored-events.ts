@@ -84,6 +84,8 @@ export const uploadEvent = z.object({
 
 const oneJob = z.tuple([storedWhole(1)])
 
+const withdrawn = z.array(z.object({ name: z.string(), index: storedWhole(0).nullish() })).optional()
+
 export const waitEvent = z.object({
   lease: storedWhole(1),
   jobs: oneJob,
@@ -95,6 +97,8 @@ export const waitEvent = z.object({
       ms: storedWhole(0).optional(),
     }),
   ),
+  withdraw: withdrawn,
+  after: storedWhole(0).optional(),
 })
 
 export const signalEvent = z.object({
@@ -119,7 +123,7 @@ export const runEvent = z.object({
 
 export const againEvent = z.object({
   ...ofRunningWorkflow,
-  withdraw: z.array(z.object({ name: z.string(), index: storedWhole(0).nullish() })).optional(),
+  withdraw: withdrawn,
 })
 
 /** `name` is a hash. */

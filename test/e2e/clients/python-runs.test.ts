@@ -131,3 +131,61 @@ test('no recorded run happens twice, when workers and the node are killed', { sk
   assert.equal((await echo.counts()).done, WORKFLOWS * TURNS)
   t.diagnostic(`${readCalls().length - WORKFLOWS * TURNS} unrecorded calls were repeated`)
 })
+
+/** Its first wait loses a race unnoticed, and gets the signal that the second one needs. */
+const LOSER = `
+async def handle(job):
+    tasks = [asyncio.create_task(one) for one in (job.wait_for("note"), job.sleep("pause", 0))]
+    await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    await job.run("send", lambda run: flows.signal(job.id, "note", "from Python"))
+    heard = await job.wait_for("note")
+    job.progress("heard")
+    await job.wait_for("end")
+    return heard
+flows = compasso.aio.Client(broker).workflow(name)
+async def main():
+    await flows.work(handle).wait()
+asyncio.run(main())
+`
+
+test('each library replays a workflow whose signal the other has moved', { skip: packageIsMissing() }, async (t) => {
+  const cluster = await startCluster({ servers: 1, bots: 0 })
+  const broker = cluster.config.brokerUrls[0]!
+  const client = connect({ broker, log: { warn() {} } })
+  t.after(async () => {
+    await client.close(0)
+    await cluster.stop()
+  })
+  await cluster.ready
+  const flows = client.workflow(NAME)
+  await flows.set()
+  const startNode = () =>
+    flows.work(async (job) => {
+      await Promise.race([(async () => job.waitFor('note'))(), job.sleep('pause', 0)])
+      await job.run('send', () => flows.signal(job.id, 'note', 'from Node'))
+      const heard = await job.waitFor('note')
+      job.progress('heard')
+      await job.waitFor('end')
+      return heard
+    })
+  const awaitsEnd = async (id: string) => {
+    const status = await flows.get(id)
+    return status?.progress === 'heard' && status.parked !== undefined
+  }
+  const node = startNode()
+  await flows.start('a', null)
+  await waitFor(() => awaitsEnd('a'), 'Node to park', 60_000)
+  await node.stop()
+
+  const { child, output } = watch(spawn(PYTHON, ['-c', PRELUDE + LOSER, broker, NAME, ''], { env: PYTHON_ENV }))
+  t.after(() => child.kill('SIGKILL'))
+  await Promise.all([flows.signal('a', 'end'), flows.start('b', null)])
+  await waitFor(() => awaitsEnd('b'), output, 60_000)
+  assert.equal(await flows.result('a', { signal: AbortSignal.timeout(60_000) }), 'from Node')
+  child.kill('SIGTERM')
+  await once(child, 'close')
+
+  startNode()
+  await flows.signal('b', 'end')
+  assert.equal(await flows.result('b', { signal: AbortSignal.timeout(60_000) }), 'from Python')
+})

@@ -97,6 +97,17 @@ workflowTest('a value that cannot be stored fails its run at once', async ({ cli
   assert.equal(calls.length, 1)
 })
 
+workflowTest('a run beyond the limit is not called, in any attempt', async ({ client }) => {
+  let calls = 0
+  const { flows, result } = await start(client, async (job) => {
+    for (;;) await Promise.all(numbers(500).map(() => job.run('count', () => void calls++)))
+  })
+  await assert.rejects(result(), /at most 10000 runs; let it begin again/)
+  await flows.retry('a')
+  await assert.rejects(result(), /at most 10000 runs/)
+  assert.equal(calls, 10_000)
+})
+
 workflowTest('the function of a run cannot begin an operation', async ({ client }) => {
   const { result } = await start(client, (job) =>
     job.run('outer', async () => {
@@ -205,19 +216,6 @@ workflowTest('a wait that is not awaited yet, or has lost a race, parks nothing'
   })
   assert.equal(await result(), 'done')
 })
-
-for (const isWrapped of [false, true])
-  workflowTest(
-    `a loop of races warns ${isWrapped ? 'if' : 'only if'} a helper hides that a wait has lost`,
-    async (scene) => {
-      const { result } = await start(scene.client, async (job) => {
-        const cancel = isWrapped ? async () => await job.waitFor('cancel') : () => job.waitFor('cancel')
-        for (const _ of numbers(3)) await Promise.race([cancel(), job.sleep('a month', 1000)])
-      })
-      await result()
-      assert.equal(/may swallow a signal/.test(scene.warnings()), isWrapped)
-    },
-  )
 
 workflowTest('early signals are taken in their order, and a late one is not taken', async ({ client }) => {
   const { flows, result } = await start(client, async (job) => {

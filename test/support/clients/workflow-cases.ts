@@ -116,6 +116,16 @@ export const WORKFLOW_CASES: Record<string, (client: FullClient) => Promise<void
     assert.equal(await (await subs.start('ana', null)).result(), 4)
   },
 
+  async 'a wait that has lost a race in an async function does not swallow the approval'(client) {
+    const orders = await create(client, 'hidden-losers')
+    orders.work(async (job) => {
+      await Promise.race([approvalOf(job), job.sleep('a day', 20)])
+      await job.run('remind', () => orders.signal(job.id, 'approval', 'ana'))
+      return Promise.race([approvalOf(job), job.sleep('a day', 20_000)])
+    })
+    assert.equal(await (await orders.start('order 17', null)).result(), 'ana')
+  },
+
   async 'one approval runs one tool'(client) {
     const agents = await create(client, 'agents')
     const tools = await createQueue<string>(client, 'tools')

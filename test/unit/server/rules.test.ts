@@ -61,7 +61,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '33375ca82a08ddb4',
+      requests: 'ca5630ae70d282af',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,

@@ -1,8 +1,10 @@
 """One attempt at a workflow. It reads the record, runs the handler beside an `Execution`, and makes the outcome."""
 
+import pickle
 import threading
 from collections.abc import Callable
 from contextvars import copy_context
+from functools import partial
 from typing import Any
 
 from .._codec import Data, encode, encode_fields, join_map
@@ -14,8 +16,10 @@ from .._stacks import with_frames
 from .._steps.record import read_record
 from .._worker import tell
 from .context import BaseContext
-from .execution import Execution, ExecutionHost, Verdict
+from .driver import Driver, Verdict
+from .execution import Execution, ExecutionHost
 from .record import Diverged, Record, record_of
+from .trial import Deliver
 
 OnError = Callable[[BaseException, Any], Any]
 
@@ -40,9 +44,10 @@ class WorkflowAttempt(BaseJob[Any]):
         self._started = Flag()
         self._concluded = Flag()
         self._verdict: Verdict | None = None
-        self.context = kind(self, signal, self._on_error)
+        self.context = kind(self, signal, self._on_error, self._over)
 
     def _note_root(self) -> None:
+        self.context._variables = copy_context() if self._context is None else self._context.copy()
         self.context._note_root()
 
     def _attempt(self, handler: Callable[[Any], Any], following: int) -> Attempting:
@@ -64,6 +69,8 @@ class WorkflowAttempt(BaseJob[Any]):
         return self._failed(error, verdict.end if verdict.kind == "raised" else None), error
 
     def _execute(self, handler: Callable[[Any], Any]) -> Plan[Verdict]:
+        # The handler may change its payload, and `deepcopy` is slow.
+        self._start_trial = partial(self._start_handler, handler, pickle.dumps(self.payload))
         self._parent.brokers.loop.soon(self._read)
         yield Until(self._started)
         if self._verdict is None:
@@ -103,6 +110,7 @@ class WorkflowAttempt(BaseJob[Any]):
             stopping=self._worker.stopping,
             is_cut_short=lambda: self._worker.interruption.is_noticed,
             deliver=self.context._deliver,
+            start_trial=self._start_trial,
             call_function=self.context._call_function,
             # A run's function may report progress, and is not called in a replay. So the progress up to the end of a
             # run is sent with its outcome, and a replay does not repeat it.
@@ -111,8 +119,17 @@ class WorkflowAttempt(BaseJob[Any]):
             on_caught_up=self._release_progress,
             on_verdict=self._conclude,
         )
-        self.context._execution = Execution(self._parent, record, host)
+        self.context._driver = Execution(self._parent, record, host)
         self._started.set()
+
+    def _start_handler(
+        self, handler: Callable[[Any], Any], first_payload: bytes, record: Record, trial: Driver, over: Flag
+    ) -> Deliver:
+        job = type(self.context)(self, threading.Event(), self._on_error, over)
+        job.payload = record.payload if record.round > 0 else pickle.loads(first_payload)
+        job._driver = trial
+        self.context._start_trial(job, handler)
+        return job._deliver
 
     def _conclude(self, verdict: Verdict) -> None:
         self._verdict = verdict
@@ -143,7 +160,7 @@ class WorkflowAttempt(BaseJob[Any]):
         elif isinstance(error, CallError) and error.code == "lease_lost":
             lease.on_failure(error)
         elif isinstance(error, CallError) and error.code == "full":
-            self._parent.warn(f"it is postponed, because there is no room for it: {error.description}")
+            self._parent.warn(f"it is postponed, because there is no capacity for it: {error.description}")
             lease.on_full()
         else:
             defer(Deferral("failed", self._failed(error, None).entry, error=error))

@@ -5,16 +5,17 @@ import math
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from contextvars import ContextVar
+from contextvars import Context, ContextVar
 from functools import partial
 from typing import Any, ClassVar, Generic, Literal
 
 from .._codec import Data, encode
+from .._flag import Flag
 from .._generics import Payload
 from .._handle import BaseQueue
 from .._job import BaseJob, check_name
 from .._options import Duration, StepOptions, job_fields, whole_ms
-from .execution import Execution, Reaction, Verdict
+from .driver import Driver, Reaction, Verdict
 from .record import Ending, label_of
 from .replay import Demand
 from .runs import OnCalled, RunContext
@@ -26,12 +27,14 @@ class BaseContext(Generic[Payload]):
     """A subclass carries out the operations, and calls `_react` whenever the handler has come to rest."""
 
     _has_own_task: ClassVar[bool]
-    _execution: Execution
+    _driver: Driver
+    _variables: Context
+    """The context variables at the start of the handler."""
     payload: Payload
     """That of `start`, or of the last `begin_again`."""
 
     def __init__(
-        self, attempt: BaseJob[Any], signal: threading.Event, on_error: Callable[[BaseException, Any], Any]
+        self, attempt: BaseJob[Any], signal: threading.Event, on_error: Callable[[BaseException, Any], Any], over: Flag
     ) -> None:
         self.id: str = attempt.id
         """The id that `start` was given."""
@@ -44,6 +47,8 @@ class BaseContext(Generic[Payload]):
         self.meta: Data | None = attempt.meta
         self.payload = attempt.payload
         self._job = attempt
+        self._over = over
+        """That of the attempt, unless this is the job of a trial."""
         self._loop = attempt._origin_of_steps().brokers.loop
         self._on_error = on_error
         self._changes: list[tuple[Literal["begun", "lost"], Demand]] = []
@@ -53,12 +58,13 @@ class BaseContext(Generic[Payload]):
 
     def progress(self, value: Any) -> None:
         """Reports up to 1 KiB of JSON, which `get` returns, also while the workflow waits. A replay keeps it."""
-        self._job.progress(value)
+        if self._over is self._job._over:
+            self._job.progress(value)
 
     @property
     def _is_over(self) -> bool:
         """Whether the handler has ended, or is abandoned."""
-        return self._handler_end is not None or self._job._over.is_set
+        return self._handler_end is not None or self._over.is_set
 
     def _make_run(self, name: str, function: object) -> Demand:
         example = 'job.run("now", lambda run: time.time())'
@@ -117,10 +123,14 @@ class BaseContext(Generic[Payload]):
     def _react(self, parks_after_seconds: float = 0) -> None:
         changes, self._changes = self._changes, []
         reaction = Reaction(changes, self._deliveries, self._handler_end, parks_after_seconds)
-        self._loop.soon(partial(self._execution.react, reaction))
+        self._loop.soon(partial(self._driver.react, reaction))
 
     def _note_root(self) -> None:
         """The handler's thread or task calls this first."""
+        raise NotImplementedError
+
+    def _start_trial(self, job: Any, handler: Callable[[Any], Any]) -> None:
+        """Calls the handler with another job of this class, in a thread or task of its own. The loop calls this."""
         raise NotImplementedError
 
     def _deliver(self, demand: Demand, ending: Ending) -> None:

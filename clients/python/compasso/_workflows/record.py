@@ -58,6 +58,12 @@ def record_of(pages: Data) -> Record:
     return Record(entries, pages["ends"], pages["final"], pages["round"], beginning.get("result"), pages["timestamp"])
 
 
+def endings_of(record: Record, up_to: int) -> list[Ending]:
+    """The endings up to a number, in their order. Raises what `ending_of` raises."""
+    endings = (ending_of(key, entry) for key, entry in record.entries.items() if 0 < entry["end"] <= up_to)
+    return sorted(endings, key=lambda ending: ending.end)
+
+
 def key_of_operation(parent: Parent, round: int, kind: str, name: str, index: int) -> str:
     """A step's key is its `dedupe`, which must differ from those of all other steps of all rounds."""
     if kind != "step":

@@ -27,7 +27,7 @@ class Senders:
         self._on_failure = on_failure
         self._step_senders: dict[str, Sender] = {}
         self._without_links: set[str] = set()
-        """The queues whose steps the cluster has no room to link."""
+        """The queues whose steps the cluster has no capacity to link."""
         self._wait_sender = WaitSender(self._parent, self._expect_waits, self._refuse_waits)
         self._unstored: dict[Step, str] = {}
         """The keys of what is being stored."""
@@ -42,7 +42,7 @@ class Senders:
 
     @property
     def is_idle_or_blocked(self) -> bool:
-        """Whether nothing is left to store but steps for which there is no room."""
+        """Whether nothing is left to store but steps for which there is no capacity."""
         return self._wait_sender.is_answered and all(
             not one.unsent or one.is_full or queue in self._without_links for queue, one in self._step_senders.items()
         )
@@ -60,6 +60,21 @@ class Senders:
                 self._sender_for(demand.queue).add(step)
             self._unstored[step] = operation.key
         self._wait_sender.send()
+
+    def move_signals(self, waits: list[Operation], heir: Operation, after: int, on_moved: Task) -> None:
+        """Takes the signals from these waits, which are then open again. The `heir` is stored, and gets the first."""
+        name = heir.demand.name
+        step = _wait("signal", name, heir.index, heir.demand.ms)
+        withdraw = [{"name": name, "index": wait.index} for wait in waits]
+        fields = self._parent.fields(waits=[step.wait], withdraw=withdraw, after=after)
+
+        def hear(reply: Data | CallError) -> None:
+            if isinstance(reply, CallError):
+                self._refuse(step, reply)
+            else:
+                on_moved()
+
+        Parent.ask(self._parent, "wait:add", fields, hear)
 
     def resume(self, key: str, entry: Data, now: int) -> None:
         """Goes on with what an earlier attempt has stored, and what was still open at the time `now`."""

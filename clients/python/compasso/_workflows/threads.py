@@ -17,6 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, overload
 
 from .._errors import log
+from .._flag import Flag
 from .._generics import Next, NextResult, Payload, PayloadOf
 from .._handle import BaseQueue
 from .._job import BaseJob
@@ -25,7 +26,7 @@ from .._options import Duration, StepOptions
 from .._steps.step import GivenBack
 from .._threads import Task, run_handler, wait_for
 from .context import BaseContext
-from .execution import Verdict
+from .driver import Verdict
 from .record import Ending
 from .replay import Demand
 from .runs import Called, OnCalled, RunContext
@@ -84,9 +85,9 @@ class WorkflowContext(BaseContext[Payload]):
     _has_own_task = False
 
     def __init__(
-        self, attempt: BaseJob[Any], signal: threading.Event, on_error: Callable[[BaseException, Any], Any]
+        self, attempt: BaseJob[Any], signal: threading.Event, on_error: Callable[[BaseException, Any], Any], over: Flag
     ) -> None:
-        super().__init__(attempt, signal, on_error)
+        super().__init__(attempt, signal, on_error, over)
         self.signal = signal
         """Set when the handler is abandoned, as by a drop, the time limit or a lost lease."""
         # The loop may be a real thread beside greenlets, so this is the lock that gevent does not replace.
@@ -96,7 +97,7 @@ class WorkflowContext(BaseContext[Payload]):
         self._waiting: dict[Demand, Branch] = {}
         self._has_other_threads = False
         self._resting = Timer()
-        attempt._over.listen(self._abandon)
+        over.listen(self._abandon)
 
     def run(self, name: str, function: Callable[[RunContext], Value]) -> Value:
         """Calls the function, and stores its value. A replay gets that value, and does not call the function.
@@ -160,6 +161,18 @@ class WorkflowContext(BaseContext[Payload]):
 
     def _note_root(self) -> None:
         self._branches[threading.current_thread()] = self._root
+
+    def _start_trial(self, job: "WorkflowContext[Payload]", handler: Callable[[Any], Any]) -> None:
+        def play() -> None:
+            job._note_root()
+            try:
+                end = Verdict("done", run_handler(handler, job))
+            except BaseException as error:
+                end = Verdict("raised", error)
+            job._end(end)
+
+        job._over.listen(job.signal.set)
+        threading.Thread(target=self._variables.copy().run, args=(play,), name="compasso", daemon=True).start()
 
     def _current(self) -> Branch:
         if (thread := threading.current_thread()) not in self._branches:
@@ -235,7 +248,7 @@ class WorkflowContext(BaseContext[Payload]):
             # A replay might get its threads, so the handler must not act on this.
             with self._lock:
                 self._lose(children)
-            self._loop.soon(partial(self._execution.fail, error))
+            self._loop.soon(partial(self._driver.fail, error))
         if functions:
             with self._lock:
                 self._pause(parent)
@@ -256,7 +269,7 @@ class WorkflowContext(BaseContext[Payload]):
 
     def _call_function(self, demand: Demand, run: RunContext, on_called: OnCalled) -> None:
         with self._lock:
-            if (branch := self._waiting.get(demand)) is None or not branch.is_waiting or self._job._over.is_set:
+            if (branch := self._waiting.get(demand)) is None or not branch.is_waiting or self._over.is_set:
                 on_called(None)
             else:
                 branch.is_calling = True
@@ -279,7 +292,7 @@ class WorkflowContext(BaseContext[Payload]):
         with self._lock:
             branch.is_calling = False
             on_called(called)
-            if branch.has_lost or self._job._over.is_set:
+            if branch.has_lost or self._over.is_set:
                 self._make_ready(branch)
 
     def _end(self, end: Verdict) -> None:
@@ -311,7 +324,7 @@ class WorkflowContext(BaseContext[Payload]):
 
     def _pause(self, branch: Branch) -> None:
         branch.is_waiting = True
-        if self._job._over.is_set:
+        if self._over.is_set:
             self._make_ready(branch)
         self._pass_turn(branch.turns)
 

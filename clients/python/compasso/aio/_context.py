@@ -13,12 +13,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, TypeVar, overload
 
 from .._errors import log
+from .._flag import Flag
 from .._generics import Next, NextResult, Payload, PayloadOf
 from .._handle import BaseQueue
 from .._job import BaseJob
 from .._options import Duration, StepOptions
 from .._workflows.context import BaseContext
-from .._workflows.execution import Verdict
+from .._workflows.driver import Verdict
 from .._workflows.record import Ending
 from .._workflows.replay import Demand
 from .._workflows.runs import Called, OnCalled, RunContext
@@ -48,9 +49,9 @@ class WorkflowContext(BaseContext[Payload]):
     _event_loop: asyncio.AbstractEventLoop
 
     def __init__(
-        self, attempt: BaseJob[Any], signal: threading.Event, on_error: Callable[[BaseException, Any], Any]
+        self, attempt: BaseJob[Any], signal: threading.Event, on_error: Callable[[BaseException, Any], Any], over: Flag
     ) -> None:
-        super().__init__(attempt, signal, on_error)
+        super().__init__(attempt, signal, on_error, over)
         self._root: asyncio.Task[Any] | None = None
         self._has_other_tasks = False
         self._waiters: dict[Demand, Waiter] = {}
@@ -114,7 +115,26 @@ class WorkflowContext(BaseContext[Payload]):
     def _note_root(self) -> None:
         self._event_loop = asyncio.get_running_loop()
         self._root = asyncio.current_task()
-        self._job._over.listen(partial(post, self._event_loop, self._cancel_functions))
+        self._over.listen(partial(post, self._event_loop, self._cancel_functions))
+
+    def _start_trial(self, job: "WorkflowContext[Payload]", handler: Callable[[Any], Any]) -> None:
+        async def play() -> None:
+            job._note_root()
+            try:
+                result = handler(job)
+                job._end(Verdict("done", await result if inspect.isawaitable(result) else result))
+            except (Exception, asyncio.CancelledError) as error:
+                job._end(Verdict("raised", error))
+
+        def begin() -> None:
+            task = self._variables.copy().run(self._event_loop.create_task, play())
+            job._over.listen(partial(post, self._event_loop, abandon, task))
+
+        def abandon(task: "asyncio.Task[None]") -> None:
+            task.cancel()
+            job._close()
+
+        post(self._event_loop, begin)
 
     async def _perform(self, demand: Demand, function: Callable[[RunContext], Any] | None = None) -> Any:
         if asyncio.get_running_loop() is not self._event_loop:
@@ -122,7 +142,7 @@ class WorkflowContext(BaseContext[Payload]):
         if self._is_over:
             raise asyncio.CancelledError
         if (refusal := self._order.refusal_of(demand, self._deliveries)) is not None:
-            self._loop.soon(partial(self._execution.fail, refusal))
+            self._loop.soon(partial(self._driver.fail, refusal))
         waiter = self._waiters[demand] = Waiter(self._event_loop.create_future(), function, copy_context())
         self._changes.append(("begun", demand))
         self._has_other_tasks |= asyncio.current_task() is not self._root
@@ -146,7 +166,7 @@ class WorkflowContext(BaseContext[Payload]):
 
     def _expect_rest(self) -> None:
         self._ticks_left = REST_TICKS
-        if not (self._is_counting or self._job._over.is_set):
+        if not (self._is_counting or self._over.is_set):
             self._is_counting = True
             self._event_loop.call_soon(self._count_tick)
 
@@ -170,7 +190,7 @@ class WorkflowContext(BaseContext[Payload]):
 
     def _call_function(self, demand: Demand, run: RunContext, on_called: OnCalled) -> None:
         def begin() -> None:
-            if (waiter := self._waiters.get(demand)) is None or self._job._over.is_set:
+            if (waiter := self._waiters.get(demand)) is None or self._over.is_set:
                 on_called(None)
                 return
             task = waiter.variables.run(self._event_loop.create_task, self._call(demand, waiter, run))

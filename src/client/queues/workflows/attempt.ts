@@ -10,7 +10,7 @@ import { asRefusal } from '../../calls/fields.ts'
 import type { Requests } from '../../calls/requests.ts'
 import { CallError } from '../../error.ts'
 import { textOf } from '../../error-text.ts'
-import { captureValue } from '../../large/value.ts'
+import { captureValue, decodeCaptured } from '../../large/value.ts'
 import { Attempt, type AttemptHost, type Outcome, RELEASE_JOB } from '../job.ts'
 import { checkOptions, STEP_OPTIONS } from '../options.ts'
 import { pack } from '../parts.ts'
@@ -19,9 +19,11 @@ import { ignoreRejections } from '../steps/promise-hooks.ts'
 import type { Ask, Parent } from '../steps/step.ts'
 import { checkName, checkWait } from '../steps/wait.ts'
 import type { WorkflowHandler } from '../types.ts'
-import { Execution, type ExecutionHost, type Verdict, type Work } from './execution.ts'
-import { Diverged, EMPTY_RECORD, labelOf, loadRecord } from './record.ts'
+import type { Driver, Work } from './driver.ts'
+import { Execution, type ExecutionHost, type Verdict } from './execution.ts'
+import { Diverged, EMPTY_RECORD, labelOf, loadRecord, type WorkflowRecord } from './record.ts'
 import type { Kind } from './replay.ts'
+import { copyOf } from './trial.ts'
 import type { WorkflowContext } from './types.ts'
 
 /** What a workflow needs from its lease and its worker, beside what a plain job needs. */
@@ -45,7 +47,9 @@ export type WorkflowHost = Pick<ExecutionHost, 'warn' | 'stopping' | 'linger' | 
 export class WorkflowAttempt extends Attempt {
   readonly #host: WorkflowHost
   readonly #ended = new AbortController()
-  #execution: Execution | null = null
+  /** Makes the job for a trial. */
+  readonly #duplicate: () => WorkflowAttempt
+  #driver: Driver | null = null
   /** Set when the lease has ended the attempt, or has lost the job. */
   #isAborted = false
   /** The number of the recorded failure that the handler has thrown on. */
@@ -55,6 +59,7 @@ export class WorkflowAttempt extends Attempt {
   constructor(item: Data, lease: number, attemptHost: AttemptHost, host: WorkflowHost) {
     super({ ...item, id: item.dedupe ?? item.id }, lease, attemptHost)
     this.#host = host
+    this.#duplicate = () => new WorkflowAttempt(item, lease, attemptHost, host)
   }
 
   get run(): WorkflowContext['run'] {
@@ -80,7 +85,7 @@ export class WorkflowAttempt extends Attempt {
           if (options.priority === 0) packed.fields.priority = 0
           return packed
         }
-        return { queue: queue.name, pack: packStep }
+        return { queue: queue.name, payload, pack: packStep }
       })
   }
 
@@ -96,11 +101,11 @@ export class WorkflowAttempt extends Attempt {
     return (payload) => {
       try {
         this.#checkIsOutsideRuns('call beginAgain')
-        if (!this.#execution!.isOver) this.#nextPayload = captureValue(payload, 'payload')
+        if (!this.#driver!.isOver) this.#nextPayload = captureValue(payload, 'payload')
       } catch (error) {
         return Promise.reject(error instanceof TypeError ? error : asRefusal(error))
       }
-      this.#execution!.endHandler({ kind: 'again' })
+      this.#driver!.endHandler({ kind: 'again', payload })
       return new Promise(() => {})
     }
   }
@@ -122,9 +127,7 @@ export class WorkflowAttempt extends Attempt {
     const { channel, n, lease, inherit } = this
     const parent = { queue, channel, n, lease, inherit }
     this.holdProgress()
-    return this.#execute(parent, () => super.callHandler(queue, handler)).then((verdict) =>
-      this.#conclude(parent, verdict),
-    )
+    return this.#execute(parent, handler).then((verdict) => this.#conclude(parent, verdict))
   }
 
   override abort(reason: unknown): void {
@@ -139,25 +142,25 @@ export class WorkflowAttempt extends Attempt {
   }
 
   #begin(kind: Kind, name: string, workOf: () => Work): Promise<never> {
-    const execution = this.#execution!
+    const driver = this.#driver!
     // The handler is abandoned, or this is a branch that it no longer awaits.
-    if (execution.isOver) return new Promise(() => {})
+    if (driver.isOver) return new Promise(() => {})
     try {
       const work = workOf()
       this.#checkIsOutsideRuns(`begin the ${labelOf({ kind, name })}`)
-      return execution.begin(kind, name, work) as Promise<never>
+      return driver.begin(kind, name, work) as Promise<never>
     } catch (error) {
       return Promise.reject(error)
     }
   }
 
   #checkIsOutsideRuns(action: string): void {
-    const run = this.#execution!.enclosingRun
+    const run = this.#driver!.enclosingRun
     if (run === undefined) return
     throw new TypeError(`the function of the ${labelOf(run)} cannot ${action}, because a replay does not call it`)
   }
 
-  async #execute(parent: Parent, callHandler: () => unknown): Promise<Verdict> {
+  async #execute(parent: Parent, handler: WorkflowHandler): Promise<Verdict> {
     const { call, isFresh, warn, stopping, linger, hurryProgress, onError } = this.#host
     const { signal } = this.#ended
     const ask: Ask = (service, fields) =>
@@ -168,6 +171,8 @@ export class WorkflowAttempt extends Attempt {
       forgetStop()
       signal.throwIfAborted()
       if (record.round > 0) this.payload = record.payload
+      // The handler may change its payload.
+      const payload = record.round > 0 ? undefined : copyOf(this.payload)
       return await new Promise((onVerdict) => {
         const execution = new Execution(record, {
           parent,
@@ -188,17 +193,32 @@ export class WorkflowAttempt extends Attempt {
           // The handler may have begun the operation in an async function that it awaits only later.
           onRejecting: () => ignoreRejections(this.handlerRun, 0),
           onVerdict,
+          startHandler: (fresh, trial) => this.#startTrial(handler, payload, fresh, trial),
         })
-        this.#execution = execution
-        new Promise((resolve) => resolve(callHandler())).then(
-          (result) => execution.endHandler({ kind: 'done', result }),
-          (error) => execution.endHandler({ kind: 'failed', error }),
-        )
+        this.#drive(execution, () => super.callHandler(parent.queue, handler))
       })
     } catch (error) {
       this.#ended.abort(error)
       return { kind: 'failed', error: signal.reason }
     }
+  }
+
+  #drive(driver: Driver, callHandler: () => unknown): void {
+    this.#driver = driver
+    new Promise((resolve) => resolve(callHandler())).then(
+      (result) => driver.endHandler({ kind: 'done', result }),
+      (error) => driver.endHandler({ kind: 'failed', error }),
+    )
+  }
+
+  /** @param firstPayload a copy of the payload of the first round */
+  #startTrial(handler: WorkflowHandler, firstPayload: unknown, record: WorkflowRecord, trial: Driver): () => void {
+    const job = this.#duplicate()
+    const { readPayload } = this.#host
+    job.payload = record.round > 0 ? record.payload : decodeCaptured(captureValue(firstPayload, 'payload'), readPayload)
+    job.holdProgress()
+    job.#drive(trial, () => this.handlerRun.start(() => handler(job)))
+    return () => this.handlerRun.start(() => job.abort(RELEASE_JOB))
   }
 
   /** Settles as a plain handler would. If it has ended the attempt itself, the lease ignores what it throws. */

@@ -66,6 +66,15 @@ export async function loadRecord(parent: Parent, ask: Ask): Promise<WorkflowReco
   return { entries, ends, final, round, timestamp, payload: beginning?.result ?? null }
 }
 
+/**
+ * The endings up to a number, in their order.
+ * @throws the errors of `endingOf`
+ */
+export function endingsOf({ entries }: WorkflowRecord, upTo: number): Ending[] {
+  const ended = [...entries].filter(([, { end }]) => end > 0 && end <= upTo)
+  return ended.map(([key, entry]) => endingOf(key, entry)).sort((a, b) => a.end - b.end)
+}
+
 const kindOf = (kind: string): string => (kind === 'signal' ? 'wait' : kind)
 
 /** A step's key is its `dedupe`, which must differ from those of all other steps of all rounds. */

@@ -7,7 +7,7 @@
  * - An ending is *held* until the handler awaits it. Among promises that are settled already, a race would simply take
  *   the first in its list.
  * - A wait that has lost a race is still open in the cluster, and takes the next signal of its name. That signal is
- *   held for the next wait of that name that the handler awaits.
+ *   held for the next wait of that name that the handler awaits. doubts.ts deals with a wait that does not know this.
  * - An operation of the record is *missing* until the handler has begun it again. No later ending is delivered.
  */
 import { AwaitedPromise, type Settleable } from './promise.ts'
@@ -27,6 +27,10 @@ type Call<Work> = Settleable &
     /** Whether it is a wait without a time-out. Such waits of one name can stand in for each other. */
     isEndless: boolean
     isSettled: boolean
+    /** The value of `Replay.seen` when the handler made this call. */
+    since: number
+    /** How many runs and steps the handler had begun before. */
+    workBefore: number
     /** Null if it has lost a race, and another wait has got its operation or its signal. */
     operation: Operation<Work> | null
   }
@@ -35,8 +39,17 @@ export type Operation<Work> = OperationId & {
   call: Call<Work>
   /** The highest number of a failure that the handler had got when it began this, or 0. That failure is then final. */
   after: number
-  /** The value of `Replay.seen` when the handler began this. */
-  seen: number
+}
+
+export type Delivery = {
+  operation: OperationId
+  /** That of the call that has got the ending. */
+  since: number
+  /**
+   * Whether a wait has got a signal, and may have lost a race: since it was begun, the handler has got a newer outcome,
+   * or has begun a run or step, as it may at once if the winner was settled already.
+   */
+  isLateSignal: boolean
 }
 
 export type ReplayHost<Work> = {
@@ -55,6 +68,8 @@ export class Replay<Work> {
   /** The errors that the handler has got, each with the number of its ending. */
   readonly failures = new Map<unknown, number>()
   #lastFailure = 0
+  /** How many runs and steps the handler has begun. */
+  #work = 0
   readonly #host: ReplayHost<Work>
   readonly #missing: Set<string>
   /** The operations that the handler has begun, and whose endings it has not got. */
@@ -94,14 +109,15 @@ export class Replay<Work> {
     return undefined
   }
 
-  /**
-   * Whether a wait with this one's name is still awaited, although the handler has gone on since it began that. It has
-   * probably lost a race behind an async function, where its promise cannot tell.
-   */
-  followsStaleWait({ name, seen }: Operation<Work>): boolean {
-    for (const { call, seen: earlier } of this.#waits.get(name) ?? [])
-      if (earlier < seen && !call.isSettled && call.promise.isAwaited) return true
-    return false
+  /** The open wait of this name that the handler has begun last, or the first of those that it has begun together. */
+  newestWait(name: string): Operation<Work> | undefined {
+    let newest: Operation<Work> | undefined
+    for (const operation of this.#waits.get(name) ?? []) {
+      const { isSettled, since, promise } = operation.call
+      if (isSettled || since <= (newest?.call.since ?? -1) || promise.hasLost) continue
+      if (!this.#held.some(({ key }) => key === operation.key)) newest = operation
+    }
+    return newest
   }
 
   /** Call this with each ending once, in their order. */
@@ -114,13 +130,24 @@ export class Replay<Work> {
       if (call.operation === null && !call.isSettled) this.#assign(call)
       this.#host.onUse()
     })
-    const call: Call<Work> = { ...settleable, kind, name, work, isEndless, isSettled: false, operation: null }
+    const moment = { since: this.seen, workBefore: this.#work }
+    const call: Call<Work> = {
+      ...settleable,
+      ...moment,
+      kind,
+      name,
+      work,
+      isEndless,
+      isSettled: false,
+      operation: null,
+    }
+    if (kind === 'run' || kind === 'step') this.#work++
     this.#assign(call)
     return call.promise
   }
 
-  /** @returns the operation whose ending was delivered, if any. The handler must react to it before the next call. */
-  deliverNext(): OperationId | undefined {
+  /** The handler must react to each delivery before the next call. */
+  deliverNext(): Delivery | undefined {
     for (let at = 0; ; at++) {
       if (at === this.#held.length && !this.#holdNext()) return undefined
       const ending = this.#held[at]!
@@ -128,8 +155,11 @@ export class Replay<Work> {
       const receiver = this.#receiverOf(ending, operation.call)
       if (receiver === undefined) continue
       this.#held.splice(at, 1)
+      const { since, workBefore } = receiver
+      const isSignal = operation.kind === 'signal' && ending.error === undefined
+      const isLateSignal = isSignal && (since < this.seen || workBefore < this.#work)
       this.#deliver(ending, operation, receiver)
-      return operation
+      return { operation, since, isLateSignal }
     }
   }
 
@@ -182,15 +212,7 @@ export class Replay<Work> {
     const countKey = `${kind} ${name}`
     const index = this.#counts.get(countKey) ?? 0
     this.#counts.set(countKey, index + 1)
-    const operation = {
-      kind,
-      name,
-      index,
-      key: this.#host.keyOf(kind, name, index),
-      call,
-      after: this.#lastFailure,
-      seen: this.seen,
-    }
+    const operation = { kind, name, index, key: this.#host.keyOf(kind, name, index), call, after: this.#lastFailure }
     call.operation = operation
     this.#pending.set(operation.key, operation)
     if (waits !== null) this.#waits.set(name, waits.add(operation))

@@ -10,9 +10,10 @@ import { StepSender } from '../steps/sender.ts'
 import { type Ask, FinalStepError, type Parent, Step } from '../steps/step.ts'
 import { keyOf, Wait } from '../steps/wait.ts'
 import { WaitSender } from '../steps/wait-sender.ts'
+import type { Work } from './driver.ts'
 import type { Endings } from './endings.ts'
 import { type Entry, labelOf } from './record.ts'
-import type { Kind, Operation } from './replay.ts'
+import type { Kind, Operation, OperationId } from './replay.ts'
 
 export type SendersHost = {
   parent: Parent
@@ -74,6 +75,23 @@ export class Senders {
   addWait({ kind, name, index, after }: Operation<unknown>, ms: number | undefined): void {
     this.#after = Math.max(this.#after, after)
     this.#waitSender.add(Object.assign(new Wait(kind as Wait['kind'], name), { index, ms }))
+  }
+
+  /**
+   * Takes the signals from these waits, which are then open again. The `heir` is stored, and gets the first of them.
+   * @param after the highest number of an ending that the handler has got
+   */
+  async moveSignals(from: readonly OperationId[], heir: Operation<Work>, after: number): Promise<void> {
+    const { parent, ask } = this.#host
+    const { queue, n, lease } = parent
+    const { kind, name, index, call } = heir
+    const waits = [{ kind, name, index, ...call.work }]
+    const withdraw = from.map(({ index }) => ({ name, index }))
+    try {
+      await ask('wait:add', { queue, n, lease, waits, withdraw, after })
+    } catch (error) {
+      this.#refuse(kind, name, error)
+    }
   }
 
   /**

@@ -7,10 +7,9 @@
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
-import { LIMITS } from '../../../protocol/limits.ts'
 import { orderedService } from '../../define.ts'
-import { omissible, payloadField } from '../../schema.ts'
-import { listOf, mapOf, noQueue, waitNameField } from '../fields.ts'
+import { payloadField } from '../../schema.ts'
+import { noQueue } from '../fields.ts'
 import { letWait, unpack } from '../jobs.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { againEvent } from '../stored-events.ts'
@@ -20,16 +19,8 @@ import { describeLostParent, isJobInLease } from '../workflows/line.ts'
 import { unlink } from '../workflows/links.ts'
 import { describePlainQueue } from './kind.ts'
 import { recordsFor } from './rows.ts'
-import { findRunning, indexField, RUNNING_FIELDS } from './running.ts'
+import { findRunning, RUNNING_FIELDS, withdrawField } from './running.ts'
 import { returnUnheard } from './signals.ts'
-
-const withdrawField = omissible(
-  listOf(
-    mapOf({ name: waitNameField("the signal's name"), index: indexField('waits') }),
-    'the waits whose signals the handler has not received, because they had lost a race',
-    LIMITS.waits.signalsOfJob,
-  ),
-)
 
 /**
  * @contract workflow:again

@@ -1,9 +1,10 @@
 /** What the requests of a running *workflow* share: their fields, and the checks that come before their events. */
 import { refuse } from '../../../protocol/errors.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
 import type { Refused } from '../../../protocol/service.ts'
-import { optional } from '../../schema.ts'
+import { omissible, optional } from '../../schema.ts'
 import { awaitsSweep, SWEEPING } from '../erased.ts'
-import { findQueue, jobField, lacksQueue, leaseField, queueField } from '../fields.ts'
+import { findQueue, jobField, lacksQueue, leaseField, listOf, mapOf, queueField, waitNameField } from '../fields.ts'
 import type { Queue, QueueState, Queues } from '../types.ts'
 import { isWithinShare } from '../waits/shares.ts'
 import { describeLostParent, isJobInLease } from '../workflows/line.ts'
@@ -14,6 +15,14 @@ export const RUNNING_FIELDS = { queue: queueField, n: jobField, lease: leaseFiel
 
 export const indexField = (what: string) =>
   optional(0, Number.MAX_SAFE_INTEGER, `how many ${what} with this name came before it; 0 by default`)
+
+export const withdrawField = omissible(
+  listOf(
+    mapOf({ name: waitNameField("the signal's name"), index: indexField('waits') }),
+    'in a workflow: the waits that give their signals back, because they had lost a race',
+    LIMITS.waits.signalsOfJob,
+  ),
+)
 
 /** @returns the workflow's queue, or why nothing may be stored for the workflow */
 export function findRunning(

@@ -4,25 +4,28 @@
  *
  * A wait that has lost a race stays open, and may take a signal that the handler then does not get. The worker keeps
  * that signal for the next wait. When the workflow begins again, the worker *withdraws* the wait, so the signal is
- * unread again.
+ * unread again. It also withdraws a wait of which it learns only afterwards that it had lost.
  */
 import { hashOf } from '../../../protocol/hash.ts'
 import type { Queue } from '../types.ts'
 import { endWait, openWaitsOf } from '../waits/ending.ts'
+import type { Wait } from '../waits/tables.ts'
 
 type Withdrawn = { name: string; index?: number | null | undefined }
 
 /**
  * Gives the unread signals to the open waits of their names. The waits of the newest request come first, because an
  * older one has probably lost a race in a way that its worker could not see.
+ * @param heir a wait that comes before all others
  */
-export function deliverSignals(queue: Queue, n: number): void {
+export function deliverSignals(queue: Queue, n: number, heir?: Wait): void {
   const waits = queue.waits!
   const unread = waits.unreadOf(n)
   if (unread.length === 0) return
+  const rankOf = ({ order }: Wait): number => (order === heir?.order ? 0 : 1)
   const open = openWaitsOf(queue, n)
     .filter(({ kind }) => kind === 'signal')
-    .sort((a, b) => b.line - a.line || a.order - b.order)
+    .sort((a, b) => rankOf(a) - rankOf(b) || b.line - a.line || a.order - b.order)
   for (const { name, position } of unread) {
     const at = open.findIndex((wait) => wait.name === name)
     if (at === -1) continue
@@ -33,16 +36,37 @@ export function deliverSignals(queue: Queue, n: number): void {
   }
 }
 
+function isAmong(withdrawn: readonly Withdrawn[]): (wait: Wait) => boolean {
+  const named = new Set(withdrawn.map(({ name, index }) => `${hashOf(name)} ${index ?? 0}`))
+  return ({ name, index }) => named.has(`${name} ${index}`)
+}
+
+/**
+ * Opens the withdrawn waits of the heir's name again, and gives their signals out anew. So that the signals keep their
+ * order, it does the same with those of that name that the handler has not had, whose ends are above `after`.
+ */
+export function moveSignals(queue: Queue, heir: Wait, after: number, withdrawn: readonly Withdrawn[]): void {
+  const waits = queue.waits!
+  const isWithdrawn = isAmong(withdrawn)
+  for (const wait of waits.waitsOf(heir.job)) {
+    const taken = wait.name === heir.name && (wait.end > after || isWithdrawn(wait)) ? waits.signalFor(wait) : 0
+    if (taken === 0) continue
+    waits.records!.deleteTaken(wait.job, wait.order)
+    waits.addSignal(wait.job, wait.name, taken)
+    waits.setWait({ ...wait, state: 'open', end: 0 })
+  }
+  deliverSignals(queue, heir.job, heir)
+}
+
 /**
  * Makes the signals unread again that the handler has not had: those of the named waits, and of the waits whose ends
  * are above `after`. Call this only when the record is about to be emptied.
  */
 export function returnUnheard(queue: Queue, n: number, after: number, withdrawn: readonly Withdrawn[]): void {
   const waits = queue.waits!
-  const named = new Set(withdrawn.map(({ name, index }) => `${hashOf(name)} ${index ?? 0}`))
+  const isWithdrawn = isAmong(withdrawn)
   for (const wait of waits.waitsOf(n)) {
-    const isUnheard = wait.end > after || named.has(`${wait.name} ${wait.index}`)
-    const position = isUnheard ? waits.signalFor(wait) : 0
+    const position = wait.end > after || isWithdrawn(wait) ? waits.signalFor(wait) : 0
     if (position > 0) waits.addSignal(n, wait.name, position)
   }
 }

@@ -29,10 +29,18 @@ import {
   waitNameField,
 } from '../fields.ts'
 import { NEVER } from '../job.ts'
-import { deliverSignals } from '../job-hooks.ts'
+import { deliverSignals, moveSignals } from '../job-hooks.ts'
 import { delayField } from '../job-request.ts'
 import { QUEUES_LOG } from '../logs.ts'
-import { afterField, caughtField, checkGoingOn, goingOnOf, goOn } from '../request-hooks.ts'
+import {
+  afterField,
+  caughtField,
+  checkGoingOn,
+  goingOnOf,
+  goOn,
+  needsWorkflows,
+  withdrawField,
+} from '../request-hooks.ts'
 import { waitEvent } from '../stored-events.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 import { describeLostParent, isJobInLease } from '../workflows/line.ts'
@@ -55,6 +63,7 @@ const schema = z.object({
   waits: listOf(askedWait, 'the waits', LIMITS.waits.inRequest).refine(({ length }) => length > 0, 'must not be empty'),
   after: afterField,
   received: caughtField,
+  withdraw: withdrawField,
 })
 
 type Request = z.output<typeof schema>
@@ -98,6 +107,10 @@ function describe(code: ErrorCode, request: Request): string {
  *
  * If a wait is new, `after` and `received` count as in `step:add`.
  *
+ * With `withdraw`, a workflow moves signals to the first wait of the request. The listed waits of that name are open
+ * again, and so are those that have taken a signal with an `end` above `after`. Their signals are given out anew, the
+ * oldest to that first wait. Park the workflow then, because only a new replay can follow its record.
+ *
  * If the job has lost its lease, the answer is `lease_lost`. After `full`, postpone the job, so that the worker can run
  * those that will free the capacity.
  */
@@ -117,20 +130,22 @@ export const addWaits = orderedService({
     if (awaitsSweep(state, lease)) return { refusal: SWEEPING }
     const misplaced = checkGoingOn(request, queue, state)
     if (misplaced !== null) return misplaced
+    const withdraw = request.withdraw?.length ? request.withdraw : undefined
+    if (withdraw !== undefined && !queue.isWorkflow) return needsWorkflows(queue, 'withdraw')
     const known = waitsById(queue, n)
     const toBegin = request.waits.filter((askedFor) => !isStored(known.get(idOfAsked(askedFor))))
     // Only an event can end a wait, so a deadline that has passed needs an event even if no wait is new.
     const isAnyDue = openWaitsOf(queue, n).some(({ until }) => until <= now)
-    if (toBegin.length === 0 && !isAnyDue) return { data: replyOf(request, queue) }
+    if (toBegin.length === 0 && !isAnyDue && withdraw === undefined) return { data: replyOf(request, queue) }
     // A wait that replaces a void one reuses its row, so the limits per job and on memory (`mayWait`) do not count it.
     const newRows = toBegin.filter((askedFor) => !known.has(idOfAsked(askedFor))).length
     if (newRows > 0 && known.size + newRows > LIMITS.waits.ofJob)
       return { refusal: refuse('too_large', describe('too_large', request), 'too_many_waits') }
     if (newRows > 0 && !mayWait(state.queues, queue, n)) return { refusal: refuseForShare(queue.name) }
-    const waits = toBegin.map(({ kind, name, index, ms }) => ({ kind, name, index: index ?? 0, ms: ms ?? undefined }))
-    return {
-      body: { op: 'wait', queue: queue.name, now, lease, jobs: [n], waits, ...goingOnOf(request, queue, state.queues) },
-    }
+    const listed = withdraw === undefined ? toBegin : request.waits
+    const waits = listed.map(({ kind, name, index, ms }) => ({ kind, name, index: index ?? 0, ms: ms ?? undefined }))
+    const fields = { waits, ...(withdraw && { withdraw }), ...goingOnOf(request, queue, state.queues) }
+    return { body: { op: 'wait', queue: queue.name, now, lease, jobs: [n], ...fields } }
   },
   reasons: { not_found: 'unknown_queue', too_large: 'too_many_waits', full: 'too_many_waits' },
   describe,
@@ -162,8 +177,10 @@ export function applyWait(event: QueueEvent, queue: Queue, allQueues: Queues, le
     waits.setWait(wait)
   }
   // Signals that came before their waits end them in the order of their arrival, and before a time-out of 0 does.
-  if (queue.isWorkflow) deliverSignals(queue, job)
-  else endSignalledWaits(queue, job)
+  const heir = data.waits[0] && known.get(idOfAsked(data.waits[0]))
+  if (!queue.isWorkflow) endSignalledWaits(queue, job)
+  else if (data.withdraw === undefined || heir === undefined) deliverSignals(queue, job)
+  else moveSignals(queue, heir, data.after ?? Number.POSITIVE_INFINITY, data.withdraw)
   endDueWaits(queue, job, now)
   return null
 }

@@ -135,6 +135,10 @@ export class Records {
     this.#taken.add([job, order, position])
   }
 
+  deleteTaken(job: number, order: number): void {
+    this.#taken.delete([job, order])
+  }
+
   /** @returns the position of the job's signal whose `dedupe` has this hash, or 0 */
   signalNamed(job: number, dedupe: number): number {
     return this.#dedupes.rows([job]).find((row) => row[2] === dedupe)?.[1] ?? 0
