@@ -102,7 +102,11 @@ export function createReadReplies(
     const steps = after == null ? null : { after: Number(after), rights: replyTo.batch.caller?.rights ?? null }
     const work = async (upTo: number): Promise<Data> => {
       const { timeline, onLine } = timelineFor(replyTo, queue, n) ?? {}
-      const jobHistory = await completion.job(seen, known, steps, upTo, onLine)
+      let lastAgain: Data | undefined
+      const jobHistory = await completion.job(seen, known, steps, upTo, (line) => {
+        if (line.op === 'again') lastAgain = line
+        onLine?.(line)
+      })
       if (jobHistory === null || jobHistory === 'erased') throw new Refused(lacksJob(queue, n, jobHistory))
       checkReadsLarge(replyTo, [jobHistory])
       if (timeline !== undefined) jobHistory.timeline = timeline
@@ -116,7 +120,7 @@ export function createReadReplies(
       return {
         ...jobHistory,
         ...(isInBacklog && viewInBacklog(queue, item, time.agreed())),
-        ...(wantsItem && { item: await withCurrentPayload(completion, queue, item, position()) }),
+        ...(wantsItem && { item: withCurrentPayload(item, lastAgain) }),
       }
     }
     complete(replyTo, stale, work, () => park)

@@ -145,7 +145,7 @@ test('reads show the id, the current payload, the progress and a divergence', as
   )
   await client.call('queue.retry', { queue, ids: ['order 17'] })
   await finish(await take(queue), 'done', { result: 'over' })
-  assert.equal((await read()).result, 'over')
+  assert.deepEqual([(await read()).result, (await read()).item?.payload], ['over', 'second'])
   assert.equal((await client.call('queue.jobs', { queue, finished: true })).finished![0]!.id, 'order 17')
   await assert.rejects(client.call('workflow:record', { queue, n }), { reason: 'not_open' })
 })

@@ -9,6 +9,7 @@ import { forget } from '../../../src/services/forget.ts'
 import { backlogQuestionIn } from '../../../src/services/queues/backlog-question.ts'
 import { findDedupe } from '../../../src/services/queues/dedupe-names.ts'
 import { pinnedLinesOf } from '../../../src/services/queues/pinned-lines.ts'
+import { addToHistory, type JobHistory } from '../../../src/services/queues/reads/job-history.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createWatch } from '../../../src/services/queues/troubles/watch.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
@@ -340,6 +341,16 @@ test('Q104: each wait takes one signal, and a dedupe covers a double click', () 
   signal('agent', 'ok')
   assert.deepEqual(outcomes(job), ['signal done 1', 'signal done 2', 'signal open 0', 'signal done 3'])
   assert.equal(signal('nobody', 'ok').reason, 'not_open')
+})
+
+test('the history lists a double click once, although both requests were stored', () => {
+  const job = { n: 1, workflow: true, history: [] } as unknown as JobHistory
+  for (const [now, dedupe] of ['a', 'a', 'b', undefined, undefined].entries())
+    addToHistory(job, { op: 'signal', name: 'ok', now, dedupe })
+  assert.deepEqual(
+    job.history.map(({ timestamp }) => timestamp),
+    [0, 2, 3, 4],
+  )
 })
 
 test('Q105: a workflow begins again with its id and unheard signals, and without its record', () => {

@@ -1,8 +1,6 @@
 /** Adds what only the files know of a workflow to the replies that describe jobs: its id, and its current payload. */
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { type Large, noticeOf } from '../../../protocol/large.ts'
-import { headOf } from '../../../services/queues/records/reopening.ts'
-import type { Queue } from '../../../services/queues/types.ts'
 import type { OpenJob } from '../../../services/queues/view.ts'
 import { type Completion, MESSAGES_AT_ONCE } from '../completion.ts'
 
@@ -21,16 +19,9 @@ export async function addIds(completion: Completion, jobs: readonly OpenJob[], p
   }
 }
 
-/** The message of an open job, with the payload with which it has last begun again. */
-export async function withCurrentPayload(
-  completion: Completion,
-  queue: Queue,
-  item: Data,
-  position: number,
-): Promise<Data> {
-  const { againAt } = headOf(queue, item.n as number)
-  const line = againAt === 0 ? null : await completion.outcomesAt(againAt, position)
-  if (line === null) return item
+/** A workflow's message, with the payload of the `line` by which it has last begun again, if there is one. */
+export function withCurrentPayload(item: Data, line: Data | undefined): Data {
+  if (line === undefined) return item
   const { payload: _, large: __, ...head } = item
   const large = line.large as Large | undefined
   return large === undefined

@@ -171,10 +171,19 @@ function addDamage(job: JobHistory, line: Data): void {
   addEvent(job, { event: 'failed', ...(attempt > 0 && { attempt }), timestamp: line.now as number, error })
 }
 
-/** In a plain queue, lists only the first signal of a name. Two servers may each have stored one. */
-function addSignal(job: JobHistory, { name, now }: Data): void {
-  const isRepeated = !job.workflow && job.history.some((earlier) => earlier.name === name)
-  if (!isRepeated) addEvent(job, { event: 'signalled', name: name as string, timestamp: now as number })
+/** The `dedupe` of each listed signal that has one. */
+const dedupes = new WeakMap<JobEvent, unknown>()
+
+/**
+ * Lists only the first signal of a name, or in a workflow the first with a name and a `dedupe`. Two requests may both
+ * have been stored.
+ */
+function addSignal(job: JobHistory, { name, now, dedupe }: Data): void {
+  const isLike = (earlier: JobEvent): boolean => earlier.name === name && dedupes.get(earlier) === dedupe
+  if ((!job.workflow || dedupe !== undefined) && job.history.some(isLike)) return
+  const signalled: JobEvent = { event: 'signalled', name: name as string, timestamp: now as number }
+  dedupes.set(signalled, dedupe)
+  addEvent(job, signalled)
 }
 
 /** Ends the history of a step that was dropped together with its parent. No line names such a step. */
