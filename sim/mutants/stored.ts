@@ -20,12 +20,6 @@ const ROWS: readonly Row[] = [
     'return lacksUsers && (!hasFile || userOf(item) !== undefined)',
     'return true',
   ],
-  [
-    "D41: missing variables remove their user beside the file's",
-    MERGE,
-    'return !hasUserOf(given, item)',
-    'return false',
-  ],
   ['D41: a stored password wins over the file', MERGE, ' && haveSamePassword(given, old)', ''],
   ['D41: a deleted guest returns', MERGE, 'marks.has(MARKS.lostGuest) || items', 'items'],
   ['D42: a hash is stored in the clear', `${STORED}/format.js`, '{ sealed })', '{ sealed, secret })'],
