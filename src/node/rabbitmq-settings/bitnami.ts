@@ -1,4 +1,10 @@
-/** Turns the variables of Bitnami's image into RabbitMQ's own settings. scripts/container/bitnami.mjs has its folders. */
+/**
+ * Turns the variables of Bitnami's image into RabbitMQ's own settings. scripts/container/bitnami.mjs has its folders.
+ *
+ * Applications use the name `RABBITMQ_PASSWORD` too. So in a service that is not recognised as Bitnami's, it has no
+ * effect if the files have a default user, a script starts the node, the login is `guest`/`guest`, the name is in
+ * `RABBITMQ_USER`, or a release before 0.5.0 has founded the cluster.
+ */
 import { existsSync } from 'node:fs'
 import { StartError } from '../../platform/base/start-error.ts'
 import type { Environment } from '../../platform/config/config.ts'

@@ -1,9 +1,9 @@
 /**
  * Events that matter for security. Each one is counted, and logged unless the log is being flooded with its kind.
  *
- * In 30 seconds, a process logs all key changes, 100 deletions, and five other events for each kind and key, and counts
- * the rest as `suppressed`. A deletion names no AMQP client. One that timed out says `may have`, and its retry is
- * logged again.
+ * In 30 seconds, a process logs all changes of keys and definitions, 100 deletions, and five other events for each kind
+ * and key, and counts the rest as `suppressed`. A deletion names no AMQP client. One that timed out says `may have`,
+ * and its retry is logged again.
  */
 import type { Refusal } from '../../protocol/errors.ts'
 import { type Metrics, measure } from '../metrics/measure.ts'

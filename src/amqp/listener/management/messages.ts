@@ -1,4 +1,9 @@
-/** The routes that publish and get messages, as a channel with confirms and acks does (D49). */
+/**
+ * The routes that publish and get messages, as a channel with confirms and acks does (D49).
+ *
+ * A publish without the `write` permission gets 400, as in RabbitMQ. A number beyond 2^53 in its headers is refused,
+ * because it would be rounded.
+ */
 import { isUtf8 } from 'node:buffer'
 import { z } from 'zod'
 import { onAbort } from '../../../platform/base/waiting.ts'
