@@ -38,7 +38,7 @@ const CHANGE_PASSWORD = 'rabbitmqctl change_password NAME PASSWORD'
 export function describeStoredUsers({ missingSettings, lockedOut }: UserRisks): { found: string; next: string }[] {
   const kept = {
     found: `${missingSettings}, so the stored users and passwords stay in force`,
-    next: `restore the variables or the file, as in .env; to do without them, run ${CHANGE_PASSWORD} or delete_user for each user`,
+    next: `restore the variables or the file, as in .env; to do without them, run ${CHANGE_PASSWORD} for each user`,
   }
   const locked = {
     found: `these users cannot log in, because their passwords were stored under another secret: ${lockedOut?.map((name) => quote(name)).join(', ')}`,

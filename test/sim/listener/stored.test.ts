@@ -226,33 +226,6 @@ virtualTest(
   },
 )
 
-for (const [what, lost, user, why] of [
-  ['variables', { amqpDefaults: {} }, 'app', /RABBITMQ_DEFAULT_USER names no user/],
-  ['file', { definitions: {} }, 'ana', /no definitions file/],
-] as const)
-  virtualTest(`a start that lacks only its ${what} removes nothing`, { ...APP, definitions: FILE }, async (scene) => {
-    const { cluster, open } = scene
-    await stored(scene, (all) => all.put('permissions', { user, vhost: 'shop', ...ALL }))
-    const exported = inForce(scene).export()
-    for (const settings of [{ amqpDefaults: APP.amqpDefaults, definitions: FILE }, lost, lost]) {
-      await restart(cluster, lost)
-      await restart(cluster, settings)
-      assert.deepEqual(inForce(scene).export(), exported)
-    }
-    assert.match(inForce(scene).missingSettings!, why)
-    const login = user === 'app' ? APP.login : 'ana:pw'
-    await open(0, login, 'shop')
-    await stored(scene, (all) => all.delete('users', { name: user }))
-    await restart(cluster)
-    await assert.rejects(open(0, login), REFUSED)
-  })
-
-virtualTest('a user that moves to the file keeps no rights of the variables', APP, async (scene) => {
-  await restart(scene.cluster, { amqpDefaults: {}, definitions: { users: [{ name: 'app', password: 'pw' }] } })
-  await assert.rejects(scene.open(0, 'app:pw'), NO_VHOST)
-  assert.equal(inForce(scene).missingSettings, null)
-})
-
 virtualTest('variables that return give back no rights that an operator has taken', APP, async (scene) => {
   await stored(scene, (all) => all.put('users', { name: 'app', tags: 'monitoring' }))
   await restart(scene.cluster, { amqpDefaults: {} })
@@ -273,7 +246,7 @@ virtualTest(
     await stored(scene, (all) => all.put('permissions', { user: 'app', vhost: 'shop', ...ALL }))
     await restart(cluster)
     assert.deepEqual(warnings(), [])
-    await restart(cluster, { amqpDefaults: { user: 'next', password: 'x' }, definitions: { ...FILE, policies: [] } })
+    await restart(cluster, { amqpDefaults: {}, definitions: { ...FILE, policies: [] } })
     await assert.rejects(open(0, 'app:secret'), REFUSED)
     await restart(cluster)
     assert.equal(warnings().length, 1)

@@ -29,16 +29,13 @@ export async function loseSettings(operator: Operator): Promise<void> {
     operator.login = 'root:secret'
     await operator.write('guest', 'DELETE', 'users/guest')
   }
-  await restart(stage.cluster, {}, {}, () => tryOlderListener(stage.cluster))
+  await restart(stage.cluster, {}, () => tryOlderListener(stage.cluster))
   await checkCutOffReader(stage.cluster)
   await claims.add('guest', 'wrong', 'guest is gone', operator.admits('guest:guest', OFFICE, false))
   await claims.add('guest', 'lost', 'the first user stays', operator.admits(operator.login, OFFICE, true))
 }
 
-/**
- * D41: the file wins over a stored password, and a user that leaves it is removed. Neither missing variables nor a
- * missing file remove anybody.
- */
+/** D41: the file wins over a stored password, a user that leaves it is removed, and a missing file removes nobody. */
 export async function changeFile(operator: Operator): Promise<void> {
   const { stage, claims } = operator
   const fileWith = (...names: string[]): Cluster['definitions'] => ({
@@ -47,14 +44,7 @@ export async function changeFile(operator: Operator): Promise<void> {
   })
   await operator.write('file', 'PUT', 'users/kept', { password: 'earlier', tags: '' })
   claims.withdrawAll()
-  await restart(stage.cluster, fileWith('kept', 'leaving'), { user: 'variable', password: 'of-variables' })
-  for (const file of [fileWith('kept'), {}]) await restart(stage.cluster, file)
-  await claims.add(
-    'file',
-    'lost',
-    'a user of missing variables stays',
-    operator.admits('variable:of-variables', '', true),
-  )
+  for (const file of [fileWith('kept', 'leaving'), fileWith('kept'), {}]) await restart(stage.cluster, file)
   await claims.add('file', 'lost', 'a user of a missing file stays', operator.admits('kept:of-file', '', true))
   for (const login of ['kept:earlier', 'leaving:of-file', 'guest:guest'])
     await claims.add('file', 'wrong', `${login} is refused`, operator.admits(login, '', false))
@@ -78,13 +68,8 @@ async function checkCutOffReader(cluster: Cluster): Promise<void> {
   if (users.has('guest')) fail('wrong', 'a console that has not read the stored users admits guest')
 }
 
-async function restart(
-  cluster: Cluster,
-  file: Cluster['definitions'],
-  variables: Cluster['amqpDefaults'] = {},
-  meanwhile?: () => Promise<void>,
-): Promise<void> {
-  cluster.amqpDefaults = { ...variables, version: cluster.amqpDefaults.version }
+async function restart(cluster: Cluster, file: Cluster['definitions'], meanwhile?: () => Promise<void>): Promise<void> {
+  cluster.amqpDefaults = { version: cluster.amqpDefaults.version }
   cluster.definitions = file
   for (const { process } of cluster.listeners) process.kill()
   await meanwhile?.()

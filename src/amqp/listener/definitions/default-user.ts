@@ -17,7 +17,7 @@ export function noteDefaultUser(
   const name = amqpDefaults.user ?? 'guest'
   if (hasVariables && !listed.includes(name))
     return [
-      `the user ${quote(name)} is an administrator, ${UNLIKE_RABBITMQ}; unset RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS and then run rabbitmqctl delete_user, or add the user to the file`,
+      `the user ${quote(name)} is an administrator, ${UNLIKE_RABBITMQ}; unset RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS, or add the user to the file`,
     ]
   const admitsGuest = listed.length === 0 && !checksLogins({ access })
   return admitsGuest ? [`"guest" can log in with all rights, ${UNLIKE_RABBITMQ}; add a user to the file`] : []

@@ -47,26 +47,6 @@ function wouldOpen({ items, marks }: Stored, name: string): boolean {
   return isGuestGone && ![...items.values()].filter(isUser).some(hasGuestPassword)
 }
 
-const WHY_LOST = {
-  variables: 'RABBITMQ_DEFAULT_USER names no user any more',
-  file: 'there is no definitions file any more',
-}
-
-/**
- * For a start that has users: the other source, if it has had users too, and is now missing altogether. A user that has
- * moved to the remaining source does not count. Permissions do, because a new password makes a user the operator's own.
- */
-function findLostSource({ items }: Stored, settings: Settings, given: Items): Item['source'] {
-  const namesUser = (source: Item['source']): boolean =>
-    settings.items.some((one) => isUser(one) && one.source === source)
-  const source = !namesUser('variables') ? 'variables' : namesUser('file') || settings.hasFile ? undefined : 'file'
-  const isLeft = (item: Item): boolean =>
-    item.source === source && userOf(item) !== undefined && !hasUserOf(given, item)
-  return source !== undefined && [...items.values()].some(isLeft) ? source : undefined
-}
-
-const hasUserOf = (items: Items, item: Item): boolean => items.has(userId(userOf(item)))
-
 /** @param routedVhosts the virtual hosts that have routes, and so exist in any case */
 export function merge(stored: Stored, settings: Settings, routedVhosts: Iterable<string> = []): Merged {
   const { withoutPassword, hasFile } = settings
@@ -79,9 +59,7 @@ export function merge(stored: Stored, settings: Settings, routedVhosts: Iterable
   // The users themselves do not tell this, because a new password makes one the operator's own.
   const lacksUsers = !hasUsers && stored.marks.has(MARKS.hadUsers)
   const endsBuiltIn = hasUsers && stored.items.get(userId(GUEST))?.isBuiltIn === true
-  const lost = hasUsers ? findLostSource(stored, settings, given) : undefined
   const stays = (item: Item): boolean => {
-    if (lost !== undefined && item.source === lost) return !hasUserOf(given, item)
     if (item.source === 'variables') return lacksUsers || lacksPassword
     if (item.source === 'file') return lacksUsers && (!hasFile || userOf(item) !== undefined)
     return !(endsBuiltIn && userOf(item) === GUEST)
@@ -91,16 +69,14 @@ export function merge(stored: Stored, settings: Settings, routedVhosts: Iterable
   for (const [id, item] of given) items.set(id, overlay(item, stored.items.get(id)))
   const marks = new Set<Mark>(stored.marks)
   if (hasUsers) marks.add(MARKS.hadUsers)
-  if (lacksUsers || lacksPassword || lost !== undefined) marks.add(MARKS.provisioned)
+  if (lacksUsers || lacksPassword) marks.add(MARKS.provisioned)
   dropOrphans(items)
   addImplied(items, marks, routedVhosts)
   const missing = lacksPassword
     ? `RABBITMQ_DEFAULT_PASS is missing for ${quote(withoutPassword)}`
     : lacksUsers
       ? 'neither RABBITMQ_DEFAULT_USER nor AMQP_DEFINITIONS names a user any more'
-      : lost === undefined
-        ? null
-        : WHY_LOST[lost]
+      : null
   return { items, marks, named: new Set(given.keys()), missing }
 }
 

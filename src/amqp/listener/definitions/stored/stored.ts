@@ -354,7 +354,7 @@ export class StoredDefinitions {
     this.#storeSettings = null
   }
 
-  /** A wrong name looks like an intended removal, and its correction does not bring back the added permissions. */
+  /** A lost `.env` looks like an intended removal, and its return does not bring back the permissions that were added. */
   #logRemoved(removed: readonly Item[]): void {
     if (removed.length === 0) return
     const usersFirst = removed.toSorted((a, b) => Number(b.section === 'users') - Number(a.section === 'users'))
