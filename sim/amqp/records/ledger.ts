@@ -173,7 +173,10 @@ export class RecordLedger {
       if (job.queue === TRIPS) this.count('workflow done')
     }
     for (const job of jobsIn(line.failed)) job.isFinal ||= job.finalIn.has(lease)
-    for (const { n, final } of entriesOf(line.failed)) if (final) this.jobs.get(n)!.diedAt = line.n
+    // Q53: a plain job is revived at once if the step of which it dies was retried during its lease.
+    const wasRetried = (step: number): boolean => (this.jobs.get(step)?.retriedAt ?? 0) > lease
+    for (const { n, final, dead_steps: causes } of entriesOf(line.failed))
+      if (final && !(causes as number[] | undefined)?.some(wasRetried)) this.jobs.get(n)!.diedAt = line.n
     for (const job of jobsIn(line.parked)) job.takes = 0
     for (const job of jobsIn(line.diverged)) {
       if (!job.changedIn.has(lease) && !job.root.isErased) fail('wrong', `${job} diverges, and its code is the same`)
