@@ -106,6 +106,7 @@ export const REMEDIES: Readonly<Record<string, Readonly<Record<string, Scene | E
   'compasso keys retire': {
     'src/backup/keys.ts': 'new key',
     'src/node/key.ts': 'new key',
+    'src/node/rabbitmq-settings/cluster.ts': 'new key',
     'src/platform/keys/cluster-key.ts': 'new key',
   },
   'compasso forget': {
