@@ -130,9 +130,9 @@ async function askPeer({ config, identity, clusterKey }: Node, peer: Peer): Prom
 }
 
 /**
- * Under RabbitMQ, only one container needs to define the users. Here the others would then admit `guest`, and anybody on
- * the native ports. So a new one first learns what its cluster has. One with users goes by the members, or else by the
- * first peer, because any other open one waits too.
+ * Under RabbitMQ, only one container needs to define the users. Here the others would then admit `guest`, and anybody
+ * on the native ports. So a new one first learns what its cluster has. One with users goes by the members, or else by
+ * the first peer, because any other open one waits too.
  */
 function whyOtherAccess({ config: { peers, peerName }, identity }: Node, answers: readonly Answer[]): string | null {
   const next = 'give every container the same users, definitions file and ACCESS'

@@ -17,7 +17,9 @@ export type Discard = DiscardedWrites & {
   time: number
   /** The first position that the writes can have had. */
   first: number
-  /** The position of the last one that can be read. Null if none can, or if other servers have taken part in the order. */
+  /**
+   * The position of the last one that can be read. Null if none can, or if other servers have taken part in the order.
+   */
   last: number | null
   /** Whether no other server can have them. */
   isAlone: boolean

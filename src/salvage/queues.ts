@@ -68,7 +68,9 @@ export class QueueRepair {
   readonly #madeAgain = new WeakSet<Queue>()
   /** The same as `doubtsUpTo` for one queue: where it was made again, or where the end of a lease was left out. */
   readonly #doubts = new WeakMap<Queue, number>()
-  /** By parent, the field `went_on` of its last `add`. That needs a lease, which only the step's message vouches for. */
+  /**
+   * By parent, the field `went_on` of its last `add`. That needs a lease, which only the step's message vouches for.
+   */
   readonly #wentOn = new Map<unknown, Data>()
 
   /** @param gaps the lost lines so far; the caller adds to them */

@@ -80,7 +80,8 @@ function keepIfOpen(allQueues: Queues, name: JobName & { tag: number }): void {
     const keeps =
       queue.jobs.has(Math.floor(entry)) ||
       (tag !== 0 && isInBacklog(queue, entry) && hasCapacityForBacklog(allQueues, queue))
-    // The erasure of a channel has freed its names, although a new queue may not have found out that their jobs are gone.
+    // The erasure of a channel has freed its names, although a new queue may not have found out that their jobs are
+    // gone.
     if (keeps && entry > allQueues.dedupe!.find(hashOf(queue.channel.name))) keepName(allQueues, queue, { hash, entry })
   }
 }
@@ -138,7 +139,9 @@ export const maxIds = ({ accepted }: Queues): number => largestShareOf(IDS_PER_J
 
 export const maxOtherNames = (allQueues: Queues): number => largestShareOf(budgetOfBacklogs(allQueues))
 
-/** Whether a request may add another id. A queue's share is four times what is free. No stored event depends on this. */
+/**
+ * Whether a request may add another id. A queue's share is four times what is free. No stored event depends on this.
+ */
 export function hasCapacityForId({ accepted, naming }: Queues, queue: Queue): boolean {
   const budget = IDS_PER_JOB * accepted
   return countIds(queue) < Math.max(GUARANTEED * budget, SHARE_OF_FREE * (budget - naming.ids))

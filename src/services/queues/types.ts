@@ -288,8 +288,8 @@ export type Queues = {
   /** @internal */
   dedupe: Dedupe | null
   /**
-   * @internal See name-keeping.ts: the queues by the tags of their channels, oldest first; and how many names the queues
-   * of workflows keep, and the others.
+   * @internal See name-keeping.ts: the queues by the tags of their channels, oldest first; and how many names the
+   * queues of workflows keep, and the others.
    */
   naming: { queuesByTag: Map<number, Queue[]>; ids: number; others: number }
   /** @internal */

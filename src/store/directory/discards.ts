@@ -144,7 +144,9 @@ export function readDiscards(directory: string): Discard[] {
     .sort((a, b) => a.time - b.time || a.first - b.first)
 }
 
-/** Deletes the discards that have expired, and all but the newest. It goes by the folders, since a note may be damaged. */
+/**
+ * Deletes the discards that have expired, and all but the newest. It goes by the folders, since a note may be damaged.
+ */
 export async function removeOldDiscards(directory: string, most = MAX_DISCARDS): Promise<void> {
   const folders = foldersIn(directory).map((path) => ({ path, time: statSync(path).mtimeMs }))
   for (const [index, { path, time }] of folders.sort((a, b) => b.time - a.time).entries())

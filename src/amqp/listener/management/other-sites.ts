@@ -13,8 +13,8 @@ export function isFromOtherSite({ headers: { origin, host, 'sec-fetch-site': sit
 
 /**
  * Over plain HTTP, a page's read of its own origin has neither `Origin` nor `Sec-Fetch-Site`. But it has
- * `Accept-Language`, which no page can remove. The `fetch` of Node and of Deno sends that too. They add `Sec-Fetch-Mode`
- * or offer Brotli, which no page can do, and browsers do only together with `Sec-Fetch-Site`.
+ * `Accept-Language`, which no page can remove. The `fetch` of Node and of Deno sends that too. They add
+ * `Sec-Fetch-Mode` or offer Brotli, which no page can do, and browsers do only together with `Sec-Fetch-Site`.
  */
 export function isFromBrowser({ headers }: IncomingMessage): boolean {
   if (headers.origin !== undefined || headers['sec-fetch-site'] !== undefined) return true

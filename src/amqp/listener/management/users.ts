@@ -40,7 +40,9 @@ export const listUsersWithoutPermissions = (request: Request): Promise<Body> =>
 export const showUser = (request: Request, name: string): Body => showEntry(request, 'users', { name })
 export const deleteUser = (request: Request, name: string): Promise<Answer> => deleteEntry(request, 'users', { name })
 
-/** As in RabbitMQ, a user who is put without a password loses the one that it has. Only a new one takes `permissions`. */
+/**
+ * As in RabbitMQ, a user who is put without a password loses the one that it has. Only a new one takes `permissions`.
+ */
 export async function putUser(request: Request, name: string): Promise<Answer> {
   const { vhosts, viewer, body } = request
   const given = readBody(USER, body)

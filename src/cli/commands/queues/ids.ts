@@ -17,7 +17,9 @@ export type NamedJob = { n: number; id?: never } | { id: string; n?: never }
 export const describeJob = ({ n, id }: NamedJob): string =>
   id === undefined ? `job ${n}` : `workflow ${escapeControls(quote(id))}`
 
-/** Names an open job as commands take it. The servers name a workflow by its number, and only its message has the id. */
+/**
+ * Names an open job as commands take it. The servers name a workflow by its number, and only its message has the id.
+ */
 export async function nameOf(client: Client, queue: string, n: number): Promise<NamedJob> {
   // The key may lack the right to read this queue.
   const page = await client.call('queue.jobs', { queue, after: n - 1, limit: 1 }).catch(() => null)

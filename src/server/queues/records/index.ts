@@ -27,7 +27,8 @@ export function serveRecords(host: FeatureHost): ServerHalf<typeof RECORDS> {
     complete(replyTo, stale, async (upTo) => {
       const { reply, lost } = await completeRecord(completion, state, queue, page, upTo)
       const isReplay = queue.isWorkflow && fieldsOf(replyTo).lease != null
-      // Q96: no later replay could read a lost line either, so the workflow dies, which its parent and its waiters learn.
+      // Q96: no later replay could read a lost line either, so the workflow dies, which its parent and its waiters
+      // learn.
       if (isReplay && reply.entries.some(isErased) && isLostJob(state.storage, queue, page.n)) {
         await host.ask(damage.name, { queue: queue.name, jobs: [page.n] })
         throw new Refused(LOST)
