@@ -55,6 +55,8 @@ RUN find scripts -type f -exec sed -i 's/\r$//' {} + \
   && cd /usr/local/bin && ln -sf /opt/compasso/scripts/container/bin/* . && ln -s rabbitmqadmin rabbitmq-streams \
   && for name in diagnostics queues upgrade; do ln -s rabbitmqctl rabbitmq-$name; done \
   && for home in /opt/rabbitmq /opt/bitnami/rabbitmq; do mkdir -p $home/sbin && ln -s $PWD/rabbitmq* $home/sbin; done
+# Charts mount the scripts of their probes into these folders.
+ENV PATH=$PATH:/opt/rabbitmq/sbin:/opt/bitnami/rabbitmq/sbin
 WORKDIR /app
 # Starts as root only to become whoever owns /data, see there.
 ENTRYPOINT ["/opt/compasso/scripts/container/run-node", "--max-semi-space-size=16", "--initial-old-space-size=64", "--heap-growing-percent=100", "--no-concurrent-array-buffer-sweeping", "/opt/compasso/scripts/container.mjs"]

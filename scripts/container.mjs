@@ -33,7 +33,8 @@ const CHECKOUT = '/checkout'
 
 const words = process.argv.slice(2)
 if (words[0] === 'compasso' && words[1] === 'node') words.shift()
-if (words[0] === 'rabbitmq-server') words[0] = 'node'
+// RabbitMQ ignores the word `start`, which many commands have.
+if (words[0] === 'rabbitmq-server') words.splice(0, words[1] === 'start' ? 2 : 1, 'node')
 // As in RabbitMQ's image, the command may be a shell, a script or one of RabbitMQ's tools.
 if (isOtherCommand(words[0])) {
   if (!process.execve) fail(`the command ${words[0]} needs an image with Node 22.15 or later`)

@@ -30,10 +30,13 @@ function folderWith(folder: string, files: Record<string, string> = {}): string 
   return top
 }
 
-async function start(options: string[], { image = name, metricsPort = 15692 } = {}): Promise<void> {
+async function start(
+  options: string[],
+  { image = name, metricsPort = 15692, command = [] as string[] } = {},
+): Promise<void> {
   await docker('rm', '--force', name)
   const ports = [`${AMQP}:5672`, `${METRICS}:${metricsPort}`].map((pair) => `--publish=127.0.0.1:${pair}`)
-  await docker('run', '--detach', `--name=${name}`, '--health-interval=1s', ...ports, ...options, image)
+  await docker('run', '--detach', `--name=${name}`, '--health-interval=1s', ...ports, ...options, image, ...command)
   const isHealthy = async (): Promise<boolean> => {
     const state = await docker('container', 'inspect', '--format={{.State.Status}} {{.State.Health.Status}}', name)
     if (state.startsWith('exited')) assert.fail(await log())
@@ -172,6 +175,15 @@ test('of two volumes, the data goes to mnesia', async () => {
   await send('guest:guest')
   await start(service)
   assert.equal(await send('guest:guest'), 1)
+})
+
+test('a chart may run rabbitmq-server start, and mount its probe beside the tools', async () => {
+  const probe = join(folderWith('probes', { check: '#!/bin/sh\nrabbitmqctl -q ping\n' }), 'check')
+  const mount = `--volume=${probe}:/opt/bitnami/rabbitmq/sbin/rabbitmq-health-check`
+  await start([mount], { command: ['rabbitmq-server', 'start'] })
+  assert.equal(await send('guest:guest'), 0)
+  await start([mount], { command: ['sh', '-c', 'exec rabbitmq-server start'] })
+  await docker('exec', name, 'sh', '-c', 'rabbitmq-health-check')
 })
 
 const OF_OPERATOR = `queue_master_locator = min-masters
