@@ -1,6 +1,6 @@
 /** Says in sentences what is damaged, what a salvage loses, and what the operator must do afterwards. */
 import { relative } from 'node:path'
-import { commandName } from '../platform/base/installation.ts'
+import { commandAfterStart } from '../platform/base/installation.ts'
 import { count } from '../platform/logger/phrases.ts'
 import { describeWrites } from '../protocol/discards.ts'
 import { quote } from '../protocol/errors.ts'
@@ -112,7 +112,7 @@ function describeQueue({ queue, isMadeAgain, lost, mayRunAgain }: QueueReport): 
 }
 
 function describeTasks({ rebuilt, keys, unproven }: Findings): string[] {
-  const command = commandName()
+  const command = commandAfterStart()
   const lacks = (log: string): boolean => rebuilt !== null && (rebuilt.stateLostAt > 0 || rebuilt.unapplied.has(log))
   const { schedules = [], lockedUsers = [] } = rebuilt ?? {}
   const { users = [], permissions = [] } = rebuilt?.lockedForAmqp ?? {}
