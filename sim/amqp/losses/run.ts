@@ -40,7 +40,7 @@ export async function runLosses(seed: number): Promise<AmqpOutcome> {
     ledger.take(line)
   }
   const error = await cluster
-    .run(options, () => play({ cluster, ledger, isBusy: true }, seed % 5 === 1))
+    .run(options, () => play({ cluster, ledger, isBusy: true }, seed))
     .catch((thrown: Error) => thrown)
   return {
     profile: LOSSES_PROFILE,
@@ -56,7 +56,7 @@ export async function runLosses(seed: number): Promise<AmqpOutcome> {
   }
 }
 
-async function play(scene: Scene, losesDoneJob: boolean): Promise<void> {
+async function play(scene: Scene, seed: number): Promise<void> {
   const { cluster, ledger } = scene
   const [{ random }, client] = [cluster.scheduler, cluster.connect()]
   const settle = async (names: string[], find: 'findLiving' | 'findUnsettled'): Promise<void> => {
@@ -71,7 +71,7 @@ async function play(scene: Scene, losesDoneJob: boolean): Promise<void> {
   setTimeout(() => fail('stuck', 'a request never gets its answer'), LONGEST_RUN_MS)
   for (const name of [WORKED, UNATTENDED])
     await client.queue(name).set({ attempts: random.pick([1, 3]), leaseMs: LEASE_MS, backoffMs: 0 })
-  if (losesDoneJob) await damageLines(cluster, ledger, 100, await finishAhead(scene))
+  if (seed % 5 === 1) await damageLines(cluster, ledger, 100, await finishAhead(scene))
   const senders = [await useAmqp(scene), addJobs(scene), disturb(scene)]
   work(scene, WORKED)
   for (let left = random.pick([1, 2]); left > 0; left--) {
@@ -80,6 +80,7 @@ async function play(scene: Scene, losesDoneJob: boolean): Promise<void> {
   }
   scene.isBusy = false
   await Promise.all(senders.flat())
+  if (seed % 2 === 0) await damageLines(cluster, ledger, 100, await endBacklog(scene))
   await settle([UNATTENDED], 'findLiving')
   work(scene, UNATTENDED)
   const all = [WORKED, UNATTENDED, OF_AMQP]
@@ -100,6 +101,16 @@ async function play(scene: Scene, losesDoneJob: boolean): Promise<void> {
       if (!(answer instanceof CallError)) fail('wrong', `the retry of the lost job ${n} is accepted`)
     }
   await settle(all, 'findUnsettled')
+}
+
+/**
+ * Ends a backlog with a neighbour's message and eleven of its own, the last of which stay in memory.
+ * @returns the message from which the widest damage reaches the end
+ */
+async function endBacklog({ cluster, ledger }: Scene): Promise<Message> {
+  const client = cluster.connect()
+  for (let index = 0; index < 20; index++) await client.queue(index === 8 ? WORKED : UNATTENDED).add('x')
+  return ledger.messages.at(-12)!
 }
 
 /** Finishes an urgent job in the middle of a backlog. Chance would rarely damage such a job. */
