@@ -51,7 +51,7 @@ const asScript: Plugin = {
         .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(place).href))
         .replaceAll('import.meta.resolve', 'host.resolve')
         // A method may have the name `import` too.
-        .replaceAll(/(?<![.\w])import\((?!['"]|[\w, ]*\) \{)/g, 'host.load(')
+        .replaceAll(/(?<![.\w])import\((?!['"]|[\w, =]*\) \{)/g, 'host.load(')
       return { contents }
     })
   },
