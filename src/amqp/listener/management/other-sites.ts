@@ -15,11 +15,13 @@ export function isFromOtherSite({ headers: { origin, host, 'sec-fetch-site': sit
  * Over plain HTTP, a page's read of its own origin has neither `Origin` nor `Sec-Fetch-Site`. But it has
  * `Accept-Language`, which no page can remove. The `fetch` of Node and of Deno sends that too. They add
  * `Sec-Fetch-Mode` or offer Brotli, which no page can do, and browsers do only together with `Sec-Fetch-Site`.
+ * Chromium's headless shell sends no language, but its pages cannot change `User-Agent`.
  */
 export function isFromBrowser({ headers }: IncomingMessage): boolean {
   if (headers.origin !== undefined || headers['sec-fetch-site'] !== undefined) return true
   const isProgram = headers['sec-fetch-mode'] !== undefined || /\bbr\b/.test(`${headers['accept-encoding']}`)
-  return headers['accept-language'] !== undefined && !isProgram
+  const isChromium = headers['user-agent']?.includes('Chrome/') === true
+  return (headers['accept-language'] !== undefined || isChromium) && !isProgram
 }
 
 /** Any site can point its name at this machine (DNS rebinding), and every site knows this password. */
