@@ -104,4 +104,4 @@ class StartedWorkflow(Generic[Result]):
 
     def result(self, *, deadline_ms: float | timedelta = math.inf) -> Result:
         """See `Workflow.result`."""
-        return follow(self.workflow._result(self.n, deadline_ms))
+        return follow(self.workflow._result(self.id, self.n, deadline_ms))

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
+from dataclasses import replace
 from datetime import datetime, timedelta, timezone
 from functools import partial
 from typing import Any, cast
@@ -230,6 +231,30 @@ class Rules(Scene):
         flows.signal("a", "approval", "ana")
         self.assertEqual(self.finish(flows), ["paid", "ana"])
         self.assertEqual(self.effects, ["book", "charge", "charge"])
+
+    def test_the_errors_of_a_result_name_the_id(self) -> None:
+        async def handler(job: Context) -> None:
+            raise JobError(f"job {job.n} is wrong", final=True)
+
+        flows = self.flows()
+        self.work(flows, handler)
+        id = "order\\17"
+        started = flows.start(id, None)
+        label = f"workflow {id!r} of queue {flows.name!r}"
+        with self.refused("job_dead", f"{label} is dead: job {started.n} is wrong"):
+            self.finish(flows, id)
+        flows.drop(id)
+        with self.refused("job_dropped", f"{label} was dropped"):
+            started.result(deadline_ms=LIMIT_MS)
+        with self.refused("not_found", f"has no workflow {id!r}"):
+            replace(started, n=1).result(deadline_ms=LIMIT_MS)
+
+        async def in_task() -> None:
+            async with aio.Client(key=KEY) as client:
+                await (await client.workflow(flows.name).start("later", None, delay_ms=DAY)).result(deadline_ms=0)
+
+        with self.refused("timeout", "workflow 'later' of queue"):
+            asyncio.run(in_task())
 
     def test_a_saga_that_has_compensated_does_not_go_on_as_if_it_had_not(self) -> None:
         charges = self.steps("-charges", lambda _: fail(OSError("the bank does not answer")), attempts=1)

@@ -8,6 +8,26 @@ import { numbers, workflowTest } from './scene.ts'
 
 const SMALL = { sizes: { ready: 3, tail: 2, load: 2 } }
 
+workflowTest("the errors of a workflow's result name its id", async ({ client, cluster, queue }) => {
+  const flows = client.workflow('flows')
+  await flows.set()
+  flows.work({ onError() {} }, ({ n }) => Promise.reject(new JobError(`job ${n} of queue "flows"`, { final: true })))
+  const started = await flows.start('$& 17', null, { key: 'k' })
+  const label = 'workflow "$& 17" of queue "flows"'
+  const dead = { code: 'job_dead', description: `${label} is dead: job ${started.n} of queue "flows"` }
+  await assert.rejects(started.result(), dead)
+  await assert.rejects(flows.result('$& 17'), dead)
+  await flows.drop('$& 17')
+  await assert.rejects(started.result(), { code: 'job_dropped', message: `job_dropped: ${label} was dropped` })
+  await askServer(cluster.servers[0]!, '(erase)', { kind: 'key', channel: 'flows', key: 'k' })
+  await assert.rejects(started.result(), { code: 'not_found', description: `${label} was erased` })
+
+  const plain = await queue('plain')
+  const { n, result } = await plain.add(null, { dedupe: 'a' })
+  await plain.drop(n)
+  await assert.rejects(result(), { description: `job ${n} of queue "plain" was dropped` })
+})
+
 workflowTest(
   'a dead step ends its ancestors at once, and one retry of the first revives all',
   async ({ queue, fate, retry, story, messages }) => {

@@ -1,6 +1,7 @@
 """What the handles of workflows for threads and for asyncio share. A workflow's id is the `dedupe` of its job."""
 
 import math
+import re
 import time
 from collections.abc import Callable, Iterable
 from datetime import timedelta
@@ -28,6 +29,8 @@ Hook = Callable[[Any, Any], Any]
 
 # How often `skip_wait` asks whether the workflow has come far enough.
 SKIP_PAUSE_SECONDS = 0.02
+# Where an error of a result names its job. The job's own last error may name others.
+JOB_IN_ERROR = re.compile(r'(?:^|(?<=^the state of ))job \d+(?= of queue )|(?<=" has no )job \d+')
 
 
 class WorkflowClient(Protocol):
@@ -95,18 +98,24 @@ class BaseWorkflow(BaseQueue[Payload, Result]):
     def _status(self, id: str, content: bool) -> Plan[JobStatus | None]:
         return self._get(None, _checked(id), content)
 
-    def _result(self, job: str | int, deadline_ms: float | timedelta) -> Plan[Result]:
-        """`job` is an id, or the number of a job."""
+    def _result(self, id: str, n: int | None, deadline_ms: float | timedelta) -> Plan[Result]:
+        """Without `n`, the job is looked up by its id."""
         until = _time_after(deadline_ms)
-        if isinstance(job, str):
-            fields = encode_fields({"queue": self.name, "dedupe": job})
+        if n is None:
+            fields = encode_fields({"queue": self.name, "dedupe": id})
             call = WholeCall(self._brokers(), "queue.job", fields, until_answered=True)
-            job = int((yield Ask(call, max(until - time.monotonic(), LAST_LOOK_SECONDS)))["n"])
-        result: Result = yield from result_of(self._brokers(), self.name, job, 1000 * (until - time.monotonic()))
+            n = int((yield Ask(call, max(until - time.monotonic(), LAST_LOOK_SECONDS)))["n"])
+        try:
+            result: Result = yield from result_of(self._brokers(), self.name, n, 1000 * (until - time.monotonic()))
+        except CallError as error:
+            description = JOB_IN_ERROR.sub(lambda _: f"workflow {id!r}", error.description, count=1)
+            if description == error.description:
+                raise
+            raise CallError(error.code, description, error.retriable, error.reason) from None
         return result
 
     def _result_by_id(self, id: str, deadline_ms: float | timedelta) -> Plan[Result]:
-        return self._result(_checked(id), deadline_ms)
+        return self._result(_checked(id), None, deadline_ms)
 
     def _manage_ids(self, action: str, given: str | Iterable[str]) -> Plan[Dropped]:
         is_one = isinstance(given, str) or not isinstance(given, Iterable)

@@ -88,4 +88,4 @@ class StartedWorkflow(Generic[Result]):
 
     async def result(self, *, deadline_ms: float | timedelta = math.inf) -> Result:
         """See `Workflow.result`."""
-        return await follow(self.workflow._result(self.n, deadline_ms))
+        return await follow(self.workflow._result(self.id, self.n, deadline_ms))

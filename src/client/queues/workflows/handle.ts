@@ -24,6 +24,8 @@ const WORK_OPTIONS: readonly (keyof WorkflowWorkOptions)[] = [
 /** How long `skipWait` waits for the workflow by default, and how often it asks meanwhile. */
 const SKIP = { limitMs: 10_000, pauseMs: 20 }
 const NEVER = new AbortController().signal
+/** Where an error of a result names its job. The job's own last error may name others. */
+const JOB_IN_ERROR = /^job \d+(?= of queue )|(?<=" has no )job \d+/
 
 export function createWorkflow<Payload, Result>(
   client: Calls,
@@ -41,6 +43,10 @@ export function createWorkflow<Payload, Result>(
     const ids = [given].flat().map(checkedId)
     return ids.length > 0 ? call(service, { ids }) : {}
   }
+  const resultOf = (id: string, n: number, options?: ResultOptions): Promise<Result> =>
+    queue.result(n, options).catch((error: unknown) => {
+      throw error instanceof CallError && error !== options?.signal?.reason ? withId(error, id) : error
+    })
   return {
     name,
     async set(settings = {}) {
@@ -59,8 +65,8 @@ export function createWorkflow<Payload, Result>(
     },
     async start(id, payload, options = {}) {
       checkOptions(options, STEP_OPTIONS)
-      const { n, existed, result } = await queue.add(payload, { ...options, dedupe: checkedId(id) })
-      return { id, n, existed, result }
+      const { n, existed } = await queue.add(payload, { ...options, dedupe: checkedId(id) })
+      return { id, n, existed, result: (options) => resultOf(id, n, options) }
     },
     async signal(id, signal, value, options = {}) {
       checkOptions(options, ['dedupe'])
@@ -74,7 +80,7 @@ export function createWorkflow<Payload, Result>(
       const find = (signal = NEVER): Promise<Data> =>
         callUntilAnswered(client.call, 'queue.job', fields, { signal, builtIn: true, keepsLarge: true })
       const { n } = await (currentRun()?.wait(options.signal, find) ?? find(options.signal))
-      return queue.result(n as number, options)
+      return resultOf(id, n as number, options)
     },
     async retry(ids) {
       await callForIds('queue.retry', ids)
@@ -99,6 +105,14 @@ export function createWorkflow<Payload, Result>(
       }
     },
   }
+}
+
+/** The error of a job's result, with the workflow's id in place of the job's number. */
+function withId(error: CallError, id: string): CallError {
+  const description = error.description.replace(JOB_IN_ERROR, () => `workflow ${quote(id)}`)
+  return description === error.description
+    ? error
+    : new CallError(error.code, description, error.retriable, error.reason)
 }
 
 /** @throws {TypeError} because a missing id would otherwise start a workflow that nobody can find */
