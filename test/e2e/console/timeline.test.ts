@@ -125,6 +125,23 @@ describe('the timeline of a workflow', { skip: hasNoBrowser() }, () => {
     await assertAccessible(page)
   })
 
+  test('a wait that has timed out has a second row', async (t) => {
+    const { flows } = await serve(t, 'offers', async (job) => {
+      await job.waitFor('<b>answer</b>', { timeoutMs: HOUR_MS }).catch(() => {})
+      await job.step('remind', client.queue('parts'), 'sent')
+    })
+    const { n, result } = await flows.start('a', null)
+    await waitFor(async () => (await flows.counts()).parked === 1, 'the parking')
+    await flows.skipWait('a')
+    await result()
+    const page = await open(t, `queues/offers/${n}`)
+    await shows(page, '.queue-timeline li', 'sent')
+    assert.deepEqual(
+      (await rowsOf(page)).map((row) => row.replace(/ in parts.*/, '')),
+      ['T wait for “<b>answer</b>” at most until T', 'T wait for “<b>answer</b>” timed out', 'T step “remind”'],
+    )
+  })
+
   test('a long one comes in pages, without a gap or a repetition', async (t) => {
     const names = Array.from({ length: 70 }, (_, index) => `part ${index}`)
     const { flows } = await serve(t, 'long', async (job) => {
