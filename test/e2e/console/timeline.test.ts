@@ -142,6 +142,26 @@ describe('the timeline of a workflow', { skip: hasNoBrowser() }, () => {
     )
   })
 
+  test('a date in a value is readable, and a text that looks like one stays as it is', async (t) => {
+    const dates = ['2031-05-06T07:08:09.000Z', '2031-05-06T07:08:09.123Z', '1969-07-20T20:17:40.500Z']
+    const text = '{"$msgpack":"1v8AAAAA"}'
+    const { flows } = await serve(t, 'dates', async (job) => {
+      await job.run('all', () => dates.map((date) => new Date(date)))
+      await job.run('others', () => [text, Number.NaN, { 'a"': 1 }])
+      await job.step('one', client.queue('parts'), { at: new Date(0) })
+    })
+    const { n, result } = await flows.start('a', null)
+    await result()
+    const page = await open(t, `queues/dates/${n}`)
+    await stepsAreRead(page)
+    await shows(page, '.queue-timeline li', '"at"')
+    assert.deepEqual(await page.locator('.queue-timeline pre').allInnerTexts(), [
+      `[${dates.map((date) => `Date(${date})`)}]`,
+      `[${JSON.stringify(text)},{"$msgpack":"y3/4AAAAAAAA"},{"a\\"":1}]`,
+      '{"at":Date(1970-01-01T00:00:00.000Z)}',
+    ])
+  })
+
   test('a long one comes in pages, without a gap or a repetition', async (t) => {
     const names = Array.from({ length: 70 }, (_, index) => `part ${index}`)
     const { flows } = await serve(t, 'long', async (job) => {

@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact'
 import { useRef } from 'preact/hooks'
 import type { FoundStep, JobHistory, Steps, TimelineEvent } from '../../../services/queues/reads/job-history.ts'
 import { call } from '../api.ts'
-import { shownValue } from '../payloads.ts'
+import { shownWithDates } from '../payloads.ts'
 import { shownName } from '../queue-names.ts'
 import { type Answer, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
@@ -86,7 +86,7 @@ function Event({ kind, name, timestamp, until, attempt, error, result, large }: 
   const tone = error !== undefined ? 'bad' : kind === 'run' ? 'good' : kind === 'signal' ? 'ask' : ''
   const ends = kind === 'sleep' ? t('until', 'até') : t('at most until', 'no máximo até')
   const isTimeout = kind === 'wait' && error !== undefined
-  const value = isTimeout ? undefined : (error ?? shownValue(result as string | undefined, large))
+  const value = isTimeout ? undefined : (error ?? shownWithDates(result as string | undefined, large))
   return (
     <Row time={timestamp} tone={tone} value={value}>
       {kinds[kind]} {name !== undefined && <b>“{name}”</b>}{' '}
@@ -113,7 +113,7 @@ function Step({ queue, n, name }: FoundStep) {
   // A dead step is dropped when its workflow goes on, and then only its history has the error.
   const error = job?.state === 'done' ? undefined : job?.history.findLast((event) => event.error)?.error
   const tone = job?.state === 'done' ? 'good' : error === undefined ? '' : 'bad'
-  const value = error ?? shownValue(job?.result, job?.large)
+  const value = error ?? shownWithDates(job?.result, job?.large)
   return (
     <Row time={added.current} tone={tone} value={value}>
       {t('step', 'etapa')}{' '}
