@@ -64,6 +64,7 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
     'const work = hasLost ?',
     'const work = false ?',
   ),
+  library('a branch that has lost a race goes on', 'workflows/races', 'operation.abandon()', 'null'),
   library('a changed replay runs on', 'workflows/replay', 'new Set(record)', 'new Set()'),
   library('a run has the same id in each round', 'workflows/record', 'n, round, name, index]', 'n, name, index]'),
   library(

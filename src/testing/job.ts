@@ -3,8 +3,9 @@ import { setImmediate } from 'node:timers/promises'
 import { CallError } from '../client/error.ts'
 import { textOf } from '../client/error-text.ts'
 import type { Job, PostponeOptions, StepOptions, WaitForOptions, WorkflowJob } from '../client/queues/types.ts'
+import { isInLostBranch, race } from '../client/queues/workflows/races.ts'
 import { codeOf, RunError } from '../client/queues/workflows/record.ts'
-import type { WorkflowContext } from '../client/queues/workflows/types.ts'
+import type { RunContext, WorkflowContext } from '../client/queues/workflows/types.ts'
 
 export type JobFields = Partial<Omit<Job, 'payload' | 'step'>> & {
   /** Stands in for the workers of all steps: what it returns or throws is the step's outcome. */
@@ -87,7 +88,14 @@ export function makeWorkflowJob<Payload>(
   })
   const { run = (_, call) => call(), beginAgain } = fields
   let runs = 0
-  return {
+  /** A branch that has lost `job.race` begins no operation, and gets no outcome. */
+  const unlessLost =
+    <Given extends unknown[]>(operation: (...given: Given) => Promise<unknown>) =>
+    (...given: Given): Promise<never> => {
+      const haltIfLost = (): unknown => isInLostBranch(job) && new Promise(() => {})
+      return (haltIfLost() || operation(...given).finally(haltIfLost)) as Promise<never>
+    }
+  const job: WorkflowContext<Payload> = {
     id,
     n,
     payload,
@@ -98,19 +106,21 @@ export function makeWorkflowJob<Payload>(
     meta,
     signal,
     progress,
-    waitFor,
-    step: step as WorkflowContext['step'],
-    sleep: sleep as WorkflowContext['sleep'],
-    async run(name, fn) {
+    waitFor: unlessLost(waitFor),
+    step: unlessLost(step as WorkflowContext['step']),
+    sleep: unlessLost(sleep),
+    run: unlessLost(async (name: string, fn: (run: RunContext) => unknown) => {
       const context = { id: `${id}-run-${++runs}`, attempt: 1, signal }
       try {
-        return (await run(name, () => fn(context))) as never
+        return await run(name, () => fn(context))
       } catch (error) {
         throw new RunError(name, textOf(error), codeOf(error))
       }
-    },
-    beginAgain: async (next) => beginAgain?.(next) as never,
+    }),
+    race: (...branches) => race(job, branches) as never,
+    beginAgain: unlessLost(async (next: Payload) => beginAgain?.(next)),
   }
+  return job
 }
 
 async function missSignal(name: string): Promise<never> {

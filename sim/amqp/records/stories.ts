@@ -120,8 +120,7 @@ export function drawTask(random: Random): { queue: string; task: Task } {
   const sameKind = random.chance(0.4) && random.pick<Operation>(['run', 'chore'])
   const operations = Array.from({ length: random.between(1, 3) }, () => sameKind || random.pick(kinds))
   const [hasKey, isTimed] = [random.chance(0.5), random.chance(0.5)]
-  // A run cannot tell that it has lost to an async function, and would be tried again after its undo.
-  const isWrapped = story !== 'race' && random.chance(0.6)
+  const isWrapped = story === 'race' ? operations.length > 1 : random.chance(0.6)
   const task = { story, operations, isParallel, hasKey, isTimed, isWrapped, ms: random.pick([100, 300, 900]) }
   // These steps wait behind each other.
   if (random.chance(0.12))

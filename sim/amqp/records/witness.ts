@@ -96,12 +96,17 @@ export class Witness {
   }
 
   /**
+   * A story that undoes a loser behind an async function uses `job.race`, because `Promise.race` lets that go on.
    * @param others contenders that were begun earlier
    * @returns the winner's value, which is undefined for a sleep
    */
   async race(name: string, contenders: [Operation, string][], ...others: Promise<unknown>[]): Promise<unknown> {
-    const begun = contenders.map((contender) => this.begin(...contender))
-    const value = await this.#observe(name, Promise.race([...others, ...begun]))
+    const [first, ...rest] = contenders.map((contender) => () => this.begin(...contender))
+    const race =
+      this.task.story === 'race' && this.task.isWrapped
+        ? this.context.race(async () => await first!(), ...rest)
+        : Promise.race([...others, first!(), ...rest.map((begin) => begin())])
+    const value = await this.#observe(name, race)
     if (String(value).startsWith(SIGNAL)) this.#hear(value)
     this.scene.ledger.count('race decided')
     return value

@@ -84,6 +84,32 @@ export const WORKFLOW_CASES: Record<string, (client: FullClient) => Promise<void
     assert.equal(paid.length, 12)
   },
 
+  async 'a branch that has lost job.race books nothing after its undo'(client) {
+    const trips = await create(client, 'raced-trips', { attempts: 5, backoffMs: 3_600_000 })
+    const effects: string[] = []
+    trips.work(QUIET, async (job) => {
+      const book = async (): Promise<string> => {
+        await job.run('hotel', ({ attempt }) => {
+          effects.push(`hotel ${attempt}`)
+          if (attempt === 1) throw new Error('a passing fault')
+        })
+        return job.run('flight', () => `${effects.push('flight')}`)
+      }
+      const winner = await job.race(book, () => signalOf(job, 'cancel'))
+      await job.run('undo', () => effects.push('undo'))
+      return `${winner}, ${await job.waitFor('end')}`
+    })
+    await trips.start('ana', null)
+    await until(() => effects.length === 1, 'the first attempt')
+    await trips.signal('ana', 'cancel', 'cancelled')
+    await until(() => effects.includes('undo'), 'the undo')
+    await trips.skipWait('ana', 'hotel')
+    await untilParked(trips)
+    await trips.signal('ana', 'end', 'ended')
+    assert.equal(await trips.result('ana'), 'cancelled, ended')
+    assert.deepEqual(effects, ['hotel 1', 'undo'])
+  },
+
   async 'a cancellation during the last charge of a round reaches the next round'(client) {
     const subs = await create<number, string>(client, 'rounds')
     const charges = await createQueue<number>(client, 'round-charges')

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import type { Job, Queue, WorkflowFunction } from '../../../src/client/client.ts'
 import { makeJob, makeWorkflowJob } from '../../../src/testing/testing.ts'
 
@@ -53,6 +54,18 @@ test("a workflow's job for a test calls its runs, unless the test stands in for 
     await handler(makeWorkflowJob<number>(1, { beginAgain: (next) => `again with ${next}` })),
     'again with 2',
   )
+})
+
+test("a workflow's job for a test abandons the losers of job.race", async () => {
+  const called: string[] = []
+  const job = makeWorkflowJob(null, { waitFor: () => 'cancelled' })
+  const book = async () => {
+    for (const part of ['hotel', 'flight']) await job.run(part, () => setImmediate(called.push(part)))
+  }
+  assert.equal(await job.race(book, () => job.waitFor('cancel')), 'cancelled')
+  await setImmediate()
+  await setImmediate()
+  assert.deepEqual(called, ['hotel'])
 })
 
 test("a wait of a workflow's job for a test loses its race against a sleep, unless the test answers it", async () => {

@@ -21,6 +21,7 @@ import { checkName, checkWait } from '../steps/wait.ts'
 import type { WorkflowHandler } from '../types.ts'
 import type { Driver, Work } from './driver.ts'
 import { Execution, type ExecutionHost, type Verdict } from './execution.ts'
+import { addToBranches, isInLostBranch, race } from './races.ts'
 import { Diverged, EMPTY_RECORD, labelOf, loadRecord, type WorkflowRecord } from './record.ts'
 import type { Kind } from './replay.ts'
 import { copyOf } from './trial.ts'
@@ -97,8 +98,13 @@ export class WorkflowAttempt extends Attempt {
     return (name, options = {}) => this.#begin('signal', name, () => ({ ms: checkWait('signal', name, options) }))
   }
 
+  get race(): WorkflowContext['race'] {
+    return (...branches) => race(this, branches) as never
+  }
+
   get beginAgain(): WorkflowContext['beginAgain'] {
     return (payload) => {
+      if (isInLostBranch(this)) return new Promise(() => {})
       try {
         this.#checkIsOutsideRuns('call beginAgain')
         if (!this.#driver!.isOver) this.#nextPayload = captureValue(payload, 'payload')
@@ -144,11 +150,13 @@ export class WorkflowAttempt extends Attempt {
   #begin(kind: Kind, name: string, workOf: () => Work): Promise<never> {
     const driver = this.#driver!
     // The handler is abandoned, or this is a branch that it no longer awaits.
-    if (driver.isOver) return new Promise(() => {})
+    if (driver.isOver || isInLostBranch(this)) return new Promise(() => {})
     try {
       const work = workOf()
       this.#checkIsOutsideRuns(`begin the ${labelOf({ kind, name })}`)
-      return driver.begin(kind, name, work) as Promise<never>
+      const operation = driver.begin(kind, name, work)
+      addToBranches(this, operation)
+      return operation as never
     } catch (error) {
       return Promise.reject(error)
     }

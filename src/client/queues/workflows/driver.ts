@@ -1,5 +1,6 @@
 /** What the `job` of a workflow's handler hands its calls to: the execution, or a trial. */
 import type { Packed } from '../parts.ts'
+import type { AwaitedPromise } from './promise.ts'
 import type { Kind, OperationId } from './replay.ts'
 import type { RunFunction } from './runs.ts'
 
@@ -20,7 +21,7 @@ export type Driver = {
   readonly isOver: boolean
   /** The run from whose function this is read, if any. */
   readonly enclosingRun: OperationId | undefined
-  begin(kind: Kind, name: string, work: Work): Promise<unknown>
+  begin(kind: Kind, name: string, work: Work): AwaitedPromise<unknown>
   /** Only the first call counts. */
   endHandler(end: HandlerEnd): void
 }

@@ -17,6 +17,7 @@ import { lowestBehind } from '../steps/wait.ts'
 import { Doubts, type Suspicion } from './doubts.ts'
 import type { Driver, HandlerEnd, Work } from './driver.ts'
 import { Endings } from './endings.ts'
+import type { AwaitedPromise } from './promise.ts'
 import { Diverged, endingsOf, keyOfOperation, labelOf, loadRecord, type WorkflowRecord } from './record.ts'
 import { type Kind, type Operation, type OperationId, Replay, type ReplayHost } from './replay.ts'
 import { Runs, type RunsHost } from './runs.ts'
@@ -122,7 +123,7 @@ export class Execution implements Driver {
     return this.#runs.enclosing
   }
 
-  begin(kind: Kind, name: string, work: Work): Promise<unknown> {
+  begin(kind: Kind, name: string, work: Work): AwaitedPromise<unknown> {
     this.#noteCall(kind, name, inputOf(work))
     return this.#replay.begin(kind, name, work, 'ms' in work && work.ms === undefined)
   }

@@ -24,6 +24,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
   /** Whether the last use of this promise was a read of `constructor`. */
   #followsRead = false
   #onUse = (): void => {}
+  #isAbandoned = false
 
   static {
     Object.defineProperty(AwaitedPromise.prototype, 'constructor', {
@@ -48,8 +49,18 @@ export class AwaitedPromise<Value> extends Promise<Value> {
     return { promise, resolve, reject }
   }
 
+  /** Call this when its branch of `job.race` has lost. It has then lost for good, whoever awaits it. */
+  abandon(): void {
+    this.#isAbandoned = true
+  }
+
+  get isAbandoned(): boolean {
+    return this.#isAbandoned
+  }
+
   /** Whether any code goes on when it is settled. A `catch` whose own result nobody uses does not count. */
   get isAwaited(): boolean {
+    if (this.#isAbandoned) return false
     return (
       this.#awaits > 0 ||
       this.#listeners.some(
@@ -60,7 +71,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
 
   /** Whether only combinators have awaited it, and other members have settled them all. It may be awaited again. */
   get hasLost(): boolean {
-    return !this.isAwaited && this.#wasDropped
+    return this.#isAbandoned || (!this.isAwaited && this.#wasDropped)
   }
 
   get #wasDropped(): boolean {

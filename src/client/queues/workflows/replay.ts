@@ -125,9 +125,9 @@ export class Replay<Work> {
     this.#endings.push(ending)
   }
 
-  begin(kind: Kind, name: string, work: Work, isEndless = false): Promise<unknown> {
+  begin(kind: Kind, name: string, work: Work, isEndless = false): AwaitedPromise<unknown> {
     const settleable = AwaitedPromise.create(() => {
-      if (call.operation === null && !call.isSettled) this.#assign(call)
+      if (call.operation === null && !call.isSettled && !call.promise.isAbandoned) this.#assign(call)
       this.#host.onUse()
     })
     const moment = { since: this.seen, workBefore: this.#work }
@@ -186,8 +186,8 @@ export class Replay<Work> {
     this.#pending.delete(operation.key)
     if (operation.kind === 'signal') this.#waits.get(operation.name)!.delete(operation)
     operation.call.operation = null
-    // This is the time-out of a wait that has got the signal of another one.
-    if (receiver.isSettled) return
+    // A settled one is a wait that has got the signal of another one, and this is its time-out.
+    if (receiver.isSettled || receiver.promise.isAbandoned) return
     receiver.isSettled = true
     this.seen = Math.max(this.seen, ending.end)
     if (ending.error === undefined) return receiver.resolve(ending.value)

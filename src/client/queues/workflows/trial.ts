@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { onAbort } from '../../../platform/base/waiting.ts'
 import { capture } from '../../../protocol/capture.ts'
 import type { Driver, HandlerEnd, Work } from './driver.ts'
+import type { AwaitedPromise } from './promise.ts'
 import { endingsOf, type WorkflowRecord } from './record.ts'
 import { type Kind, type OperationId, Replay, type ReplayHost } from './replay.ts'
 
@@ -131,7 +132,7 @@ class Trial implements Driver {
     }
   }
 
-  begin(kind: Kind, name: string, work: Work): Promise<unknown> {
+  begin(kind: Kind, name: string, work: Work): AwaitedPromise<unknown> {
     this.#note(this.#calls.add(kind, name), inputOf(work))
     return this.#replay.begin(kind, name, work, 'ms' in work && work.ms === undefined)
   }

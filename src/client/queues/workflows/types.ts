@@ -61,6 +61,13 @@ export type WorkflowContext<Payload = unknown> = Pick<
    */
   readonly waitFor: <Value = unknown>(name: string, options?: WaitForOptions) => Promise<Value>
   /**
+   * Calls the functions, and gives the outcome of the one that ends first. The others are abandoned: they get no
+   * further outcome, begin no further operation, and their runs are not tried again.
+   */
+  readonly race: <Branches extends [() => unknown, ...(() => unknown)[]]>(
+    ...branches: Branches
+  ) => Promise<Awaited<ReturnType<Branches[number]>>>
+  /**
    * Ends the handler, and starts it again with this payload and an empty record. The workflow keeps its id and its
    * unread signals. Return or await the promise, which is never settled.
    */

@@ -1,0 +1,135 @@
+/** `job.race` abandons its losers, however deep their operations lie in async functions, and so does each replay. */
+import '../../../sim/virtual/seam.ts'
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type FullClient, JobError, type WorkflowContext } from '../../../src/client/client.ts'
+import { workflowTest } from './scene.ts'
+
+const MINUTE = 60_000
+type Tools = {
+  job: WorkflowContext<number>
+  /** A run that notes each call, and then calls the function. */
+  effect(name: string, then?: () => unknown): Promise<unknown>
+  /** Sends the signal `note`. */
+  send(value: unknown): Promise<unknown>
+}
+
+const nap = (job: WorkflowContext<number>) => async () => job.sleep('nap', 1000).then(() => 'slept')
+
+const SHAPES: Record<string, [result: unknown, effects: string[], handler: (tools: Tools) => Promise<unknown>]> = {
+  'a run in its back-off is not tried again after its undo': [
+    'slept',
+    ['book', 'undo'],
+    async ({ job, effect }) => {
+      const book = async () => effect('book', () => Promise.reject(new JobError('busy', { delayMs: 5000 })))
+      const winner = await job.race(book, nap(job))
+      await effect('undo')
+      return winner
+    },
+  ],
+  'a run that is under way is stored, and its branch goes no further': [
+    'slept',
+    ['hotel'],
+    ({ job, effect }) =>
+      job.race(async () => {
+        try {
+          await effect('hotel', () => sleep(3000))
+        } finally {
+          await effect('flight')
+        }
+      }, nap(job)),
+  ],
+  'a branch that awaits a timer meanwhile begins nothing, and no new round': [
+    0,
+    [],
+    async ({ job, effect }) => {
+      const late = (then: () => Promise<unknown>) => async () => sleep(50).then(then)
+      await job.race(
+        late(() => effect('late')),
+        late(() => job.beginAgain(1)),
+        () => 'at once',
+      )
+      await sleep(100)
+      return job.payload
+    },
+  ],
+  'a loser that would go on leaves its signal to the next wait': [
+    1,
+    ['send'],
+    async ({ job, effect, send }) => {
+      await job.race(async () => effect(`tool ${await job.waitFor('note')}`), nap(job))
+      await effect('send', () => send(1))
+      return job.waitFor('note', { timeoutMs: MINUTE })
+    },
+  ],
+  'a loser whose winner had ended before leaves its signal to the next round': [
+    1,
+    ['plan'],
+    async ({ job, effect, send }) => {
+      if (job.payload > 0) return job.waitFor('note', { timeoutMs: MINUTE })
+      await effect('plan', () => void sleep(500).then(() => send(1)))
+      await job.race(
+        async () => job.waitFor('note'),
+        () => 'at once',
+      )
+      await job.sleep('nap', 1000)
+      return job.beginAgain(1)
+    },
+  ],
+  'the branches of a race within a loser have lost too': [
+    'slept',
+    [],
+    ({ job, effect }) => {
+      const inner = (name: string) => async () => job.sleep(name, 5000).then(() => effect(name))
+      return job.race(() => job.race(inner('a'), inner('b')), nap(job))
+    },
+  ],
+  'what the winner has begun goes on, and so does what was begun before the race': [
+    'at once',
+    ['before', 'within'],
+    async ({ job, effect }) => {
+      const later = async (name: string, ms: number) => job.sleep(name, ms).then(() => effect(name))
+      const before = later('before', 1000)
+      return job.race(
+        () => before,
+        () => {
+          void later('within', 2000)
+          return 'at once'
+        },
+      )
+    },
+  ],
+  'an error wins too': [
+    'run_failed',
+    ['book'],
+    ({ job, effect }) =>
+      job
+        .race(
+          () => effect('book', () => Promise.reject(new JobError('no', { final: true }))),
+          async () => job.sleep('nap', 1000).then(() => effect('remind')),
+        )
+        .catch(({ code }) => code),
+  ],
+}
+
+async function play(client: FullClient, handler: (tools: Tools) => Promise<unknown>): Promise<[unknown, string[]]> {
+  const trips = client.workflow<number>('trips')
+  await trips.set({ attempts: 3 })
+  const effects: string[] = []
+  trips.work({ onError() {} }, async (job) => {
+    const effect: Tools['effect'] = (name, then) => job.run(name, () => effects.push(name) && then?.())
+    const result = await handler({ job, effect, send: (value) => trips.signal(job.id, 'note', value) })
+    // The losers get time to go on, and each waking is a replay.
+    for (const _ of [1, 2]) await job.sleep('afterwards', MINUTE)
+    return result
+  })
+  return [await (await trips.start('a', 0)).result(), effects]
+}
+
+for (const [shape, [result, effects, handler]] of Object.entries(SHAPES))
+  workflowTest(shape, async ({ client }) => assert.deepEqual(await play(client, handler), [result, effects]))
+
+workflowTest('promises in place of functions are refused with an example', async ({ client }) => {
+  const [message] = await play(client, ({ job }) => job.race(job.sleep('nap', 1) as never).catch(String))
+  assert.match(String(message), /^TypeError: job\.race needs functions, as in job\.race\(\(\) => /)
+})
