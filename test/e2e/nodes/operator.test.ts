@@ -104,9 +104,9 @@ passwords = u.HTTPPasswordMgrWithDefaultRealm()
 passwords.add_password(realm or None, url, 'guest', 'guest')
 print(u.build_opener(u.ProxyHandler({}), u.HTTPBasicAuthHandler(passwords)).open(url).status)`
 
-test("the first challenge has Compasso's realm, and the last has RabbitMQ's", { skip }, async (t) => {
+test("the only challenge has Compasso's realm", { skip }, async (t) => {
   const url = `http://127.0.0.1:${(await startManaged(t)).port}/api/overview`
-  assert.match((await fetch(url)).headers.get('www-authenticate')!, /, Basic realm="RabbitMQ Management"$/)
+  assert.equal((await fetch(url)).headers.get('www-authenticate'), 'Basic realm="Compasso"')
   for (const realm of ['Compasso', '']) assert.equal(String(execFileSync(PYTHON, ['-c', LOG_IN, url, realm])), '200\n')
 })
 

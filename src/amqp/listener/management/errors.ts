@@ -6,11 +6,8 @@ import { Refusal } from '../wire/refusal.ts'
 /** For a write without an outcome. */
 export const IN_DOUBT = 'the request may still take effect'
 
-/**
- * Some clients answer only a realm that they know. Most take the first, and programs may rely on Compasso's. Python 2,
- * which many monitors of RabbitMQ run on, takes the last.
- */
-const CHALLENGES = 'Basic realm="Compasso", Basic realm="RabbitMQ Management"'
+/** Programs may know this realm. RabbitMQ's cannot stand beside it: some clients read only the first, others the last. */
+const CHALLENGE = 'Basic realm="Compasso"'
 
 export class HttpError extends Error {
   readonly status: number
@@ -21,7 +18,7 @@ export class HttpError extends Error {
     super(reason)
     this.status = status
     this.body = { ...fields, reason }
-    this.headers = status === 401 ? { 'www-authenticate': CHALLENGES } : headers
+    this.headers = status === 401 ? { 'www-authenticate': CHALLENGE } : headers
   }
 
   get why(): string {
