@@ -28,6 +28,8 @@ import { findEarlierReplica, REPLICA_PORT } from './replicas.ts'
 /** How long a container looks for the others. `docker compose up` starts them all in less. */
 const PATIENCE_MS = 15_000
 const AGAIN_MS = 500
+/** A container that has begun alone, with a key of its own, cannot join the others. */
+const WITH_EMPTY_VOLUMES = ', with empty volumes, after you have consumed the messages of any that has run'
 
 /**
  * An empty file, which says that the folder's key and defaults follow RabbitMQ's settings. Every release restores a
@@ -112,7 +114,7 @@ async function withoutPeers(container: Container): Promise<Environment> {
   const mayGrow = (): boolean => (isNew ? isSafe() : isMarked(container))
   if (found.kind === 'only') return mayGrow() ? secretFor(container) : {}
   if (isNew && (await isEvidentlyLater(container, found))) throw refusal(found, isSafe())
-  if (found.kind === 'guessed') await requireOnlyReplica(container, found, isNew)
+  if (found.kind === 'guessed') await requireOnlyReplica(container, found, isNew, isSafe)
   const separate: Separate = { source: found.source, peers: found.peers.join() }
   const { found: what, next } = describeSeparate(separate)
   note(`${what}; ${next}`)
@@ -133,6 +135,7 @@ async function requireOnlyReplica(
   { env, network, patienceMs, replicaPort: port, note }: Container,
   { source, peers, listReplicas: list }: Extract<Discovery, { kind: 'guessed' }>,
   isNew: boolean,
+  isSafe: () => boolean,
 ): Promise<void> {
   if (list === undefined) return
   const replicas = { list, own: network.addresses, host: env.BIND_HOST || '0.0.0.0', port, patienceMs, note }
@@ -141,11 +144,18 @@ async function requireOnlyReplica(
   throw new StartError(
     `by ${source}, this container belongs to one cluster with ${earlier}, but it would be a separate broker, whose messages the other does not get. ` +
       'Run one replica, and stop it before the next starts, as the strategy Recreate does. ' +
-      `For a cluster, give every container a lasting name, as a StatefulSet does, ${peers.length === 0 ? 'PEERS with those names' : `PEERS=${peers.join()} (correct it so that it names them all)`} and the same random RABBITMQ_ERLANG_COOKIE`,
+      `For a cluster, give every container a lasting name, as a StatefulSet does, ${peers.length === 0 ? 'PEERS with those names' : `PEERS=${peers.join()} (correct it so that it names them all)`} and the same random RABBITMQ_ERLANG_COOKIE` +
+      (isSafe() ? '' : `. Create them all anew${WITH_EMPTY_VOLUMES}`),
   )
 }
 
-function refusal({ kind, source, peers }: Discovery, hasSecret: boolean): StartError {
+function refusal(found: Discovery, hasSecret: boolean): StartError {
+  const { kind, source, peers } = found
+  if (found.kind === 'guessed' && found.isBeyondSize)
+    return new StartError(
+      'this pod lies beyond the stated size of its cluster, so it would be a separate broker, whose messages the others do not get. ' +
+        'Raise cluster_formation.target_cluster_size_hint to the number of replicas, and restart the pods one by one',
+    )
   const line = peers.length === 0 ? 'PEERS, with a PORT_OFFSET for each node,' : `PEERS=${peers.join()}`
   const steps = [
     ...(kind === 'listed' ? [] : [`${line} (correct it so that it names them all)`]),
@@ -154,7 +164,7 @@ function refusal({ kind, source, peers }: Discovery, hasSecret: boolean): StartE
   const isFirstReady = hasSecret && source.startsWith('the peer discovery')
   return new StartError(
     `by ${source}, this container belongs to a cluster, but it would be a separate broker, whose messages the others do not get. ` +
-      `Give every container ${steps.join(' and ')}, and create them all anew${isFirstReady ? '' : ', with empty volumes'}`,
+      `Give every container ${steps.join(' and ')}, and create them all anew${isFirstReady ? '' : WITH_EMPTY_VOLUMES}`,
   )
 }
 
@@ -191,7 +201,7 @@ function secretFor(container: Container): Environment {
   const [secret, file] = [secretOfCookie(cookie), clusterKeyFile(keysDir)]
   if (existsSync(file) && !isUnused(file) && !isDamagedKeyFile(file) && readClusterKey(keysDir).reveal() !== secret) {
     note(
-      `the cluster keeps its key, which is not that of this Erlang cookie; a new node needs ${file} in CLUSTER_SECRET_FILE`,
+      `the cluster keeps its key, which is not that of this Erlang cookie; a new node needs ${file} in CLUSTER_SECRET_FILE. If the first cookie was easy to guess, do not publish that node's port 8080`,
     )
     return {}
   }

@@ -44,8 +44,11 @@ export type Discovery = {
   { kind: 'listed'; self: string }
   /** The list has other hosts only. `peers` has this one too. */
   | { kind: 'unlisted'; others: string[] }
-  /** `peers` is a guess. `isLater` is true only if its name or its settings show that it is not the first. */
-  | { kind: 'guessed'; isLater: boolean; listReplicas?: () => Promise<string[] | null> }
+  /**
+   * `peers` is a guess. `isLater` is true only if its name or its settings show that it is not the first.
+   * `isBeyondSize` says that the pods before it may have formed a cluster of the stated size.
+   */
+  | { kind: 'guessed'; isLater: boolean; isBeyondSize?: boolean; listReplicas?: () => Promise<string[] | null> }
   /** The only pod of a StatefulSet, which may get more. */
   | { kind: 'only' }
 )
@@ -118,7 +121,8 @@ async function findByBackend(
   // The operator and Bitnami's chart state the size of their StatefulSet. Other pods reach only a name with a domain.
   if (isPod && peers.length === size && peers.includes(self) && self.includes('.'))
     return size === 1 ? { kind: 'only', source, peers } : { kind: 'listed', source, peers, self }
-  if (isLater) return { kind: 'guessed', source, ...guess }
+  const isBeyondSize = isPod && size > 1 && peers.length > size && self.includes('.')
+  if (isLater) return { kind: 'guessed', source, ...guess, isBeyondSize }
   if (size === 1) return null
   const seed = isPod && peers.length === 0 ? hostOf(setting('k8s.seed_node') ?? '') : ''
   if (seed !== '' && ![own, self, ...network.addresses].includes(seed))

@@ -167,7 +167,7 @@ test('a container that is evidently not the first stops, and prints the peers', 
     [{ hostname: 'mq1', conf: backend('etcd'), dns: { mq0: other } }, /PEERS=mq0,mq1,mq2 /],
     [{ hostname: '0123456789a1', conf: backend('aws'), dns: { 'p-mq-2.net': [OWN] } }, /PEERS=p-mq-1.net,p-mq-2.net,/],
     [{ hostname: 'b', conf: `${backend('k8s')}cluster_formation.k8s.seed_node = rabbit@a` }, /PEERS=a,b /],
-    [{ hostname: 'mq-3', longName: 'mq-3.mq', conf: statefulSet(3) }, /PEERS=mq-0.mq,mq-1.mq,mq-2.mq,mq-3.mq /],
+    [{ hostname: 'mq-3', longName: 'mq-3.mq', conf: statefulSet(3) }, /Raise .*target_cluster_size_hint/],
     [{ hostname: 'mq-1', conf: statefulSet(3) }, /PEERS=mq-0,mq-1,mq-2 /],
     [{ hostname: 'b', conf: list('a'), dns: { a: other } }, /PEERS=a,b /],
     [{ hostname: 'b', env: joins }, /PEERS=stats,b /],
@@ -226,6 +226,15 @@ test('the pods of a StatefulSet with a stated size form a cluster', async (t) =>
   assert.deepEqual([apart.set.PEERS, apart.separate?.peers, apart.targetSize], [undefined, THREE_PODS, 3])
 })
 
+test('a pod beyond the stated size names that setting, and joins once it is raised', async (t) => {
+  const weakPod = (size: number): Start => {
+    const pod = podOf(3, size)
+    return { ...pod, env: { ...pod.env, RABBITMQ_ERLANG_COOKIE: 'hush' } }
+  }
+  await assert.rejects(start(t, weakPod(3)), /Raise cluster_formation.target_cluster_size_hint .* one by one$/)
+  assert.equal((await start(t, weakPod(5))).set.PEERS, `${THREE_PODS},mq-3.nodes.shop,mq-4.nodes.shop`)
+})
+
 test('a StatefulSet of one runs alone without a warning, and can grow', async (t) => {
   const { set, notes, folder } = await start(t, podOf(0, 1))
   assert.deepEqual([set, notes], [{ CLUSTER_SECRET: SECRET }, ''])
@@ -263,6 +272,15 @@ test('a replica gives way to one that runs, whatever its address, unless its fol
   assert.equal(await startReplica(running, { folder: markAsRun(temporaryFolder(t)) }), 'runs')
   for (const address of [lower, unlisted]) assert.match(await startReplica(address), /one cluster with 127.0.0.10,/)
   assert.equal(await startReplica(lower, { folder: markAsRun(temporaryFolder(t)) }), 'runs')
+})
+
+test('a later replica says when the first cannot keep its volume in a cluster', { skip }, async (t) => {
+  const [running, later] = REPLICAS as [string, string]
+  const startReplica = await deploymentOf(t, { conf: BY_DNS, dns: { mq: [running, later] } })
+  assert.equal(await startReplica(running, { folder: markAsRun(temporaryFolder(t)) }), 'runs')
+  assert.doesNotMatch(await startReplica(later), /empty volumes/)
+  const weak = { env: { RABBITMQ_ERLANG_COOKIE: 'hush' } }
+  assert.match(await startReplica(later, weak), /empty volumes, after you have consumed the messages/)
 })
 
 test('a replica that is missing from the record runs, and says that there may be others', async (t) => {
