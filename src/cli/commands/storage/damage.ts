@@ -45,10 +45,10 @@ export function addDamage(program: Command): void {
       print(lines.length === 0 ? 'No line was lost to damage.' : lines.map(escapeControls).join('\n'))
       // Every command loads this file, and the services are slow to load.
       const { PUBLICATIONS } = await import('../../../services/publication.ts')
-      if (newest?.gaps.some(({ log }) => log === PUBLICATIONS))
+      if (losses.some(({ gaps, messages }) => messages !== undefined || gaps.some(({ log }) => log === PUBLICATIONS)))
         say(
           "a dead job of a backlog may have a neighbour's number, so go by your source: add each job again whose number " +
-            `is a lost position, with a new dedupe name or id, unless this says that it is done — ${commandName()} job QUEUE NUMBER`,
+            `is a lost position, with a new dedupe name or id, unless this says that it is done — ${commandName()} job QUEUE NUMBER --number`,
         )
       if (!acknowledge && newest !== undefined) say(`to end the warnings — ${commandName()} damage --acknowledge`)
     })
