@@ -81,6 +81,7 @@ const CHANGES: readonly [name: string, file: string, find: string, replace: stri
   ['D9: zeros are no trace', TORN_END, 'FOREIGN.test(textAt(0)) ||', ''],
   ['D9: other text is no trace', TORN_END, 'lineEnd > 0 &&', 'false &&'],
   ['D9: a public line is no trace', DISCARDS, 'recovery.hasLaterLines ?', 'false ?'],
+  ['D9: a public line proves nothing', DISCARDS, 'file !== JOURNAL_FILE', 'false'],
   ['D9: no queue is named', DISCARDS, 'names.add(name)', ''],
   ['D9: waiting events have no positions', DISCARDS, 'isAlone ? waiting : 0', '0'],
   ['D9: only the last segment is looked at', '../store/journal/load', 'found.end ??=', 'found.end ='],

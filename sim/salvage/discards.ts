@@ -75,7 +75,7 @@ export const DISCARD_SCENES: Readonly<Record<string, (folder: Folder) => Promise
   async 'D9, D10: the lines of a write that has left no trace in the journal are named, and stay'(folder) {
     const { start, end, first, last, copy } = await crash(folder, { keepsLines: true })
     const damaged = copy((bytes) => bytes.fill('\n', start, end))
-    await damaged.start()
+    assert.match(await damaged.start(), /They had been stored, and are lost/)
     const [discard] = readDiscards(damaged.directory)
     assert.deepEqual([discard!.first, discard!.last, discard!.names], [first, last, ['late']])
     assert.match(fs.readFileSync(join(discard!.folder, 'publications.jsonl.damaged'), 'utf8'), /late-0-.*late-2-/s)

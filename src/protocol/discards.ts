@@ -23,6 +23,8 @@ export type Discard = DiscardedWrites & {
   last: number | null
   /** Whether no other server can have them. */
   isAlone: boolean
+  /** Set if a single server's public file had a line of them, which proves that its journal had them whole. */
+  wasStored?: true
   /** The folder that has their bytes. */
   folder: string
 }
@@ -38,11 +40,13 @@ export function describeWrites({ names, logs }: DiscardedWrites, maxNames = DESC
 }
 
 export function describeDiscard(discard: Discard, maxNames = DESCRIBED_NAMES): string {
-  const { first, last, isAlone, folder } = discard
+  const { first, last, isAlone, wasStored, folder } = discard
   const positions = last === null ? `from ${first} on` : `from ${first} to at least ${last}`
   return (
     `a start has discarded the journal's unreadable last write: ${describeWrites(discard, maxNames)}, at positions ${positions}. ` +
-    `They were either never confirmed, as is usual after a crash, or are lost${isAlone ? '' : ' unless another server has them'}. ` +
+    (wasStored
+      ? 'They had been stored, and are lost: the disk has reverted them, or the folder is a copy of a running node. '
+      : `They were either never confirmed, as is usual after a crash, or are lost${isAlone ? '' : ' unless another server has them'}. `) +
     `Later writes get these positions again. The bytes are in ${folder}`
   )
 }

@@ -158,6 +158,7 @@ export const REMEDIES: Readonly<Record<string, Readonly<Record<string, Scene | E
     'src/server/server.ts': NEEDS_LOG,
   },
   delete: {
+    'src/cli/commands/doctor/storage.ts': { not: 'it needs a lost write; e2e/salvage/last-write performs it' },
     'src/node/rabbitmqadmin/requests.ts': { not: 'it is the name of a command' },
     'src/platform/disk/lock-pointer.ts': { not: 'it concerns a lock' },
     'src/platform/process/peers-note.ts': 'peers gone',

@@ -29,6 +29,7 @@ const HARMLESS: Record<string, string> = {
   'wipes a stopped cluster': 'the operator has asked how to wipe',
   'Delete all data of a stopped cluster': 'the description of reset',
   'To delete all data and keys': 'the same',
+  'add the lost jobs again; then delete': 'a discard has only bytes that no server reads',
   'until you delete that folder': 'the folder has only copies of damaged files',
 }
 

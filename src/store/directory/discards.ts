@@ -99,7 +99,9 @@ export async function keepDiscarded(options: Options, loaded: Found): Promise<vo
     .reduce((highest, one) => (one <= most ? Math.max(highest, one) : highest), 0)
   const all = (field: keyof DiscardedWrites): string[] => [...new Set(parts.flatMap((part) => part[field]))].sort()
   const last = isAlone && count > 0 ? first + count - 1 : null
-  const note = { time: Date.now(), first, last, isAlone, names: all('names').slice(0, MAX_NAMES), logs: all('logs') }
+  const proof = isAlone && parts.some(({ file }) => file !== JOURNAL_FILE) && { wasStored: true as const }
+  const names = all('names').slice(0, MAX_NAMES)
+  const note = { time: Date.now(), first, last, isAlone, ...proof, names, logs: all('logs') }
   const folder = join(privateFolder(directory), `${PREFIX}${journal.end?.segment ?? 0}-${first}`)
   logger.warn(describeDiscard({ ...note, folder }))
 

@@ -4,6 +4,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
+import { describeWrites } from '../../../protocol/discards.ts'
 import { describeForecast } from '../../../protocol/disk.ts'
 import { describeLosses, unacknowledged } from '../../../protocol/losses.ts'
 import { describeJump, type StorageReport } from '../../../protocol/storage-tools.ts'
@@ -67,10 +68,15 @@ export function storageFindings(reports: readonly StorageReport[], now: number):
     const next = `check the disk, and add the lost jobs again; then end this warning: ${command} damage --acknowledge`
     findings.push(warning('storage', `damaged lines were given up: ${describeLosses(losses)}`, next))
   }
+  const discards = reports.flatMap((report) => report.discards ?? [])
+  for (const discard of discards.filter(({ wasStored }) => wasStored)) {
+    const next = `check the disk, and add the lost jobs again; then delete ${discard.folder}, which has their lines`
+    findings.push(warning('storage', `the journal has lost stored writes: ${describeWrites(discard)}`, next))
+  }
   // An ordinary crash leaves these too, so they are no warning.
-  const discards = reports.flatMap((report) => report.discards ?? []).length
-  if (discards > 0) {
-    const what = `${count(discards, 'unreadable last write')} of a journal, either never confirmed or lost`
+  const doubtful = discards.filter(({ wasStored }) => !wasStored).length
+  if (doubtful > 0) {
+    const what = `${count(doubtful, 'unreadable last write')} of a journal, either never confirmed or lost`
     findings.push(fine('storage', `discarded after a crash: ${what}; see ${command} damage`))
   }
   if (jump != null) {
