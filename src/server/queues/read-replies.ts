@@ -89,7 +89,7 @@ export function createReadReplies(
     const { timeline_after: after } = fieldsOf(replyTo)
     if (after == null || !queue.isWorkflow) return undefined
     // A queue of workflows has the name of its channel, so whoever may read the job may also read payloads.
-    return collectTimeline(queue, n, Number(after))
+    return collectTimeline(Number(after), queue.waits?.records?.headOf(n).againAt ?? 0)
   }
 
   const readingFor = ({ batch }: ReplyTo) => ({ completion, position, rights: batch.caller?.rights })

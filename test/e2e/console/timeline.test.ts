@@ -125,23 +125,6 @@ describe('the timeline of a workflow', { skip: hasNoBrowser() }, () => {
     await assertAccessible(page)
   })
 
-  test('a wait that has timed out has a second row', async (t) => {
-    const { flows } = await serve(t, 'offers', async (job) => {
-      await job.waitFor('<b>answer</b>', { timeoutMs: HOUR_MS }).catch(() => {})
-      await job.step('remind', client.queue('parts'), 'sent')
-    })
-    const { n, result } = await flows.start('a', null)
-    await waitFor(async () => (await flows.counts()).parked === 1, 'the parking')
-    await flows.skipWait('a')
-    await result()
-    const page = await open(t, `queues/offers/${n}`)
-    await shows(page, '.queue-timeline li', 'sent')
-    assert.deepEqual(
-      (await rowsOf(page)).map((row) => row.replace(/ in parts.*/, '')),
-      ['T wait for “<b>answer</b>” at most until T', 'T wait for “<b>answer</b>” timed out', 'T step “remind”'],
-    )
-  })
-
   test('a date in a value is readable, and a text that looks like one stays as it is', async (t) => {
     const dates = ['2031-05-06T07:08:09.000Z', '2031-05-06T07:08:09.123Z', '1969-07-20T20:17:40.500Z']
     const text = '{"$msgpack":"1v8AAAAA"}'

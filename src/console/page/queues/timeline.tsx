@@ -85,13 +85,10 @@ function Event({ kind, name, timestamp, until, attempt, error, result, large }: 
   }
   const tone = error !== undefined ? 'bad' : kind === 'run' ? 'good' : kind === 'signal' ? 'ask' : ''
   const ends = kind === 'sleep' ? t('until', 'até') : t('at most until', 'no máximo até')
-  const isTimeout = kind === 'wait' && error !== undefined
-  const value = isTimeout ? undefined : (error ?? shownWithDates(result as string | undefined, large))
   return (
-    <Row time={timestamp} tone={tone} value={value}>
+    <Row time={timestamp} tone={tone} value={error ?? shownWithDates(result as string | undefined, large)}>
       {kinds[kind]} {name !== undefined && <b>“{name}”</b>}{' '}
       {until !== undefined && <span class="faint">{`${ends} ${timeOf(until)}`}</span>}
-      {isTimeout && <span class="bad">{t('timed out', 'tempo esgotado')}</span>}
       {attempt !== undefined && (
         <span class="bad">{t(`attempt ${number(attempt)} failed`, `a tentativa ${number(attempt)} falhou`)}</span>
       )}

@@ -7,13 +7,13 @@ import { splitError } from '../../../protocol/job-error.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { bytesOfPayload, Payload } from '../../../protocol/payload/payload.ts'
 import type { Timeline, TimelineEvent } from '../../../services/queues/reads/job-history.ts'
-import type { Queue } from '../../../services/queues/types.ts'
 import { resultIn } from '../results.ts'
-import { type BegunWait, Timeouts } from './timeouts.ts'
 
 const PAGE_EVENTS = 25
 /** A signal's `dedupe` counts as new again after this many others. */
 const REMEMBERED_EVENTS = 1000
+
+type BegunWait = { kind: 'sleep' | 'signal'; name: string; index: number; ms?: number }
 
 /** Two servers may each have stored a request that was sent twice. Such events have the same `identity`. */
 type Found = { identity: unknown[]; event: Omit<TimelineEvent, 'n' | 'timestamp'> }
@@ -40,15 +40,10 @@ function eventsIn(line: Data): Found[] {
 
 /**
  * @param after the page has the events after this position
+ * @param from the position at which an open workflow has last begun again, or 0
  * @returns the page, and the function that fills it; call that with each line of the workflow, oldest first
  */
-export function collectTimeline(
-  queue: Queue,
-  job: number,
-  after: number,
-): { timeline: Timeline; onLine(line: Data): void } {
-  const from = queue.waits?.records?.headOf(job).againAt ?? 0
-  const timeouts = new Timeouts(queue, job, from)
+export function collectTimeline(after: number, from: number): { timeline: Timeline; onLine(line: Data): void } {
   const timeline: Timeline = { events: [], next: null, from }
   const seen = new Set<string>()
   let bytes = 0
@@ -58,30 +53,19 @@ export function collectTimeline(
     if (seen.add(text).size > REMEMBERED_EVENTS) seen.delete(seen.values().next().value!)
     return true
   }
-  const add = (n: number, events: TimelineEvent[]): void => {
-    if (timeline.next !== null || n <= after || events.length === 0) return
+  const onLine = (line: Data): void => {
+    if (timeline.next !== null) return
+    const found = eventsIn(line).filter(isNew)
+    const n = line.n as number
+    if (n <= after || found.length === 0) return
+    const events = found.map(({ event }) => ({ n, timestamp: line.now as number, ...event }))
     for (const { result, name = '', error = '' } of events)
       bytes += Buffer.byteLength(name + error) + (result instanceof Payload ? bytesOfPayload(result) : 0)
     const last = timeline.events.at(-1)
-    // Events that have the same position stay together, such as the waits of one line.
-    if (last !== undefined && last.n < n && (timeline.events.length >= PAGE_EVENTS || bytes > LIMITS.leaseBytes / 2))
+    // The waits of one line stay together, because they have the same position.
+    if (last !== undefined && (timeline.events.length >= PAGE_EVENTS || bytes > LIMITS.leaseBytes / 2))
       timeline.next = last.n
     else timeline.events.push(...events)
-  }
-  const timedOut = (n: number, now: number): TimelineEvent[] =>
-    timeouts.endDue(now).map(({ name, until }) => ({ n, timestamp: until, kind: 'wait', name, error: 'wait_timeout' }))
-  let previous = 0
-  const onLine = (line: Data): void => {
-    if (timeline.next !== null) return
-    const { n, now } = line as { n: number; now: number }
-    // With the position of the line before it, a time-out comes before the steps that the handler has added after it.
-    add(previous, timedOut(previous, now))
-    const events = eventsIn(line)
-      .filter(isNew)
-      .map(({ event }) => ({ n, timestamp: now, ...event }))
-    if (line.op !== 'signal' || events.length > 0) timeouts.add(line)
-    add(n, [...events, ...timedOut(n, now)])
-    previous = n
   }
   return { timeline, onLine }
 }

@@ -67,7 +67,7 @@ export type TimelineEvent = {
   result?: unknown
   /** @internal */
   large?: Large | undefined
-  /** A failed attempt of a run has these. The time-out of a `wait` is a second event, with the error `wait_timeout`. */
+  /** Only a failed attempt of a run has these. */
   attempt?: number
   error?: string
   /** The deadline of a sleep or wait. */
