@@ -7,7 +7,7 @@ import { fail } from '../ledger/records.ts'
 import type { Program } from '../stage.ts'
 
 const PREFIX = 'hop-'
-const [QUEUE, UNBOUND] = ['billing', 'unbilled']
+const [QUEUE, UNBOUND] = ['invoiced', 'uninvoiced']
 
 type Hop = { name: string; options: Options.AssertExchange }
 
