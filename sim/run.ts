@@ -12,6 +12,8 @@ import { nameOf } from './weather/weather.ts'
  * die.
  */
 const YOUNG_MB = 64
+/** Node keeps the HTTP parser of each simulated connection that is left open, and with it all memory of its seed. */
+const SEEDS_PER_THREAD = 50
 
 /** The result of a seed; it has the trace only if the seed failed. */
 export type Result = {
@@ -85,12 +87,13 @@ export async function runSeeds(plan: Plan, onResult: (result: Result) => void): 
   } = plan
   const begun = performance.now()
   let next = from
-  const take = (): number | null => (next < from + seeds && performance.now() - begun < limitMs ? next++ : null)
-  const work = (): Promise<void> =>
+  const hasNext = (): boolean => next < from + seeds && performance.now() - begun < limitMs
+  const runThread = (): Promise<void> =>
     new Promise((resolve, reject) => {
       const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_MB }
       const worker = new Worker(new URL(import.meta.url), { workerData: options, resourceLimits })
-      const give = (): void => worker.postMessage(take())
+      let left = SEEDS_PER_THREAD
+      const give = (): void => worker.postMessage(left-- > 0 && hasNext() ? next++ : null)
       worker.on('message', (result: Result) => {
         onResult(result)
         if (stopAtFailure && result.failures.length > 0) next = from + seeds
@@ -100,6 +103,9 @@ export async function runSeeds(plan: Plan, onResult: (result: Result) => void): 
       worker.on('exit', () => resolve())
       give()
     })
+  const work = async (): Promise<void> => {
+    while (hasNext()) await runThread()
+  }
   await Promise.all(Array.from({ length: Math.min(jobs, seeds) }, work))
 }
 
