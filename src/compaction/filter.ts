@@ -322,8 +322,7 @@ export class LineFilter {
       const gone = part.held === 0 || this.#options.level >= LEVELS.ageing ? expiry.takeUnread(part) : null
       for (const owner of gone ?? []) expired.addAll(owner)
       if (gone !== null) {
-        const inPieces = log === this.catalog.publications ? this.uploads.bytesIn(gone) : 0
-        const dead = gone.reduce((sum, { bytes }) => sum + bytes, part.dead - inPieces)
+        const dead = gone.reduce((sum, { bytes }) => sum + bytes, part.dead - this.#bytesInPieces(log, part, gone))
         const names = new Set(gone.map(({ name }) => name))
         const owners = part.owners.filter(({ name }) => !names.has(name))
         if (dead > part.dead) filtered.part = this.#withDead({ ...part, owners }, dead)
@@ -340,6 +339,11 @@ export class LineFilter {
       if (this.#trustsSummary(file, part)) this.#measureOldest(file, filtered, expiry.takeUnchanged(part), judge)
       else this.#measure(file, filtered, judge)
     }
+  }
+
+  /** How many of the bytes that a part's summary has for these owners are in the log of pieces, and not in the part. */
+  #bytesInPieces(log: string, { last }: LogPart, owners: readonly ChannelSummary[]): number {
+    return log === this.catalog.publications ? this.uploads.bytesIn(owners, last) : 0
   }
 
   /** Whether a part's summary is exact, so that lines which expire can be subtracted from it. */
@@ -370,13 +374,14 @@ export class LineFilter {
 
   /** After a change of its pinned positions, a part is read only when it may be due for a rewrite (K17). */
   #reviewPinned(file: FilteredLog, filtered: FilteredPart): void {
-    const { holds, eager, now } = this.#options
+    const { holds, eager, now, level } = this.#options
     const { name, part } = filtered
     if (part.pins === sumOfPins(holds, file.log, part)) return
     const deadAt = part.deadAt || now
+    const inPieces = level < LEVELS.releasedLines ? 0 : this.#bytesInPieces(file.log, part, part.owners)
     const maxDeadBytes = Math.max(
       part.dead,
-      part.owners.reduce((rest, { bytes }) => rest - bytes, part.bytes),
+      part.owners.reduce((rest, { bytes }) => rest - bytes, part.bytes + inPieces),
     )
     const mayBeDue = eager || name === null || 2 * maxDeadBytes >= part.bytes || now - deadAt >= DAY_MS
     if (mayBeDue) this.#measure(file, filtered, (_, __, same) => same)

@@ -47,14 +47,14 @@ export class KeptUploads {
   /** K11: what the pieces of the line at a position add to the size of its channel. */
   readonly bytesOf = (n: number): number => this.#payloads.get(n)?.[4] ?? 0
 
-  /** The same for all lines of some summaries of publications, which must have `last`. */
-  bytesIn(summaries: readonly ChannelSummary[]): number {
+  /** The same for all lines of some summaries of publications. One without `last` reaches up to `end`. */
+  bytesIn(summaries: readonly ChannelSummary[], end: number): number {
     if (summaries.length === 0) return 0
     const byName = new Map(summaries.map((summary) => [summary.name, summary]))
     let sum = 0
     for (const [, , n, channel, bytes] of this.#payloads.values()) {
       const summary = byName.get(channel)
-      if (summary !== undefined && summary.first <= n && n <= summary.last!) sum += bytes
+      if (summary !== undefined && summary.first <= n && n <= (summary.last ?? end)) sum += bytes
     }
     return sum
   }

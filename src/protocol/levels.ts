@@ -85,6 +85,8 @@ export const LEVELS = {
   handovers: 18,
   /** A compaction gives up the lines that no server has any more, and their jobs become dead. */
   losses: 18,
+  /** A segment's large messages do not hide from a compaction that its closed jobs have freed half of it. */
+  releasedLines: 18,
   /** The listener stores users, virtual hosts, permissions and policies. An older one then gets no term. */
   storedDefinitions: 18,
   /**

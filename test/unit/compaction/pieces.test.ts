@@ -64,6 +64,32 @@ test('a limit by size counts pieces, and a steady stream of them is neither copi
   assert.deepEqual([h.traces('round 12.').length, h.traces('round 16.').length], [0, 1])
 })
 
+for (const [level, isSplit, hours] of [
+  [LEVELS.releasedLines, false, 0],
+  [LEVELS.releasedLines, true, 0],
+  [LEVELS.ageing, false, 24],
+] as const)
+  test(`at level ${level}, closed jobs leave a ${isSplit ? 'split ' : ''}segment with a large message after ${hours} h`, () => {
+    const h = new History(level)
+    for (const channel of ['files', 'jobs', 'brief']) h.add('channels', { channel })
+    h.add('queues', { op: 'set', queue: 'jobs', now: h.time, from: 'last' })
+    const large = send(h, 'files', 'kept')
+    const jobs = h.publish('jobs', 20)
+    h.publish('brief', 1)
+    const [small] = h.publish('files', 1)
+    h.time += 2 * HOUR
+    for (const channel of ['jobs', 'brief']) h.event('keep', { channel, ms: HOUR })
+    h.cut({ piece: ROUTINE.piece, ...(isSplit && { room: 300 }) })
+    const [segment] = archivedOf(h.base, 'publications').pieces
+    assert.deepEqual([segment!.held, segment!.owners[0]!.last], [20, isSplit ? undefined : small])
+    h.add('queues', { op: 'drop', queue: 'jobs', now: h.time, jobs })
+    h.cut(ROUTINE)
+    assert.equal(h.stored('publications').includes(jobs[0]!), hours > 0)
+    h.time += hours * HOUR
+    h.cut(ROUTINE)
+    assert.deepEqual([h.stored('publications'), h.traces('kept').length > 0], [[large, small], true])
+  })
+
 test('abandoned pieces go without a policy: at once if they are most of the log, and otherwise after a day', () => {
   const h = new History()
   abandon(h, 'a', 'first')
