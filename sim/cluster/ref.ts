@@ -7,7 +7,7 @@ import { pauseOf, type RefEffect, type RefInput, refStep } from '../../src/core/
 import { createRefState } from '../../src/core/ref/state.ts'
 import { isOfOtherCluster } from '../../src/core/ref/trust.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
-import { type Instance, NO_CLUSTER, sameView, type View } from '../../src/protocol/replica.ts'
+import { type Instance, NO_CLUSTER, type Report, sameView, type View } from '../../src/protocol/replica.ts'
 import { Slack } from '../../src/protocol/slack.ts'
 import { setTimer } from '../weather/cpu.ts'
 import { carry } from '../weather/network.ts'
@@ -25,23 +25,33 @@ export function createRef(world: World, configured: number, cluster: () => Clust
   const { schedule, random } = world
   let life = 0
   let inbox: Request[] = []
+  /** Whether this `ref` has ever known of an installed view, even if it has lost its state since. */
+  let isFounded = false
 
   const run = ({ input, answer }: Request): RefEffect[] => {
     if (ref.state === null) return []
     const effects = refStep(ref.state, schedule.now, random.text(), input)
+    isFounded ||= ref.state.installed.size > 0
     const dies = ref.doomed && effects.some(({ type }) => type === 'push')
     const left = dies ? random.between(0, effects.length - 1) : effects.length
     for (const effect of effects.slice(0, left)) {
       if (effect.type === 'persist') ref.persisted = structuredClone(effect.state)
       if (effect.type === 'log') note(world, 'ref', `${effect.text} ${JSON.stringify(effect.fields)}`)
       if (effect.type === 'push') push(effect.view, effect.to)
-      if (effect.type === 'reply') answer?.(effect.data)
+      if (effect.type !== 'reply') continue
+      if (input.type === 'heartbeat') checkTold(input.report, effect.data.view as View | null)
+      answer?.(effect.data)
     }
     if (!dies) return effects
     countFault(world, 'crash of ref in a step')
     ref.kill()
     ref.restartLater()
     return []
+  }
+  const checkTold = (server: Pick<Report, 'cluster' | 'instance'>, view: View | null): void => {
+    if (isFounded || view === null || server.cluster !== NO_CLUSTER) return
+    if (!view.members.some(({ instance }) => instance === server.instance))
+      cluster().check.fail(`J6: ref gives ${server.instance}, which is no member, an identity that may not last`)
   }
   const push = (view: View, to: Instance[]): void => {
     const { check } = cluster()
@@ -52,6 +62,7 @@ export function createRef(world: World, configured: number, cluster: () => Clust
     for (const server of cluster().servers) {
       const { replica } = server
       if (replica === null || !to.includes(replica.instance)) continue
+      checkTold(replica, view)
       carry(world, 'ref', server.name, 'direct', () => feed(cluster(), server, { type: 'view', view }))
     }
   }

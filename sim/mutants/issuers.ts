@@ -11,6 +11,14 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
     seeds: 40,
   },
   {
+    name: 'J6: an empty server that is no member takes an identity that may not last',
+    file: 'core/ref/founding.js',
+    find: 'installed.size > 0',
+    replace: 'true',
+    profile: 'growing from one',
+    seeds: 300,
+  },
+  {
     name: 'an empty server does not get the rank of the lost one with its name',
     file: 'core/ref/ranks.js',
     find: 'rank === lostRank ||',

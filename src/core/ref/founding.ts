@@ -7,7 +7,7 @@
  */
 
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
-import { NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
+import { NO_CLUSTER, type Rank, type Report } from '../../protocol/replica.ts'
 import { commonCluster, type FoundDisk, ranksWithData } from './ranks.ts'
 import { conflictAmong, isRestored } from './restoring.ts'
 import { GRACE_MS, type RefState, reportsOf } from './state.ts'
@@ -37,6 +37,14 @@ export const mayFound = (state: RefState): boolean =>
   unusedDisk(state) === undefined &&
   ![...state.servers.values()].some(isRestored) &&
   (state.isAllNew || missingRanks(state).length === 0)
+
+/**
+ * Whether a server may be told the newest view. An empty disk takes that view's identity for good. But until a member
+ * has installed a view, a `ref` that loses its state may found the cluster again, under another identity. So an empty
+ * server that is no member must wait (invariant J6 in src/core/ref/INVARIANTS.md).
+ */
+export const mayLearnView = ({ view, installed }: RefState, { cluster, instance }: Report): boolean =>
+  cluster !== NO_CLUSTER || installed.size > 0 || view?.members.some((member) => member.instance === instance) === true
 
 /** Says why there is no cluster yet, whenever the reason changes. */
 export function logFounding(state: RefState, now: number, effects: { push(effect: LogEffect): void }): void {
