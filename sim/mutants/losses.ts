@@ -11,7 +11,12 @@ export const LOSS_MUTANTS: readonly Mutant[] = [
   ofQueues('Q96: a lost job is dropped', 'server/queues/sweeper.js', 'isLostMessage(state.storage, n)', 'false'),
   ofQueues('Q96: a lost job waits for a worker', 'server/queues/damage.js', '!isParked(queue, job.n, now())', 'false'),
   ofQueues('Q96: a backlog forgets its lost jobs', BACKLOG, 'gap === undefined', 'true'),
-  ofQueues('Q96: a lost message in memory dies twice', BACKLOG, 'new Set(lostByNumber(queue))', 'new Set()'),
+  ofQueues(
+    'Q96: a lost message in memory dies twice',
+    BACKLOG,
+    'new Set(await lostByNumber(queue, upTo))',
+    'new Set()',
+  ),
   ofQueues('Q96: a dead job gets the number of a done one', BACKLOG, 'items.length > 0', 'false'),
   ofQueues('Q96: a load passes over a gap at the switch', BACKLOG, 'stale || hasNewGap', 'stale'),
   ofQueues('Q97: an unreadable take keeps its lease', 'server/queues/write-replies.js', 'hasNoCopy &&', 'false &&'),

@@ -56,15 +56,17 @@ export function createBacklogReader(
    * jobs that a drop, retry or signal has named. Under other numbers, `recount` would count the first ones again, no
    * parent would learn that its step is damaged, and a dropped job would come back dead.
    */
-  const lostByNumber = (queue: Queue): number[] => {
+  const lostByNumber = async (queue: Queue, upTo: number): Promise<number[]> => {
     const { channel, jobs, loaded, since, marks, waits } = queue
     const { tail, skip, tailAfter } = channel
     const named = [marks?.dropped, marks?.retried, waits?.unloaded].flatMap((table) => [...(table?.values(0) ?? [])])
     const gaps = lossesOfFiles().flatMap((loss) => loss.gaps)
     const waiting = tail.slice(skip).flatMap((message) => (isUrgent(message) ? [] : message.n))
-    const isUnloaded = (n: number): boolean => n > Math.max(loaded, since) && !jobs.has(n)
-    const known = [tailAfter, ...waiting, ...queue.unloadedSteps, ...queue.cancelled, ...named]
-    return known.filter((n) => isUnloaded(n) && isInGap(gaps, PUBLICATIONS, n))
+    const isToLoad = (n: number): boolean =>
+      n > Math.max(loaded, since) && !jobs.has(n) && isInGap(gaps, PUBLICATIONS, n)
+    const known = [...waiting, ...queue.unloadedSteps, ...queue.cancelled, ...named].filter(isToLoad)
+    // The state does not say whether the message before the tail was urgent.
+    return [...(await firstUnclosed(queue, [tailAfter].filter(isToLoad), 1, upTo)), ...known]
   }
   /** The first of some positions that were no urgent jobs, which the queue may have closed ahead of its backlog. */
   const firstUnclosed = async (queue: Queue, positions: number[], most: number, upTo: number): Promise<number[]> => {
@@ -98,7 +100,7 @@ export function createBacklogReader(
       const { items, to } = await read(query, upTo)
       return { items: items.filter(({ n }) => (n as number) < gap.first), to: Math.min(to, gap.first - 1) }
     }
-    const known = new Set(lostByNumber(queue))
+    const known = new Set(await lostByNumber(queue, upTo))
     const missing = Math.max(0, unloaded - known.size - (await countAfter(queue, query, gap, upTo)))
     const last = missing === 0 ? loaded : Math.min(gap.last, loaded + query.limit)
     const positions = Array.from({ length: last - loaded }, (_, index) => loaded + 1 + index)
