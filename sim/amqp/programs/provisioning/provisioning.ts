@@ -10,7 +10,7 @@ export const provisioning: Program = async (stage) => {
   const operator = new Operator(stage)
   stage.favoured.push('listener is killed before a write', 'listener is paused', 'link to a listener stalls')
   const work = provision(operator)
-  stage.epilogues.push(async () => {
+  const epilogue = async (): Promise<void> => {
     await work
     await sleep(REST_MS)
     await operator.claims.checkAll()
@@ -20,7 +20,9 @@ export const provisioning: Program = async (stage) => {
     await loseSettings(operator)
     await operator.claims.checkAll()
     await changeFile(operator)
-  })
+  }
+  // It deletes `guest`, so it must come after the epilogues of all other programs.
+  stage.epilogues.push(async () => void stage.epilogues.push(epilogue))
 }
 
 async function provision(operator: Operator): Promise<void> {
