@@ -133,7 +133,9 @@ export class Witness {
 
   #crash(): void {
     const { natives, cluster } = this.scene.stage
-    const restart = natives.get(running!)!
+    const restart = natives.get(running!)
+    // Another effect has crashed the process in the same event.
+    if (restart === undefined) return
     natives.delete(running!)
     running!.kill()
     cluster.scheduler.kernel.after(100, restart)
