@@ -413,5 +413,12 @@ test('a parent learns of its lost step in a backlog of several channels, and die
     assert.ok(losses.some(({ gaps }) => isInGap(gaps, 'publications', job.n)))
     await assert.rejects(job.result(), /damaged/)
   }
+
+  t.diagnostic('the advice stays after the warnings have ended, and its command takes a number in any queue')
+  await succeeds(['damage', '--acknowledge'], started.env)
+  const { errors } = await compasso(['damage'], started.env)
+  const advised = /new dedupe name.* (job QUEUE NUMBER.*)/.exec(errors)![1]!
+  const command = advised.replace('QUEUE NUMBER', `${trips.name} ${trip.n}`).split(' ')
+  assert.match((await compasso(command, started.env)).out, /damaged/)
   await Promise.all([parent.stop(), approver.stop(), booker.stop()])
 })
