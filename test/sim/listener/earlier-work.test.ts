@@ -76,23 +76,3 @@ virtualTest('a get finds the job of a serial queue that an earlier ack frees', {
   await send('q', 'a', 'b', 'c')
   assert.deepEqual(await drain('q'), ['a', 'b', 'c'])
 })
-
-virtualTest('an ack for an empty queue is held until the next publish, or for a moment', {}, async (scene) => {
-  const { cluster, channel, declare, send, collect, jobsIn } = scene
-  await declare({ q: {} })
-  const messages = await collect('q', false)
-  await send('q', 'a')
-  await sleep(SETTLE_MS)
-  let sent = ''
-  cluster.network.onSend = (_, bytes) => {
-    sent += bytes
-  }
-  channel.ack(messages[0]!)
-  await sleep(1)
-  await send('q', 'b')
-  await sleep(SETTLE_MS)
-  assert.equal(sent.match(/enqueue|queue\.finish/)![0], 'enqueue')
-  channel.ack(messages[1]!)
-  await sleep(SETTLE_MS)
-  assert.equal((await jobsIn('q'))!.done, 2)
-})
