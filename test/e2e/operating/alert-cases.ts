@@ -15,6 +15,7 @@ function servers(metric: string, ...values: string[]): Series {
 const all = (metric: string, values: string): Series => servers(metric, values, values, values)
 
 const jobs = (state: string, queue = 'emails'): string => `jobs{queue="${queue}",state="${state}"}`
+const damaged = (state: string): string => `damaged_files{state="${state}"}`
 const broker = (kind: string): string => `compasso_broker_messages_total{process="broker",role="broker",kind="${kind}"}`
 const listeners = (metric: string, ...values: string[]): Series =>
   Object.fromEntries(
@@ -117,6 +118,15 @@ export const CASES: Readonly<Record<string, readonly Case[]>> = {
     },
     { when: 'the erasure ends in time', series: all('erasure_age_seconds', '86340 86400 0') },
     { when: 'one server has missed its end', series: servers('erasure_age_seconds', '0x9', '0x9', PAST_A_DAY) },
+  ],
+  CompassoFileDamaged: [
+    { when: 'one server repairs a file', series: servers(damaged('repaired'), '0x9', '0 0 1x4 0'), firesAt: 2 },
+    { when: 'no server has a good copy', series: all(damaged('lost'), '0 1x9'), firesAt: 1 },
+    { when: 'all files are sound', series: all(damaged('repairing'), '0x9') },
+  ],
+  CompassoLinesLost: [
+    { when: 'a server that is behind knows nothing of it', series: servers('damage_losses', '0 1', '0 0'), firesAt: 1 },
+    { when: 'every loss is acknowledged', series: all('damage_losses', '0x9') },
   ],
   CompassoBackupOld: [
     { when: 'a nightly backup is missed', series: all('backup_age_seconds', '129480+60x9'), firesAt: 3 },
