@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
 import { HEALTH_OFFSETS } from '../../../src/protocol/ports.ts'
-import { programOf } from '../programs/paths.ts'
+import { programOf, shippedProgram } from '../programs/paths.ts'
 import { waitFor } from '../wait.ts'
 import { freeOffset } from './ports.ts'
 
@@ -61,7 +61,7 @@ export async function planNodes(
   const nodes = offsets.map((offset, index) => {
     const own = { PORT_OFFSET: String(offset), DATA_DIR: join(folder, `host-${index + 1}`) }
     const env: Record<string, string> = { ...common, ...own, ...variables }
-    return createNode(folder, env, loadConfig({ PEERS, ...env }), [...flags, program])
+    return createNode(folder, env, loadConfig({ PEERS, ...env }), flags, program)
   })
   return {
     nodes,
@@ -77,7 +77,13 @@ export async function planNodes(
   }
 }
 
-function createNode(cwd: string, env: Record<string, string>, config: Config, args: readonly string[]): TestNode {
+function createNode(
+  cwd: string,
+  env: Record<string, string>,
+  config: Config,
+  flags: readonly string[],
+  program: string,
+): TestNode {
   const host = '127.0.0.1'
   let child: ChildProcess | undefined
   let ended: Promise<number | string> = Promise.resolve('never started')
@@ -95,13 +101,16 @@ function createNode(cwd: string, env: Record<string, string>, config: Config, ar
     log: () => log,
     start(changes, mostFiles) {
       const limit = mostFiles === undefined ? [] : ['prlimit', `--nofile=${mostFiles}`]
-      const [program, ...words] = [...limit, process.execPath, ...args, 'node']
+      const variables = { ...env, ...changes }
+      // A bundle suits no plug-in, and the stacks of its errors do not say which role has failed.
+      const main = program === PROGRAM && 'SERVICES_DIR' in variables ? shippedProgram('cli') : program
+      const [command, ...words] = [...limit, process.execPath, ...flags, main, 'node']
       // A node stops when this channel closes, so a test that is killed leaves none behind.
-      child = spawn(program!, words, {
+      child = spawn(command!, words, {
         cwd,
         // Linux shares the CPU among sessions, and each separate process has one too.
         detached: true,
-        env: { ...process.env, ...env, ...changes },
+        env: { ...process.env, ...variables },
         stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       })
       for (const stream of [child.stdout!, child.stderr!])
