@@ -37,7 +37,8 @@ const unsorted = (rows: readonly Row[], names: readonly string[]): string[] =>
 
 describe("RabbitMQ's own lists", { skip: rabbitIsMissing(4) }, () => {
   test('every key is sorted, and every name in a row is the first to match some key', () => {
-    const keys = ['rabbit', 'rabbitmq_management', 'rabbitmq_management_agent', 'rabbitmq_prometheus'].flatMap(keysOf)
+    const plugins = ['management', 'management_agent', 'prometheus', 'peer_discovery_k8s']
+    const keys = ['rabbit', ...plugins.map((name) => `rabbitmq_${name}`)].flatMap(keysOf)
     assert.ok(keys.length > 500)
     assert.deepEqual(unsorted(KEYS, [...keys, 'invented']), ['invented'])
     const idle = KEYS.flatMap((row) => {
