@@ -16,7 +16,7 @@ import { onEachEngine } from '../../support/cluster/engines.ts'
 import { callOverHttp, makeKey, makeToken } from '../../support/cluster/limited.ts'
 import { root } from '../processes/broker-harness.ts'
 
-/** A valid request of each service that a right opens. All name the channel or queue `mine`. */
+/** A valid request of each service that a right opens. All name a channel or queue that begins with `mine`. */
 const REQUESTS: Record<string, Data> = {
   publish: { user: 'ana', channel: 'mine', message: 'olá' },
   enqueue: { channel: 'mine', payload: 1 },
@@ -27,10 +27,10 @@ const REQUESTS: Record<string, Data> = {
   'step:wait': { queue: 'mine', n: 1, lease: 1 },
   'wait:add': { queue: 'mine', n: 1, lease: 1, waits: [{ kind: 'signal', name: 'a' }] },
   'queue:signal': { queue: 'mine', n: 1, name: 'a' },
-  'workflow:run': { queue: 'mine', n: 1, lease: 1, name: 'a' },
-  'workflow:again': { queue: 'mine', n: 1, lease: 1, payload: 1 },
-  'workflow:skip': { queue: 'mine', n: 1 },
-  'workflow:record': { queue: 'mine', n: 1 },
+  'workflow:run': { queue: 'mine-flows', n: 1, lease: 1, name: 'a' },
+  'workflow:again': { queue: 'mine-flows', n: 1, lease: 1, payload: 1 },
+  'workflow:skip': { queue: 'mine-flows', n: 1 },
+  'workflow:record': { queue: 'mine-flows', n: 1 },
   'upload:begin': { upload: 'u'.repeat(16), as: 'text', bytes: 1, channel: 'mine' },
   'upload:check': { channel: 'mine' },
   'upload:read': { upload: 'u'.repeat(16), n: 1, piece: 1, queue: 'mine-never' },
@@ -149,7 +149,8 @@ test('every service is open to all keys, needs a documented right, or needs a fu
 const prepare = async (started: Cluster): Promise<void> => {
   cluster = started
   const client = connect({ key: makeKey(cluster.config, 'operator', null) })
-  await client.call('queue.set', { queue: 'mine' }, { deadlineMs: 60_000 })
+  for (const own of [{ queue: 'mine' }, { queue: 'mine-flows', workflow: true }])
+    await client.call('queue.set', own, { deadlineMs: 60_000 })
   await client.close()
 }
 
