@@ -24,7 +24,7 @@ async function submit(page: Page, fields: Record<string, string>): Promise<void>
 }
 
 test('a queue, an exchange and a binding from the console carry a message', { skip: hasNoBrowser() }, async (t) => {
-  const variables = { ACCESS: 'passwords', AMQP_DEFINITIONS: 'definitions.json', AMQP_MANAGEMENT_PORT: '15672' }
+  const variables = { ACCESS: 'passwords', AMQP_DEFINITIONS: 'definitions.json', AMQP_MANAGEMENT_PORT: '5673' }
   const { nodes, folder, start, remove } = await planNodes(1, variables)
   t.after(remove)
   writeFileSync(join(folder, 'definitions.json'), JSON.stringify(DEFINITIONS))

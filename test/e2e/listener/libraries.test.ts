@@ -14,7 +14,7 @@ describe('libraries for RabbitMQ', { skip: librariesAreMissing(), concurrency: 2
   let url: string
 
   before(async () => {
-    cluster = await startCluster({ env: { AMQP_PORT: '5672', AMQP_MANAGEMENT_PORT: '15672' } })
+    cluster = await startCluster({ env: { AMQP_PORT: '5672', AMQP_MANAGEMENT_PORT: '5673' } })
     await cluster.ready
     url = `amqp://guest:guest@127.0.0.1:${cluster.config.amqpPort}`
   })

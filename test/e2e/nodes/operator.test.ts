@@ -62,7 +62,7 @@ test('a node that runs alone has not reached a size of three', { skip }, async (
 test('the hook before a stop waits until the majority can spare its node', { skip }, async (t) => {
   const { nodes, folder, start, remove } = await planNodes(3, {
     ACCESS: 'open',
-    AMQP_MANAGEMENT_PORT: '15672',
+    AMQP_MANAGEMENT_PORT: '5673',
     ...ofSize(3),
   })
   t.after(remove)

@@ -27,7 +27,7 @@ export async function startManaged(
   t: TestContext,
   more = {},
 ): Promise<{ node: TestNode; folder: string; port: number }> {
-  const variables = { ACCESS: 'open', AMQP_MANAGEMENT_PORT: '15672', AMQP_RABBITMQ_VERSION: '4.2', ...more }
+  const variables = { ACCESS: 'open', AMQP_MANAGEMENT_PORT: '5673', AMQP_RABBITMQ_VERSION: '4.2', ...more }
   const { nodes, folder, start, remove } = await planNodes(1, variables)
   t.after(remove)
   await start()

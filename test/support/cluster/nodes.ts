@@ -55,7 +55,9 @@ export async function planNodes(
   program: string = PROGRAM,
 ): Promise<Nodes> {
   const folder = mkdtempSync(join(tmpdir(), 'compasso-nodes-'))
-  const offsets = await Promise.all(Array.from({ length: count }, () => freeOffset({ AMQP_PORT: '5672' })))
+  const { AMQP_MANAGEMENT_PORT } = variables
+  const ports = { AMQP_PORT: '5672', ...(AMQP_MANAGEMENT_PORT !== undefined && { AMQP_MANAGEMENT_PORT }) }
+  const offsets = await Promise.all(Array.from({ length: count }, () => freeOffset(ports)))
   const PEERS = offsets.map((offset) => `127.0.0.1:${offset}`).join()
   const common = count === 1 ? {} : { PEERS, CLUSTER_SECRET: randomBytes(32).toString('hex') }
   const nodes = offsets.map((offset, index) => {

@@ -3,6 +3,7 @@ import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
 import { planCluster, portsOf } from '../../../src/cluster/plan.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
+import { PORTS } from '../../../src/protocol/ports.ts'
 
 /** Keeps all ports below the ephemeral ones (32768 …), which outgoing connections use. */
 const HIGHEST_OFFSET = 22_000
@@ -14,6 +15,8 @@ const BLOCKED_HTTP_PORT = 10_080
 
 /** Returns a PORT_OFFSET at which every port of such a cluster is free. It stays reserved until this process ends. */
 export async function freeOffset(env: Record<string, string>): Promise<number> {
+  if (Number(env.AMQP_MANAGEMENT_PORT) % STEP === PORTS.amqp % STEP)
+    throw new Error(`${env.AMQP_MANAGEMENT_PORT} is the AMQP port of another offset; take 5673 as the management port`)
   for (let attempt = 0; attempt < 500; attempt++) {
     const offset = randomInt(1, HIGHEST_OFFSET / STEP) * STEP
     const variables = { ...env, PORT_OFFSET: String(offset) }
