@@ -40,8 +40,8 @@ async function checkQuorum(call: Call): Promise<Result> {
 }
 
 /**
- * The script asks again after `timedOut`. It does not after `unavailable`, because the operator lets this hook run for
- * a week, and a node that serves nobody may stop at once.
+ * The script asks again after `timedOut`. After `unavailable` it does so only for a while, because the operator lets
+ * this hook run for a week, and a node that keeps serving nobody may stop.
  */
 async function awaitQuorum(call: Call): Promise<Result> {
   const members = membersOf(call.config)

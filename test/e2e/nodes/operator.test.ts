@@ -81,8 +81,14 @@ test('the hook before a stop waits until the majority can spare its node', { ski
   assert.equal((await ctl('check_if_node_is_quorum_critical')).code, 69)
   assert.equal((await ctl('await_online_quorum_plus_one -t 2')).code, 75)
   const waiting = ctl('await_online_quorum_plus_one -t 604800')
+  // A node serves nobody for a moment in each change of view, also in that which the returning node may cause.
+  process.kill(third.pid(), 'SIGSTOP')
+  await waitFor(async () => (await ctl('check_running')).code === 69, 'the majority to be lost', 60_000)
+  assert.equal((await ctl('await_online_quorum_plus_one -t 1')).code, 75)
+  process.kill(third.pid(), 'SIGCONT')
   void first.start()
-  assert.equal((await waiting).code, 0)
+  const { code, stderr } = await waiting
+  assert.equal(code, 0, stderr)
 
   await Promise.all([first.end('SIGKILL'), third.end('SIGKILL')])
   assert.equal((await ctl('await_online_quorum_plus_one -t 604800')).code, 69)
