@@ -24,7 +24,7 @@ test('a single node speaks as a node', async (t) => {
   const client = connect({ broker: node.broker })
   t.after(() => client.close(0))
   await client.queue('mail').set()
-  await client.queue('mail').addMany([{ payload: 1 }, { payload: 2 }])
+  const jobs = await client.queue('mail').addMany([{ payload: 1 }, { payload: 2 }])
   const connection = await amqp.connect(node.amqp)
   await (await connection.createChannel()).assertQueue('orders')
   await waitFor(() => node.log().includes('no backup has been made'), node.log)
@@ -54,6 +54,9 @@ test('a single node speaks as a node', async (t) => {
     assert.match(await run('keep'), /^(?!.*fallback)/s)
     await run(`${lines[0]} --yes`)
     await run(`backup ${join(folder, 'backup')}`)
+    // Jobs that wait for some seconds without a worker would be a problem of their own.
+    client.work('mail', {}, () => 'sent')
+    await Promise.all(jobs.map(({ n }) => client.result('mail', n)))
     assert.match(await run('doctor'), /keeps 7 days of finished jobs.*last backup was made.*no problems found/s)
   })
 
