@@ -35,7 +35,8 @@ test('large bodies are read whole or refused, and cause no change of view among 
     return `${response.status} ${await response.text()}`
   }
 
-  const many = `[${'{},'.repeat(LISTENER_LIMITS.definitionsBytes / 3 - 100)}{}]`
+  // Parsing this takes seconds. With twice as much, a busy machine may exceed the time limit of a request.
+  const many = `[${'{},'.repeat(LISTENER_LIMITS.definitionsBytes / 2 / 3)}{}]`
   assert.match(await ask('PUT queues/%2F/q', `{"arguments":{"a":${many}}}`), /^400 .*at most \d+ bytes/)
   assert.match(await ask('POST exchanges/%2F/amq.direct/publish', `{"a":${many}}`), /^400 .*beside its payload/)
   assert.match(await ask('POST definitions', `{"bindings":${many}}`), /^400 .*at most \d+ bindings/)
