@@ -14,20 +14,12 @@ import type { Holds } from '../../protocol/storage.ts'
 import { PUBLICATIONS } from '../publication.ts'
 import { visitLinks } from './job-hooks.ts'
 import { QUEUES_LOG } from './logs.ts'
-import { PACKED_STATES } from './packing/packed-jobs.ts'
 import type { Queue, QueueState } from './types.ts'
 
 /** Visits the job objects, and the idle jobs that are *packed* into rows, in no particular order, which is quicker. */
 function visitJobs({ jobs }: Queue, visit: (n: number, failedAt: number, lastLine: number) => void): void {
   for (const { n, failedAt, lastLine } of jobs.inMemory()) visit(n, failedAt, lastLine)
-  const { packed } = jobs
-  if (packed === undefined) return
-  for (const state of PACKED_STATES) {
-    const numbers = packed.values(state, 'n')
-    const failedAt = packed.values(state, 'failedAt')
-    const lastLine = packed.values(state, 'lastLine')
-    for (let at = 0; at < numbers.length; at++) visit(numbers[at]!, failedAt[at]!, lastLine[at]!)
-  }
+  jobs.packed?.visitLines(visit)
 }
 
 export function pinnedLinesOf({ queues }: QueueState): Holds {

@@ -9,7 +9,7 @@
  * Tables sort upwards, so they store priorities negated, which puts the highest first.
  */
 
-import { EXTENSIONS, JOB_FIELD_NAMES, type JobField } from '../../../protocol/job-fields.ts'
+import { EXTENSIONS, JOB_FIELD_NAMES } from '../../../protocol/job-fields.ts'
 import { firstWhere } from '../../../protocol/search.ts'
 import { BLOCKED, COLUMNS, DEAD, type Job, type JobState, jobOfPackedRow, PACKED_COPY, TIMED } from '../job.ts'
 import type { Row } from './page.ts'
@@ -18,7 +18,7 @@ import { Table } from './table.ts'
 /** Stands for the number of a job that does not exist, and comes after all others. */
 export const NO_JOB = Number.POSITIVE_INFINITY
 
-export const PACKED_STATES: readonly JobState[] = [TIMED, BLOCKED, DEAD]
+const PACKED_STATES: readonly JobState[] = [TIMED, BLOCKED, DEAD]
 
 /** Deleting one row costs as much as visiting this many rows. */
 const VISITS_PER_DELETION = 16
@@ -101,13 +101,16 @@ export class PackedJobs {
     for (const row of this.#tableOf(state).upTo(COLUMNS.due, time)) yield jobOfPackedRow(row, state)
   }
 
-  /** One field of the jobs in a state, in the order of their numbers. */
-  values(state: JobState, field: JobField): Float64Array {
-    return this.#tableOf(state).values(COLUMNS[field])
+  /** Visits the positions of each job's lines. */
+  visitLines(visit: (n: number, failedAt: number, lastLine: number) => void): void {
+    for (const state of PACKED_STATES)
+      this.#tableOf(state).visitRows((page, at) =>
+        visit(page.value(at, COLUMNS.n), page.value(at, COLUMNS.failedAt), page.value(at, COLUMNS.lastLine)),
+      )
   }
 
   keysOfBlocked(): Float64Array {
-    const keys = this.values(BLOCKED, 'key').sort()
+    const keys = this.#blocked.values(COLUMNS.key).sort()
     return keys.filter((key, at) => key !== keys[at - 1])
   }
 

@@ -92,6 +92,11 @@ export class Table {
     return values
   }
 
+  /** Visits all rows in their pages. It copies nothing, whereas `values` may take many megabytes for each column. */
+  visitRows(visit: (page: Page, at: number) => void): void {
+    for (const page of this.#pages) for (let at = 0; at < page.size; at++) visit(page, at)
+  }
+
   /** The rows that have at most this value in a column. The table must not change meanwhile. */
   *upTo(column: number, max: number): Generator<Row> {
     for (const page of this.#pages)
