@@ -163,7 +163,10 @@ describe('hosts of the TypeScript library', { skip: isMissing() }, () => {
       for (const [title, run] of Object.entries(WORKFLOW_CASES)) await run(client).then(() => console.log(title))
       await client.close()`,
     )
-    assert.equal(await project.run([...bun(), 'workflows.mjs']), `${Object.keys(WORKFLOW_CASES).join('\n')}\n`)
+    const printed = await project.run([...bun(), 'workflows.mjs'])
+    const warning = /^compasso: a signal has changed nothing .*: queue hidden-losers, .*\n/gm
+    assert.match(printed, warning)
+    assert.equal(printed.replace(warning, ''), `${Object.keys(WORKFLOW_CASES).join('\n')}\n`)
   })
 
   test('a production build of Next.js adds a job in a route handler', async (t) => {
