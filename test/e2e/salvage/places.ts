@@ -120,8 +120,8 @@ async function sendSignals(client: WorkflowClient, { jobs }: Sample, report: str
   for (const { queue, n, payload, isSignalled } of jobs.values())
     if (queue in FLOWS && (!isSignalled || report.includes('Send the signals again')))
       await client
-        .queue(queue)
-        .signal(n, 'go', signalOf(payload))
+        // The node may first have to give up the parent's line, which takes longer than the default deadline.
+        .call('queue:signal', { queue, n, name: 'go', value: signalOf(payload) }, { deadlineMs: 60_000 })
         // A parent that is missing must be named, like any job.
         .catch((error) => assert.equal(error.code, 'not_found'))
 }
