@@ -80,14 +80,28 @@ let leastExternal = 0
 /**
  * Call this between the reads and writes of a build or survey. Each thread lets up to 64 MiB of unused buffers pile up,
  * and V8 has no flag for that.
+ * @returns whether it has collected the garbage
  */
-export function freeBuffersIfTight(): void {
+export function freeBuffersIfTight(): boolean {
   const { external_memory: external, used_heap_size: heap } = getHeapStatistics()
   leastExternal = Math.min(leastExternal, external)
-  if (external < leastExternal + TIGHT.unusedBytes || heap > TIGHT.heapBytes) return
-  if (residentBytes() < TIGHT.processBytes) return
+  if (external < leastExternal + TIGHT.unusedBytes || heap > TIGHT.heapBytes) return false
+  if (residentBytes() < TIGHT.processBytes) return false
   collectAll()
   leastExternal = getHeapStatistics().external_memory
+  return true
+}
+
+/**
+ * Call this in the thread that waits for a build or survey, since V8 may keep an idle thread's garbage for minutes.
+ * It collects at most once, because clients wait meanwhile.
+ * @returns the function to call at the end of the wait
+ */
+export function freeBuffersOnceTight(): () => void {
+  const stop = everySecond(() => {
+    if (freeBuffersIfTight()) stop()
+  })
+  return stop
 }
 
 type Collect = (options?: { type: 'minor' } | { type: 'major'; flavor: 'last-resort' }) => void

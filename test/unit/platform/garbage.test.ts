@@ -42,6 +42,27 @@ test('short-lived buffers do not pile up', () => {
   assert.ok(most > MIB && most < 16 * MIB, `${most} bytes`)
 })
 
+test('a thread that waits for a build frees its old buffers once, and only if memory is tight', () => {
+  const program = `
+    import { mock } from 'node:test'
+    import { getHeapStatistics } from 'node:v8'
+    import { freeBuffersOnceTight } from '${new URL('../../../src/platform/process/garbage.js', import.meta.url)}'
+    mock.timers.enable({ apis: ['setTimeout'] })
+    freeBuffersOnceTight()
+    const freed = [300, 400, 400].map((resident) => {
+      mock.method(process.memoryUsage, 'rss', () => resident * 2 ** 20)
+      globalThis.kept = Buffer.alloc(16 << 20)
+      globalThis.kept = null
+      const before = getHeapStatistics().external_memory
+      mock.timers.tick(1001)
+      return getHeapStatistics().external_memory < before - (15 << 20)
+    })
+    process.stdout.write(JSON.stringify(freed))`
+  const flags = ['--no-warnings', '--no-concurrent-array-buffer-sweeping', '--input-type=module', '--eval', program]
+  const env = { ...process.env, MEMORY_LIMIT: '512m' }
+  assert.deepEqual(JSON.parse(String(execFileSync(process.execPath, flags, { env }))), [false, true, false])
+})
+
 const skip = Number.parseInt(process.versions.node, 10) < 24 && 'only Node 24 can shrink its heap on request'
 
 test("a new process shrinks its heap, and V8's memory reducer rests until it has grown again", { skip }, () => {
