@@ -27,6 +27,9 @@ test('short-lived buffers do not pile up', () => {
     import { getHeapStatistics } from 'node:v8'
     import { fitGarbageToContainer } from '${new URL('../../../src/platform/process/garbage.js', import.meta.url)}'
     mock.timers.enable({ apis: ['setTimeout', 'setInterval'] })
+    // The mock of Node 20.15 throws if it gets no timer.
+    const clear = clearTimeout
+    globalThis.clearTimeout = (timer) => timer && clear(timer)
     fitGarbageToContainer()
     const first = Buffer.alloc(2 << 20)
     mock.timers.tick(1001)
