@@ -1,7 +1,7 @@
 # Without a command, a container is a node: see docs/operate/one-node.md.
 # A command chooses one process of the cluster: ref, broker, proxy, server, client, console, amqp, listener.
 # The digest is that of the index for all platforms. SECURITY.md says how to update it.
-ARG BASE_IMAGE=node:24.21.0-bookworm-slim@sha256:d6aa754f16b3197301076f047b5def2f02ea1dbbc2ca920407d46d7ec7f87b20
+ARG BASE_IMAGE=node:26.13.1-bookworm-slim@sha256:5df79989ed685e09f0a98019db4cebfb22fb9df1a53c0161664a011f7ff6b0f1
 FROM $BASE_IMAGE AS build
 WORKDIR /app
 # A registry of your own, if you have one; empty means npm's default.

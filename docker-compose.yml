@@ -187,7 +187,7 @@ services:
       context: .
       args:
         # A tag works with a local image too. For production, set the digest that the Dockerfile has.
-        BASE_IMAGE: ${BASE_IMAGE:-node:24-bookworm-slim}
+        BASE_IMAGE: ${BASE_IMAGE:-node:26-bookworm-slim}
         NPM_CONFIG_REGISTRY: ${NPM_CONFIG_REGISTRY:-}
     pull_policy: build
     command: [ref]

@@ -10,15 +10,7 @@
  * - `sum` sends the calls of one turn of the event loop in batches, and `sumAlone` sends a message for each call.
  */
 export type Operation =
-  | 'publish'
-  | 'publishPlain'
-  | 'spread'
-  | 'sum'
-  | 'sumAlone'
-  | 'users'
-  | 'chat'
-  | 'relay'
-  | QueueOperation
+  'publish' | 'publishPlain' | 'spread' | 'sum' | 'sumAlone' | 'users' | 'chat' | 'relay' | QueueOperation
 
 /**
  * - `job` ends when a job is confirmed and its handler has ended. `pipeline` does the same for a job and its follow-up.

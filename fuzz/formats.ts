@@ -15,7 +15,7 @@ export const MESSAGEPACK: Format = {
   encode,
   spans(sample) {
     const spans: Span[] = []
-    for (let start = 0; start < sample.length; ) {
+    for (let start = 0; start < sample.length;) {
       let end = start + 1
       while (end < sample.length && scan(sample.subarray(start, end)) !== null) end++
       spans.push([start, end])

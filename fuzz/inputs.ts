@@ -1,5 +1,5 @@
 /** Makes the inputs for a target. The same seed gives the same inputs. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { createRandom } from '../sim/random.ts'
 import type { Target } from './target.ts'
 
@@ -10,7 +10,7 @@ const EDGE_VALUES: unknown[] = [
   JSON.parse('['.repeat(40) + ']'.repeat(40)),
 ]
 const EDGE_BYTES = [...Buffer.from('\0\x01\n"\\{}[]9\x7f\x80\xc1\xc6\xcf\xd7\xdb\xdc\xdd\xdf\xff', 'latin1')]
-const ANY_VALUE = fc.anything({ maxDepth: 2, maxKeys: 3, withDate: true, withUnicodeString: true })
+const ANY_VALUE = fc.anything({ maxDepth: 2, maxKeys: 3, withDate: true, stringUnit: 'binary' })
 
 /** fast-check takes far longer for a value than a decoder does, so each of its values is tried in many places. */
 const VALUES_PER_ROUND = 40
@@ -21,7 +21,7 @@ const SHARE = { random: 0.02, replaced: 0.5 }
 const ANOTHER = 0.25
 const NOTHING = Buffer.alloc(0)
 
-export function* inputsFor({ format, samples }: Target, seed: number): Generator<Buffer, never> {
+export async function* inputsFor({ format, samples }: Target, seed: number): AsyncGenerator<Buffer, never> {
   const { between, chance, pick } = createRandom(seed)
   const parsed = samples.map((bytes) => ({ bytes, spans: format.spans(bytes) }))
   const known = parsed.flatMap(({ bytes, spans }) => spans.map((span) => bytes.subarray(...span)))
@@ -42,7 +42,7 @@ export function* inputsFor({ format, samples }: Target, seed: number): Generator
   const mutate = (bytes: Buffer): Buffer => pick(mutations)(bytes, between(0, bytes.length))
 
   for (;;) {
-    const fresh = fc.sample(ANY_VALUE, { seed: between(0, 2 ** 31 - 1), numRuns: VALUES_PER_ROUND })
+    const fresh = await fc.sample(ANY_VALUE, { seed: between(0, 2 ** 31 - 1), numRuns: VALUES_PER_ROUND })
     const values = [known, edges, fresh.map(format.encode)]
     for (let count = 0; count < INPUTS_PER_ROUND; count++) {
       const { bytes, spans } = pick(parsed)

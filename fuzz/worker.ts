@@ -24,7 +24,7 @@ async function feed(name: string, target: Target): Promise<Result> {
   const until = performance.now() + plan.msEach
   // Most inputs are refused, and a stack trace costs more than the decoding.
   Error.stackTraceLimit = 0
-  for (const input of inputsFor(target, plan.seed)) {
+  for await (const input of inputsFor(target, plan.seed)) {
     const count = ++result.inputs
     progress[0] = count
     const isLast = count === plan.inputs || (count % INPUTS_PER_LOOK.time === 0 && performance.now() > until)

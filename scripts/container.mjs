@@ -37,7 +37,6 @@ if (words[0] === 'compasso' && words[1] === 'node') words.shift()
 if (words[0] === 'rabbitmq-server') words.splice(0, words[1] === 'start' ? 2 : 1, 'node')
 // As in RabbitMQ's image, the command may be a shell, a script or one of RabbitMQ's tools.
 if (isOtherCommand(words[0])) {
-  if (!process.execve) fail(`the command ${words[0]} needs an image with Node 22.15 or later`)
   const found = locate(words)
   process.chdir(found.folder)
   process.execve('/usr/bin/env', ['env', ...found.words], { ...process.env })

@@ -4,11 +4,9 @@
  */
 import { fileURLToPath } from 'node:url'
 
-/** Why this version of Node will not do, or null. Compasso needs `zlib.crc32`, which came with 20.15 and 22.2. */
+/** Why this version of Node will not do, or null. */
 export function nodeProblem(version) {
-  const [major, minor] = version.split('.').map(Number)
-  if (major > 22 || (major === 22 && minor >= 2) || (major === 20 && minor >= 15)) return null
-  return `Node 20 from 20.15 on, or Node 22.2 or newer, is required, but this is ${version}`
+  return Number.parseInt(version, 10) >= 26 ? null : `Node 26 or newer is required, but this is ${version}`
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url) && process.platform === 'win32') {

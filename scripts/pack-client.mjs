@@ -16,6 +16,8 @@ import { copyLibrary, LIBRARY, writeDeclarations } from './types.mjs'
  * ranges, because npm refuses to install a package beside another version of its peer, even of an optional one.
  */
 const OPTIONAL_PEERS = { 'sodium-native': '^5.0.1', zeromq: '^6.4.1' }
+/** The library runs inside its users' programs, so it supports every Node that a release has supported. */
+const CLIENT_NODE = '^20.15 || >=22.2'
 
 await setup({ productOnly: true })
 const folder = mkdtempSync(join(tmpdir(), 'compasso-client-'))
@@ -52,7 +54,7 @@ function packedReadme() {
  */
 function manifestFor(imports) {
   const cluster = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const { version, license, type, engines, main, types, exports, dependencies } = cluster
+  const { version, license, type, main, types, exports, dependencies } = cluster
   const imported = Object.keys(dependencies).filter((name) => imports.some((path) => `${path}/`.startsWith(`${name}/`)))
   return {
     name: 'compasso-client',
@@ -60,7 +62,7 @@ function manifestFor(imports) {
     description: 'A replicated job queue and message broker that keeps your work when a machine dies: the Node client.',
     license,
     type,
-    engines,
+    engines: { node: CLIENT_NODE },
     main,
     types,
     exports: { '.': exports['.'], './package.json': exports['./package.json'] },

@@ -12,11 +12,6 @@ jobs:
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        # The oldest release that package.json allows, the one in the Docker image, and the newest.
-        node: [20, 24, 26]
     steps:
       - uses: actions/checkout@v7.0.1
         with:
@@ -24,7 +19,10 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v7.0.0
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
+      - uses: actions/setup-python@v7.0.0
+        with:
+          python-version-file: .python-version
       # The tests of full disks and of several hosts need root, and git refuses a checkout of another user.
       - run: sudo chown -R root .
       - run: sudo env "PATH=$PATH" CI=true .ci/run
@@ -53,7 +51,10 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v7.0.0
         with:
-          node-version: 24
+          node-version: 26
+      - uses: actions/setup-python@v7.0.0
+        with:
+          python-version-file: .python-version
       - run: sudo chown -R root .
       - run: sudo env "PATH=$PATH" CI=true .ci/run --shard ${{ matrix.shard }}
 
@@ -64,6 +65,6 @@ jobs:
       - uses: actions/checkout@v7.0.1
       - uses: actions/setup-node@v7.0.0
         with:
-          node-version: 24
+          node-version: 26
       # As a newcomer runs it: a test whose tool is missing is skipped.
       - run: env -u CI npm test

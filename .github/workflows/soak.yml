@@ -16,7 +16,7 @@ jobs:
       - uses: actions/checkout@v7.0.1
       - uses: actions/setup-node@v7.0.0
         with:
-          node-version: 24
+          node-version: 26
       # Chaos needs root for its disks.
       - run: sudo chown -R root .
       - run: sudo env "PATH=$PATH" CI=true .ci/tools

@@ -37,7 +37,7 @@ export async function startAgeingNode(): Promise<AgeingNode> {
   const switches = (): number => node.log().split('switched to a cut').length
   const isStaging = (): boolean => readdirSync(join(directory, 'private')).some((name) => name.startsWith('cut-'))
   const settle = async (leastSwitches = 0): Promise<void> => {
-    for (const limit = performance.now() + LIMIT_MS; performance.now() < limit; ) {
+    for (const limit = performance.now() + LIMIT_MS; performance.now() < limit;) {
       const before = read()
       await sleep(QUIET_MS)
       if (read() - before < QUIET_BYTES && switches() >= leastSwitches && !isStaging()) return

@@ -87,7 +87,7 @@ async function fillWindow(client: Client, positions: number): Promise<void> {
 /** @returns the number of the last job */
 async function runJobs(client: Client, queue: string, count: number, end?: 'die'): Promise<number> {
   const added = await client.queue(queue).addMany(Array.from({ length: count }, () => ({ payload: TEXT })))
-  for (let left = count; left > 0; ) {
+  for (let left = count; left > 0;) {
     const { lease, jobs } = await client.call('queue.take', { queue, max: left, wait_ms: 10_000 })
     if (lease === null) throw new Error(`${queue} hands out no job`)
     const outcomes = end

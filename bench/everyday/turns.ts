@@ -108,7 +108,7 @@ export async function measureRows(
     await Promise.all(turns.map((turn) => attempt(turn, () => idle(turn))))
   }
 
-  for (let left = rows; left.length > 0; ) {
+  for (let left = rows; left.length > 0;) {
     const { load, hasSlowDisk } = left[0]!
     const together = left.filter((row) => row.load === load && row.hasSlowDisk === hasSlowDisk)
     left = left.filter((row) => !together.includes(row))

@@ -70,7 +70,7 @@ async function subscribe(redis, channel, onMessage) {
 
 /** Reads the stream as it grows. */
 async function follow(redis, onMessage) {
-  for (let last = '$'; ; ) {
+  for (let last = '$'; ;) {
     const [[, entries]] = await redis.xread('COUNT', 1000, 'BLOCK', 0, 'STREAMS', KEPT, last)
     for (const entry of entries) onMessage(entry)
     last = entries.at(-1)[0]

@@ -110,7 +110,7 @@ async function endOfCuts(cluster: Cluster): Promise<void> {
     if ((await look(cluster, ports)).isCutting) cutAt = performance.now()
     return performance.now() - cutAt > 2 * PACES.pause
   }
-  for (const limit = cutAt + CUT_LIMIT_MS; !(await isCalm()); )
+  for (const limit = cutAt + CUT_LIMIT_MS; !(await isCalm());)
     if (performance.now() > limit) throw new Error('a cut did not end')
 }
 

@@ -5,7 +5,7 @@ CC ?= cc
 CFLAGS ?= -O2 -g
 # The package of MessagePack's C library is called msgpack in Debian 12, and msgpack-c in later versions.
 PACKAGES := libzmq $(shell pkg-config --exists msgpack-c && echo msgpack-c || echo msgpack)
-ALL_CFLAGS := -std=c11 -Wall -Wextra -Wpedantic -Werror $(shell pkg-config --cflags $(PACKAGES)) $(CFLAGS)
+ALL_CFLAGS := -std=c2x -Wall -Wextra -Wpedantic -Werror $(shell pkg-config --cflags $(PACKAGES)) $(CFLAGS)
 LIBRARIES := $(shell pkg-config --libs $(PACKAGES))
 
 all: $(BUILD)/client $(BUILD)/subscriber

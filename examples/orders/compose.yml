@@ -41,7 +41,7 @@ services:
       context: ../..
       dockerfile: examples/orders/Dockerfile
       args:
-        BASE_IMAGE: ${BASE_IMAGE:-node:24-bookworm-slim}
+        BASE_IMAGE: ${BASE_IMAGE:-node:26-bookworm-slim}
     pull_policy: build
     command: [service.py]
     volumes: ['service-key:/secret:ro']

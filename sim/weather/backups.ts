@@ -51,11 +51,11 @@ export function restoreBackup(cluster: Cluster, clients: Clients): void {
   check.refounded()
   const starts = [ref.start, ...servers.map((server) => () => startServer(cluster, server))]
   while (starts.length > 0 && wait(random.pick(PAUSES_MS))) starts.splice(random.between(0, starts.length - 1), 1)[0]!()
-  for (const until = schedule.now + WHOLE_MS; !ref.state?.view && schedule.now < until && wait(10); );
+  for (const until = schedule.now + WHOLE_MS; !ref.state?.view && schedule.now < until && wait(10););
   if (holder.isStalled || random.chance(0.5)) {
     // Another server has lines of the backup, and perhaps no disk has the record of a view yet.
     const hasLines = ({ replica }: SimServer): boolean => replica?.copying.received != null || replica?.active === true
-    for (const until = schedule.now + WHOLE_MS; !servers.some(hasLines) && schedule.now < until && wait(1); );
+    for (const until = schedule.now + WHOLE_MS; !servers.some(hasLines) && schedule.now < until && wait(1););
     crashServer(cluster, holder, true)
     holder.isStalled = false
     startServer(cluster, holder)

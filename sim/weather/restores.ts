@@ -48,7 +48,7 @@ function rebuild(cluster: Cluster, lost: readonly SimServer[], holder: SimServer
     if (!wait(random.pick(PAUSES_MS))) return
     starts.splice(random.between(0, starts.length - 1), 1)[0]!()
   }
-  for (const until = schedule.now + WHOLE_MS; !isWhole(cluster) && schedule.now < until; ) if (!wait(REST_MS)) return
+  for (const until = schedule.now + WHOLE_MS; !isWhole(cluster) && schedule.now < until;) if (!wait(REST_MS)) return
   if (servers.some(({ replica }) => replica?.cluster !== identity || replica.position < position))
     return check.fail(`V10: the cluster does not go on from position ${position}: ${describe(cluster)}`)
   if (wait(REST_MS)) checkWhole(cluster)

@@ -38,7 +38,7 @@ const each =
 /** Drops the jobs that the list shows. That must be all of them, however deep they lie. */
 async function dropAll(node: AgeingNode): Promise<void> {
   const numbers: number[] = []
-  for (let after: unknown = 0; after !== null; ) {
+  for (let after: unknown = 0; after !== null;) {
     const { jobs, next } = await call(node, 'queue.jobs', { queue: HOG, after })
     numbers.push(...(jobs as { n: number }[]).map(({ n }) => n))
     after = next

@@ -34,7 +34,7 @@ export const DIES: Outcome = { error: 'no such mailbox', final: true }
 
 /** Takes and finishes so many jobs. */
 export async function finish(node: AgeingNode, queue: string, outcome: Outcome = {}, count = 1): Promise<void> {
-  for (let left = count; left > 0; ) {
+  for (let left = count; left > 0;) {
     const { lease, jobs } = await take(node, queue, Math.min(left, 20))
     const list = jobs.map((n) => ({ n, ...outcome }))
     await call(node, 'queue.finish', { queue, lease, ['error' in outcome ? 'failed' : 'done']: list })

@@ -15,7 +15,7 @@ export async function namesAfter(
 ): Promise<{ names: string[]; last: string | null; stale?: true }> {
   let isStale = false
   const pages: (readonly string[])[] = []
-  for (let last = after; ; ) {
+  for (let last = after; ;) {
     // The replies of both services have the names in `users`.
     const { users, next, stale } = await client.call(kind, { after: last }, options)
     isStale ||= stale === true

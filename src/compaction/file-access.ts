@@ -44,7 +44,7 @@ export function* chunksOf(
   to: number,
   isBorrowed = false,
 ): Generator<Buffer> {
-  for (let at = from; at < to; ) {
+  for (let at = from; at < to;) {
     const bytes = asBuffer(access.read(path, at, Math.min(to, at + CHUNK_BYTES), isBorrowed))
     const length = bytes.lastIndexOf(NEWLINE) + 1
     if (length === 0 && to === Number.POSITIVE_INFINITY && bytes.length < CHUNK_BYTES) return
@@ -72,7 +72,7 @@ export function* chunksUpTo(
 /** The offset of a line in the first bytes of a file, before which all lines have positions below `n`. */
 export function offsetBefore(access: FileAccess, path: string, bytes: number, n: number): number {
   let low = 0
-  for (let high = bytes; high - low > PROBE_BYTES; ) {
+  for (let high = bytes; high - low > PROBE_BYTES;) {
     const middle = Math.floor((low + high) / 2)
     const probe = asBuffer(access.read(path, middle, Math.min(bytes, middle + PROBE_BYTES), BORROWED))
     const start = probe.indexOf(NEWLINE) + 1

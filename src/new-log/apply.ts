@@ -82,7 +82,7 @@ async function completeFile(path: string, has: number, donor: string, file: Plan
   const from = file.bytes - lines.length
   const handle = await open(path, constants.O_WRONLY | constants.O_CREAT)
   try {
-    for (let at = has; at < file.bytes; ) {
+    for (let at = has; at < file.bytes;) {
       const bytes = at < from ? await readPart(donor, at, Math.min(at + PART_BYTES, from)) : lines.subarray(at - from)
       at += (await handle.write(bytes, 0, bytes.length, at)).bytesWritten
     }

@@ -123,7 +123,7 @@ async function requirePrefix(disk: Disk, log: string, { donor }: End, from: numb
       `${name} is damaged at byte ${file.whole}, and no directory has all that follows. Start the cluster, which ` +
         `repairs it; or give up those lines: keep a copy of the file, and truncate it to ${file.whole} bytes`,
     )
-  for (let at = disk === donor ? from : 0; at < file.whole; ) {
+  for (let at = disk === donor ? from : 0; at < file.whole;) {
     const to = Math.min(at + PART_BYTES, file.whole, at < from ? from : Number.POSITIVE_INFINITY)
     const own = await readPart(publicPath(disk.directory, log), at, to)
     const wanted =

@@ -36,7 +36,7 @@ export async function explainWaits(
 ): Promise<void> {
   const others = othersOf(config)
   const forgotten = forgottenPeers(config)
-  for (let told = ''; ; ) {
+  for (let told = ''; ;) {
     const wasReady = waitsFor().length === 0
     await sleep(EVERY_MS)
     if (wasReady || waitsFor().length === 0) {

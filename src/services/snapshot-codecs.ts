@@ -23,7 +23,7 @@ const PIECE_LENGTH = 1 << 16
 
 /** Encodes `count` rows as pieces that are JSON arrays. @param row returns the JSON of the row at an index */
 export function* encodeRows(count: number, row: (index: number) => string): Generator<Uint8Array> {
-  for (let index = 0; index < count; ) {
+  for (let index = 0; index < count;) {
     let text = row(index++)
     while (index < count && text.length < PIECE_LENGTH) text += `,${row(index++)}`
     yield Buffer.from(`[${text}]`)

@@ -17,7 +17,7 @@ const { name, dataDir, env } = await createProject('one-node')
 const cwd = dirname(dataDir)
 const PORTS = { 5672: env.AMQP2_HOST_PORT, 8080: env.HTTP_HOST_PORT, 5555: env.BROKER_HOST_PORT }
 /** As under Compose, the base image may be a local one, and the registry that of this machine. */
-const BUILD = `--build-arg BASE_IMAGE=${env.BASE_IMAGE ?? 'node:24-bookworm-slim'} --build-arg NPM_CONFIG_REGISTRY`
+const BUILD = `--build-arg BASE_IMAGE=${env.BASE_IMAGE ?? 'node:26-bookworm-slim'} --build-arg NPM_CONFIG_REGISTRY`
 /** The word `compasso` as the name of an image, a container or a volume, and not as the command. */
 const NAME = /(?<!(?<!docker tag )compasso )\bcompasso\b(?!\.env)/g
 const BLOCKS = readFileSync(join(CHECKOUT, 'docs/operate/one-node.md'), 'utf8').match(/```sh\n/g)!.length

@@ -1,6 +1,6 @@
 # A Debian host with systemd, Node.js and a compiled Compasso, for systemd.test.ts.
 ARG IMAGE
-ARG BASE_IMAGE=node:24-bookworm-slim
+ARG BASE_IMAGE=node:26-bookworm-slim
 FROM $IMAGE AS compasso
 
 FROM $BASE_IMAGE

@@ -96,11 +96,17 @@ function whyNotPassed(output: string, isFiltered: boolean): string | null {
   return isFiltered || counts.passed + skipsIn(output).length > 0 ? null : 'has no test'
 }
 
+/** fast-check needs iterator helpers, which the library's oldest Node has only with a flag. */
+const FLAGS: Record<string, string[]> = {
+  sim: NODE_FLAGS,
+  unit: 'Iterator' in globalThis ? [] : ['--harmony-iterator-helpers'],
+}
+
 function wordsOf({ name, path }: Job, options: readonly string[]): string[] {
   if (suiteOf(name) === 'mutants') return [join(DIST, 'sim', 'mutate.js'), mutatedBy(name)]
   if (suiteOf(name) === 'released')
     return ['--test-reporter=spec', ...options, join(DIST, 'test', 'released', 'main.js'), originalOf(name)]
-  return [...(suiteOf(name) === 'sim' ? NODE_FLAGS : []), '--import', STUCK, '--test-reporter=spec', ...options, path]
+  return [...(FLAGS[suiteOf(name)] ?? []), '--import', STUCK, '--test-reporter=spec', ...options, path]
 }
 
 function signalGroup(pid: number, signal: NodeJS.Signals): void {

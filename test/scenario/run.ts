@@ -155,7 +155,7 @@ export function createWorld(overtake: (message: ReplicaMessage) => ReplicaMessag
     }
   }
   const pass = (ms: number): void => {
-    for (const end = now + ms; now < end; ) {
+    for (const end = now + ms; now < end;) {
       now += 50
       for (const server of servers.values()) feed(server, { type: 'tick' })
       deliver()

@@ -1,5 +1,5 @@
 /** Things that no process of ours would send: real messages with something else somewhere in them. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const NUMBERS = [-1, 0, 1, 2, 3, 7, 0.5, 1e15 - 1, 1e15, 2 ** 32, 2 ** 51, 2 ** 52, Number.MAX_SAFE_INTEGER, 1e300]
 const TEXTS = [

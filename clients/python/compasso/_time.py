@@ -64,7 +64,7 @@ class Instant(datetime):
 class _LikeInstant(type):
     """`functools.singledispatch` and many serializers walk these attributes of `__class__`; `isinstance` does not."""
 
-    __mro__: Any = property(lambda cls: (cls, *Instant.__mro__))
+    __mro__: Any = property(lambda cls: (cls, *Instant.__mro__))  # type: ignore[misc]
     __bases__: Any = property(lambda _: (Instant,))
 
     def __call__(cls, *values: Any, **options: Any) -> Instant:

@@ -37,7 +37,7 @@ async function send(scene: Scene, client: Client): Promise<void> {
   const jobs = keys.map((key) => ({ key, payload: inPieces(payloadOf(key)) }))
   const service: string = jobs.length > 1 ? 'enqueue' : stage.random.pick(['enqueue', 'publish'])
   const data = jobs.length > 1 ? { channel, jobs } : { channel, ...jobs[0] }
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     const { isUpgrading } = stage
     const options: WaitOptions = { id: `large-${key}`, isCopy: true, deadlineMs: stage.maybe(0.2, 10, 40, 150) }
     try {

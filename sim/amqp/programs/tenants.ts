@@ -80,7 +80,7 @@ const treatGroup: Act = async ({ random }, ledger, client) => {
 const search: Act = async ({ random }, ledger, client) => {
   if (random.chance(0.96)) return
   const [missed, erased] = [new Set(ledger.jobs.keys()), ledger.where(({ isErased }) => isErased)]
-  for (let before: string | null | undefined; before !== null; ) {
+  for (let before: string | null | undefined; before !== null;) {
     const { jobs, next } = await client.call('queue:search', { queue, text: '0', before })
     for (const { n } of jobs) if (missed.delete(n) && erased.includes(n)) fail('wrong', `the erased job ${n} is found`)
     before = next

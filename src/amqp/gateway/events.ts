@@ -79,7 +79,7 @@ export const copyEvents = (
     const checkFloor = watchFloor((after, floor) =>
       logger.warn({ after, floor }, `some publications have expired before they were copied to ${EVENTS_EXCHANGE}`),
     )
-    for (let pollMs = POLL_MS.soonest; ; ) {
+    for (let pollMs = POLL_MS.soonest; ;) {
       const page = await read(position)
       checkFloor(page, position)
       const { items, upTo, more } = page

@@ -41,9 +41,7 @@ const PROOF_MS = 10_000
 export const LAST_WRITES_MS = 1500
 
 export type Standing =
-  | { is: 'waiting'; why: string }
-  | { is: 'standby'; active: Active }
-  | { is: 'active'; term: Term; vhosts: Vhosts }
+  { is: 'waiting'; why: string } | { is: 'standby'; active: Active } | { is: 'active'; term: Term; vhosts: Vhosts }
 
 /** A new term, or why this listener does not get one. */
 type Outcome = number | 'answered' | 'overtaken'

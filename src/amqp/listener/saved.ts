@@ -77,7 +77,7 @@ export const fullName = ({ vhost, name }: VhostField & { name: string }): string
 
 export async function readRoutes(readPage: (after: unknown) => Promise<Data>): Promise<Saved[]> {
   const all: Saved[] = []
-  for (let after: unknown = 0; after !== null; ) {
+  for (let after: unknown = 0; after !== null;) {
     const { routes, next } = await readPage(after)
     for (const { value } of routes as { value: Stored }[]) all.push(unwrap(value))
     after = next

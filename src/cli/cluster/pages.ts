@@ -10,7 +10,7 @@ export async function readItems(client: Client, service: string, request: PageRe
   const direction = request.after === undefined ? 'before' : 'after'
   let items: Data[] = []
   let stale = false
-  for (let asked: Data = request; ; ) {
+  for (let asked: Data = request; ;) {
     const reply = await client.call(service, asked)
     const page = reply.items as Data[]
     const next = typeof reply.next === 'number' ? reply.next : null

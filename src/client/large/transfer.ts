@@ -25,7 +25,7 @@ const startsUtf8Character = (byte: number): boolean => (byte & 0xc0) !== 0x80
 /** Splits a value into pieces. Text and JSON are split between words, or else between characters. */
 function splitIntoPieces({ as, bytes }: LargeValue): Buffer[] {
   const pieces: Buffer[] = []
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     let end = start + TRANSFER.pieceBytes
     if (as !== 'bytes' && end < bytes.length) {
       const from = Math.max(start + 1, end - LOOK_BACK_BYTES)

@@ -160,7 +160,7 @@ export function startServing(
 
   /** One loop of a session. It runs one call after another, until the session ends or the worker stops. */
   const takeCalls = async (session: Session, broker: string, first: Reply | null): Promise<void> => {
-    for (let reply = first; ; ) {
+    for (let reply = first; ;) {
       const outcome = reply?.data.call === undefined ? null : await runCall(reply, session)
       const isLast = stopping.signal.aborted
       if (isLast && outcome === null) return

@@ -7,6 +7,7 @@ import { mkdtempSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { isNodeTooOld, OLDEST_NODE } from '../../platform/base/oldest-node.ts'
 import { follow, launch } from '../launch.ts'
 import { removeFolder } from './folder.ts'
 
@@ -32,13 +33,19 @@ const READY_LIMIT_MS = 60_000
 const LAST_LINES = 20
 const NOT_STARTED = 'the temporary cluster could not start'
 
+function notStarted(why: string): Temporary {
+  return { ready: Promise.resolve(null), ended: Promise.resolve(`${NOT_STARTED}: ${why}`), stop() {}, unref() {} }
+}
+
 export function launchTemporary(hasListener = false): Temporary {
+  const { node } = process.versions
+  if (isNodeTooOld(node)) return notStarted(`Node ${OLDEST_NODE} or newer is required, but this is ${node}`)
   let folder: string
   try {
     folder = mkdtempSync(join(resolve(tmpdir()), 'compasso-temporary-'))
   } catch (error) {
     const why = `no folder can be made in ${tmpdir()} (${(error as NodeJS.ErrnoException).code}); TMPDIR sets another`
-    return { ready: Promise.resolve(null), ended: Promise.resolve(`${NOT_STARTED}: ${why}`), stop() {}, unref() {} }
+    return notStarted(why)
   }
   // The loaders and debuggers in NODE_OPTIONS are meant for the tests.
   const env = {

@@ -17,7 +17,7 @@ export async function openRemoteFile(peer: string, log: string): Promise<Readabl
   }
   const read = async (start: number, end: number): Promise<Buffer> => {
     const pieces: Uint8Array[] = []
-    for (let from = start; from < Math.min(end, length); ) {
+    for (let from = start; from < Math.min(end, length);) {
       const { bytes } = await piece(from, Math.min(end, length))
       if (bytes.length === 0) throw new AskError('unavailable', `${log}.jsonl at ${peer} has become shorter`)
       pieces.push(bytes)

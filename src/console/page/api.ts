@@ -43,8 +43,7 @@ export async function request<Answer>(path: string, body?: unknown, headers: Rec
 const jsonOf = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value))
 
 type Response<Result> =
-  | { result: Result }
-  | { error: { message: string; data?: { code: string; reason?: Reason; description: string } } }
+  { result: Result } | { error: { message: string; data?: { code: string; reason?: Reason; description: string } } }
 
 /**
  * Calls a service.

@@ -139,7 +139,7 @@ type Group = { records: JournalRecord[]; next: Next | null; end: number }
 function readGroup(buffer: Buffer, start: number, segment: number, commit: number): Group | null {
   const records: JournalRecord[] = []
   let next: Next | null = null
-  for (let at = start; ; ) {
+  for (let at = start; ;) {
     const end = buffer.indexOf(NEWLINE, at) + 1
     if (end === 0) return null
     const header = parse(buffer, at, end)

@@ -103,7 +103,7 @@ const QUOTE_AND_COLON = 0x223a
 /** Reads `,"key":value` any number of times, and the end of the line. */
 function readBody(view: DataView, start: number): number {
   const end = view.byteLength
-  for (let at = start; at >= 0 && at + 2 <= end; ) {
+  for (let at = start; at >= 0 && at + 2 <= end;) {
     const twoBytes = view.getUint16(at)
     if (twoBytes === LINE_END) return at + 2
     if (twoBytes !== COMMA_AND_QUOTE) return -1

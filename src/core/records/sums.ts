@@ -33,7 +33,7 @@ export class BlockSums {
 
   /** Adds the next bytes of the file. */
   update(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const block = Math.floor(this.#length / BLOCK_BYTES)
       const used = this.#length % BLOCK_BYTES
       const part = bytes.subarray(at, at + BLOCK_BYTES - used)

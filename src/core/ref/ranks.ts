@@ -100,7 +100,7 @@ export function assignRank(state: RefState, now: number, request: RankRequest): 
     !hasDisk(state, rank, disks === null)
   const wishes = [ownRank, knownRank, wantedRank(name), ...foundRanks]
   let rank = wishes.find((wish) => wish !== undefined && isFree(wish) && mayHave(wish))
-  if (rank === undefined) for (rank = 1 as Rank; !isFree(rank) || !mayHave(rank); ) rank = (rank + 1) as Rank
+  if (rank === undefined) for (rank = 1 as Rank; !isFree(rank) || !mayHave(rank);) rank = (rank + 1) as Rank
   // Nothing is reserved for a server of another cluster, because that would take the rank away from this cluster's own
   // server (J1).
   if (disks?.length && found.length === 0) return { rank, cluster: state.cluster }

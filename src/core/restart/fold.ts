@@ -44,7 +44,7 @@ export function* foldFiles(
   for (const log of logs)
     if (log !== watchedLog) readers.push(yield* open(log, app.pluginLogs?.includes(log) ? 0 : position))
   let watched: Reader | null = null
-  for (let lastPosition = position; ; ) {
+  for (let lastPosition = position; ;) {
     // Any event may turn the watching on or off. When it turns on, the log is opened just after that event.
     if (watchedLog === undefined || !isWatched(engine, watchedLog)) watched = null
     else watched ??= yield* open(watchedLog, lastPosition)

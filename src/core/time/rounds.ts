@@ -88,8 +88,7 @@ export type Conclusion = { round: number; agreement: Agreement | null; findings:
 type Ask = Omit<ClockMessage, 'view'>
 type Tell = Omit<CorrectMessage, 'view'>
 export type RoundEffect =
-  | { type: 'send'; to: Rank; message: Ask | Tell }
-  | { type: 'concluded'; conclusion: Conclusion }
+  { type: 'send'; to: Rank; message: Ask | Tell } | { type: 'concluded'; conclusion: Conclusion }
 
 /** @param round the newest round that this server has heard of; all coordinators continue the same count */
 export function createRounds(self: Rank, others: readonly Rank[], round: number): Rounds {

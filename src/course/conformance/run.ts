@@ -9,9 +9,7 @@ import type { Level, Rule } from './rule.ts'
 export type Target = { broker: string; proxy: string | null; level: Level }
 
 export type Verdict =
-  | { result: 'ok' }
-  | { result: 'failed'; expected: string; got: string }
-  | { result: 'skipped'; why: string }
+  { result: 'ok' } | { result: 'failed'; expected: string; got: string } | { result: 'skipped'; why: string }
 
 /** The time limit for a whole rule. Each of its requests has a shorter one. */
 const RULE_MS = 60_000

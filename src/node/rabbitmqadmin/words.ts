@@ -100,7 +100,7 @@ export function readCommand(words: readonly string[]): Command {
 function read(words: readonly string[], hasOwnOptions: boolean): Command & { hasPairs: boolean } {
   const [positionals, fields, options]: [string[], Values, Values] = [[], {}, {}]
   let hasPairs = false
-  for (const rest = [...words]; rest.length > 0; ) {
+  for (const rest = [...words]; rest.length > 0;) {
     const word = rest.shift()!
     const [, name, joined] = /^(--[^=]+|-\w|[\w-]+(?==))(?:=?(.+)|=)?$/s.exec(word) ?? []
     if (name === undefined || (!word.startsWith('-') && /^(import|export)$/.test(positionals[0] ?? ''))) {

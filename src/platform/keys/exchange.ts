@@ -79,7 +79,7 @@ export function exchangeWith(
   let heard = 0
   let sent = 0
   return async () => {
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const [from, page] = [sent, pageOf(list, sent, isBroker)]
       const reply = await ask({ run, after: heard, entries: page.entries })
       mergeAll(list, reply.entries)

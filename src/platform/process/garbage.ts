@@ -115,7 +115,6 @@ function collector(): Collect {
 
 const collectAll = (): void => collector()()
 
-const canShrinkHeap = Number.parseInt(process.versions.node, 10) >= 24
 /** A heap that has grown by less than this is not worth shrinking again. */
 const REGROWN_BYTES = 16 << 20
 /** V8's default. */
@@ -126,7 +125,6 @@ const REDUCER_COLLECTIONS = 2
  * 8 or 16 s later, when other processes wait for this one. On a slow machine, that pause gets a server expelled.
  */
 export function shrinkHeapBeforeWork(): void {
-  if (!canShrinkHeap) return
   collector()({ type: 'major', flavor: 'last-resort' })
   const shrunkBytes = getHeapStatistics().total_heap_size
   // The reducer's timer already runs, and only this flag stops it from collecting.
@@ -144,8 +142,8 @@ const NEAR_LIMIT = { marginBytes: 48 << 20, growthBytes: 6 << 20, growthPart: 0.
 const AMPLE_BYTES = 2 ** 31
 
 /**
- * Node cuts short buffers from a block of this size, and one that lives long keeps its whole block. Node 24 has blocks
- * of 64 KiB, with which the garbage of a light load takes 20 MiB more, and the allocator does not give those back.
+ * Node cuts short buffers from a block of this size, and one that lives long keeps its whole block. Its default is
+ * 64 KiB, with which the garbage of a light load takes 20 MiB more, and the allocator does not give those back.
  */
 const POOL_BYTES = 8 << 10
 

@@ -46,7 +46,7 @@ async function loadFolder(folder: string): Promise<Module[]> {
 async function loadFile(path: string, file: string): Promise<Module> {
   if (file.endsWith('.ts') && !stripsTypes())
     throw new StartError(
-      `${path}: Node ${process.version} cannot run TypeScript; convert it to .mjs, or use Node 22.18 or newer`,
+      `${path}: this Node is built or started without support for TypeScript; convert the file to .mjs`,
     )
   let sources: string[] = []
   try {
@@ -62,7 +62,7 @@ async function loadFile(path: string, file: string): Promise<Module> {
   }
 }
 
-const stripsTypes = (): boolean => Boolean((process.features as { typescript?: unknown }).typescript)
+const stripsTypes = (): boolean => process.features.typescript !== false
 
 async function patiently<T>(loading: Promise<T>): Promise<T> {
   if (await isDoneWithin(loading, LOAD_TIMEOUT_MS)) return loading

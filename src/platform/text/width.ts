@@ -3,23 +3,13 @@ import { createRequire } from 'node:module'
 
 /** Latin letters and usual punctuation, where each character takes one column. */
 const NARROW = /^[ -~\u00a0-\u00ac\u00ae-\u02ff\u2010-\u2027]*$/
-const EMOJI = String.raw`\p{RGI_Emoji}`
 
-/**
- * string-width is loaded with the first other text. Version 4 is the last that Node 20.15 can load on demand without
- * `await`; importing version 7 takes 60 ms and 10 MB in every process. Node knows newer emoji and more marks than it.
- */
-function loadMeasure(): (text: string) => number {
-  const stringWidth: (text: string) => number = createRequire(import.meta.url)('string-width')
-  const emoji = new RegExp(EMOJI, 'gv')
-  return (text) => stringWidth(text.replace(emoji, '  ').replace(/[\p{Mn}\p{Me}\p{Cf}]/gu, ''))
-}
-
+/** string-width is loaded with the first other text, because importing it costs time and memory in every process. */
 let measure: ((text: string) => number) | undefined
 
 export function widthOf(text: string): number {
   if (NARROW.test(text)) return text.length
-  measure ??= loadMeasure()
+  measure ??= (createRequire(import.meta.url)('string-width') as typeof import('string-width')).default
   return measure(text)
 }
 

@@ -22,7 +22,7 @@ export function hasService(batch: Buffer, isWanted: (service: string | null) => 
 /** The elements of a valid array, or the keys and values of a valid map, in turn. */
 export function partsOf(value: Buffer): Buffer[] {
   const parts: Buffer[] = []
-  for (let at = contentAt(value, 0); at < value.length; ) {
+  for (let at = contentAt(value, 0); at < value.length;) {
     const end = endOfValue(value, at)
     parts.push(value.subarray(at, end))
     at = end

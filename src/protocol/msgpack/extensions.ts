@@ -18,7 +18,7 @@ export function withoutMeaningless(bytes: Uint8Array): Buffer {
   let copied = 0
   let isTimestamp = false
   let isDue = false
-  for (let at = 0; at < source.length; ) {
+  for (let at = 0; at < source.length;) {
     const type = source[at]!
     const content = contentAt(source, at)
     // The elements of a map or an array are looked at one by one.

@@ -215,7 +215,7 @@ function convertNumber(): void {
     }
   }
   const hasExponent = (input[at]! | 0x20) === 0x65
-  if (hasExponent) for (at += 2; input[at]! >= 0x30 && input[at]! <= 0x39; ) at++
+  if (hasExponent) for (at += 2; input[at]! >= 0x30 && input[at]! <= 0x39;) at++
   const signed = isNegative ? -whole : whole
   if (!hasExponent && digits <= EXACT_DIGITS) {
     used = point === -1 ? writeInteger(out, used, signed) : writeFloat(out, used, signed / TENS[digits - point]!)

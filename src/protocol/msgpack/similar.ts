@@ -65,7 +65,7 @@ export function readSimilar(body: Buffer): Data[] | null {
 function entriesAt(body: Buffer, start: number): Entry[] | null {
   if (!isMapType(body[start]!) || contentAt(body, start) !== start + 1 || sizeAt(body, start) === 0) return null
   const entries: Entry[] = []
-  for (let keyAt = start + 1; entries.length < sizeAt(body, start); ) {
+  for (let keyAt = start + 1; entries.length < sizeAt(body, start);) {
     const valueAt = isTextType(body[keyAt]!) ? endOfValue(body, keyAt) : -1
     const end = valueAt === -1 ? -1 : endOfValue(body, valueAt)
     if (end === -1) return null

@@ -59,7 +59,7 @@ export function hasPayload(value: unknown): boolean {
 /** The first position from `at` on that is not white space, a comma or a colon. */
 export function nextToken(json: string, start: number): number {
   let at = start
-  for (let unit = json.charCodeAt(at); unit <= 0x20 || unit === 0x2c || unit === 0x3a; ) unit = json.charCodeAt(++at)
+  for (let unit = json.charCodeAt(at); unit <= 0x20 || unit === 0x2c || unit === 0x3a;) unit = json.charCodeAt(++at)
   return at
 }
 
@@ -95,7 +95,7 @@ export function elementsAt(json: string, start: number): number[] {
 /** As `memberAt`, for all keys in one pass. */
 export function membersAt(json: string, start: number): Map<string, number> {
   const members = new Map<string, number>()
-  for (let at = nextToken(json, start + 1); json[at] === '"'; ) {
+  for (let at = nextToken(json, start + 1); json[at] === '"';) {
     const value = nextToken(json, endOfJson(json, at))
     members.set(JSON.parse(valueAt(json, at)), value)
     at = nextToken(json, endOfJson(json, value))
@@ -106,7 +106,7 @@ export function membersAt(json: string, start: number): Map<string, number> {
 /** Where the value of a key begins in the object at `start`, or -1. Of equal keys, the last one counts. */
 export function memberAt(json: string, start: number, name: string): number {
   let found = -1
-  for (let at = nextToken(json, start + 1); json[at] === '"'; ) {
+  for (let at = nextToken(json, start + 1); json[at] === '"';) {
     const keyEnd = endOfJson(json, at)
     const key = json.slice(at + 1, keyEnd - 1)
     const value = nextToken(json, keyEnd)

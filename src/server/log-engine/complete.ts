@@ -36,7 +36,7 @@ export async function completeDirectory(
   await retryWhenFull(() => placeLiveFiles(directory, saved.base), disk.onFull)
   const quick = await checkDirectory(directory, app, saved, bytesToCheckUnlessListed(disk))
   if (quick.damages.length > 0) await closeFiles(quick.files)
-  for (let isExtended = false; ; ) {
+  for (let isExtended = false; ;) {
     const checked =
       quick.damages.length === 0 ? quick : await checkDirectory(directory, app, saved, Number.POSITIVE_INFINITY)
     const { files, damages } = checked

@@ -149,7 +149,7 @@ async function stage(
 /** @returns null if the server does not answer, or has replaced its checkpoint between two chunks */
 async function askSaved(link: PeerLink): Promise<Saved | null> {
   let bytes = Buffer.alloc(0)
-  for (let length = Number.MAX_SAFE_INTEGER; bytes.length < length; ) {
+  for (let length = Number.MAX_SAFE_INTEGER; bytes.length < length;) {
     const chunk = await link.ask('file', { log: LOG_CHECKPOINT_FILE, from: bytes.length, to: length }, ANSWER_MS)
     if (!(chunk?.bytes instanceof Uint8Array) || chunk.bytes.length === 0) return null
     bytes = Buffer.concat([bytes, chunk.bytes])

@@ -76,7 +76,7 @@ export function createBacklogReader(
       if (found.length === most) break
       const query = { log: QUEUES_LOG, anyOf, job: n, limit: 1, before: null }
       let isClosed = false
-      for (let after = n; n <= (queue.urgentAt ?? 0) && !isClosed && after < upTo; ) {
+      for (let after = n; n <= (queue.urgentAt ?? 0) && !isClosed && after < upTo;) {
         const { items, to } = await read({ ...query, after }, upTo)
         isClosed = items.length > 0
         after = to

@@ -60,7 +60,7 @@ export async function search(searched: Searched, text: string, before: string | 
   const matches: Match[] = []
   const reached = (): number => Math.max(...scans.map((scan) => scan.reached))
   const settled = (): Match[] => matches.filter((match) => match.at >= reached())
-  for (let bytes = 0; reached() > 0 && bytes < PAGE_BYTES && settled().length <= PAGE_JOBS; ) {
+  for (let bytes = 0; reached() > 0 && bytes < PAGE_BYTES && settled().length <= PAGE_JOBS;) {
     const scan = scans.find((one) => one.reached === reached())!
     const chunk = await nextChunk(scan)
     for (const item of itemsIn(chunk, scan))
@@ -145,7 +145,7 @@ async function nextChunk(scan: Scan): Promise<Buffer> {
 function* itemsIn(chunk: Buffer, { log, fields, mark, mayMatch }: Source): Generator<Data> {
   if (!chunk.includes(mark) || !mayMatch(chunk)) return
   const [name, value] = Object.entries(fields)[0]!
-  for (let at = chunk.indexOf(mark); at !== -1; ) {
+  for (let at = chunk.indexOf(mark); at !== -1;) {
     const end = chunk.indexOf(NEWLINE, at) + 1 || chunk.length
     const item = readItem(chunk.toString('utf8', chunk.lastIndexOf(NEWLINE, at) + 1, end), CATALOG.of(log))
     if (item[name] === value) yield item

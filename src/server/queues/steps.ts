@@ -46,7 +46,7 @@ export async function findSteps(file: Readable, { parent, spans, after, upTo, st
 
 function* itemsNaming(parent: number, chunk: Buffer): Generator<Data> {
   const text = `"dedupe":"${parent}`
-  for (let at = chunk.indexOf(text); at !== -1; ) {
+  for (let at = chunk.indexOf(text); at !== -1;) {
     const end = chunk.indexOf(NEWLINE, at) + 1 || chunk.length
     yield readItem(chunk.toString('utf8', chunk.lastIndexOf(NEWLINE, at) + 1, end), CATALOG.of(PUBLICATIONS))
     at = chunk.indexOf(text, end)

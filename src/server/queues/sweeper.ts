@@ -40,7 +40,7 @@ export function createSweeper({ state, position, canWrite, erasedAmong, ask, onE
 
   const dropOpen = async (queue: string, numbers: readonly number[]): Promise<void> => {
     const isLost = (n: number): boolean => isLostMessage(state.storage, n)
-    for (const lost = numbers.filter(isLost); lost.length > 0; )
+    for (const lost = numbers.filter(isLost); lost.length > 0;)
       await ask(damage.name, { queue, jobs: lost.splice(0, LIMITS.leaseJobs) })
     const open = (): number[] => numbers.filter((n) => state.queues.byName.get(queue)?.jobs.has(n) && !isLost(n))
     for (let jobs = open(); jobs.length > 0; jobs = open()) {

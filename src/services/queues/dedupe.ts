@@ -64,7 +64,7 @@ export class Dedupe {
 
   /** @returns the newest job whose name has this hash, or 0 */
   find(hash: number): number {
-    for (let count = this.#newest[hash % BUCKETS]!; count > 0 && count > this.#count - this.#capacity; ) {
+    for (let count = this.#newest[hash % BUCKETS]!; count > 0 && count > this.#count - this.#capacity;) {
       const slot = (count - 1) % this.#capacity
       if (this.#pairs[2 * slot] === hash) return this.#pairs[2 * slot + 1]!
       count = this.#distanceToPrevious[slot] === 0 ? 0 : count - this.#distanceToPrevious[slot]!

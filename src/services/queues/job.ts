@@ -23,13 +23,7 @@ export const DETACHED = 9
 
 /** transitions.ts says which may follow which. State files have the numbers below 8, so those never change. */
 export type JobState =
-  | typeof READY
-  | typeof TIMED
-  | typeof BLOCKED
-  | typeof LEASED
-  | typeof DEAD
-  | typeof CLOSED
-  | typeof DETACHED
+  typeof READY | typeof TIMED | typeof BLOCKED | typeof LEASED | typeof DEAD | typeof CLOSED | typeof DETACHED
 
 /** The value of `failedAt` if a job's last lease ran out. */
 export const EXPIRED = -1

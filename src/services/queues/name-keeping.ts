@@ -107,7 +107,7 @@ function release(allQueues: Queues, queue: Queue, name: JobName): void {
  */
 export function releaseNames(allQueues: Queues, queue: Queue, first: number, last: number): number {
   let reached = first - 1
-  for (let name = queue.names?.from(first); name !== undefined && name.entry < last + 1; ) {
+  for (let name = queue.names?.from(first); name !== undefined && name.entry < last + 1;) {
     reached = Math.floor(name.entry)
     const isOpen = queue.jobs.has(reached)
     if (!isOpen) release(allQueues, queue, name)

@@ -227,7 +227,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
   }
   const nextBytes = (length: number): Buffer => {
     const copy = Buffer.alloc(length)
-    for (let filled = 0; filled < length; ) {
+    for (let filled = 0; filled < length;) {
       skipFinishedPiece()
       const copied = pieces[index]!.copy(copy, filled, at)
       filled += copied

@@ -117,7 +117,7 @@ class DiskAccess implements FileAccess {
         : Buffer.allocUnsafeSlow(size)
     try {
       const { descriptor, sums } = this.#open(path)
-      for (let doneBytes = 0; doneBytes < bytes.length; ) {
+      for (let doneBytes = 0; doneBytes < bytes.length;) {
         const count = readSync(descriptor, bytes, doneBytes, bytes.length - doneBytes, start + doneBytes)
         if (count === 0) throw new DamagedFile(path, ` ends at byte ${start + doneBytes}; ${length} were written`)
         doneBytes += count
@@ -145,7 +145,7 @@ class DiskAccess implements FileAccess {
       this.#isLinkByStagedName.set(name, false)
     }
     const file = this.#writing
-    for (let doneBytes = 0; doneBytes < bytes.length; ) doneBytes += writeSync(file.descriptor, bytes, doneBytes)
+    for (let doneBytes = 0; doneBytes < bytes.length;) doneBytes += writeSync(file.descriptor, bytes, doneBytes)
     file.unsyncedBytes += bytes.length
     if (file.unsyncedBytes < MAX_UNSYNCED_BYTES) return
     fdatasyncSync(file.descriptor)

@@ -104,7 +104,7 @@ export class LiveCopy {
     // is behind may still append earlier ones.
     let offset = 0
     let isFound = false
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const old = this.#findEnd()
       isLast = old === null || old.length - offset <= PORTION_BYTES
       // Before the last portion is copied, this subscribes to all further appends, in the same tick, so none is missed.
@@ -165,7 +165,7 @@ async function offsetFromEnd(file: Readable, n: number): Promise<number> {
     const start = Math.max(0, Math.ceil((end - size) / BLOCK_BYTES) * BLOCK_BYTES)
     // A line's position is in its first bytes, which may reach beyond `end`.
     const bytes = await file.read(start, end + POSITION_BYTES)
-    for (let offset = end - start; offset > 0; ) {
+    for (let offset = end - start; offset > 0;) {
       offset = offset < 2 ? 0 : bytes.lastIndexOf(NEWLINE, offset - 2) + 1
       // The chunk may begin in the middle of a line.
       if (offset === 0 && start > 0) break

@@ -160,7 +160,7 @@ export class Rebuild {
 
   #appendRecentLines(): void {
     const bytes = Buffer.concat(this.#recent.lines)
-    for (let writtenBytes = 0; writtenBytes < bytes.length; )
+    for (let writtenBytes = 0; writtenBytes < bytes.length;)
       writtenBytes += writeSync(
         this.#copy!.fd,
         bytes,

@@ -96,7 +96,7 @@ export async function fillChunk(
   }
   for (const path of nearby)
     if (wrongOffsets.length > 0) acceptBlocks(offset, await readRangeOfPath(path, offset, end, readRangeLeniently))
-  for (let wrongAnswers = 0, hasFailed = false; wrongOffsets.length > 0 && wrongAnswers < MAX_WRONG_ANSWERS; ) {
+  for (let wrongAnswers = 0, hasFailed = false; wrongOffsets.length > 0 && wrongAnswers < MAX_WRONG_ANSWERS;) {
     // A server sends nothing of a range with a damaged block, so after a failure only one block is requested.
     const first = wrongOffsets[0]!
     const last: number = hasFailed ? first : wrongOffsets.at(-1)!

@@ -190,7 +190,7 @@ export async function describeDamage(directory: string, { log, state, text }: Da
 /** The offset of the first line that is invalid or out of order; null if there is none. */
 async function findWrongLine(handle: FileHandle, log: string, length: number): Promise<number | null> {
   let position = 0
-  for (let offset = 0; offset < length; ) {
+  for (let offset = 0; offset < length;) {
     const chunk = await readRange(handle.fd, offset, Math.min(offset + SEARCH_BYTES, length))
     let start = 0
     for (let end = chunk.indexOf(NEWLINE) + 1; end > 0; end = chunk.indexOf(NEWLINE, start) + 1) {

@@ -85,8 +85,7 @@ export class LastLines {
 
   /** Like `clear`, and gives the memory back at once. An idle process might never collect it. */
   release(): void {
-    // Node 20 lacks `transfer`.
-    if (this.#ring !== EMPTY) (this.#ring.buffer as { transfer?(length: number): unknown }).transfer?.(0)
+    if (this.#ring !== EMPTY) (this.#ring.buffer as ArrayBuffer).transfer(0)
     this.clear()
   }
 

@@ -159,7 +159,7 @@ function* matches(log: LogDeclaration, chunk: Buffer, query: Query | JobQuery, i
   const namesJob = 'job' in query && log.jobs ? createJobMatcher(log.jobs, query.job) : null
   const candidateEndByStart = new Map<number, number>()
   for (const text of new Set(texts))
-    for (let offset = chunk.indexOf(text); offset !== -1; ) {
+    for (let offset = chunk.indexOf(text); offset !== -1;) {
       const end = chunk.indexOf(NEWLINE, offset) + 1 || chunk.length
       candidateEndByStart.set(chunk.lastIndexOf(NEWLINE, offset) + 1, end)
       offset = chunk.indexOf(text, end)

@@ -63,7 +63,7 @@ export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise
 }
 
 export async function writeChunk(file: FileHandle, bytes: Uint8Array, offset: number): Promise<void> {
-  for (let writtenBytes = 0; writtenBytes < bytes.length; )
+  for (let writtenBytes = 0; writtenBytes < bytes.length;)
     writtenBytes += (await file.write(bytes, writtenBytes, bytes.length - writtenBytes, offset + writtenBytes))
       .bytesWritten
 }

@@ -269,7 +269,7 @@ export class Journal {
     const padding = Math.ceil(end / SECTOR_BYTES) * SECTOR_BYTES - end
     const bytes = makeGroup(idleNote(padding), commits + 1, number)
     try {
-      for (let written = 0; written < bytes.length; ) {
+      for (let written = 0; written < bytes.length;) {
         written += writeSync(descriptor, bytes, written, bytes.length - written, end + written)
       }
       if (this.#writer.isSlow) this.#writer.put(descriptor, [], end, () => {})

@@ -1,5 +1,5 @@
 # Any Debian will do, and this one is there already.
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 # apt replaces the list of authorities, in which a base image may have that of a package cache.
 RUN cat /etc/ssl/certs/ca-certificates.crt >/authorities.pem || true
 RUN apt-get update && apt-get install -y --no-install-recommends python3-pip \

@@ -41,7 +41,7 @@ export function startPika(t: TestContext, url: string) {
     child.stdin.write(`${JSON.stringify([queue, body, contentType])}\n`)
     const line = lines.next()
     if (!(await isDoneWithin(line, LIMIT_MS))) throw new Error(`no reply from ${queue} to ${body}`)
-    return (await line).value
+    return (await line).value!
   }
 }
 

@@ -30,7 +30,6 @@ import { freeOffset } from '../../support/cluster/ports.ts'
 const root = join(import.meta.dirname, '..', '..', '..', '..')
 const run = promisify(execFile)
 const LIMIT_MS = 60_000
-const OLDEST_NODE = '20.15.0'
 
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'compasso-package-')))
 const project = join(home, 'from-file')
@@ -283,15 +282,19 @@ for (const [name, cwd] of Object.entries({
     if (canRequire) assert.equal(await load('--no-experimental-require-module'), 'function\n')
   })
 
-test('every package that npm installs with it supports the oldest Node that it names', async () => {
-  const npm = realpathSync((await run('sh', ['-c', 'command -v npm'], { env: shell })).stdout.trim())
-  const semver = createRequire(npm)('semver') as { satisfies(version: string, range: string): boolean }
-  const lock = readJson(project, 'package-lock.json')
-  const packages = Object.entries<{ engines?: { node?: string } }>(lock.packages)
-  assert.ok(packages.length > 50)
-  const refusing = packages.filter(([, { engines }]) => !semver.satisfies(OLDEST_NODE, engines?.node ?? '*'))
-  assert.deepEqual(refusing, [])
-})
+for (const { name, cwd, oldest, dependency } of [
+  { name: 'compasso-cluster', cwd: project, oldest: '26.0.0', dependency: 'fastify' },
+  { name: 'compasso-client', cwd: light, oldest: '20.15.0', dependency: 'msgpackr' },
+])
+  test(`${name}, and every package that npm installs with it, supports Node ${oldest}`, async () => {
+    const npm = realpathSync((await run('sh', ['-c', 'command -v npm'], { env: shell })).stdout.trim())
+    const semver = createRequire(npm)('semver') as { satisfies(version: string, range: string): boolean }
+    const lock = readJson(cwd, 'package-lock.json')
+    for (const one of [name, dependency]) assert.ok(`node_modules/${one}` in lock.packages, one)
+    const packages = Object.entries<{ engines?: { node?: string } }>(lock.packages)
+    const refusing = packages.filter(([, { engines }]) => !semver.satisfies(oldest, engines?.node ?? '*'))
+    assert.deepEqual(refusing, [])
+  })
 
 const WAYS = [
   { way: 'from the file', cwd: project, command: 'npx compasso', links: join(project, 'node_modules', '.bin') },

@@ -56,7 +56,7 @@ const inFile = (log: string, matches: (line: Item) => boolean): Item[] =>
 /** From the newest page back to the first. */
 async function backwards(data: Data): Promise<Item[]> {
   const items: Item[] = []
-  for (let before: number | null = null; ; ) {
+  for (let before: number | null = null; ;) {
     const got = await page({ ...data, ...(before !== null && { before }) })
     items.unshift(...got.items)
     if (got.next === null) return items
@@ -67,7 +67,7 @@ async function backwards(data: Data): Promise<Item[]> {
 /** From the first page to the newest. */
 async function forwards(data: Data): Promise<Item[]> {
   const items: Item[] = []
-  for (let after: number | null = 0; after !== null; ) {
+  for (let after: number | null = 0; after !== null;) {
     const got: Page = await page({ ...data, after })
     items.push(...got.items)
     after = got.next

@@ -34,7 +34,7 @@ export async function openRaw(t: TestContext, port: number) {
   const socket = connectTo(port, '127.0.0.1').on('error', () => {})
   t.after(() => socket.destroy())
   const [frames, got] = [new FrameReader(), [] as { name: string; fields: Record<string, unknown> }[]]
-  socket.on('data', (chunk) => {
+  socket.on('data', (chunk: Buffer) => {
     frames.add(chunk)
     for (let frame = frames.next(1 << 20); frame !== null; frame = frames.next(1 << 20))
       if (frame.type === 1) got.push(readMethod(frame.payload))

@@ -60,7 +60,7 @@ test('a node alone serves all kinds of clients, and outlives a crash of its list
       .body!.pipeThrough(new TextDecoderStream())
       .getReader()
     await run(node, `call publish user=ana channel=news message=${message}`)
-    for (let text = ''; !text.includes(message); ) text += (await stream.read()).value ?? assert.fail(text)
+    for (let text = ''; !text.includes(message);) text += (await stream.read()).value ?? assert.fail(text)
   }
   await hear('first')
   assert.match(await run(node, 'verify'), /all files are identical/)

@@ -46,7 +46,7 @@ async function subscriberProcess(proxy: string, atEnd: (undo: () => unknown) => 
 /** Reads all texts of the channel from the history, page by page. */
 async function readHistory(client: Client): Promise<Set<string>> {
   const texts = new Set<string>()
-  for (let after: number | null = 0; after !== null; ) {
+  for (let after: number | null = 0; after !== null;) {
     const page: ReplyOf<'history'> = await client.call('history', { channel: 'samba', limit: 1000, after })
     for (const { message } of page.items) texts.add(String(message).replace(/x+$/, '').trimEnd())
     after = page.next

@@ -154,7 +154,7 @@ onEachEngine({ prepare }, () => {
       client.call('enqueue', batch(id), { id: `batch-${id}`, alone: true, deadlineMs: 60_000 })
     const replies = await Promise.all(names.map(send))
     const items = []
-    for (let after: number | null = 0; after !== null; ) {
+    for (let after: number | null = 0; after !== null;) {
       const page: { items: { n: number; payload?: unknown }[]; next: number | null } = await client.call('history', {
         channel: 'batches',
         after,

@@ -38,7 +38,7 @@ const finish = ({ queue, lease, n }: Held, outcome: string, fields: Data) =>
 
 async function readPages(job: Held): Promise<RecordEntry[][]> {
   const pages: RecordEntry[][] = []
-  for (let from: number | null = 0; from !== null; ) {
+  for (let from: number | null = 0; from !== null;) {
     const page: { entries: RecordEntry[]; next: number | null } = await client.call('workflow:record', {
       ...job,
       from,

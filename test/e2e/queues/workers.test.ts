@@ -263,7 +263,7 @@ test('a stop does not give back a running job that has died with its lease', asy
   const worker = workerClient(t).work('blocking', {}, (given) => {
     job = given
     // A blocked event loop extends no lease.
-    for (const end = Date.now() + 30_000; !isReported() && Date.now() < end; )
+    for (const end = Date.now() + 30_000; !isReported() && Date.now() < end;)
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100)
     return new Promise(() => {})
   })

@@ -8,7 +8,7 @@ import { CHECKOUT } from '../../support/clients/python-package.ts'
 import { watch } from '../processes/broker-harness.ts'
 import { findRuntime } from './installed.ts'
 
-/** Arguments of the runner. Their clusters run on that Node too. */
+/** Arguments of the runner. Their clusters and commands stay on the Node of this run. */
 const CHOICES = [
   ['unit', 'unit/client/'],
   ['sim', 'sim/workflows/'],
@@ -24,7 +24,8 @@ export function testOnNode(age: 'oldest' | 'newest'): void {
   test(`the TypeScript library passes its tests on Node ${version}`, { skip }, async (t) => {
     for (const words of CHOICES)
       await t.test(words.join(' '), async () => {
-        const { child, output } = watch(spawn(program, [join(CHECKOUT, 'dist/test/runner/main.js'), ...words]))
+        const env = { ...process.env, COMPASSO_CLUSTER_NODE: process.execPath }
+        const { child, output } = watch(spawn(program, [join(CHECKOUT, 'dist/test/runner/main.js'), ...words], { env }))
         const [code] = await once(child, 'close')
         assert.equal(code, 0, output())
       })

@@ -47,7 +47,7 @@ virtualTest('properties that fill a frame arrive whole, also as a dead letter', 
   const [trace, body] = ['\n'.repeat(frameBytes - emptyFrame.length), Buffer.alloc(replicatedBytes, 0xfe)]
   const login = { clientProperties: {}, mechanism: 'PLAIN', response: Buffer.from('\0guest\0guest'), locale: 'en_US' }
   const frames = new FrameReader()
-  const socket = connect({ port: cluster.active!.port }).on('data', (chunk) => frames.add(chunk))
+  const socket = connect({ port: cluster.active!.port }).on('data', (chunk: Buffer) => frames.add(chunk))
   socket.write(
     Buffer.concat([
       PROTOCOL_HEADER,

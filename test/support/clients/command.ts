@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { bundledProgram, hasBundles } from '../programs/paths.ts'
+import { bundledProgram, CLUSTER_NODE, hasBundles } from '../programs/paths.ts'
 import { waitFor } from '../wait.ts'
 
 export const PROGRAM = join(import.meta.dirname, '..', '..', '..', '..', 'bin', 'compasso.mjs')
@@ -26,7 +26,7 @@ export function startCommand(args: readonly string[], env: Readonly<Record<strin
   // Plug-ins must share their packages with the command, and NODE_DEBUG is for seeing which modules it loads.
   const isShipped = env.SERVICES_DIR !== undefined || env.NODE_DEBUG !== undefined
   const program = isShipped || !hasBundles() ? PROGRAM : bundledProgram('cli')
-  const child = spawn(process.execPath, [program, ...args], {
+  const child = spawn(CLUSTER_NODE, [program, ...args], {
     env: { ...inherited, NO_COLOR: '1', ...env },
     timeout: 120_000,
   })

@@ -31,7 +31,7 @@ export function startSleeperWorker(brokers: readonly string[]): SleeperWorker {
 /** The messages of all finished workflows, in the order of the jobs' numbers. */
 export async function readWoken(client: Client): Promise<Woken[]> {
   const woken: Woken[] = []
-  for (let before: number | undefined; ; ) {
+  for (let before: number | undefined; ;) {
     const { items, stale } = await client.call('history', { channel: WOKEN, before, limit: 1000 })
     if (stale) continue
     if (items.length === 0) return woken.sort((a, b) => a.n - b.n)

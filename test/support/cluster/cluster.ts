@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { planCluster } from '../../../src/cluster/plan.ts'
 import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
 import { assertPrefixes, type PublicFiles, publicFilesIn } from '../files.ts'
-import { programOf, shippedProgram } from '../programs/paths.ts'
+import { CLUSTER_NODE, programOf, shippedProgram } from '../programs/paths.ts'
 import { waitFor } from '../wait.ts'
 import { plantKey } from './keys.ts'
 import { freeOffset } from './ports.ts'
@@ -99,7 +99,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   const isShipped = options.asShipped === true || config.servicesDir !== null
   const own = isShipped ? shippedProgram('cluster') : programOf('cluster')
   const program = options.root === undefined ? own : join(options.root, 'dist/src/cluster/main.js')
-  const launcher = spawn(process.execPath, [...preloaded, program], {
+  const launcher = spawn(CLUSTER_NODE, [...preloaded, program], {
     env: { ...process.env, ...env },
     cwd: options.cwd,
     // A process group of its own, so that Ctrl-C reaches only the test, which may have something to do first.

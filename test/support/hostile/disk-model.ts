@@ -164,7 +164,7 @@ function leftOf({ durable, volatile }: File, survives: () => boolean): Buffer {
     const end = at + bytes.length
     // A file may have its new length without the new content.
     if (survives() && end > content.bytes.length) content.resize(end)
-    for (let from = at; from < end; ) {
+    for (let from = at; from < end;) {
       const to = Math.min(end, from - (from % SECTOR) + SECTOR)
       if (survives()) content.change({ ended: 0, at: from, bytes: bytes.subarray(from - at, to - at) })
       from = to

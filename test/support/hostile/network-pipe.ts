@@ -73,7 +73,7 @@ export class Pipe {
   #start(flow: Flow): void {
     const { source, sink } = flow
     source.on('error', () => {})
-    source.on('data', (bytes) => {
+    source.on('data', (bytes: Buffer) => {
       if (this.#isCut(flow.direction)) {
         flow.waiting.push(bytes)
         source.pause()

@@ -4,6 +4,9 @@ import { join } from 'node:path'
 
 const DIST = join(import.meta.dirname, '..', '..', '..')
 
+/** The Node that runs clusters and commands. It is not that of the tests when they try the library on an older one. */
+export const CLUSTER_NODE: string = process.env.COMPASSO_CLUSTER_NODE ?? process.execPath
+
 export const shippedProgram = (name: string): string => join(DIST, 'src', name, 'main.js')
 export const bundledProgram = (name: string): string => join(DIST, 'bundles', name, 'main.js')
 

@@ -12,7 +12,7 @@ import {
   type Type,
   TypeFlags,
   type Symbol as TypeSymbol,
-} from 'typescript/unstable/sync'
+} from 'typescript/sync'
 import { isRequirement, requirementOf } from './required.ts'
 
 export type TypeFacts = { library: string[]; testing: string[]; kit: string[]; services: string[] }
@@ -22,7 +22,7 @@ export function readTypes(root: string): TypeFacts {
   const api = new API({ cwd: root })
   try {
     const { checker, program } = api
-      .updateSnapshot({ openProjects: [join(folder, 'tsconfig.entry.json')] })
+      .createSnapshot({ openProjects: [join(folder, 'tsconfig.entry.json')] })
       .getProjects()[0]!
     const entry = checker.getSymbolAtLocation(program.getSourceFile(join(folder, 'entry.ts'))!)!
     return describeEntry(checker, entry)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { dumps, loads } from '../../../src/amqp/services/course/python.ts'
 
 const again = (text: string): string => dumps(loads(Buffer.from(text)))
@@ -13,8 +13,8 @@ test('JSON written by Python is reproduced byte for byte', () => {
     assert.equal(again(text), text)
 })
 
-test('no JSON value changes its meaning', () => {
-  fc.assert(
+test('no JSON value changes its meaning', async () => {
+  await fc.assert(
     fc.property(fc.json({ maxDepth: 4 }), (text) => assert.deepEqual(JSON.parse(again(text)), JSON.parse(text))),
     { seed: 1 },
   )

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   Dispatch,
   GIVE_UP_MS,
@@ -199,8 +199,8 @@ class History {
   }
 }
 
-test('every request has one outcome and at most five justified dispatches, and the limits hold', () => {
-  fc.assert(
+test('every request has one outcome and at most five justified dispatches, and the limits hold', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const { dispatch } = start()
       const history = new History()

@@ -4,11 +4,11 @@ import { test } from 'node:test'
 import { checkNode } from '../../../src/cli/commands/doctor/machine.ts'
 
 test('doctor reports a Node that is too old, and says which to install', () => {
-  assert.equal(checkNode('20.15.0').state, 'ok')
-  assert.deepEqual(checkNode('20.14.9'), {
+  assert.equal(checkNode('26.0.0').state, 'ok')
+  assert.deepEqual(checkNode('24.21.0'), {
     check: 'node',
     state: 'wrong',
-    found: 'Node 20.14.9 is too old',
-    next: 'install Node 20.15 or newer',
+    found: 'Node 24.21.0 is too old',
+    next: 'install Node 26 or newer',
   })
 })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { argumentsOf, protect, splitLine } from '../../../src/cli/prompt/words.ts'
 
 const words = (line: string): string[] => splitLine(line).map(({ word }) => word)
@@ -10,9 +10,9 @@ test('quotes join words at the prompt, and apostrophes stay', () => {
   assert.deepEqual(words(`it's Rui's "open`), ["it's", "Rui's", '"open'])
 })
 
-test('a completed name is parsed back unchanged', () => {
+test('a completed name is parsed back unchanged', async () => {
   const name = fc.string({ unit: fc.constantFrom(...`a= "'\\`), minLength: 1 })
-  fc.assert(fc.property(fc.array(name), (names) => assert.deepEqual(words(names.map(protect).join(' ')), names)))
+  await fc.assert(fc.property(fc.array(name), (names) => assert.deepEqual(words(names.map(protect).join(' ')), names)))
 })
 
 test('quotes within a longer text are a part of the message', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import { readAlike } from '../../../src/protocol/msgpack/alike.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
@@ -31,9 +31,9 @@ test('replies that differ, contain lists, or have another form are left to the d
     assert.equal(readAlike(other), null)
 })
 
-test('whatever is read equals what the decoder gives', () => {
+test('whatever is read equals what the decoder gives', async () => {
   const change = fc.tuple(fc.nat(19), fc.dictionary(fc.constantFrom('status', 'clock', 'n'), fc.jsonValue()))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 2 }), (changes) => {
       const data = Array<Data>(20).fill(OK)
       for (const [index, fields] of changes) data[index] = { ...OK, ...fields }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Signs } from '../../../src/broker/served/signs.ts'
 import { type Outcome, ok, type Sent, start, unavailable } from './calls-harness.ts'
 
@@ -120,9 +120,9 @@ test("a broker's signs of life keep a slow call there, until they have been miss
   assert.deepEqual([sent.at(-1)!.broker, failovers], [1, ['0>1']])
 })
 
-test('every call is settled exactly once, despite lost and repeated messages', () => {
+test('every call is settled exactly once, despite lost and repeated messages', async () => {
   const fate = fc.record({ lost: fc.boolean(), repeats: fc.nat(2), delay: fc.nat(1500), error: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.nat(30), { minLength: 1, maxLength: 8 }),
       fc.array(fate, { minLength: 1 }),

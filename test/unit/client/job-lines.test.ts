@@ -1,7 +1,7 @@
 /** A take whose jobs come as lines gives what a take without `lines` gives. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { readJobPayload } from '../../../src/amqp/listener/queues/jobs.ts'
 import { expandLines } from '../../../src/client/calls/job-lines.ts'
 import { makeLine } from '../../../src/core/records/lines.ts'
@@ -57,7 +57,7 @@ test('jobs have the same fields, and payloads that JSON.parse would change stay 
   )
 })
 
-test('any payload arrives as the same value', () => {
+test('any payload arrives as the same value', async () => {
   const text = fc.string({ unit: 'binary' })
   const key = fc.oneof(text, fc.constantFrom('$bin', '$msgpack', 'payload', '1'))
   const long = fc.bigInt(-(2n ** 63n), 2n ** 64n - 1n)
@@ -70,7 +70,7 @@ test('any payload arrives as the same value', () => {
     fc.date({ noInvalidDate: true }),
     fc.constant(null),
   ]
-  fc.assert(
+  await fc.assert(
     fc.property(fc.anything({ key, values, maxDepth: 3, maxKeys: 3 }), (value) => {
       const packed = encodeExactly(value)
       assertSameJobs({ channel: 'q', payload: toPayload(packed, 0, packed.length) })

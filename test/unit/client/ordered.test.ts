@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { type TestContext, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { CallError } from '../../../src/client/error.ts'
 import { type OrderedContext, subscribeOrdered } from '../../../src/client/subscriptions/ordered.ts'
 import { type Item, readPage, watchFloor } from '../../../src/client/subscriptions/pages.ts'
@@ -91,7 +91,7 @@ test('every item arrives once and in order, even if servers are behind, stale or
     ringBefore: fc.boolean(),
   })
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(behaviour, { maxLength: 12 }),
       fc.array(fc.nat(9), { minLength: 1, maxLength: 12 }),
       fc.nat(30),

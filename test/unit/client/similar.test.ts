@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { WIDE } from '../../../src/protocol/msgpack/carried.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
@@ -34,10 +34,10 @@ test('other keys, shared lists and damaged bytes are left to the decoder', () =>
     assert.equal(readSimilar(other), null)
 })
 
-test('whatever is read equals what the decoder gives', () => {
+test('whatever is read equals what the decoder gives', async () => {
   const value = fc.oneof(fc.string({ unit: 'binary' }), fc.maxSafeInteger(), fc.nat(300), fc.jsonValue())
   const change = fc.tuple(fc.nat(19), fc.constantFrom('user', 'message', 'clock', 'more'), value)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 3 }), (changes) => {
       const maps = publications()
       for (const [index, name, value] of changes) maps[index]![name] = value

@@ -1,7 +1,7 @@
 /** The places in a score, for clusters of every size and all kinds of timing. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Engraving, engrave, type Manuscript, type Typesetter } from '../../../src/console/page/score/engraving.ts'
 import { findJourney, mainMessagesOf, outlineOf } from '../../../src/console/page/score/journey.ts'
 import type { Box, Point } from '../../../src/console/page/score/labels.ts'
@@ -125,8 +125,8 @@ const isNear = ({ x, y }: Point, box: Box): boolean =>
 const areApart = (a: Box, b: Box): boolean =>
   a.right <= b.left || b.right <= a.left || a.bottom <= b.top || b.bottom <= a.top
 
-test('no arrow, line, note or other label crosses a label, and no label leaves the sheet', () => {
-  fc.assert(
+test('no arrow, line, note or other label crosses a label, and no label leaves the sheet', async () => {
+  await fc.assert(
     fc.property(scenes, (scene) => {
       for (const [view, manuscript] of Object.entries(viewsOf(scene))) {
         const engraving = engrave(manuscript, scene.room, typesetterOf(scene))
@@ -145,8 +145,8 @@ test('no arrow, line, note or other label crosses a label, and no label leaves t
   )
 })
 
-test('the label of a note is at least twice as far from the next server as from its own line', () => {
-  fc.assert(
+test('the label of a note is at least twice as far from the next server as from its own line', async () => {
+  await fc.assert(
     fc.property(scenes, (scene) => {
       const { labels, lines } = engrave(viewsOf(scene).whole, scene.room, typesetterOf(scene))
       for (const { note, box } of labels) {
@@ -160,8 +160,8 @@ test('the label of a note is at least twice as far from the next server as from 
   )
 })
 
-test('a story always has its position at a straight bar line, and opens with the safe moment in view', () => {
-  fc.assert(
+test('a story always has its position at a straight bar line, and opens with the safe moment in view', async () => {
+  await fc.assert(
     fc.property(scenes, (scene) => {
       const { outline, whole } = viewsOf(scene)
       for (const manuscript of [outline, whole]) {
@@ -179,8 +179,8 @@ test('a story always has its position at a straight bar line, and opens with the
   )
 })
 
-test('the outline of a story has only the acknowledgements to its own server, and fits a desktop', () => {
-  fc.assert(
+test('the outline of a story has only the acknowledgements to its own server, and fits a desktop', async () => {
+  await fc.assert(
     fc.property(scenes, (scene) => {
       const { outline } = viewsOf(scene)
       const acks = arrowsOf(outline.notes).filter(({ to }) => to.link === 'server>server ack')
@@ -191,9 +191,9 @@ test('the outline of a story has only the acknowledgements to its own server, an
   )
 })
 
-test('with three servers, few notes lose their label', () => {
+test('with three servers, few notes lose their label', async () => {
   const counts = { outline: { wanted: 0, written: 0 }, byClocks: { wanted: 0, written: 0 } }
-  for (const scene of fc.sample(scenes, { numRuns: 50, seed: 1 })) {
+  for (const scene of await fc.sample(scenes, { numRuns: 50, seed: 1 })) {
     const views = viewsOf({ ...scene, size: 3 })
     for (const view of ['outline', 'byClocks'] as const) {
       const { notes, labels } = views[view]

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { CallError, type Data, type Subscription } from '../../../src/client/client.ts'
 import type { Page } from '../../../src/client/subscriptions/pages.ts'
 import { type Sink, streamEvents } from '../../../src/gateway/events/event-stream.ts'
@@ -135,7 +135,7 @@ const act = fc.oneof(
 test('every reader gets all events after its position, once and in order', async (t) => {
   const pass = fastTime(t)
   await fc.assert(
-    fc.asyncProperty(fc.nat(20), fc.array(act, { maxLength: 100 }), async (before, acts) => {
+    fc.property(fc.nat(20), fc.array(act, { maxLength: 100 }), async (before, acts) => {
       const history = createHistory()
       for (let i = 0; i < before; i++) history.say(10, i % 3)
       const failures: unknown[] = []

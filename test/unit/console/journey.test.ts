@@ -1,7 +1,7 @@
 /** Finding one event's journey among others, and laying it out. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { findJourney } from '../../../src/console/page/score/journey.ts'
 import { arrowsOf, layOut, type Note } from '../../../src/console/page/score/notes.ts'
 import type { PublicLine } from '../../../src/protocol/console/live.ts'
@@ -78,14 +78,14 @@ test('an event from before the trace, or from a gap in it, does not borrow the n
   assert.equal(stepsOf(missed), undefined)
 })
 
-test('every arrow points to the right, unless the score is drawn by the clocks', () => {
+test('every arrow points to the right, unless the score is drawn by the clocks', async () => {
   const { traces, publish } = compose()
   publish(BOTH)
   const backwards = (notes: Note[], byClocks: boolean): string[] => {
     const places = layOut(notes, byClocks)
     return arrowsOf(notes).flatMap(({ from, to }) => (places.get(to)! > places.get(from)! ? [] : to.process))
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: -50, max: 50 }), { minLength: traces.size }), (errors) => {
       const notes = [...traces.values()].flatMap((own, index) =>
         own.map((note) => ({ ...note, at: note.at + errors[index]! })),

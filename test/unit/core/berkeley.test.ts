@@ -1,7 +1,7 @@
 /** The Berkeley algorithm. `clocksOf` takes each server's offset in ms, and gives the servers the ranks 1, 2, 3 … */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   agree,
   betterSample,
@@ -85,8 +85,8 @@ function largest(list: readonly SeenClock[]): number {
   return most
 }
 
-test('the agreeing clocks are a majority within the tolerance, and are found whenever one exists', () => {
-  fc.assert(
+test('the agreeing clocks are a majority within the tolerance, and are found whenever one exists', async () => {
+  await fc.assert(
     fc.property(clocks, (list) => {
       const agreed = agree(list, list.length)
       assert.equal(agreed !== null, largest(list) * 2 > list.length)
@@ -104,8 +104,8 @@ test('the agreeing clocks are a majority within the tolerance, and are found whe
   )
 })
 
-test('agreement does not depend on the order of the clocks', () => {
-  fc.assert(
+test('agreement does not depend on the order of the clocks', async () => {
+  await fc.assert(
     fc.property(clocks, (list) => {
       const there = agree(list, list.length)
       const back = agree([...list].reverse(), list.length)
@@ -114,10 +114,10 @@ test('agreement does not depend on the order of the clocks', () => {
   )
 })
 
-test('the true offset is within the bound for any delays and any drift', () => {
+test('the true offset is within the bound for any delays and any drift', async () => {
   const ms = fc.double({ min: 0, max: 3000, noNaN: true })
   const ppm = fc.double({ min: -100, max: 100, noNaN: true })
-  fc.assert(
+  await fc.assert(
     fc.property(ms, ms, ms, ppm, ppm, fc.integer({ min: -5000, max: 5000 }), (there, back, later, mine, its, ahead) => {
       const own = (at: number): number => at * (1 + mine / 1e6)
       const other = (at: number): number => ahead + at * (1 + its / 1e6)

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { makeGroup, readSegment } from '../../../src/core/records/journal.ts'
 import { type LineHead, makeLine } from '../../../src/core/records/lines.ts'
 import { createReplica, step } from '../../../src/core/replica.ts'
@@ -70,9 +70,9 @@ function restart(world: World, rank: number): void {
   step(createReplica(rank as Rank, 'again' as Instance, app, restored), 0, [{ type: 'tick' }])
 }
 
-test('arbitrary messages and views cause no exception, and all servers can restart from their disks', () => {
+test('arbitrary messages and views cause no exception, and all servers can restart from their disks', async () => {
   const types = new Set<string>()
-  fc.assert(
+  await fc.assert(
     fc.property(spoilt, spoilt, (messages, views) => {
       let sent = 0
       const world = busyWorld((message) => {

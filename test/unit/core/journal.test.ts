@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { eventsRecord, knownRecord, makeGroup, readSegment } from '../../../src/core/records/journal.ts'
 import { makeLine } from '../../../src/core/records/lines.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
@@ -77,9 +77,9 @@ test('the stale tail of a recycled segment is ignored', () => {
   assert.equal(segment.corrupt, null)
 })
 
-test('a flipped bit before a later commit is reported as corruption, with its offset', () => {
+test('a flipped bit before a later commit is reported as corruption, with its offset', async () => {
   const { bytes, ends } = segmentOf(4)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(ends[1]! - 1), fc.nat(7), (at, bit) => {
       const damaged = Buffer.from(bytes)
       damaged[at]! ^= 1 << bit

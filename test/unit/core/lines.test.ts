@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { createBufferedEvent, createEventReader, idOf } from '../../../src/core/records/event.ts'
 import { addLine, createLineWriter, makeLine, parseLine, SKIPPED, takeLines } from '../../../src/core/records/lines.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
 
 const origin = makeOrigin(2 as Rank, 5)
 
-test('an event keeps its content through its line, its public line and a skipped line', () => {
+test('an event keeps its content through its line, its public line and a skipped line', async () => {
   const body = fc.record(
     { user: fc.string({ minLength: 1 }), message: fc.string({ unit: 'binary' }) },
     { noNullPrototype: true },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(body, fc.string({ minLength: 1 }), (body, id) => {
       const head = { clock: 41, origin, seq: 7, id, time: 1763690000000 }
       const line = Buffer.from(makeLine(head, body))
@@ -29,7 +29,7 @@ test('an event keeps its content through its line, its public line and a skipped
   )
 })
 
-test('a public line begins with its position, however large', () => {
+test('a public line begins with its position, however large', async () => {
   const line = Buffer.from(makeLine({ clock: 1, origin, seq: 1, id: 'a', time: 5 }, {}))
   const digits = fc.integer({ min: 1, max: 16 }).chain((count) => {
     const most = Math.min(10 ** count, Number.MAX_SAFE_INTEGER + 1)
@@ -39,7 +39,7 @@ test('a public line begins with its position, however large', () => {
       fc.maxSafeNat().map((n) => n % most),
     )
   })
-  fc.assert(
+  await fc.assert(
     fc.property(digits, (n) => {
       const writer = createLineWriter()
       addLine(writer, n, line, 0, line.length)
@@ -57,7 +57,7 @@ test('a line escapes control and bidirectional characters, and keeps its text', 
   assert.ok(makeLine({ clock: 1, origin, seq: 1, id: 'a', time: 5 }, { message: ordinary }).includes(ordinary))
 })
 
-test('a line from another server is read as it would be after a restart, or is refused', () => {
+test('a line from another server is read as it would be after a restart, or is refused', async () => {
   const head = { clock: 41, origin, seq: 7, id: 'a-1', time: 1763690000000 }
   const plain = fc.record({ user: fc.string(), text: fc.string() }, { noNullPrototype: true })
   const any = fc.dictionary(fc.constantFrom('user', 'n', 'log', 'id', '__proto__', 'é'), fc.jsonValue(), {
@@ -83,7 +83,7 @@ test('a line from another server is read as it would be after a restart, or is r
   const place = fc.double({ min: 0, max: 1, noNaN: true })
   const change = fc.option(fc.record({ at: place, cut: fc.nat(3), piece }))
   const read = { plainly: 0, changed: 0 }
-  fc.assert(
+  await fc.assert(
     fc.property(fields, change, (body, change) => {
       let text = makeLine(head, body).slice(0, -1)
       if (change !== null) {

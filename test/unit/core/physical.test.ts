@@ -1,7 +1,7 @@
 /** A server's physical clock and its corrections. Times are in ms: monotonic ones from 0, wall-clock ones from START. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { createDrift, driftPpm, noteOffset } from '../../../src/core/time/drift.ts'
 import {
   correct,
@@ -94,9 +94,9 @@ const moves = fc.array(
   { maxLength: 60 },
 )
 
-test('the clock never goes back, and runs between half and double speed', () => {
+test('the clock never goes back, and runs between half and double speed', async () => {
   const drift = fc.integer({ min: -400, max: 400 })
-  fc.assert(
+  await fc.assert(
     fc.property(moves, drift, (list, ppm) => {
       const clock = createPhysical(0, START, { skewMs: -700, driftPpm: ppm })
       let now = 0
@@ -117,8 +117,8 @@ test('the clock never goes back, and runs between half and double speed', () => 
   )
 })
 
-test('the time does not depend on how often the clock is read', () => {
-  fc.assert(
+test('the time does not depend on how often the clock is read', async () => {
+  await fc.assert(
     fc.property(fc.double({ min: -3000, max: 3000, noNaN: true }), fc.integer({ min: 1, max: 50 }), (goal, looks) => {
       const often = createPhysical(0, START, right)
       const once = createPhysical(0, START, right)

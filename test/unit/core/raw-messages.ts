@@ -1,5 +1,5 @@
 /** Random messages with publications. Most of them could stay bytes, and the others just fail to. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { encode } from '../../../src/protocol/msgpack/codec.ts'
 

@@ -1,7 +1,7 @@
 /** Nobody can see whether a batch took the fast path: twin clusters get the same messages, and only one uses it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { createRawReader } from '../../../src/core/raw/batch.ts'
 import { encodeRawPublications } from '../../../src/core/raw/publications.ts'
 import { makeLine } from '../../../src/core/records/lines.ts'
@@ -111,27 +111,32 @@ const turn = fc.record({
 const limits = fc.constantFrom<Partial<Options>>({}, {}, {}, { unorderedEvents: 6 })
 const arrays = fc.constantFrom<Arrays>(LARGE, LARGE, { maps: 1, bytes: 1000 }, { maps: 3, bytes: 400 }, null)
 
-test('the same messages give the same replies, lines and publications, as bytes and as requests', () => {
+test('the same messages give the same replies, lines and publications, as bytes and as requests', async () => {
   const ways = { raw: 0, declined: 0, unread: 0 }
-  const property = fc.property(fc.array(turn, { minLength: 3, maxLength: 8 }), limits, arrays, (turns, ...rest) => {
-    const [raw, ordinary] = [startTwin(true, ...rest), startTwin(false, ...rest)]
-    let body: Buffer | null = null
-    for (const [index, { message, stamp, isRepeated, goOn }] of turns.entries()) {
-      if (body === null || !isRepeated) body = pack(message, `m${index}`)
-      for (const twin of [raw, ordinary]) {
-        twin.send(Buffer.from(body), stamp)
-        twin.settle(...goOn)
+  const property = fc.property(
+    fc.array(turn, { minLength: 3, maxLength: 8 }),
+    limits,
+    arrays,
+    (turns, limit, array) => {
+      const [raw, ordinary] = [startTwin(true, limit, array), startTwin(false, limit, array)]
+      let body: Buffer | null = null
+      for (const [index, { message, stamp, isRepeated, goOn }] of turns.entries()) {
+        if (body === null || !isRepeated) body = pack(message, `m${index}`)
+        for (const twin of [raw, ordinary]) {
+          twin.send(Buffer.from(body), stamp)
+          twin.settle(...goOn)
+        }
+        assert.deepEqual(raw.seen(), ordinary.seen())
       }
+      for (const twin of [raw, ordinary]) for (const ms of [0, 100, 100]) twin.pass(ms)
       assert.deepEqual(raw.seen(), ordinary.seen())
-    }
-    for (const twin of [raw, ordinary]) for (const ms of [0, 100, 100]) twin.pass(ms)
-    assert.deepEqual(raw.seen(), ordinary.seen())
-    assert.ok(!raw.seen().replies.includes(null), 'every message is answered')
-    assert.deepEqual(raw.replica.digest, ordinary.replica.digest)
-    assert.deepEqual([raw.replica.requests.raws, raw.replica.requests.rawSeqs.size], [[], 0])
-    for (const way of ['raw', 'declined', 'unread'] as const) ways[way] += raw.ways[way]
-  })
-  fc.assert(property, { numRuns: 100 })
+      assert.ok(!raw.seen().replies.includes(null), 'every message is answered')
+      assert.deepEqual(raw.replica.digest, ordinary.replica.digest)
+      assert.deepEqual([raw.replica.requests.raws, raw.replica.requests.rawSeqs.size], [[], 0])
+      for (const way of ['raw', 'declined', 'unread'] as const) ways[way] += raw.ways[way]
+    },
+  )
+  await fc.assert(property, { numRuns: 100 })
   assert.ok(ways.raw >= 60 && ways.declined >= 60 && ways.unread >= 20, JSON.stringify(ways))
 })
 

@@ -346,7 +346,7 @@ test('a dead server is excluded after 3 s and one tick, however rarely an idle r
     const [first, second, third] = servers as [Server, Server, Server]
     const heardAt = 1000 + phase
     beat(ref, heardAt, third)
-    for (let beatAt = 1000; members(ref.view)!.length === 3; ) {
+    for (let beatAt = 1000; members(ref.view)!.length === 3;) {
       const pause = pauseOf(ref)
       pauses.add(pause)
       const now = ref.steppedAt + pause

@@ -39,7 +39,7 @@ function createServers(count: number) {
     losesCorrections: false,
     logs: [] as string[],
     run(ms: number): void {
-      for (const end = now + ms; now < end; ) {
+      for (const end = now + ms; now < end;) {
         now += 50
         for (const [index, set] of all.set.entries()) give(index, { type: 'tick', wall: EPOCH + now + set })
       }

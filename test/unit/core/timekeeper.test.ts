@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { createPhysical, type Wrong } from '../../../src/core/time/physical.ts'
 import {
   clockStatus,
@@ -77,7 +77,7 @@ function createServers(wrong: Record<number, Partial<Wrong>>) {
       for (const rank of who) all.give(rank, { type: 'view', view: members.includes(rank) ? view : null })
     },
     run(ms: number) {
-      for (const end = all.now + ms; all.now < end; ) {
+      for (const end = all.now + ms; all.now < end;) {
         all.now += 50
         for (const rank of ranks) if (!all.paused.has(rank)) all.give(rank, { type: 'tick', wall: EPOCH + all.now })
       }
@@ -331,8 +331,8 @@ test('a correction with the highest possible round number leaves rounds for the 
   assert.ok(all.status(3).round > 3)
 })
 
-test('arbitrary messages cause no exception, and the time stays valid', () => {
-  fc.assert(
+test('arbitrary messages cause no exception, and the time stays valid', async () => {
+  await fc.assert(
     fc.property(spoilt, (all) => {
       const servers = createServers({ 1: { skewMs: 300 }, 2: {}, 3: {} })
       const sent: Post[] = []

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   advance,
   createWindow,
@@ -12,9 +12,9 @@ import {
   SUCCESS,
 } from '../../../src/core/writes/window.ts'
 
-test('the window behaves like a list of the last positions (a slow, obviously right twin)', () => {
+test('the window behaves like a list of the last positions (a slow, obviously right twin)', async () => {
   const position = fc.record({ id: fc.integer({ min: 0, max: 40 }).map(String), refused: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(position, { maxLength: 400 }), fc.integer({ min: 1, max: 30 }), (positions, capacity) => {
       const window = createWindow(capacity)
       const twin: { id: string; outcome: number }[] = []
@@ -30,11 +30,11 @@ test('the window behaves like a list of the last positions (a slow, obviously ri
   )
 })
 
-test('an event overrides a recorded refusal of its id, in whichever order they are read back', () => {
+test('an event overrides a recorded refusal of its id, in whichever order they are read back', async () => {
   const REFUSED = recorded(refusalOutcome('unknown_channel'))
   const told = fc.record({ id: fc.integer({ min: 0, max: 9 }).map(String), isEvent: fc.boolean() })
-  fc.assert(
-    fc.property(fc.array(told, { maxLength: 40 }), fc.infiniteStream(fc.nat()), (all, chance) => {
+  await fc.assert(
+    fc.property(fc.array(told, { maxLength: 40 }), fc.iterator(fc.nat()), (all, chance) => {
       // As the order decides: an event has its effect once; a refusal is one while the id has no outcome at all.
       const twin = new Map<string, number>()
       const lines = all.map(({ id, isEvent }, i) => {
@@ -46,7 +46,7 @@ test('an event overrides a recorded refusal of its id, in whichever order they a
       })
       const [inOrder, shuffled] = [createWindow(64), createWindow(64)]
       for (const { id, n, outcome } of lines) rememberId(inOrder, id, n, outcome)
-      const mixed = lines.map((line) => ({ line, at: chance.next().value })).sort((a, b) => a.at - b.at)
+      const mixed = lines.map((line) => ({ line, at: chance.next().value! })).sort((a, b) => a.at - b.at)
       for (const { line } of mixed) rememberId(shuffled, line.id, line.n, line.outcome)
       for (let id = 0; id < 10; id++) {
         const expected = twin.get(String(id)) ?? NO_OUTCOME

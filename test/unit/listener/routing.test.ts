@@ -1,7 +1,7 @@
 /** The indexes of exchanges find what trying every binding would, in a number of steps that does not grow with them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Binding } from '../../../src/amqp/listener/routing/exchange.ts'
 import { BUILT_IN, Exchanges } from '../../../src/amqp/listener/routing/exchanges.ts'
 import { type Destination, Trie } from '../../../src/amqp/listener/routing/trie.ts'
@@ -59,7 +59,7 @@ const anyStep = fc.record({
 })
 
 for (const [type, matches] of Object.entries(MODELS))
-  test(`a ${type} exchange routes as its definition says, while bindings come and go`, () => {
+  test(`a ${type} exchange routes as its definition says, while bindings come and go`, async () => {
     const property = fc.property(fc.array(anyStep, { maxLength: 40, size: 'max' }), (steps) => {
       const [exchanges, bound] = [new Exchanges(), [] as Binding[]]
       exchanges.add('x', { ...BUILT_IN, type, alternate: 'amq.fanout' })
@@ -72,10 +72,10 @@ for (const [type, matches] of Object.entries(MODELS))
         assert.deepEqual(route(exchanges, 'x', keys, headers), queues.size > 0 ? [...queues].sort() : ['unrouted'])
       }
     })
-    fc.assert(property, { numRuns: 100 })
+    await fc.assert(property, { numRuns: 100 })
   })
 
-test('a path takes at most two nodes, and its removal leaves the nodes of a trie that never had it', () => {
+test('a path takes at most two nodes, and its removal leaves the nodes of a trie that never had it', async () => {
   const queue: Destination = { to: 'queue', name: 'q', bindings: 0 }
   const anyPaths = fc.array(fc.array(fc.constantFrom('a', 'ab', '')))
   const property = fc.property(anyPaths, anyPaths, (kept, removed) => {
@@ -86,7 +86,7 @@ test('a path takes at most two nodes, and its removal leaves the nodes of a trie
     assert.deepEqual([trie.countNodes(), trie.isEmpty], [fresh.countNodes(), kept.length === 0])
     assert.ok(trie.countNodes() <= 2 * kept.length)
   })
-  fc.assert(property)
+  await fc.assert(property)
 })
 
 const bits = (n: number, words: string): string => Array.from({ length: 12 }, (_, at) => words[(n >> at) & 1]).join('.')

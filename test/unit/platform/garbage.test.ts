@@ -27,9 +27,6 @@ test('short-lived buffers do not pile up', () => {
     import { getHeapStatistics } from 'node:v8'
     import { fitGarbageToContainer } from '${new URL('../../../src/platform/process/garbage.js', import.meta.url)}'
     mock.timers.enable({ apis: ['setTimeout', 'setInterval'] })
-    // The mock of Node 20.15 throws if it gets no timer.
-    const clear = clearTimeout
-    globalThis.clearTimeout = (timer) => timer && clear(timer)
     fitGarbageToContainer()
     const first = Buffer.alloc(2 << 20)
     mock.timers.tick(1001)
@@ -66,9 +63,7 @@ test('a thread that waits for a build frees its old buffers once, and only if me
   assert.deepEqual(JSON.parse(String(execFileSync(process.execPath, flags, { env }))), [false, true, false])
 })
 
-const skip = Number.parseInt(process.versions.node, 10) < 24 && 'only Node 24 can shrink its heap on request'
-
-test("a new process shrinks its heap, and V8's memory reducer rests until it has grown again", { skip }, () => {
+test("a new process shrinks its heap, and V8's memory reducer rests until it has grown again", () => {
   const program = `
     import { mock } from 'node:test'
     import { cachedDataVersionTag as flags, getHeapStatistics } from 'node:v8'

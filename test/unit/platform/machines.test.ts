@@ -144,10 +144,10 @@ test('on Windows, npm start and a lock each end with one line of advice', async 
   assert.match(stderr, /^[^\n]*Docker.*WSL 2\n$/)
 })
 
-test('the setup and doctor accept exactly the versions of Node that have zlib.crc32', async () => {
+test('the setup and doctor accept the same versions of Node', async () => {
   const { nodeProblem } = await import(join(project, 'scripts', 'machine.mjs'))
-  const good = ['20.15.0', '20.20.2', '22.2.0', '23.0.0', '24.1.0']
-  for (const version of [...good, '18.20.0', '20.14.9', '21.7.3', '22.0.0', '22.1.0']) {
+  const good = ['26.0.0', '26.15.1', '27.0.0', '100.0.0']
+  for (const version of [...good, '8.17.0', '20.20.2', '24.21.0', '25.9.0']) {
     assert.equal(nodeProblem(version) === null, good.includes(version), version)
     assert.equal(checkNode(version).state === 'ok', good.includes(version), version)
   }

@@ -51,7 +51,7 @@ test('a TypeScript plug-in loads if Node supports it, and is otherwise refused i
   )
   const runs = Boolean((process.features as { typescript?: unknown }).typescript)
   if (runs) assert.equal(loaded, true)
-  else assert.match(loaded, /own\.ts: Node v\S+ cannot run TypeScript; convert it to \.mjs, or use Node 22\.18/)
+  else assert.match(loaded, /own\.ts: this Node is .* without support for TypeScript; convert the file to \.mjs/)
 })
 
 const wrong: [what: string, files: Record<string, string>, words: RegExp][] = [

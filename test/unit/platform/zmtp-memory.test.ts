@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { clusterGate } from '../../../src/platform/net/gates.ts'
 import { Inlet } from '../../../src/platform/net/zmtp/inlet.ts'
@@ -10,7 +10,7 @@ import { pack, sizeOf } from '../../../src/platform/net/zmtp/wire.ts'
 import { dial, listen } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { waitFor } from '../../support/wait.ts'
 
-test('frames stay whole however their bytes are divided, borrowed and read', () => {
+test('frames stay whole however their bytes are divided, borrowed and read', async () => {
   const sizes = fc.array(fc.oneof(fc.nat(3), fc.nat(600), fc.nat(12_000)), { minLength: 1, maxLength: 12 })
   const piece = fc.record({
     size: fc.oneof(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 9000 })),
@@ -19,7 +19,7 @@ test('frames stay whole however their bytes are divided, borrowed and read', () 
     readsAfter: fc.nat(1),
   })
   const memory = Buffer.alloc(9000)
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, fc.array(piece, { minLength: 1 }), (sizes, pieces) => {
       const sent = sizes.map((size) => randomBytes(size))
       const bytes = pack([sent], sizeOf(sent))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { firstClock, lastClock, setLastClock, WIDE } from '../../../src/protocol/msgpack/carried.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 
@@ -71,9 +71,9 @@ test('a missing or invalid clock is read as 0', () => {
   assert.equal(firstClock(bytes({ data: { deep: Array.from({ length: 100 }, () => 1), clock: 3 } })), 0)
 })
 
-test('no input makes the reader throw, loop or read beyond the end', () => {
+test('no input makes the reader throw, loop or read beyond the end', async () => {
   const prefixes = [bytes({ service: 's', data: { user: 'ana', clock: 2 ** 40 } }), bytes([{ data: { clock: 1 } }])]
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), fc.nat(40), fc.constantFrom(...prefixes), (noise, cut, prefix) => {
       for (const body of [Buffer.from(noise), Buffer.concat([prefix.subarray(0, cut), noise])]) {
         assert.ok(Number.isSafeInteger(firstClock(body)) && firstClock(body) >= 0)

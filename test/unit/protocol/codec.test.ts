@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { readBody } from '../../../src/protocol/envelope.ts'
 import { decode, encode, MalformedError } from '../../../src/protocol/msgpack/codec.ts'
 import { scan } from '../../../src/protocol/msgpack/scan.ts'
@@ -15,12 +15,12 @@ const document = fc.letrec((tie) => ({
   ),
 })).value
 
-test('the scan accepts every output of the encoder', () => {
-  fc.assert(fc.property(document, (value) => scan(encode(value)) === null))
+test('the scan accepts every output of the encoder', async () => {
+  await fc.assert(fc.property(document, (value) => scan(encode(value)) === null))
 })
 
-test('the scan refuses every truncated document', () => {
-  fc.assert(
+test('the scan refuses every truncated document', async () => {
+  await fc.assert(
     fc.property(document, fc.nat(), (value, cut) => {
       const bytes = encode(value)
       assert.notEqual(scan(bytes.subarray(0, cut % bytes.length)), null)
@@ -28,8 +28,8 @@ test('the scan refuses every truncated document', () => {
   )
 })
 
-test('random bytes are either decoded or refused with a reason', () => {
-  fc.assert(
+test('random bytes are either decoded or refused with a reason', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       try {
         const { requests } = readBody(decode(bytes))

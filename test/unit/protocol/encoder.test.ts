@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Encoder } from '@msgpack/msgpack'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 
 const library = new Encoder({ ignoreUndefined: true })
@@ -20,8 +20,8 @@ const { value } = fc.letrec((tie) => ({
   ),
 }))
 
-test('any value gets the same bytes as from the library', () => {
-  fc.assert(fc.property(value, assertSame), { numRuns: 500 })
+test('any value gets the same bytes as from the library', async () => {
+  await fc.assert(fc.property(value, assertSame), { numRuns: 500 })
 })
 
 test('the bytes are the same at each size where the form changes', () => {

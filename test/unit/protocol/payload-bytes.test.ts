@@ -1,7 +1,7 @@
 /** A payload that stays bytes gives the same lines and replies as one that is a string. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { readHead } from '../../../src/core/records/head.ts'
 import { createLineWriter, type LineHead, makeLine, takeLines } from '../../../src/core/records/lines.ts'
 import { writeLine } from '../../../src/core/records/new-lines.ts'
@@ -42,11 +42,11 @@ test('a text in UTF-8 becomes the same payload as its MessagePack does', () => {
   for (const text of texts) assert.equal(textToPayloadBytes(Buffer.from(text)).text, bytesOf(text).text)
 })
 
-test('a line has the same bytes with any fields, wherever its buffer has to grow', () => {
+test('a line has the same bytes with any fields, wherever its buffer has to grow', async () => {
   const text = fc.oneof(fc.string(), fc.string({ unit: 'binary' }))
   const fields = fc.dictionary(text, fc.oneof(text, fc.maxSafeInteger(), fc.jsonValue(), fc.constant(undefined)))
   const time = fc.oneof(fc.maxSafeInteger(), fc.double({ noNaN: true, noDefaultInfinity: true }))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.record({ id: text, time, clock: fc.maxSafeNat() }), fields, fc.nat(300), (some, rest, room) => {
       const head = { ...HEAD, ...some }
       const body = { ...rest, payload: bytesOf('é') }

@@ -1,7 +1,7 @@
 /** The conversion of payloads between MessagePack, JSON and JavaScript values. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { escapeJson } from '../../../src/protocol/escape.ts'
 import { decode, encode, encodeExactly } from '../../../src/protocol/msgpack/codec.ts'
 import { parsePayload } from '../../../src/protocol/msgpack/json-input.ts'
@@ -110,7 +110,7 @@ const { value: VALUE } = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 }))
 
-test('random values come back from their text, as bytes and as values', () => {
+test('random values come back from their text, as bytes and as values', async () => {
   const property = fc.property(VALUE, (value) => {
     const bytes = encodeExactly(value)
     const text = textOf(bytes)
@@ -118,7 +118,7 @@ test('random values come back from their text, as bytes and as values', () => {
     assert.equal(bytesOf(text), bytes.toString('hex'))
     assert.deepEqual(inProgram(bytes), value)
   })
-  fc.assert(property, { seed: 26, numRuns: 3000 })
+  await fc.assert(property, { seed: 26, numRuns: 3000 })
 })
 
 test('a JavaScript value that would be changed is refused', () => {

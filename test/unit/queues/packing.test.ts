@@ -107,7 +107,7 @@ for (let seed = 1; seed <= 4; seed++)
 /** Runs all jobs that can run. @returns their numbers */
 function drain(bench: Bench, final = false): number[] {
   const numbers: number[] = []
-  for (let empty = 0; empty < 2; ) {
+  for (let empty = 0; empty < 2;) {
     const { lease, jobs } = bench.call('queue.take', { queue, max: 3 })
     const named = jobs.map(({ n }: { n: number }) => (final ? { n, error: 'no', final } : { n }))
     if (jobs.length === 0) empty++

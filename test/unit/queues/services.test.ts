@@ -142,7 +142,7 @@ test('pages list every open job once, however many were closed between them', ()
     else bench.call('queue.drop', { queue, jobs: [n] })
   }
   const listed: number[] = []
-  for (let after = 0; after !== null; ) {
+  for (let after = 0; after !== null;) {
     const { jobs, next } = bench.call('queue.jobs', { queue, after })
     listed.push(...jobs.map(({ n }: { n: number }) => n))
     after = next

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { createRefState, type Persisted, readPersisted } from '../../../src/core/ref/state.ts'
 import { StartError } from '../../../src/platform/base/start-error.ts'
 import { showChecked } from '../../../src/platform/disk/checked-json.ts'
@@ -235,8 +235,8 @@ test('the state file is read as it was written, and a damaged one is left alone'
   }
 })
 
-test('arbitrary requests leave ref answering, its state readable and its servers listed', () => {
-  fc.assert(
+test('arbitrary requests leave ref answering, its state readable and its servers listed', async () => {
+  await fc.assert(
     fc.property(spoilt, (all) => {
       const { ask, ref } = createTestRef()
       let view: View | null = null

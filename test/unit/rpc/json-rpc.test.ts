@@ -1,7 +1,7 @@
 /** JSON-RPC 2.0: the specification's own examples, word for word, and what they leave out. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { answer, type Invoke, readMessage } from '../../../src/rpc/json-rpc.ts'
 import { EXAMPLES, exampleMethods } from './json-rpc-examples.ts'
 
@@ -189,7 +189,7 @@ test('any input yields no response, one response, or one for each request of a b
     fc.json().map((text) => call({ params: JSON.parse(text), id: 1 })),
   )
   await fc.assert(
-    fc.asyncProperty(value, async (body) => {
+    fc.property(value, async (body) => {
       const reply = await ask(body)
       for (const one of Array.isArray(reply) ? reply : reply === null ? [] : [reply]) {
         const { jsonrpc, id, result, error, ...more } = one as Record<string, unknown>

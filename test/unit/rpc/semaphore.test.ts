@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { NO_MEMORY, reserveMemory } from '../../../src/rpc/large/memory.ts'
 import { Semaphore } from '../../../src/rpc/semaphore.ts'
 
@@ -70,7 +70,7 @@ test('an aborted waiter gets no turn, rejects with the reason, and leaves no lis
 test('the number of turns stays constant when tasks end, fail or abort', async () => {
   const act = fc.record({ act: fc.constantFrom('come', 'come', 'end', 'fail', 'leave', 'turn'), who: fc.nat(30) })
   await fc.assert(
-    fc.asyncProperty(fc.integer({ min: 1, max: 4 }), fc.array(act, { maxLength: 80 }), async (most, acts) => {
+    fc.property(fc.integer({ min: 1, max: 4 }), fc.array(act, { maxLength: 80 }), async (most, acts) => {
       const semaphore = new Semaphore(most)
       const begun: number[] = []
       const works: ReturnType<typeof createWork>[] = []

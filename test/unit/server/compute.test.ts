@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
 import { PEOPLE } from '../../../src/services/course/compute/people.ts'
@@ -52,12 +52,12 @@ test('mean averages its numbers', () => {
   assert.equal((ask('mean', { values: [1e308, 1e308] }) as Data).result, 1e308)
 })
 
-test('a mean is between the smallest and the largest number', () => {
+test('a mean is between the smallest and the largest number', async () => {
   const values = fc.array(fc.double({ noNaN: true, noDefaultInfinity: true, min: -1e300, max: 1e300 }), {
     minLength: 1,
     maxLength: 50,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(values, (values) => {
       const { result } = ask('mean', { values }) as { result: number }
       const room = Math.max(...values.map(Math.abs)) * 1e-12

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { STORE_HASH } from '../../../src/protocol/names.ts'
 import type { WriteService } from '../../../src/protocol/service.ts'
@@ -27,7 +27,7 @@ function settle({ call }: Bench, user: string): void {
   for (const [service, data] of requests) assert.equal(call(service, { user, ...data }).code, undefined, service)
 }
 
-test('a set without a name is one to which it was never added, and the old set stays as it is', () => {
+test('a set without a name is one to which it was never added, and the old set stays as it is', async () => {
   const name = fc.oneof(fc.constantFrom('zé', 'ze\u0301', 'ze', ' ze', 'соcо', 'coco'), fc.string({ minLength: 1 }))
   const setOf = (names: string[]): SpeltNames => {
     const set = new SpeltNames()
@@ -36,7 +36,7 @@ test('a set without a name is one to which it was never added, and the old set s
   }
   const shown = ({ lists }: SpeltNames): string => JSON.stringify(lists)
   const names = fc.array(name, { maxLength: 300, size: 'max' })
-  fc.assert(
+  await fc.assert(
     fc.property(names, name, names, (first, gone, later) => {
       const all = setOf([...first.slice(0, 9), gone, ...first.slice(9)])
       const before = shown(all)

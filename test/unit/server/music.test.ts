@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
@@ -189,8 +189,8 @@ const operation = fc.record({
   track: some(...CATALOGUE.slice(0, 4).map(({ id }) => id)),
 })
 
-test('any sequence of operations gives the same state as a simple reference model', () => {
-  fc.assert(
+test('any sequence of operations gives the same state as a simple reference model', async () => {
+  await fc.assert(
     fc.property(fc.array(operation, { maxLength: 60 }), (operations) => {
       const state = app.create() as State
       const twin = createTwin()

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { encode } from '../../../src/protocol/msgpack/codec.ts'
@@ -8,9 +8,9 @@ import { checkRequest } from '../../../src/protocol/service.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { Names, Texts } from '../../../src/services/names.ts'
 
-test('the names behave like a Set for any input', () => {
+test('the names behave like a Set for any input', async () => {
   const name = fc.oneof(fc.string({ unit: 'grapheme', maxLength: 3 }), fc.constantFrom('__proto__', 'ana', 'ANA', ''))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(name, { maxLength: 300 }), name, (all, other) => {
       const names = new Names()
       const twin = new Set<string>()
@@ -26,9 +26,9 @@ test('the names behave like a Set for any input', () => {
   )
 })
 
-test('the texts behave like an array, however often they change', () => {
+test('the texts behave like an array, however often they change', async () => {
   const text = fc.string({ unit: 'grapheme', maxLength: 200 })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(), text), { maxLength: 300 }), (changes) => {
       const texts = new Texts()
       const twin: string[] = []

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Data, errorReply, type Request } from '../../../src/protocol/envelope.ts'
 import { refuse } from '../../../src/protocol/errors.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
@@ -49,9 +49,9 @@ function found(data: Data, stale: boolean): Answer {
 const dataOf = (given: Exclude<Answer, { refusal: unknown }>): Data =>
   'found' in given ? (decode(given.found.bytes) as Data) : given.data
 
-test('a spliced reply equals the envelope that the codec produces', () => {
+test('a spliced reply equals the envelope that the codec produces', async () => {
   const entry = fc.record({ service: text, id: fc.option(text, { nil: null }), given: answers })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(entry, { minLength: 1, maxLength: 40 }), fc.boolean(), (entries, isArray) => {
       const used = isArray ? entries : entries.slice(0, 1)
       const batch = batchOf(

@@ -43,7 +43,7 @@ test('a thousand names are recorded and listed in pages, and one more is refused
   assert.ok('refusal' in prepare({ name: 'more' }, state))
   assert.deepEqual([apply(entry('more'), state), apply(entry('name-7'), state)], ['too_large', null])
   const pages: unknown[][] = []
-  for (let after: unknown = ''; after !== null; ) {
+  for (let after: unknown = ''; after !== null;) {
     const { data } = listServed.read({ after }, state, 0) as { data: Data }
     pages.push(data.services as unknown[])
     after = data.next

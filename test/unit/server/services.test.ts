@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { showState } from '../../../sim/checks/whole.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
 import { createApplication } from '../../../src/services/index.ts'
@@ -46,13 +46,13 @@ const cases: [string, Record<string, unknown>, unknown][] = [
 for (const [service, data, expected] of cases)
   test(`${service} ${JSON.stringify(data).slice(0, 80)}`, () => assert.deepEqual(ask(service, data), expected))
 
-test('events with arbitrary bodies cause no exception, and have the same effect on every server', () => {
+test('events with arbitrary bodies cause no exception, and have the same effect on every server', async () => {
   const words = fc.constantFrom('ana', 'samba', 'create', 'add', 'remove', 'delete')
   const value = fc.oneof(words, fc.jsonValue())
   const keys = ['user', 'channel', 'name', 'track', 'operation', 'about', 'city', 'genre']
   const body = fc.record(Object.fromEntries(keys.map((key) => [key, value])), { requiredKeys: [] })
   const events = fc.array(fc.record({ log: fc.constantFrom(...app.folds.keys()), body }), { maxLength: 50 })
-  fc.assert(
+  await fc.assert(
     fc.property(events, (all) => {
       const states = [app.create(), app.create()]
       for (const { log, body } of all) {

@@ -69,7 +69,7 @@ test('the ring has the last lines as they were written, and knows when it has al
   const lines = [...randomLines(600, () => (random.chance(0.01) ? 4000 : random.between(0, 60)))]
   const ring = new LastLines(3000)
   let complete = 0
-  for (let end = 0; end < lines.length; ) {
+  for (let end = 0; end < lines.length;) {
     const group = lines.slice(end, end + random.between(1, 4))
     end += group.length
     const bytes = Buffer.from(group.map(([, text]) => text).join(''))

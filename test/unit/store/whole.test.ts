@@ -101,7 +101,7 @@ test('a query over segments has the items of a plain filter, with and without th
         `seed ${seed}: the lines of jobs are found below a floor too`,
       )
       const chunks: Buffer[] = []
-      for (let from: number | null = 0; from !== null; ) {
+      for (let from: number | null = 0; from !== null;) {
         const { bytes, next } = await keptLines(file, from, last)
         chunks.push(bytes)
         from = next

@@ -202,7 +202,7 @@ export class Channel {
       failure ??= why
     }
     // A channel that closes meanwhile empties both lists.
-    for (publications.reverse(); publications.length > 0; ) {
+    for (publications.reverse(); publications.length > 0;) {
       const turn = nextSlice()
       if (turn !== null) await turn
       const waited = context.link.throttle()

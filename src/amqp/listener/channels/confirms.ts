@@ -33,7 +33,7 @@ export class Confirms {
 
   #note(tag: number): void {
     if (tag !== this.#oldest) this.#answered.add(tag)
-    else for (this.#oldest++; this.#answered.delete(this.#oldest); ) this.#oldest++
+    else for (this.#oldest++; this.#answered.delete(this.#oldest);) this.#oldest++
   }
 
   #sendAcks(): void {

@@ -103,7 +103,7 @@ function parseLeniently(text: string): unknown {
 function readUpTo(path: string, most: number): Buffer {
   const [file, bytes] = [openSync(path, 'r'), Buffer.allocUnsafe(most + 1)]
   try {
-    for (let length = 0; length <= most; ) {
+    for (let length = 0; length <= most;) {
       const count = readSync(file, bytes, { offset: length })
       if (count === 0) return bytes.subarray(0, length)
       length += count

@@ -30,7 +30,7 @@ const MOST_OF_VARIABLES = 3
 const STEPS_PER_ENTRY = 20
 
 export function parseDefinitions(file: Data, defaults: AmqpDefaults = {}): Definitions {
-  for (const steps = parseInSteps(file, defaults); ; ) {
+  for (const steps = parseInSteps(file, defaults); ;) {
     const { done, value } = steps.next()
     if (done) return value
   }
@@ -38,7 +38,7 @@ export function parseDefinitions(file: Data, defaults: AmqpDefaults = {}): Defin
 
 /** For a running listener, which must do other work meanwhile (D40). */
 export async function parseInSlices(file: Data, defaults: AmqpDefaults = {}): Promise<Definitions> {
-  for (const steps = parseInSteps(file, defaults); ; ) {
+  for (const steps = parseInSteps(file, defaults); ;) {
     const { done, value } = steps.next()
     if (done) return value
     noteWork(STEPS_PER_ENTRY)

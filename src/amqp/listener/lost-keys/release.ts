@@ -63,7 +63,7 @@ export async function releaseCopies(host: ReleaseHost, queue: Queue): Promise<nu
   }
   try {
     await store.settled
-    for (let left = await queue.count(); left > 0 && !isBlocked; ) {
+    for (let left = await queue.count(); left > 0 && !isBlocked;) {
       const entries = await queue.peek(Math.min(left, LIMITS.leaseJobs))
       // The native queue is paused, or the servers are loading it.
       if (entries.length === 0) return AGAIN_MS

@@ -24,7 +24,7 @@ function cut(file: Data): FromUploadThread {
   const pieces: [string, string][] = []
   for (const [section, value] of members) {
     const list = listOf(value)
-    for (let at = 0; at < list.length; ) {
+    for (let at = 0; at < list.length;) {
       let entries = ''
       for (; at < list.length && entries.length < MOST; at++)
         entries += `,${jsonOf(list[at], () => `entry ${at} of ${quote(section)}`)}`

@@ -35,7 +35,7 @@ export class Demand {
   }
 
   use(credit: number): void {
-    for (let left = Math.min(credit, this.#credit); left > 0; ) {
+    for (let left = Math.min(credit, this.#credit); left > 0;) {
       const oldest = this.#entries[0]!
       const used = Math.min(left, oldest.credit)
       left -= used

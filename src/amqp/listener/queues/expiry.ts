@@ -93,7 +93,7 @@ export class Expiry {
   /** @returns the time of the next check, or else the next state */
   async #dropExpired(): Promise<number | 'idle' | 'due'> {
     const queue = this.#queue
-    for (let dropped = 0; dropped < 4 * LIMITS.leaseJobs; ) {
+    for (let dropped = 0; dropped < 4 * LIMITS.leaseJobs;) {
       this.#hasArrival = false
       const head = await queue.head()
       if (head === null) return 'idle'
@@ -114,7 +114,7 @@ export class Expiry {
     const queue = this.#queue
     let count = 0
     let drops: Promise<unknown> | undefined
-    for (let work = 0; ; ) {
+    for (let work = 0; ;) {
       const entries = await queue.peek(this.#batch)
       await drops
       const firstFresh = entries.findIndex((entry) => !queue.hasExpired(entry))

@@ -56,7 +56,7 @@ async function readViews(term: Term, request: Data): Promise<{ views: NativeView
 
 export async function listNative(term: Term): Promise<NativeView[]> {
   const all: NativeView[] = []
-  for (let after: unknown; after !== null; ) {
+  for (let after: unknown; after !== null;) {
     const { views, next } = await readViews(term, { after, limit: LIMITS.historyItems })
     all.push(...views)
     after = next

@@ -82,7 +82,7 @@ export class Trie {
     const visit = (node: Node, from: number, before: State): void => {
       const { text, end, children, destinations } = node
       let state: State | null = before
-      for (let at = from; at < end; ) {
+      for (let at = from; at < end;) {
         const segment = segmentAt(text, at)
         search.steps++
         state = next(state, segment)

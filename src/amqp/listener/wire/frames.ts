@@ -62,7 +62,7 @@ export class FrameReader {
   /** Copies only the first `count` bytes. The frames after them are read where they have arrived. */
   #join(count: number): void {
     const joined = Buffer.allocUnsafe(count)
-    for (let filled = this.#bytes.copy(joined); filled < count; ) {
+    for (let filled = this.#bytes.copy(joined); filled < count;) {
       const chunk = this.#later[0]!
       const copied = chunk.copy(joined, filled)
       if (copied === chunk.length) this.#later.shift()

@@ -73,7 +73,7 @@ export class PlainReader {
 
   #list(start: number, end: number): unknown[] {
     const list: unknown[] = []
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const next = endOfField(this.#bytes, at, end)
       list.push(this.#field(at, next))
       at = next
@@ -84,7 +84,7 @@ export class PlainReader {
   #table(start: number, end: number): Data {
     const table: Data = {}
     const names: string[] = []
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const fieldAt = at + 1 + this.#bytes[at]!
       const name = this.#text(at + 1, fieldAt)
       at = endOfField(this.#bytes, fieldAt, end)

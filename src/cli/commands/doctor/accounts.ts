@@ -23,7 +23,7 @@ const readAccounts = (): Promise<string[]> =>
   withClient(
     async (client) => {
       let names: string[] = []
-      for (let after: string | null | undefined; after !== null; ) {
+      for (let after: string | null | undefined; after !== null;) {
         const page = await client.call('users', { after, accounts: true }, { deadlineMs: LIMIT_MS })
         names = names.concat(page.accounts ?? [])
         after = page.next

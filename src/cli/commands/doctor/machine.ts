@@ -6,6 +6,7 @@ import { dirname } from 'node:path'
 import { moveHealthPorts, tryPort } from '../../../cluster/checks.ts'
 import { planCluster, portsOf } from '../../../cluster/plan.ts'
 import { packageFile, startCommand } from '../../../platform/base/installation.ts'
+import { isNodeTooOld, OLDEST_NODE } from '../../../platform/base/oldest-node.ts'
 import { type Config, ConfigError, envWarnings, loadConfig, readEnvironment } from '../../../platform/config/config.ts'
 import { holderOf } from '../../../platform/disk/lock.ts'
 import { serverFolders } from '../../../platform/disk/marks.ts'
@@ -19,11 +20,7 @@ import { type Finding, fine, MAKE_ROOM, warning, wrong } from './finding.ts'
 
 /** Accepts the same versions as package.json. */
 export function checkNode(version: string = process.versions.node): Finding {
-  const [major = 0, minor = 0] = version.split('.').map(Number)
-  const isOld = major < 20 || (major === 20 && minor < 15)
-  if (isOld) return wrong('node', `Node ${version} is too old`, 'install Node 20.15 or newer')
-  if (major === 21 || (major === 22 && minor < 2))
-    return wrong('node', `Node ${version} lacks zlib.crc32`, 'install Node 22.2 or newer')
+  if (isNodeTooOld(version)) return wrong('node', `Node ${version} is too old`, `install Node ${OLDEST_NODE} or newer`)
   return fine('node', `Node ${version} on ${process.platform} ${process.arch}`)
 }
 

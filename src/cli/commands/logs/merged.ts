@@ -33,7 +33,7 @@ type Source = { file: LogFile; groups: AsyncGenerator<Line[], number>; lines: Li
 
 /** Reads the files. If that fails because a server has switched to another snapshot, it reads the new ones. */
 async function throughSwitches<T>(first: Longest, read: (longest: Longest) => Promise<T>): Promise<T> {
-  for (let longest = first; ; ) {
+  for (let longest = first; ;) {
     try {
       return await read(longest)
     } catch (error) {
@@ -73,7 +73,7 @@ async function mergeAfter(
   const offsets: [LogFile, number][] = []
   const refill = async (source: Source): Promise<void> => {
     source.at = 0
-    for (source.lines = []; source.lines.length === 0; ) {
+    for (source.lines = []; source.lines.length === 0;) {
       const group = await source.groups.next()
       if (group.done === true) return void offsets.push([source.file, group.value])
       source.lines = after === 0 ? group.value : group.value.filter(({ n }) => n > after)

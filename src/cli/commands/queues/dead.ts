@@ -69,7 +69,7 @@ async function examplesOf(client: Client, queue: string, groups: Group[]): Promi
 
 async function readGroups(client: Client, queue: string): Promise<Group[]> {
   const groups = new Map<string, Group>()
-  for (let after: number | null = 0; after !== null; ) {
+  for (let after: number | null = 0; after !== null;) {
     const page: DeadPage = await client.call('queue:dead', { queue, after }).catch(explainOlderServer)
     for (const { jobs, ...named } of page.groups) {
       const group = groups.get(named.group) ?? { ...named, jobs: [], parts: [] }

@@ -27,7 +27,7 @@ export async function dropAll(client: Client, queue: string): Promise<number> {
   const last = await freshPosition(client, queue)
   let dropped = 0
   let after = 0
-  for (let movedAt = performance.now(); performance.now() - movedAt < STALL_TIMEOUT_MS; ) {
+  for (let movedAt = performance.now(); performance.now() - movedAt < STALL_TIMEOUT_MS;) {
     const { jobs, next } = await client.call('queue.jobs', { queue, after, limit: LIMITS.historyItems })
     const numbers = jobs.map(({ n }) => n).filter((n) => n <= last)
     dropped += await dropOpen(client, queue, numbers)

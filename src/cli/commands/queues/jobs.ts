@@ -28,7 +28,7 @@ export async function readJobs(
   const isDetail = state === 'parked' || state === 'diverged'
   const which = isDetail ? ({ state: 'delayed', [state]: true } as const) : { state }
   let isStale = false
-  for (let { after } = wanted; ; ) {
+  for (let { after } = wanted; ;) {
     const limit = Math.min(wanted.limit - jobs.length, LIMITS.historyItems)
     const page: { jobs: OpenJob[]; next: number | null; stale?: boolean } = await client.call('queue.jobs', {
       queue: wanted.queue,

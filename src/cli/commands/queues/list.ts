@@ -48,7 +48,7 @@ export function addList(program: Command): void {
 export async function readQueues(client: Client, details?: true): Promise<{ queues: QueueView[]; stale?: true }> {
   const queues: QueueView[] = []
   let isStale = false
-  for (let after: string | null = null; ; ) {
+  for (let after: string | null = null; ;) {
     const page: { queues: QueueView[]; next: string | null; stale?: boolean } = await client.call('queues', {
       after,
       ...(details && { details }),

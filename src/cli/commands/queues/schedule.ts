@@ -177,7 +177,7 @@ async function setPaused(
 
 export async function readSchedules(client: Client, channel?: string): Promise<ScheduleView[]> {
   const schedules: ScheduleView[] = []
-  for (let after: string | null = null; ; ) {
+  for (let after: string | null = null; ;) {
     const page: { schedules: ScheduleView[]; next: string | null } = await client.call('schedules', { after, channel })
     schedules.push(...page.schedules)
     after = page.next

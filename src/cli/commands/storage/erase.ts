@@ -156,7 +156,7 @@ async function follow(servers: Servers, first: ErasureReply, seconds: number): P
   let receipt = first
   const isAtWork = (): boolean =>
     receipt.state === 'hidden' || receipt.waiting.some((rank) => runningOf(servers).get(rank))
-  for (const until = performance.now() + 1000 * seconds; isAtWork() && performance.now() < until; ) {
+  for (const until = performance.now() + 1000 * seconds; isAtWork() && performance.now() < until;) {
     await sleep(LOOK_MS)
     receipt = await askReceipt(servers, first.erasure).catch(() => receipt)
   }

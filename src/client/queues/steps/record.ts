@@ -22,7 +22,7 @@ export async function readRecord({ queue, n, lease }: Parent, ask: Ask): Promise
     }
   }
   const record = await readPage()
-  for (let { next } = record; next !== null; ) {
+  for (let { next } = record; next !== null;) {
     const page = await readPage(next)
     record.entries.push(...page.entries)
     next = page.next

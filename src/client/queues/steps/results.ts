@@ -156,7 +156,7 @@ export class StepResults {
     const { queue, n, lease } = parent
     if (this.#isCaughtUp) await pause(POLL_DELAY_MS, signal)
     signal.throwIfAborted()
-    for (let earlyAnswers = 0; this.#openCount > 0; ) {
+    for (let earlyAnswers = 0; this.#openCount > 0;) {
       const sentAt = performance.now()
       const after = this.#after
       const max = Math.min(

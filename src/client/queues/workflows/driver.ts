@@ -6,15 +6,11 @@ import type { RunFunction } from './runs.ts'
 
 /** What an operation does: a run, a step, or a sleep or wait. */
 export type Work =
-  | { fn: RunFunction }
-  | { queue: string; payload: unknown; pack(): Packed }
-  | { ms: number | undefined }
+  { fn: RunFunction } | { queue: string; payload: unknown; pack(): Packed } | { ms: number | undefined }
 
 /** How the handler has ended. */
 export type HandlerEnd =
-  | { kind: 'done'; result: unknown }
-  | { kind: 'failed'; error: unknown }
-  | { kind: 'again'; payload: unknown }
+  { kind: 'done'; result: unknown } | { kind: 'failed'; error: unknown } | { kind: 'again'; payload: unknown }
 
 export type Driver = {
   /** Whether the handler has ended, or is abandoned. */

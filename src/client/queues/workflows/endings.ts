@@ -132,7 +132,7 @@ export class Endings {
   async #poll(): Promise<void> {
     const { parent, ask, signal } = this.#host
     const { queue, n, lease } = parent
-    for (let earlyAnswers = 0; this.#polledCount > 0 && !signal.aborted; ) {
+    for (let earlyAnswers = 0; this.#polledCount > 0 && !signal.aborted;) {
       const sentAt = performance.now()
       const after = this.#cursor
       const waitMs = after < this.#newest ? undefined : LIMITS.waitMs

@@ -27,7 +27,7 @@ export function createStateAt(app: Application<State>): StateAt {
 
   const advance = async (fold: Fold, read: ReadLines, upTo: number, onApplied?: () => void): Promise<void> => {
     const { log, state } = fold
-    for (let after: number | null = fold.position; after !== null && after < upTo; ) {
+    for (let after: number | null = fold.position; after !== null && after < upTo;) {
       const { bytes, next } = await read(log, after, upTo)
       for (const [start, end] of spans(bytes)) {
         const line = parseLine(textOf(bytes, start, end), log)

@@ -31,7 +31,7 @@ export async function lastLines(read: ReadLines, logs: readonly string[], positi
   let reached = 0
   let erased = Number.POSITIVE_INFINITY
   for (const log of logs)
-    for (let after: number | null = Math.max(0, position - MAX_LINES); after !== null; ) {
+    for (let after: number | null = Math.max(0, position - MAX_LINES); after !== null;) {
       const found = await read(log, after, position)
       for (const [start, end] of spans(found.bytes))
         lines.push(toLine(log, readItem(textOf(found.bytes, start, end), CATALOG.of(log))))

@@ -81,7 +81,7 @@ export type Properties = {
 /** Reads the other side's properties. @throws if they are malformed */
 export function readProperties(body: Buffer): Properties {
   const found: Properties = { type: null, identity: EMPTY, packs: false, isOurs: false, port: null }
-  for (let at = 0; at < body.length; ) {
+  for (let at = 0; at < body.length;) {
     const name = at + 1
     const value = name + body[at]! + 4
     at = value > body.length ? value : value + body.readUInt32BE(value - 4)

@@ -51,7 +51,7 @@ export class Table {
   /** All rows with this prefix. */
   rows(prefix: Row): Row[] {
     const rows: Row[] = []
-    for (let cursor = this.#seek(prefix); this.#isAt(cursor, prefix); ) {
+    for (let cursor = this.#seek(prefix); this.#isAt(cursor, prefix);) {
       const page = this.#pages[cursor.index]!
       rows.push(page.row(cursor.at))
       if (++cursor.at === page.size) cursor = { index: cursor.index + 1, at: 0 }

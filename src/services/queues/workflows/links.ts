@@ -70,7 +70,7 @@ export function* withAncestors(
 ): Generator<{ queue: Queue; n: number }> {
   // A job may have adopted its own ancestor as a step, by a matching `dedupe`, which would make this loop endless. So
   // it stops at a parent that is not older than its step.
-  for (let job = { queue: parentQueue, n }; ; ) {
+  for (let job = { queue: parentQueue, n }; ;) {
     yield job
     const workflow = job.queue.steps.get(job.n)?.workflow
     if (workflow === undefined || workflow.parent >= job.n) return

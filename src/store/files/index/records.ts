@@ -146,7 +146,7 @@ export class Records {
 
   #write(bytes: Buffer, offset: number): Promise<void> {
     return this.#withDescriptor(async (descriptor) => {
-      for (let writtenBytes = 0; writtenBytes < bytes.length; )
+      for (let writtenBytes = 0; writtenBytes < bytes.length;)
         writtenBytes += (
           await writeOnce(descriptor, bytes, writtenBytes, bytes.length - writtenBytes, offset + writtenBytes)
         ).bytesWritten
