@@ -10,6 +10,7 @@ import { resolvePtr } from 'node:dns/promises'
 import { chownSync, existsSync, readdirSync, statSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { resolve } from 'node:path'
+import { requireNode } from '../dist/src/platform/base/oldest-node.js'
 import { isForBitnami, runFirstStart, settingsOfBitnami } from './container/bitnami.mjs'
 import { isOtherCommand, locate } from './container/command.mjs'
 import { chooseComposeAccess } from './container/compose.mjs'
@@ -31,6 +32,7 @@ import { hasRabbitFiles, openManagement, prepareVolume, rabbitVolume } from './c
 /** A folder of the checkout. Only its owner matters. */
 const CHECKOUT = '/checkout'
 
+requireNode()
 const words = process.argv.slice(2)
 if (words[0] === 'compasso' && words[1] === 'node') words.shift()
 // RabbitMQ ignores the word `start`, which many commands have.

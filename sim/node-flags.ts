@@ -1,3 +1,4 @@
+/** The tests of the client library also run the simulator on Node 20. */
 const OPTIMIZE_LATE =
   Number.parseInt(process.versions.node, 10) < 22
     ? '--interrupt-budget=500000'

@@ -83,7 +83,9 @@ function explainUsage(
   if (exitCode === 0) return { line: '', exitCode: EXIT.ok }
   if (code === 'commander.help') return { line: '', exitCode: EXIT.usage }
   const command = [commandName(), ...typed, '--help'].join(' ')
-  const what = message.replace(/^error: /, '').replace(/\n(?=\(Did you mean)/, ' ')
+  // Commander lists surplus arguments, which may be a password in the wrong place.
+  const said = code === 'commander.excessArguments' ? message.replace(/(?<=but got \d+): .*/s, '.') : message
+  const what = said.replace(/^error: /, '').replace(/\n(?=\(Did you mean)/, ' ')
   return { line: `${escapeControls(what)} — ${command}`, exitCode: EXIT.usage }
 }
 

@@ -7,7 +7,7 @@ import { mkdtempSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { isNodeTooOld, OLDEST_NODE } from '../../platform/base/oldest-node.ts'
+import { nodeProblem } from '../../platform/base/oldest-node.ts'
 import { follow, launch } from '../launch.ts'
 import { removeFolder } from './folder.ts'
 
@@ -38,8 +38,8 @@ function notStarted(why: string): Temporary {
 }
 
 export function launchTemporary(hasListener = false): Temporary {
-  const { node } = process.versions
-  if (isNodeTooOld(node)) return notStarted(`Node ${OLDEST_NODE} or newer is required, but this is ${node}`)
+  const problem = nodeProblem()
+  if (problem !== null) return notStarted(problem)
   let folder: string
   try {
     folder = mkdtempSync(join(resolve(tmpdir()), 'compasso-temporary-'))

@@ -5,6 +5,7 @@
 
 import { randomUUID } from 'node:crypto'
 import type { Whereabouts } from '../../protocol/status.ts'
+import { requireNode } from '../base/oldest-node.ts'
 import { StartError } from '../base/start-error.ts'
 import { checksLogins, hidesAmqpMetrics, needsOwnKey } from '../config/access.ts'
 import { readCompose } from '../config/compose.ts'
@@ -61,6 +62,7 @@ export type RoleContext = {
  * the process with one line in the log output and exit code 1.
  */
 export function runRole(role: Role, start: (context: RoleContext) => Promise<unknown>): void {
+  requireNode()
   tuneV8()
   if (readCompose() !== null) shrinkHeapBeforeWork()
   fitGarbageToContainer()

@@ -1,5 +1,6 @@
 /** Loading SERVICES_DIR: what is found there, and the one line for what cannot be loaded. */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -45,13 +46,12 @@ test('each module directly in the folder is a plug-in; subfolders and other file
 
 test('a TypeScript plug-in loads if Node supports it, and is otherwise refused in one line', async () => {
   const folder = folderWith({ 'own.ts': `${OWN('own')} as { services: unknown[] }` })
-  const loaded = await load(folder).then(
-    ({ services }) => services.has('own'),
-    (error) => error.message,
-  )
-  const runs = Boolean((process.features as { typescript?: unknown }).typescript)
-  if (runs) assert.equal(loaded, true)
-  else assert.match(loaded, /own\.ts: this Node is .* without support for TypeScript; convert the file to \.mjs/)
+  assert.ok((await load(folder)).services.has('own'))
+  const program = `import { loadServices } from '${import.meta.resolve('../../../src/platform/process/plugins.js')}'
+    await loadServices(process.argv[1], () => {}).catch((error) => console.log(error.message))`
+  const words = ['--no-strip-types', '--input-type=module', '-e', program, folder]
+  const said = execFileSync(process.execPath, words, { encoding: 'utf8' })
+  assert.match(said, /^.*own\.ts: this Node is .* without support for TypeScript; convert the file to \.mjs\n$/)
 })
 
 const wrong: [what: string, files: Record<string, string>, words: RegExp][] = [
