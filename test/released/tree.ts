@@ -12,7 +12,7 @@ const INSTALLED_TOOLS = ['.ci/hosts', '.ci/libraries']
 /** The tests check programs against the types in `src`. */
 const LIBRARIES = ['dist/src/client/client.js', 'src', 'clients/python/compasso']
 /** Docker follows no link that leaves the folder, so these are copied. */
-const IMAGE_SOURCES = ['Dockerfile', '.dockerignore', '.npmrc', 'package-lock.json', 'scripts', 'src']
+const IMAGE_SOURCES = ['Dockerfile', '.dockerignore', '.npmrc', 'package-lock.json', 'tsconfig.json', 'scripts', 'src']
 
 export type TreeOptions = {
   /** The compiled checkout whose programs run. */
