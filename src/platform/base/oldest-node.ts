@@ -1,10 +1,12 @@
-/** The oldest major version of Node that runs a cluster. package.json and scripts/machine.mjs name it too. */
-export const OLDEST_NODE = 26
+/** The major version of Node that package.json requires. scripts/machine.mjs has both of these numbers too. */
+export const REQUIRED_NODE = 26
+/** The Compose files of releases up to 0.4.0 build the image on this version, so a cluster must still start on it. */
+const TOLERATED_NODE = 24
 
 /** Says why a version of Node cannot run a cluster, or returns null if it can. */
 export function nodeProblem(version: string = process.versions.node): string | null {
-  const isOld = Number.parseInt(version, 10) < OLDEST_NODE
-  return isOld ? `Node ${OLDEST_NODE} or newer is required, but this is ${version}` : null
+  const isOld = Number.parseInt(version, 10) < TOLERATED_NODE
+  return isOld ? `Node ${REQUIRED_NODE} or newer is required, but this is ${version}` : null
 }
 
 /** Ends the process on a Node that is too old, before any data is touched. */

@@ -6,7 +6,7 @@ import { dirname } from 'node:path'
 import { moveHealthPorts, tryPort } from '../../../cluster/checks.ts'
 import { planCluster, portsOf } from '../../../cluster/plan.ts'
 import { packageFile, startCommand } from '../../../platform/base/installation.ts'
-import { nodeProblem, OLDEST_NODE } from '../../../platform/base/oldest-node.ts'
+import { nodeProblem, REQUIRED_NODE } from '../../../platform/base/oldest-node.ts'
 import { type Config, ConfigError, envWarnings, loadConfig, readEnvironment } from '../../../platform/config/config.ts'
 import { holderOf } from '../../../platform/disk/lock.ts'
 import { serverFolders } from '../../../platform/disk/marks.ts'
@@ -18,10 +18,9 @@ import { portOwner } from '../../cluster/port-owner.ts'
 import { hasNodes, isSingleNode } from '../../cluster/starting.ts'
 import { type Finding, fine, MAKE_ROOM, warning, wrong } from './finding.ts'
 
-/** Accepts the same versions as package.json. */
 export function checkNode(version: string = process.versions.node): Finding {
   if (nodeProblem(version) !== null)
-    return wrong('node', `Node ${version} is too old`, `install Node ${OLDEST_NODE} or newer`)
+    return wrong('node', `Node ${version} is too old`, `install Node ${REQUIRED_NODE} or newer`)
   return fine('node', `Node ${version} on ${process.platform} ${process.arch}`)
 }
 
