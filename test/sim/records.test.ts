@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RECORD_CASES } from '../../sim/amqp/records/ledger.ts'
 import { runAmqpSeed } from '../../sim/amqp/run.ts'
+import { check } from './check.ts'
 
 /** About ten seeds usually meet all cases. Which ones do changes with the code. */
 const MOST_SEEDS = 100
@@ -15,3 +16,5 @@ test('seeds with workflows meet every case, and break no rule', async () => {
   }
   assert.deepEqual([...missing], [])
 })
+
+test('five subscriptions that are never parked at the same moment are not stuck', () => check(10800391, 'amqp records'))

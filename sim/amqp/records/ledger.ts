@@ -67,6 +67,8 @@ export class Job {
   /** The position at which its worker has made it dead, and that of its last retry by name. */
   diedAt = 0
   retriedAt = 0
+  /** The position at which it has last parked. */
+  parkedAt = 0
   /** Whether it has died of a failure after it has gone on from that. */
   isFinal = false
   /** The leases in which its handler has had changed code, and those in which it has thrown a final failure. */
@@ -177,7 +179,10 @@ export class RecordLedger {
     const wasRetried = (step: number): boolean => (this.jobs.get(step)?.retriedAt ?? 0) > lease
     for (const { n, final, dead_steps: causes } of entriesOf(line.failed))
       if (final && !(causes as number[] | undefined)?.some(wasRetried)) this.jobs.get(n)!.diedAt = line.n
-    for (const job of jobsIn(line.parked)) job.takes = 0
+    for (const job of jobsIn(line.parked)) {
+      job.takes = 0
+      job.parkedAt = line.n
+    }
     for (const job of jobsIn(line.diverged)) {
       if (!job.changedIn.has(lease) && !job.root.isErased) fail('wrong', `${job} diverges, and its code is the same`)
       job.isDiverged = true

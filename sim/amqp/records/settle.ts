@@ -35,11 +35,19 @@ function findRemains(all: Queues): string | undefined {
   return countLinks(all) > 0 ? 'a link' : undefined
 }
 
+/** A subscription wakes all the time, so several of them may never be parked at once. Each must park once more. */
+async function awaitParking(scene: Scene, client: Client): Promise<void> {
+  const { position } = scene.stage.cluster.log
+  const mustPark = ({ task, parkedAt }: Job): boolean => task.story !== 'subscription' || parkedAt <= position
+  const listLeased = (): Promise<Job[]> => listJobs(scene, client, TRIPS, { state: 'leased' })
+  await waitForNone(async () => (await listLeased()).find(mustPark), 'is never parked')
+}
+
 export async function settle(scene: Scene, client: Client): Promise<void> {
   const { ledger, stage } = scene
   const { servers } = stage.cluster
   compareServers(scene)
-  await waitForNone(async () => (await listJobs(scene, client, TRIPS, { state: 'leased' }))[0], 'is never parked')
+  await awaitParking(scene, client)
   await waitForNone(async () => {
     await help(scene, client)
     const open = ledger.roots.filter(({ isOpen }) => isOpen).join(', ')
