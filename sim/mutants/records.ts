@@ -56,6 +56,8 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   server('Q109: retry --dead repeats a caught step', 'records/reopening', '!(skipsCaught ||', '!(false ||'),
   server('Q109: a plain undo waits behind the dead step', 'records/going-on', 'frees.length > 0 && { frees }', 'false'),
   library('a replay turns progress back', 'workflows/attempt', 'this.holdProgress()', 'null'),
+  library('a workflow that waits keeps its worker', 'workflows/execution', 'this.#park();', 'this.#endings.watch();'),
+  library('a workflow parks during its run', 'workflows/execution', '!this.#runs.isIdle || !this', '!this'),
   library('an undo begins before its cause is final', 'workflows/runs', 'after > this.#final', 'false'),
   library('a step does not say what the handler has had', 'workflows/senders', 'after: this.#after', 'after: 0'),
   library(
