@@ -40,6 +40,7 @@ const CHANGES: readonly [name: string, file: string, find: string, replace: stri
   ],
   ['D3: the loss is not recorded', 'rebuild', 'replay.gaps.length > 0', 'false'],
   ['D4: repeats are not named', 'replay', 'logs.includes(QUEUES_LOG)', 'false'],
+  ['D4: a lost end of the journal names no job', 'rebuild', 'replay.queues.doubtsUpTo = position', '{}'],
   ['D4: a step loses its parent', 'replay', 'this.queues.prepareLink(line)', '{}'],
   ['D4: a compensated failure is not final', 'queues', 'this.#wentOn.delete(parent)', 'false'],
   ['D4: a step that lives again is not named', 'queues', "op === 'expire'", 'false'],

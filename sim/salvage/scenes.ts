@@ -246,6 +246,18 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual(positionsIn(folder.report, /may run again/), without(jobs, jobs.slice(3, 6)))
   },
 
+  async 'D4: a job is named if its finish may have been in the lost end of the journal'(folder) {
+    const jobs = withJobs(folder)
+    const lost = folder.work('q', jobs.slice(0, 3))
+    const [start] = await folder.kill()
+    folder.edit('private/journal-1.wal', (bytes) => bytes.fill(0, start - 4096, start - 2048).fill('\n', start))
+    truncateSync(folder.path('queues.jsonl'), readFileSync(folder.path('queues.jsonl')).indexOf(`{"n":${lost},`))
+    await folder.salvage()
+    assert.match(folder.report, new RegExp(`any writes after position ${lost - 1}\\.`))
+    assert.deepEqual((await folder.jobs('q')).waiting, jobs)
+    assert.deepEqual(positionsIn(folder.report, /may run again/), jobs)
+  },
+
   async 'D4: after a loss a parent keeps its steps and waits, so that none runs again'(folder) {
     const lost = folder.add('channels', { channel: 'news' })
     const { parent, lease } = withParent(folder)

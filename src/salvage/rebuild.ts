@@ -48,6 +48,8 @@ export type Rebuilt = {
   position: number
   /** Set if the journal ends in a group that cannot be read. */
   discarded: DiscardedWrites | null
+  /** Whether confirmed writes may have followed `position`. */
+  mayLackEnd: boolean
   gaps: Gap[]
   /** The logs of which the state lacks an event. */
   unapplied: ReadonlySet<string>
@@ -104,6 +106,10 @@ export async function rebuild(
 
   const { n: position, time } = replay.last
   const discarded = readDiscarded(journal, replay.last)
+  const hasStoppedCleanly = stored?.window !== undefined
+  const mayLackEnd = discarded !== null || (survey.otherDamage !== null && !hasStoppedCleanly)
+  // D4: those writes may have ended any open job.
+  if (mayLackEnd) replay.queues.doubtsUpTo = position
   const views = Math.max(replay.views, journal.view?.number ?? 0, pastOf(cluster).views) + 1
   if (!replay.isExact) {
     replay.raiseLevelTo(markedLevel)
@@ -111,7 +117,7 @@ export async function rebuild(
     if (stateLostAt > 0 && haveLinesExpired(survey, ROUTES_LOG)) amqpUsers.lockAll(position)
     replay.queues.complete(replay.last)
   }
-  const isComplete = replay.isExact && replay.gaps.length === 0
+  const isComplete = replay.isExact && replay.gaps.length === 0 && !mayLackEnd
   const queues = isComplete ? [] : replay.queues.settle(replay.last, replay.incomplete)
   const raisesLevel = state.level < LEVELS.losses && replay.gaps.length !== 0
   if (replay.gaps.length > 0) {
@@ -144,6 +150,7 @@ export async function rebuild(
   return {
     position,
     discarded,
+    mayLackEnd,
     gaps: replay.gaps,
     unapplied: replay.unapplied,
     stateLostAt,

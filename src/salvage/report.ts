@@ -67,12 +67,11 @@ function describeDamage({ dataDir, survey, keys, refFile }: Findings): string[] 
   ]
 }
 
-function describeLosses({ stored, otherDamage, manifest, cut }: Survey, rebuilt: Rebuilt): string[] {
-  const { gaps, position, discarded, stateLostAt, queues } = rebuilt
+function describeLosses({ stored, manifest, cut }: Survey, rebuilt: Rebuilt): string[] {
+  const { gaps, position, discarded, mayLackEnd, stateLostAt, queues } = rebuilt
   const byLog = new Map(gaps.map(({ log }) => [log, new Ranges()]))
   for (const { log, first, last } of gaps) byLog.get(log)!.add(first, last)
   const names = queues.map(({ queue }) => quote(queue)).join(', ')
-  const hasStoppedCleanly = stored?.window !== undefined
   return [
     ...[...byLog].map(([log, ranges]) => `the lines of ${log}.jsonl at the positions ${ranges}`),
     ...onlyIf(
@@ -89,7 +88,7 @@ function describeLosses({ stored, otherDamage, manifest, cut }: Survey, rebuilt:
       'the checksums of archive/. Its lines can be read, but are not proven whole.',
     ),
     ...onlyIf(
-      discarded !== null || (otherDamage !== null && !hasStoppedCleanly),
+      mayLackEnd,
       `any writes after position ${position}. Repeat the erasures and changes of passwords from just before the stop.`,
     ),
     ...(discarded !== null && discarded.names.length + discarded.logs.length > 0
