@@ -8,6 +8,11 @@ export type Exception = {
   test: string
   /** The test must fail with this message, so that the entry hides no other failure. With null, it is not run. */
   message: RegExp | null
+  /**
+   * The fault is in the release's own library, on a later runtime. The test must pass with this build's library, and may
+   * pass on an older runtime.
+   */
+  isOfOldLibrary?: true
   reason: string
 }
 
@@ -63,5 +68,12 @@ export const EXCEPTIONS: readonly Exception[] = [
     message: /try it: KEY_FILE='ana'\\''s \$key' .+\/compasso'? channels\n$/,
     reason:
       'It expects the command to print the path of the checkout that has the test, but the command is in another.',
+  },
+  {
+    file: 'e2e/clients/python-package',
+    test: 'test_waits.py',
+    message: /FAIL: test_steps_under_a_semaphore.*FAIL: test_the_waits_of_a_job_that_cannot_park.*\(failures=2\)/s,
+    isOfOldLibrary: true,
+    reason: "From Python 3.14 on, the release's library does not see an `async with`, whichever server it uses.",
   },
 ]
