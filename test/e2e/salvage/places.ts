@@ -146,13 +146,9 @@ async function checkJobs(node: TestNode, client: WorkflowClient, sample: Sample,
   const delivered: unknown[] = []
   const named = new Set(positionsIn(report, /publications\.jsonl at|lost job/))
   const repeats = new Set(positionsIn(report, /may run again/))
-  // The kill may have left the last confirmed writes in the journal alone.
-  const lostAfter = Number(/any writes after position (\d+)/.exec(report)?.[1] ?? Infinity)
   let losses: Loss[] = []
   const isNamed = (n: number): boolean =>
-    named.has(n) ||
-    n > lostAfter ||
-    losses.some(({ gaps, messages }) => isInGap(gaps, 'publications', n) || messages?.includes(n))
+    named.has(n) || losses.some(({ gaps, messages }) => isInGap(gaps, 'publications', n) || messages?.includes(n))
   const parents = (Object.keys(FLOWS) as (keyof typeof FLOWS)[]).map((queue) =>
     workFlows(client, queue, (payload) => delivered.push(payload)),
   )
