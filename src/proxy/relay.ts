@@ -20,6 +20,11 @@ const TCP = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 1000 }
 const FEW_DESCRIPTORS = 16_384
 /** With more, it gets one when only this many are left. The library goes on accepting until the proxy has noticed. */
 const LAST_DESCRIPTORS = 4096
+/**
+ * A relayed connection takes two further descriptors, and must leave one for the next connection. That would otherwise
+ * get one above the bound, and a flood would use up the reserve of the health checks in this way.
+ */
+const ROOM_TO_JOIN = 3
 const LISTEN_AGAIN_MS = 20
 
 export type Relay = { endpoint: string; close(): void }
@@ -100,7 +105,7 @@ export async function openRelay(
   const open = new Set<Socket>()
   /** Resolves when the library has its own descriptor, which it shows by its greeting. */
   const join = async (outer: Socket): Promise<void> => {
-    if (outer.destroyed || !mayConnect(use, 2)) return void outer.destroy()
+    if (outer.destroyed || !mayConnect(use, ROOM_TO_JOIN)) return void outer.destroy()
     const innerPort = Number(new URL(endpointFor(outer)).port)
     const inner = connect({ ...TCP, host: INNER_HOST, port: innerPort, localAddress: innerAddressOf(outer) })
     const end = (): void => {
@@ -114,7 +119,7 @@ export async function openRelay(
   // Connections are joined one at a time, so that each check counts all descriptors of the earlier ones.
   let joined = Promise.resolve()
   const server = createServer(TCP, (outer) => {
-    if (!admit(outer, use)) return
+    if (!admit(outer, use, ROOM_TO_JOIN)) return
     open.add(outer.on('error', () => {}).once('close', () => open.delete(outer)))
     joined = joined.then(() => join(outer))
   })

@@ -79,14 +79,15 @@ export function closeOldestSilent(sockets: Set<Socket>): boolean {
 /**
  * Closes a connection that a port has just accepted, unless there is room for it. Peers and health checks speak at
  * once, so on their ports a silent connection makes room for a new one.
+ * @param count how many further descriptors must be free
  * @returns whether it stays
  */
-export function admit(socket: Socket, use: PortUse): boolean {
+export function admit(socket: Socket, use: PortUse, count = 1): boolean {
   const replacesOne = (): boolean => {
     const isInBound = hasRoom('replacing')
     return closeOldestSilent(newcomers) && isInBound
   }
-  if (!mayConnect(use) && !(use === 'cluster' && replacesOne())) {
+  if (!mayConnect(use, count) && !(use === 'cluster' && replacesOne())) {
     socket.destroy()
     return false
   }

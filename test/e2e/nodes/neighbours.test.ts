@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readdirSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:http'
+import { createServer, get } from 'node:http'
 import { type AddressInfo, connect as connectTcp, createServer as createTcpServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream'
@@ -13,11 +13,14 @@ import { connect } from '../../../src/client/client.ts'
 import { descriptorLimit } from '../../../src/platform/net/descriptors.ts'
 import { HEALTH_OFFSETS } from '../../../src/protocol/ports.ts'
 import { succeeds } from '../../support/backup.ts'
+import { subscriberHandshake } from '../../support/clients/zmtp.ts'
 import { planNodes } from '../../support/cluster/nodes.ts'
 import { waitFor } from '../../support/wait.ts'
 
 const MOST_FILES = 512
 const MANY_FILES = 16_400
+/** A port moves behind a relay when only this many descriptors are left. */
+const LAST_FILES = 4096
 
 async function occupy(t: TestContext, port: number) {
   const server = createServer((_, response) => response.end('node_load1 0\n')).listen(port, '127.0.0.1')
@@ -91,6 +94,11 @@ test('connections on any port leave the store its descriptors', { skip: process.
   await channel.assertQueue('orders', { durable: true })
   const openFiles = (): number => readdirSync(`/proc/${node.pid()}/fd`).length
   const usual = openFiles()
+  /** Like a real probe, each check needs a new connection. */
+  const checkHealth = async () => {
+    const [response] = await once(get(`${node.health}/healthz`, { agent: false }), 'response')
+    return response.resume().statusCode
+  }
   /** An erasure makes the store start a thread, and replace its files. */
   const eraseOne = async (): Promise<void> => {
     await client.call('login', { user: 'maria' })
@@ -111,10 +119,10 @@ test('connections on any port leave the store its descriptors', { skip: process.
           .resume(),
       )
     await waitFor(() => flood.filter(({ destroyed }) => destroyed).length >= 100, `refusals on ${ports}`)
-    assert.ok(openFiles() < MOST_FILES * 0.9, `${openFiles()} descriptors with ${ports}`)
+    assert.ok(openFiles() < MOST_FILES * 0.84, `${openFiles()} descriptors with ${ports}`)
     channel.sendToQueue('orders', Buffer.from('tea'), { persistent: true })
     await channel.waitForConfirms()
-    if (ports.length === 1) assert.equal((await fetch(`${node.health}/healthz`)).status, 200)
+    if (ports.length === 1) assert.equal(await checkHealth(), 200, `with ${ports}`)
     if (ports[0] === amqpPort) await eraseOne()
     for (const socket of flood) socket.destroy()
     await waitFor(() => openFiles() < usual + 60, 'the connections to close')
@@ -138,21 +146,34 @@ test("under a high limit, the proxy's ports move behind a relay before the descr
   t.after(remove)
   void node.start({}, MANY_FILES)
   await node.ready()
-  for (const port of [proxyOutPort, proxyInPort]) {
-    const flood: Socket[] = []
-    t.after(() => flood.forEach((socket) => void socket.destroy()))
-    const isAnswered = (): Promise<unknown> => {
-      const socket = connectTcp(port, '127.0.0.1').on('error', () => {})
-      flood.push(socket)
-      return new Promise((resolve) => socket.once('data', resolve).once('close', resolve))
-    }
+  const flood: Socket[] = []
+  t.after(() => flood.forEach((socket) => void socket.destroy()))
+  // The library closes a connection that has no handshake after 5 s, and the port for publishers needs a key for one.
+  // So subscribers take most of the descriptors, and stay however slow the machine is.
+  const connectMany = (port: number): Promise<Socket[]> =>
+    Promise.all(
+      Array.from({ length: 256 }, () => {
+        const socket = connectTcp(port, '127.0.0.1').on('error', () => {})
+        flood.push(socket)
+        if (port === proxyOutPort) socket.write(subscriberHandshake())
+        return new Promise<Socket>((resolve) => {
+          for (const event of ['data', 'close']) socket.once(event, () => resolve(socket))
+        })
+      }),
+    )
+  const floodUntilRelayed = async (port: number): Promise<void> => {
     while (!node.log().includes(`port ${port} ends its connections once`)) {
-      assert.ok(flood.length < MANY_FILES - 2048, 'the port has no bound')
-      await Promise.all(Array.from({ length: 256 }, isAnswered))
+      assert.ok(flood.filter(({ destroyed }) => !destroyed).length < MANY_FILES - 2048, `port ${port} has no bound`)
+      await connectMany(port)
     }
-    await waitFor(() => flood[0]!.destroyed, 'the connections to end')
-    for (const socket of flood) socket.destroy()
   }
+  const [subscriber] = await connectMany(proxyOutPort)
+  while (readdirSync(`/proc/${node.pid()}/fd`).length < MANY_FILES - LAST_FILES - 512) await connectMany(proxyOutPort)
+  await floodUntilRelayed(proxyInPort)
+  assert.equal(subscriber!.destroyed, false)
+  await floodUntilRelayed(proxyOutPort)
+  await waitFor(() => subscriber!.destroyed, 'the connections to end')
+  for (const socket of flood) socket.destroy()
   const client = connect({ broker: node.broker, proxy: `tcp://127.0.0.1:${proxyOutPort}` })
   t.after(() => client.close(0))
   await client.call('channel', { channel: 'chat' })

@@ -41,7 +41,7 @@ export async function openPeer({ port, kind, topic, deaf = false }: RawPeerOptio
     socket.once('close', () => reject(new Error(`port ${port} closed the connection during the handshake`)))
   })
   await once(socket, 'connect')
-  socket.write(frame(COMMAND, Buffer.concat([text('READY'), text('Socket-Type'), longText(kind)])))
+  socket.write(readyCommand(kind))
   await ready
   if (deaf) socket.pause()
   if (topic !== undefined) socket.write(frame(0, Buffer.from(`\x01${topic}`, 'latin1')))
@@ -50,6 +50,12 @@ export async function openPeer({ port, kind, topic, deaf = false }: RawPeerOptio
 
 /** The frames of a request: `['', body]`. */
 export const requestFrames = (body: Uint8Array): Buffer => Buffer.concat([frame(1, Buffer.alloc(0)), frame(0, body)])
+
+/** All that a subscriber sends in a handshake without a key. */
+export const subscriberHandshake = (): Buffer => Buffer.concat([greeting(), readyCommand('SUB')])
+
+const readyCommand = (kind: string): Buffer =>
+  frame(COMMAND, Buffer.concat([text('READY'), text('Socket-Type'), longText(kind)]))
 
 function greeting(): Buffer {
   const bytes = Buffer.alloc(GREETING_BYTES)
