@@ -44,6 +44,14 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     seeds: 100,
   },
   {
+    name: 'rebase that leaves a request without an outcome unanswered',
+    file: 'core/restart/switch.js',
+    find: 'settle(replica, id, outcome);',
+    replace: 'if (outcome === NO_OUTCOME) replica.requests.writes.delete(id); else settle(replica, id, outcome);',
+    profile: 'splits, cuts',
+    seeds: 100,
+  },
+  {
     name: 'K8: cut before the barrier',
     file: 'compaction/scheduler.js',
     find: ' || !scheduler.barrier.isPassed()',

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runSeed } from '../../sim/cluster/cluster.ts'
+import { check } from './check.ts'
 
 const PROFILES = [
   'calm, queues',
@@ -38,4 +39,9 @@ test('compactions keep their promises under faults, and their usual cases happen
 test('the same seed gives the same run with compactions', () => {
   const options = { profile: 'crashes, cuts', rage: 4000, trace: true }
   assert.deepEqual(runSeed(2, options), runSeed(2, options))
+})
+
+test('a server answers a request that was turned down in the part of the order that a snapshot skips', async () => {
+  await check(10850264, 'splits, moody, cuts, large')
+  await check(10850419, 'splits, cuts')
 })

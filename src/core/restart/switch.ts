@@ -74,14 +74,14 @@ export function handleSnapshotInstalled(replica: Replica, { snapshot }: Extract<
   settleSkipped(replica)
 }
 
-/** Answers the clients whose events the snapshot has ordered. */
+/**
+ * Answers the clients whose events the snapshot has ordered. An id has no outcome if its event was turned down during a
+ * compaction, or is too old to be remembered. Its clients are told to try again.
+ */
 function settleSkipped(replica: Replica): void {
   for (const [id, waiter] of [...replica.requests.writes]) {
     const outcome = findId(replica.window, id)
-    if (outcome !== NO_OUTCOME) settle(replica, id, outcome)
-    else if (waiter.refusal === null && waiter.seq <= replica.own!.orderedSeq) {
-      // Its outcome is too old to be remembered. The client is not answered, and asks again.
-      replica.requests.writes.delete(id)
-    }
+    if (outcome !== NO_OUTCOME || (waiter.refusal === null && waiter.seq <= replica.own!.orderedSeq))
+      settle(replica, id, outcome)
   }
 }
