@@ -102,6 +102,16 @@ function zero(place: { path: string; at: number }): number[] {
     .map(([, n]) => Number(n))
 }
 
+/** A running server would begin a repair at the first damage, and so save the blocks that are still whole. */
+function whilePaused<T>(cluster: Cluster, damage: () => T, servers = ['server-1']): T {
+  for (const server of servers) cluster.kill(server, 'SIGSTOP')
+  try {
+    return damage()
+  } finally {
+    for (const server of servers) cluster.kill(server, 'SIGCONT')
+  }
+}
+
 async function metric(cluster: Cluster, name: string): Promise<number> {
   const text = await (await fetch(cluster.healthUrl('server-1').replace('/healthz', '/metrics'))).text()
   return Number(
@@ -140,6 +150,8 @@ test('a single server gives up the lost blocks of a segment, and everything else
   const listener = await startActiveListener(cluster)
   const connection = await connectAmqp(listener.url)
   const channel = await connection.createConfirmChannel()
+  connection.on('error', () => {})
+  t.after(() => listener.stop())
   await channel.assertQueue('orders', { durable: true })
   for (let index = 0; index < 100; index++)
     channel.sendToQueue('orders', Buffer.from(`${index} `.padEnd(1500, 'o')), {
@@ -155,7 +167,11 @@ test('a single server gives up the lost blocks of a segment, and everything else
   await succeeds(['backup', '--tar', tar], env)
   const wholeTar = fs.readFileSync(tar)
   const places = ['mail-50-', 'backlog-11500-', '"order-50-'].map((text) => fileWith(cluster, 'publications', text))
-  const [lostMail, lostBacklog, lostOrders] = places.map(zero) as [number[], number[], number[]]
+  const [lostMail, lostBacklog, lostOrders] = whilePaused(cluster, () => places.map(zero)) as [
+    number[],
+    number[],
+    number[],
+  ]
 
   t.diagnostic('keep waits until the lines are given up, and says so')
   const kept = await compasso(['keep', 'mail', '30d', '--yes'], env)
@@ -234,9 +250,12 @@ test('a single server goes on past damaged live files, a lost piece and a missin
   await sleep(2500)
   const folder = join(cluster.dataDir, 'server-1')
   const { path, at } = fileWith(cluster, 'publications', 'mail-90-')
-  const lost = zero({ path, at })
+  const lost = whilePaused(cluster, () => {
+    const positions = zero({ path, at })
+    fs.truncateSync(path, at)
+    return positions
+  })
   const truncated = [...mail.keys()].filter((n) => n >= lost[0]!)
-  fs.truncateSync(path, at)
   zero({ path: join(folder, '_pieces.jsonl'), at: 1_000_000 })
   zero(fileWith(cluster, 'queues', '"queue":"mail"'))
   for (const name of fs.readdirSync(join(folder, 'archive')))
@@ -266,8 +285,11 @@ test('three servers give up nothing while one is away, and then only what all ha
   // Only the first server can correct this block, and then has it only in the copy of its repair.
   const [flipped, ...zeroed] = [1, 2, 3].map((rank) => fileWith(cluster, 'publications', 'mail-90-', rank))
   cluster.kill('server-3', 'SIGSTOP')
-  const [lost] = [...everywhere, ...onTwo, ...zeroed].map(zero)
-  overwrite(flipped!, Buffer.from('l'))
+  const damage = (): number[][] => {
+    overwrite(flipped!, Buffer.from('l'))
+    return [...everywhere, ...onTwo, ...zeroed].map(zero)
+  }
+  const [lost] = whilePaused(cluster, damage, ['server-1', 'server-2'])
   await waitFor(async () => (await metric(cluster, 'damaged_files{state="lost"}')) === 1, 'the file to count as lost')
   await sleep(2 * PACES.givingUp + PACES.turn)
   assert.equal(await metric(cluster, 'damage_losses'), 0)
@@ -310,7 +332,7 @@ test('whole jobs keep their only attempt while a block waits to be given up, and
   cluster.kill('server-1')
   await cluster.back('server-1', starts)
   const places = ['mail-20-', '"order-20-', 'step-payload'].map((text) => fileWith(cluster, 'publications', text))
-  const [lostMail, lostOrders] = places.map(zero) as [number[], number[]]
+  const [lostMail, lostOrders] = whilePaused(cluster, () => places.map(zero)) as [number[], number[]]
 
   const orders: ConsumeMessage[] = []
   await channel.consume('orders', (message) => {
@@ -383,8 +405,10 @@ test('a parent learns of its lost step in a backlog of several channels, and die
   const starts = cluster.starts('server-1')
   cluster.kill('server-1')
   await cluster.back('server-1', starts)
-  for (const text of ['"neighbour"', '"single"', 'step-payload']) zero(fileWith(cluster, 'publications', text))
-  for (const text of ['the-lost-signal', 'the-lost-run']) zero(fileWith(cluster, 'queues', text))
+  whilePaused(cluster, () => {
+    for (const text of ['"neighbour"', '"single"', 'step-payload']) zero(fileWith(cluster, 'publications', text))
+    for (const text of ['the-lost-signal', 'the-lost-run']) zero(fileWith(cluster, 'queues', text))
+  })
   await untilLosses(cluster, 1)
 
   const approver = orders.work({ onError() {} }, (job) => job.waitFor('approval'))
