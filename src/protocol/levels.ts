@@ -68,10 +68,7 @@ export const LEVELS = {
   namedLeases: 17,
   /** A queue made from this level on skips a policy with a key for another type, without an operator's consent. */
   skippedPolicies: 17,
-  /**
-   * A done parent drops only the dead steps whose errors its handler has received. All new rules of version 0.5.0 share
-   * this level, so it may change until that version is released.
-   */
+  /** A done parent drops only the dead steps whose errors its handler has received. */
   receivedErrors: 18,
   /** The first retry of a parent that its step has revived is answered OK, and does not interrupt the parent. */
   revivedParents: 18,
@@ -93,6 +90,11 @@ export const LEVELS = {
    * Queues of workflows, whose past is final. An open job keeps its name, and a parent the failures that it has caught.
    */
   records: 18,
+  /**
+   * Only workflows have steps and waits, and `queue.convert` turns a plain queue into one of workflows. All new rules
+   * of version 0.6.0 share this level, so it may change until that version is released.
+   */
+  conversions: 19,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

@@ -10,8 +10,9 @@ const IMPORT = /(?:^|[;\n])\s*(?:import|export)\b[^'"`;]*?\bfrom\s*['"]([^'"]+)[
 
 const SHARED = ['platform', 'protocol']
 const STORAGE = ['store', 'compaction', 'core']
-/** The folders of src that each folder may import besides itself. */
+/** The folders of src that each folder may import besides itself and `upgrade`. */
 const MAY: Readonly<Record<string, readonly string[]>> = {
+  upgrade: [],
   protocol: [],
   core: ['protocol'],
   services: ['protocol'],
@@ -53,6 +54,7 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
 }
 /** The packages of the folders that must stay free of input and output. */
 const PACKAGES: Readonly<Record<string, readonly string[]>> = {
+  upgrade: [],
   protocol: ['@msgpack/msgpack', 'msgpackr', 'node:buffer', 'node:util/types'],
   core: ['node:buffer', 'node:zlib'],
   compaction: ['node:buffer', 'node:zlib'],
@@ -117,7 +119,7 @@ test('no file imports from a higher or a sibling layer', () => {
       if (isBelow(file, 'sim/amqp') || isBelow(file, 'sim/virtual') || isBelow(file, 'sim/year')) return true
       // These work on real folders.
       if (isBelow(file, 'sim/salvage')) return true
-      return target === unit || MAY[unit]!.includes(target)
+      return target === unit || target === 'upgrade' || MAY[unit]!.includes(target)
     }
     return importsOf(file).flatMap((name) => (isAllowed(name) ? [] : `${file} imports ${name}`))
   })

@@ -1,7 +1,7 @@
 /** What a container decides from RabbitMQ's cluster settings. docker/rabbitmq-cluster has real containers. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
@@ -90,6 +90,14 @@ test('each container of a list gets the same peers and secret', async (t) => {
       assert.match(notes, size === 2 ? /two nodes stops when either fails/ : /^$/)
     }
   }
+})
+
+test('a folder that has run as a member of the list goes on as one', async (t) => {
+  const folder = markAsRun(temporaryFolder(t), SECRET)
+  const options = { hostname: 'a', conf: list('a', 'b', 'c'), folder }
+  assert.equal((await start(t, options)).set.PEERS, undefined)
+  cpSync(join(import.meta.dirname, '../../../../test/vectors/notes-3'), join(folder, 'data'), { recursive: true })
+  assert.equal((await start(t, options)).set.PEERS, 'a,b,c')
 })
 
 test('a list of one, or none, changes nothing', async (t) => {
