@@ -8,7 +8,6 @@ const CLIENT = 'client/queues/awaited.js'
 
 const ROWS: readonly Row[] = [
   ['a lagging server lists jobs', 'server/queues/read-replies.js', 'stale || asked.length === 0', 'asked.length === 0'],
-  ['the library trusts a lagging older server', CLIENT, 'job.stale !== true', 'true'],
   ["an erased result comes with its neighbour's", SERVER, 'this.isHidden(seen.n) ||', ''],
   [
     'the jobs of a line get its first result',
@@ -22,7 +21,6 @@ const ROWS: readonly Row[] = [
   ['only its first job wakes a poll', 'services/queues/waking.js', 'jobs.some(', 'jobs.slice(0, 1).some('],
   ['one abort ends a shared poll', CLIENT, 'readers.every(', 'readers.some('],
   ['a poll has any number of jobs', CLIENT, 'others.length < LIMITS.awaitedJobs', 'true'],
-  ['the library needs a new server', CLIENT, "refusal?.code === 'unknown_service'", 'false'],
 ]
 
 export const RESULT_MUTANTS: readonly Mutant[] = ROWS.map(([name, file, find, replace]) => ({

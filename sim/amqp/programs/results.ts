@@ -99,8 +99,6 @@ export const results: Program = async (stage) => {
   const unworked = [(await idle.add(0)).n, (await idle.add(0)).n]
   await checkWake(own, idle.name, unworked)
   await idle.purge()
-  // This server is of an older release.
-  if (random.chance(0.3)) random.pick(cluster.servers).services.delete('queue:results')
   for (const queue of QUEUES) {
     await own.call('queue.set', { queue, channel: CHANNEL, attempts: 0, lease_ms: 2000, backoff_ms: 0 })
     stage.native(`worker of ${queue}`, async (client) => {

@@ -20,8 +20,6 @@ export type WaitOptions = CallOptions & {
    * Whether large values in the reply stay references (`large`), because the caller fetches them itself, or needs none.
    */
   keepsLarge?: boolean
-  /** For a take: whether its worker can run jobs that sleep or wait for signals. */
-  knowsWaits?: boolean
   /** Whether `deadlineMs` begins anew with each piece of a large value, as the default deadline does. */
   perRequest?: boolean
 }
@@ -80,15 +78,4 @@ export function firstDeadline(calls: readonly Call[]): number {
   let first = Number.POSITIVE_INFINITY
   for (const call of calls) if (!call.settled && call.deadline < first) first = call.deadline
   return first
-}
-
-/**
- * Adds `waits: true` (the worker can run jobs that sleep) to a take if the server asks for it. A worker omits that
- * field after an older server has refused it.
- * @returns whether it was added, so that the take must be sent again
- */
-export function offerWaits({ envelope: { data }, options }: Call, { reason }: CallError): boolean {
-  const isWanted = reason === 'needs_waits' && options?.knowsWaits === true && data.waits !== true
-  if (isWanted) data.waits = true
-  return isWanted
 }

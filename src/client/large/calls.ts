@@ -82,7 +82,7 @@ export function createLargeCalls(
     try {
       const data = hasPayloads(request.service, request.data) ? withLargeValues(request) : null
       const work = async (transfer: Transfer): Promise<Data> => {
-        const reply = await write(transfer, { ...request, data: data! }, options)
+        const reply = await write(transfer, { ...request, data: data! })
         acceptsUploads.add(request.service)
         return reply
       }

@@ -59,7 +59,7 @@ async function needsUploads({ service, data, ask }: LargeWrite): Promise<boolean
   try {
     return (await ask('upload:check', service === 'publish' ? target : { ...target, jobs })).needed !== false
   } catch (error) {
-    // Older servers lack this service. If the write is invalid, its own answer will say so.
+    // If the write is invalid, its own answer will say so.
     if (error instanceof CallError && !error.retriable) return true
     throw error
   }
@@ -95,7 +95,7 @@ async function tryOnce(write: LargeWrite, id: string, mustUpload: boolean): Prom
     for (const { upload, value, owner } of uploads) await sendPieces(ask, upload, value, owner)
   } catch (error) {
     const abandoned = abandon()
-    if (!(error instanceof CallError) || error.retriable || error.code === 'unknown_service') throw error
+    if (!(error instanceof CallError) || error.retriable) throw error
     // The write is still sent, and only its answer is final, because an earlier call with its id may have succeeded.
     refusal = error
     await abandoned

@@ -57,12 +57,7 @@ async function forEachIndex(count: number, work: (index: number) => Promise<unkn
  * @param owner the fields of `upload:begin` that say whom the value belongs to
  */
 export async function sendPieces(ask: Ask, upload: string, value: LargeValue, owner: Data): Promise<void> {
-  const opening = { upload, as: value.as, bytes: value.bytes.length, ...owner }
-  await ask('upload:begin', opening).catch((error) => {
-    // Servers of version 0.3.0 refuse this field.
-    if (!(error instanceof CallError && error.description.includes('unknown field "follow_up"'))) throw error
-    return ask('upload:begin', { ...opening, follow_up: undefined })
-  })
+  await ask('upload:begin', { upload, as: value.as, bytes: value.bytes.length, ...owner })
   const pieces = splitIntoPieces(value)
   await forEachIndex(pieces.length, (index) => ask('upload:piece', { upload, index, data: pieces[index] }))
 }

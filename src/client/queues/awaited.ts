@@ -1,8 +1,7 @@
 /**
  * Waits until jobs have ended, which means that they are done, dead (failed for good) or dropped. `client.result` uses
  * this, and so do the steps of workflows. Each call of `endOf` creates a *reader*, and the readers that are created for
- * one queue in one turn of the event loop share a long poll (`queue:results`). On a cluster without that service, each
- * reader polls by itself with `queue.job`.
+ * one queue in one turn of the event loop share a long poll (`queue:results`).
  *
  * A reader never joins a poll that is already under way, because that poll's answer may be older than an erasure of the
  * job. A wait that begins after an erasure must not get the erased result (invariant Q41 in services/queues/README.md).
@@ -16,11 +15,8 @@ import type { EndedJob } from '../../services/queues/reads/job-history.ts'
 import { CallError } from '../error.ts'
 import { isEarly, pauseAfter } from './polling.ts'
 
-/** A cluster without `queue:results` is asked again after this time, because it may have been upgraded. */
-const ASK_AGAIN_MS = 60_000
 /** How long a poll waits while other polls are queued behind it, so that all of them get their turn. */
 const SHORT_POLL_MS = 1000
-const FINAL_STATES: readonly unknown[] = ['done', 'dead', 'dropped']
 
 /** Makes a request, and repeats it until it is answered or the signal is aborted. */
 type Ask = (service: string, fields: Data, signal: AbortSignal) => Promise<Data>
@@ -30,7 +26,7 @@ export type JobEnd = EndedJob & { state: 'done' | 'dead' | 'dropped' }
 type Reader = {
   queue: string
   n: number
-  /** Whether the reader polls by itself with `queue.job`, instead of sharing a poll. */
+  /** Whether the reader has a poll to itself. */
   isAlone: boolean
   isSettled: boolean
   /** How many consecutive polls were answered at once and without any job. The pause between polls grows with it. */
@@ -52,8 +48,6 @@ export class AwaitedJobs {
   readonly #joinable = new Map<string, Reader[]>()
   #activePolls = 0
   #isScheduled = false
-  /** Until this time, the cluster is assumed to lack `queue:results`. */
-  #aloneUntil = Number.NEGATIVE_INFINITY
 
   /** @param maxPolls how many polls may be under way at a time; further ones wait for their turn */
   constructor(ask: Ask, maxPolls: number = Number.POSITIVE_INFINITY) {
@@ -93,7 +87,6 @@ export class AwaitedJobs {
   #enlist(reader: Reader): void {
     if (reader.isSettled) return
     reader.poll = null
-    reader.isAlone ||= performance.now() < this.#aloneUntil
     const others = reader.isAlone ? undefined : this.#joinable.get(reader.queue)
     if (others !== undefined && others.length < LIMITS.awaitedJobs) return void others.push(reader)
     this.#unsent.push([reader])
@@ -123,35 +116,18 @@ export class AwaitedJobs {
     for (const reader of readers) reader.poll = poll
     this.#activePolls++
     try {
-      const ended = await this.#request(readers, waitMs, signal)
+      const fields = { queue: readers[0]!.queue, jobs: readers.map(({ n }) => n), wait_ms: waitMs }
+      const ended = (await this.#ask('queue:results', fields, signal)).ended as EndedJob[]
       for (const job of ended) deliver(job, readers)
       const earlyAnswers = ended.length === 0 && isEarly(sentAt) ? readers[0]!.earlyAnswers + 1 : 0
       for (const reader of readers) reader.earlyAnswers = earlyAnswers
       if (pauseAfter(earlyAnswers) > 0) await pause(pauseAfter(earlyAnswers), signal)
     } catch (error) {
-      this.#fail(readers, error)
+      for (const reader of readers) settle(reader).reject(error instanceof CallError ? copyOf(error) : error)
     }
     this.#activePolls--
     for (const reader of readers) this.#enlist(reader)
     this.#schedule()
-  }
-
-  async #request(readers: readonly Reader[], waitMs: number, signal: AbortSignal): Promise<EndedJob[]> {
-    const { queue, n, isAlone } = readers[0]!
-    if (isAlone) {
-      const job = await this.#ask('queue.job', { queue, n, wait_ms: waitMs }, signal)
-      // A `stale` answer comes from a server that may not know yet of an erasure, or of the retry of a dead job.
-      return FINAL_STATES.includes(job.state) && job.stale !== true ? [{ ...job, n } as EndedJob] : []
-    }
-    const jobs = readers.map((reader) => reader.n)
-    return (await this.#ask('queue:results', { queue, jobs, wait_ms: waitMs }, signal)).ended as EndedJob[]
-  }
-
-  /** If the cluster lacks `queue:results`, the readers go on one by one. Any other error rejects them all. */
-  #fail(readers: readonly Reader[], error: unknown): void {
-    const refusal = error instanceof CallError && !readers[0]!.isAlone ? error : null
-    if (refusal?.code === 'unknown_service') this.#aloneUntil = performance.now() + ASK_AGAIN_MS
-    else for (const reader of readers) settle(reader).reject(refusal === null ? error : copyOf(refusal))
   }
 }
 

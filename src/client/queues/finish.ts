@@ -32,10 +32,7 @@ export type Finishing = {
   finish(fields: Data): Promise<unknown>
   /** Whether the queue is serial, so that a job may be done only after all earlier jobs are. */
   isSerial: boolean
-  /**
-   * Whether the cluster knows the field `received`, which lists the dead (finally failed) steps whose errors the
-   * handlers have caught.
-   */
+  /** Whether requests list the dead steps whose errors the handlers have caught. */
   knowsReceived: boolean
   /** Whether the job is known to be *closed*, which means done or dropped, so that it never runs again. */
   isClosed(job: Attempt): Promise<boolean>

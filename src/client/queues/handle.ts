@@ -148,7 +148,7 @@ export function createQueue<Payload, Result>(
         dedupe_until: dedupeUntil,
         payload: payload ?? null,
       })
-      const dates = ((reply.times ?? []) as number[]).map((time) => new Date(time))
+      const dates = (reply.times as number[]).map((time) => new Date(time))
       if (reply.problem != null)
         client.warn('a schedule is ambiguous, so check its times', {
           schedule,

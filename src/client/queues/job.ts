@@ -8,8 +8,7 @@
  * once, when a step or wait has ended, or after a delay.
  *
  * A job that has failed for good is *dead*. The getters `send`, `sendTo`, `step`, `sleep`, `waitFor`, `postpone` and
- * `progress` return the functions that a handler calls, which types.ts documents. Older clusters lack some features,
- * and `AttemptHost` says which features this cluster has.
+ * `progress` return the functions that a handler calls, which types.ts documents.
  */
 
 import { types } from 'node:util'
@@ -19,7 +18,6 @@ import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import { SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
 import type { Large } from '../../protocol/large.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Inherited } from '../../protocol/lineage.ts'
 import { encodeExactly } from '../../protocol/msgpack/codec.ts'
@@ -27,7 +25,6 @@ import { HandlerRun } from '../closing/run.ts'
 import { CallError } from '../error.ts'
 import { textOf } from '../error-text.ts'
 import { captureValue } from '../large/value.ts'
-import { needsLevel } from '../older-server.ts'
 import { captureProgress } from './lease/progress.ts'
 import { checkOptions, JOB_OPTIONS, jobFieldsOf, postponementOf } from './options.ts'
 import { withStack } from './stacks.ts'
@@ -111,8 +108,6 @@ export type Outcome = { job: Attempt; bytes: number } & (
 
 type FollowUp = Data & { payload: ReturnType<typeof captureValue> }
 
-/** The delay of a job that has begun a wait on a cluster that is too old for waits. */
-const UPGRADE_DELAY_MS = 60_000
 /** The estimated size of one job's entry in a `queue.finish`, without its result or error. */
 const ENTRY_BYTES = 32
 /** The estimated overhead of a follow-up, which the servers store as a line of its own. */
@@ -128,23 +123,16 @@ const NONE: readonly never[] = []
 export const withOptionalPriority = new WeakSet<Data>()
 
 /**
- * What an attempt needs from its lease, and what it must know about the cluster's features.
+ * What an attempt needs from its lease.
  * @internal
  */
 export type AttemptHost = {
   /** Reports the progress of job `n`. */
   report(n: number, value: unknown): void
-  /** Whether the cluster keeps the progress of a parked job. */
-  keepsProgress: boolean
-  /** Whether the cluster links steps to their parents. */
-  isLinked: boolean
-  /** Whether the cluster can park and postpone jobs. */
-  hasWaits: boolean
   /** Decides whether a handler's promises are watched, which parking needs. Null if the cluster cannot park. */
   watching: Watching | null
-  /** Whether this is the job's last attempt. Undefined if the cluster is too old to say so. */
-  isLast: boolean | undefined
-  onLastUnknown(): void
+  /** Whether this is the job's last attempt. */
+  isLast: boolean
   createSteps(parent: Attempt): Steps
   /** Called when code begins a step or wait after its handler has ended. */
   onLateStep(error: Error): void
@@ -209,12 +197,7 @@ export class Attempt implements WorkflowJob {
   }
 
   get isLast(): boolean {
-    if (!this.knowsLast) this.#host.onLastUnknown()
-    return this.#host.isLast === true
-  }
-
-  get knowsLast(): boolean {
-    return this.#host.isLast !== undefined
+    return this.#host.isLast
   }
 
   /** The reference to a large payload, until that payload has been fetched. */
@@ -227,10 +210,10 @@ export class Attempt implements WorkflowJob {
     return this.#item.parent as number | undefined
   }
 
-  /** The fields that this job's steps inherit, or null if the cluster cannot link steps to their parents yet. */
-  get inherit(): Inherited | null {
+  /** The fields that this job's steps inherit. */
+  get inherit(): Inherited {
     const { user, schedule, lineage } = this.#item as Inherited
-    return this.#host.isLinked ? { user, schedule, lineage } : null
+    return { user, schedule, lineage }
   }
 
   /** Null until the handler begins a step or wait. */
@@ -247,7 +230,7 @@ export class Attempt implements WorkflowJob {
   get send(): Job['send'] {
     return (channel, payload, options) =>
       this.#addFollowUp(() => {
-        const followUp = followUpOf(channel, payload, usableOptions(options ?? {}, this.#host.hasWaits))
+        const followUp = followUpOf(channel, payload, usableOptions(options ?? {}))
         if (followUp.key != null && followUp.priority !== undefined) withOptionalPriority.add(followUp)
         return followUp
       })
@@ -289,11 +272,6 @@ export class Attempt implements WorkflowJob {
 
   /** Begins a step or wait, unless the job is postponed or its handler has ended. */
   #begin(subject: 'step' | 'sleep' | 'wait', name: string, begin: (steps: Steps) => Promise<unknown>): Promise<never> {
-    // The cluster is too old for waits, so the job is tried again later, when the cluster may have been upgraded.
-    if (subject !== 'step' && !this.#host.hasWaits) {
-      const error = new JobError(needsLevel(`a ${subject}`, LEVELS.waits), { delayMs: UPGRADE_DELAY_MS })
-      this.#postponement ??= { delayMs: UPGRADE_DELAY_MS, wholeKey: false, error }
-    }
     if (this.#postponement !== null) return rejected(this.#unwind())
     // A late call is the program's mistake, unless the worker has aborted the attempt while the handler still ran.
     if (this.#hasEnded && this.#aborted === null) {
@@ -318,9 +296,7 @@ export class Attempt implements WorkflowJob {
       const { delayMs, wholeKey } = postponementOf(ms, options)
       if (this.#hasEnded && this.#aborted === null && this.#postponement === null)
         throw new TypeError(`job ${this.n} cannot be postponed after its handler has ended`)
-      const error = this.#host.hasWaits
-        ? new CallError('postponed', `job ${this.n} is postponed by ${delayMs} ms`, true)
-        : new JobError(needsLevel('job.postpone', LEVELS.waits), { delayMs })
+      const error = new CallError('postponed', `job ${this.n} is postponed by ${delayMs} ms`, true)
       this.#postponement ??= { delayMs, wholeKey: wholeKey && this.key != null, error }
       throw this.#unwind()
     }
@@ -377,9 +353,9 @@ export class Attempt implements WorkflowJob {
     return result
   }
 
-  /** The trace for its steps and follow-ups, if the cluster is known to accept a `meta`. */
+  /** The trace for its steps and follow-ups. */
   protected get trace(): Carrier | null {
-    return this.#span !== null && (this.#host.isLinked || this.meta !== undefined) ? carrierWithin(this.#span) : null
+    return this.#span === null ? null : carrierWithin(this.#span)
   }
 
   #endSpan(outcome?: SpanOutcome): void {
@@ -426,8 +402,8 @@ export class Attempt implements WorkflowJob {
 
   failed(thrown: unknown): Outcome {
     this.#hasEnded = true
-    // A postponement overrides any error. `released` returns that postponement if the cluster supports it.
-    if (this.#isPostponed || this.awaitsUpgrade) return this.released()
+    // A postponement overrides any error.
+    if (this.#isPostponed) return this.released()
     this.#endSpan({ error: thrown })
     const failure = failureOf(thrown)
     const bytes = ENTRY_BYTES + Buffer.byteLength(failure.error)
@@ -443,8 +419,7 @@ export class Attempt implements WorkflowJob {
   parked(after: number): Outcome {
     if (this.#isPostponed) return this.released()
     this.#endSpan('parked')
-    if (!this.#host.keepsProgress || this.#progress === undefined)
-      return { job: this, bytes: 2 * ENTRY_BYTES, kind: 'parked', after }
+    if (this.#progress === undefined) return { job: this, bytes: 2 * ENTRY_BYTES, kind: 'parked', after }
     const bytes = 2 * ENTRY_BYTES + Buffer.byteLength(JSON.stringify(this.#progress))
     return { job: this, bytes, kind: 'parked', after, progress: this.#progress }
   }
@@ -454,17 +429,8 @@ export class Attempt implements WorkflowJob {
     return { job: this, bytes: 2 * ENTRY_BYTES, kind: 'postponed', delayMs, wholeKey }
   }
 
-  /** False on a cluster that is too old to postpone jobs. There, the attempt fails with the same delay instead. */
   get #isPostponed(): boolean {
-    return this.#postponement !== null && this.#host.hasWaits
-  }
-
-  /**
-   * True if the cluster is too old to postpone the job, and this may be its last attempt. A failure could then make the
-   * job dead, so it is released instead.
-   */
-  get awaitsUpgrade(): boolean {
-    return this.#postponement !== null && !this.#host.hasWaits && this.#host.isLast !== false
+    return this.#postponement !== null
   }
 
   released(): Outcome {
@@ -508,7 +474,7 @@ const followUpOf = (channel: string, payload: unknown, options: SendOptions): Fo
  * Returns the options of `job.send` without those that it ignores.
  * @throws {TypeError} if one looks misspelt
  */
-function usableOptions(options: SendOptions, keysHavePriorities: boolean): SendOptions {
+function usableOptions(options: SendOptions): SendOptions {
   if (typeof options !== 'object') throw new TypeError(`its options must be an object, got ${quote(options)}`)
   if (types.isDate(options)) throw new TypeError('its options must be an object with delayMs, due or key, got a Date')
   const isMisspelt = (name: string): boolean => /^(delay|due|dedupe)/i.test(name) && !JOB_OPTIONS.includes(name)
@@ -516,8 +482,7 @@ function usableOptions(options: SendOptions, keysHavePriorities: boolean): SendO
   if (unknown !== undefined)
     throw new TypeError(`there is no option ${quote(unknown[0])}; use dedupe, dedupeUntil, delayMs, due or key`)
   const { key, delayMs, due, dedupe, dedupeUntil, priority = 0, meta } = options
-  const isPriority =
-    (key == null || keysHavePriorities) && Number.isInteger(priority) && priority >= 0 && priority <= LIMITS.priority
+  const isPriority = Number.isInteger(priority) && priority >= 0 && priority <= LIMITS.priority
   const usable: Data = {
     key,
     delayMs,

@@ -57,7 +57,6 @@ export function jobFieldsOf(options: SendOptions): Data {
   const { key, delayMs, due, dedupe, dedupeUntil, priority, meta } = options
   const delay = typeof delayMs === 'number' ? Math.max(0, Math.ceil(delayMs)) : delayMs
   const fields: Data = { key, delay_ms: delay, due }
-  // An older server refuses a follow-up that has a field which it does not know, even if that is nil.
   if (dedupe != null) fields.dedupe = dedupe
   if (dedupeUntil != null) fields.dedupe_until = dedupeUntil
   if (priority != null && priority !== 0) fields.priority = priority

@@ -43,7 +43,7 @@ const EARLY_MS = 250
 const MAX_PAUSE_MS = 500
 
 /**
- * Returns the pause before the next long poll, in milliseconds. A broker that is old, overloaded or stopping answers
+ * Returns the pause before the next long poll, in milliseconds. A broker that is overloaded or stopping answers
  * such a poll at once. One early answer causes no pause, because another worker may just have been faster. The pause
  * doubles with each further one.
  * @param earlyAnswers how many consecutive answers were empty and early

@@ -10,9 +10,10 @@ import type { FetchLarge } from '../large/calls.ts'
 import { hasLarge } from '../large/replies.ts'
 import { isGone } from '../large/transfer.ts'
 import { InvalidValue } from '../large/value.ts'
-import type { Ask } from './level.ts'
 import { checkIsNotJob, checkOptions } from './options.ts'
 import type { GetOptions, JobCounts } from './types.ts'
+
+type Ask = (service: string, fields: Data) => Promise<Data>
 
 const isMissingJob = (error: unknown): boolean =>
   error instanceof CallError && ['not_found', 'expired'].includes(error.code) && error.reason !== 'unknown_queue'
@@ -65,18 +66,14 @@ async function contentOf(item: Data, { n, channel }: Data, fetchLarge: FetchLarg
   return Object.fromEntries(Object.entries(content).filter(([, value]) => value !== undefined))
 }
 
-type Page = { queues: (JobCounts & { queue: string })[]; next: string | null }
-
-export async function readCounts(ask: Ask, queue: string, after: string | null = null): Promise<JobCounts> {
-  // Older servers ignore `queue`, and list all queues in pages.
-  const { queues, next } = (await ask('queues', { queue, after })) as Page
-  const found = queues.find((entry) => entry.queue.normalize() === queue.normalize())
+export async function readCounts(ask: Ask, queue: string): Promise<JobCounts> {
+  const [found] = (await ask('queues', { queue })).queues as JobCounts[]
   if (found !== undefined) {
     const { waiting, delayed, leased, dead, done, failed, dropped, parked } = found
     return { waiting, delayed, leased, dead, done, failed, dropped, ...(parked !== undefined && { parked }) }
   }
-  // No page has listed the queue. The following request throws the right error: either the queue does not exist, or the
-  // access key lacks the right. If it succeeds, the queue has just been created, and the search begins again.
-  if (next === null) await ask('queue.jobs', { queue, limit: 1 })
-  return readCounts(ask, queue, next)
+  // This request throws the right error: either the queue does not exist, or the access key lacks the right. If it
+  // succeeds, the queue has just been created.
+  await ask('queue.jobs', { queue, limit: 1 })
+  return readCounts(ask, queue)
 }

@@ -21,8 +21,6 @@ const inProcess = sharedByCopies('suspects', () => perProcess(() => ({ leases: n
 
 /** Decides for one worker when it may run a suspect. */
 export class Suspects {
-  /** Whether the servers know suspects, which their replies show. Older servers refuse a take that says `busy`. */
-  areKnown = false
   readonly #leases: ReadonlySet<Lease>
   readonly #onTimeout: () => void
   /** The lease of the suspect that this worker runs. */
@@ -48,7 +46,6 @@ export class Suspects {
   /** Whether the worker must not get a suspect now, because it runs other jobs, or the process runs a suspect. */
   get isBusy(): boolean {
     if (this.#waitingSince !== null && performance.now() - this.#waitingSince > ISOLATION_TIMEOUT_MS) return false
-    if (!this.areKnown) return false
     for (const lease of this.#leases) if (!lease.isWaiting) return true
     return inProcess.leases.size > 0
   }
@@ -59,7 +56,6 @@ export class Suspects {
    * @returns whether the lease may run; if not, the worker must release its jobs
    */
   admit({ alone }: TakeReply, lease: Lease | null): boolean {
-    this.areKnown = alone !== undefined
     if (this.isRunning) return false
     // A suspect is next, but the servers have withheld it from this busy worker, or the worker has become busy since.
     if (alone === true && (lease === null || this.isBusy)) {

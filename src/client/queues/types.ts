@@ -222,7 +222,7 @@ export type ScheduleOptions = Pick<SendOptions, 'key' | 'priority' | 'dedupe' | 
   paused?: boolean | undefined
 }
 
-/** The schedule's next three times. The list is empty while it is paused, or if the server is of an older release. */
+/** The schedule's next three times. The list is empty while it is paused. */
 // biome-ignore lint/suspicious/noConfusingVoidType: programs may pass the promise on as a `Promise<void>`
 export type SetSchedule = { times: Date[] } & void
 
@@ -302,12 +302,9 @@ export type Queue<Payload = unknown, Result = unknown> = {
   purge(): Promise<void>
 }
 
-/**
- * `leased` lists the dropped jobs that a worker had leased, or whose steps one had. It is missing if the server is of
- * an older release.
- */
+/** `leased` lists the dropped jobs that a worker had leased, or whose steps one had. */
 // biome-ignore lint/suspicious/noConfusingVoidType: programs may pass the promise on as a `Promise<void>`
-export type DroppedJobs = { leased?: number[] } & void
+export type DroppedJobs = { leased: number[] } & void
 
 /**
  * What `client.queue` returns. These members are not in `Queue`, so that test doubles of that type need not have them.

@@ -15,12 +15,11 @@ async function fill(client: Client, count: number): Promise<number[]> {
 
 const largestLease = ({ log }: Cluster) => Math.max(...log.lines.map(({ leased }) => leased?.length ?? 0))
 
-for (const [what, options, ms, level, largest] of [
-  ['quick handlers', AHEAD, 0, 13, 17],
-  ['four places', { ...AHEAD, concurrency: 4 }, 0, 13, 68],
-  ['slow handlers', AHEAD, 15, 13, 1],
-  ['no option', {}, 0, 13, 1],
-  ['an older level', AHEAD, 0, 12, 1],
+for (const [what, options, ms, largest] of [
+  ['quick handlers', AHEAD, 0, 17],
+  ['four places', { ...AHEAD, concurrency: 4 }, 0, 68],
+  ['slow handlers', AHEAD, 15, 1],
+  ['no option', {}, 0, 1],
 ] as const)
   workflowTest(
     `with ${what}, jobs begin in order, and the largest lease has ${largest}`,
@@ -31,7 +30,6 @@ for (const [what, options, ms, level, largest] of [
       await sleep(3000)
       assert.deepEqual([begun, (await counts('q')).done, largestLease(cluster)], [numbers(100), 100, largest])
     },
-    { level },
   )
 
 workflowTest('behind a slow job, the buffer is released, and a dropped job never begins', async (scene) => {

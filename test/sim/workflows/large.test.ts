@@ -5,7 +5,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cluster } from '../../../sim/amqp/cluster/cluster.ts'
 import { askServer } from '../../../sim/amqp/cluster/compaction.ts'
 import type { Client, Data } from '../../../src/client/client.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { numbers, workflowTest } from './scene.ts'
 
 const TEXT = 'João "x"\n'.repeat(30_000)
@@ -123,18 +122,6 @@ workflowTest('a signal, a deadline and close end an upload', async ({ cluster, c
   const refused = numbers(5).map(() => assert.rejects(client.queue('q').add(BYTES), /closed before/))
   await Promise.all([client.close(20), ...refused])
 })
-
-workflowTest(
-  'below its level, a large value is refused',
-  async ({ cluster, queue }) => {
-    const q = await queue('q')
-    await assert.rejects(q.add(BYTES), { code: 'too_large', message: /level 14/ })
-    cluster.servers[0]!.services.delete('upload:begin')
-    q.work(() => BYTES)
-    await assert.rejects((await q.add(1)).result(), { code: 'job_dead', message: /level 14/ })
-  },
-  { level: LEVELS.fewerCommits },
-)
 
 workflowTest(
   'a slow fetch or upload, a stop and an abort cost no attempt',

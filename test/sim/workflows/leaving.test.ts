@@ -81,35 +81,27 @@ for (const which of ['the parent', 'its second step'])
     assert.match(String(await caught), /lease_lost|job_dropped/)
   })
 
-for (const [park, level] of [
-  [false, 16],
-  [false, 17],
-  [true, 17],
-] as const)
-  workflowTest(
-    `at level ${level}, with park ${park}, suspects run alone only until they wait`,
-    async ({ client, queue }) => {
-      const orders = await queue('orders', { attempts: 2, leaseMs: 2000 })
-      const mails = await queue('mails')
-      await orders.addMany(numbers(10).map((payload) => ({ payload })))
-      await client.call('queue.take', { queue: 'orders', max: 10 })
-      await sleep(3000)
-      const seen: string[] = []
-      orders.work({ concurrency: 100, park }, async (job) => {
-        seen.push('begins')
-        await sleep(100)
-        seen.push('waits')
-        await job.step('remind', mails, null)
-      })
-      await orders.add('new')
-      await sleep(3000)
-      assert.deepEqual(
-        seen,
-        numbers(11).flatMap(() => ['begins', 'waits']),
-      )
-    },
-    { level },
-  )
+for (const park of [false, true])
+  workflowTest(`with park ${park}, suspects run alone only until they wait`, async ({ client, queue }) => {
+    const orders = await queue('orders', { attempts: 2, leaseMs: 2000 })
+    const mails = await queue('mails')
+    await orders.addMany(numbers(10).map((payload) => ({ payload })))
+    await client.call('queue.take', { queue: 'orders', max: 10 })
+    await sleep(3000)
+    const seen: string[] = []
+    orders.work({ concurrency: 100, park }, async (job) => {
+      seen.push('begins')
+      await sleep(100)
+      seen.push('waits')
+      await job.step('remind', mails, null)
+    })
+    await orders.add('new')
+    await sleep(3000)
+    assert.deepEqual(
+      seen,
+      numbers(11).flatMap(() => ['begins', 'waits']),
+    )
+  })
 
 workflowTest("get gives a job's payload, key and meta, also if it is large or done", async ({ queue }) => {
   const charges = await queue('charges')

@@ -269,38 +269,6 @@ workflowTest('bad arguments are refused by name', async ({ queue }) => {
   await (await orders.add(null)).result()
 })
 
-workflowTest(
-  'at level 16, waits and postponements name the level, and park does nothing',
-  async ({ queue, story }) => {
-    const orders = await queue('orders')
-    const steps = await queue('steps')
-    steps.work(() => sleep(1000, 'done'))
-    orders.work({ park: true }, (job) => {
-      if (job.attempt === 1) return job.sleep('nap', 1)
-      return job.attempt === 2 ? job.postpone(1000) : job.step('a', steps, null)
-    })
-    const order = await orders.add(null)
-    assert.equal(await order.result(), 'done')
-    const { history } = await story('orders', order.n)
-    assert.equal(history.filter(({ error }) => error?.includes('needs level 17')).length, 2)
-  },
-  { level: 16 },
-)
-
-workflowTest(
-  'at level 16, a wait neither kills its job nor lets it pass',
-  async ({ queue, fate, warnings }) => {
-    const orders = await queue('orders', { attempts: 1 })
-    const worker = orders.work((job) => job.waitFor('approval').catch(() => 'caught'))
-    const { n } = await orders.add(null)
-    await sleep(10_000)
-    await worker.stop()
-    assert.equal(await fate('orders', n), 'waiting 0')
-    assert.match(warnings(), /needs level 17/)
-  },
-  { level: 16 },
-)
-
 workflowTest('the worker warns of a forgotten await, and of a job that it cannot park', async ({ queue, warnings }) => {
   const orders = await queue('orders')
   orders.work(({ payload, waitFor }) =>

@@ -41,27 +41,22 @@ workflowTest(
   { sizes: { dedupe: 4 } },
 )
 
-for (const level of [10, 12])
-  workflowTest(
-    `at level ${level}, steps without await are stored before their parent is done`,
-    async ({ queue, messages, warnings }) => {
-      const [orders, mails] = [await queue('orders'), await queue('mails')]
-      orders.work((job) => {
-        job.step('plain', mails, 'ana')
-        numbers(2).forEach(async (i) => {
-          await job.step(`${i}`, mails, i)
-        })
-        return 'ok'
-      })
-      assert.equal(await (await orders.add(null)).result(), 'ok')
-      assert.deepEqual(
-        (await messages('mails')).map(({ payload }) => payload),
-        ['ana', 0, 1],
-      )
-      assert.match(warnings(), /a handler has ended before a step/)
-    },
-    { level },
+workflowTest('steps without await are stored before their parent is done', async ({ queue, messages, warnings }) => {
+  const [orders, mails] = [await queue('orders'), await queue('mails')]
+  orders.work((job) => {
+    job.step('plain', mails, 'ana')
+    numbers(2).forEach(async (i) => {
+      await job.step(`${i}`, mails, i)
+    })
+    return 'ok'
+  })
+  assert.equal(await (await orders.add(null)).result(), 'ok')
+  assert.deepEqual(
+    (await messages('mails')).map(({ payload }) => payload),
+    ['ana', 0, 1],
   )
+  assert.match(warnings(), /a handler has ended before a step/)
+})
 
 workflowTest(
   'a step that cannot be stored fails its parent, unless the handler has seen that',
@@ -115,28 +110,6 @@ workflowTest('a parent waits for room in the queue of its steps, and says so', a
   steps.work(({ payload }) => payload)
   assert.deepEqual(await parent.result(), numbers(40))
 })
-
-workflowTest(
-  'steps from before level 12 are linked by the replay, in any state',
-  async ({ cluster, queue, retry, drop, messages }) => {
-    const [parents, steps] = [await queue('parents', { attempts: 1 }), await queue('steps', { attempts: 1 })]
-    const [names, ran] = [['done', 'dead', 'dropped'], [] as unknown[]]
-    steps.work(({ payload }) =>
-      payload === 'done' || !cluster.rules.holds ? ran.push(payload) && payload : assert.fail(),
-    )
-    parents.work((job) => Promise.all(names.map((name) => job.step(name, steps, name))))
-    const parent = await parents.add(null)
-    await sleep(1000)
-    await drop('steps', (await messages('steps'))[2]!.n)
-    cluster.rules.holds = false
-    await sleep(5000)
-    await retry('parents', parent.n)
-    await assert.rejects(parent.result(), { code: 'job_dead' })
-    await retry('parents', parent.n)
-    assert.deepEqual([await parent.result(), ran], [names, names])
-  },
-  { level: 10 },
-)
 
 workflowTest(
   'without memory for links, steps go on by their names, with a warning',

@@ -18,34 +18,34 @@ function watchRequests({ network, scheduler }: Cluster): (text: string) => numbe
   return (text) => sent.split(text).length - 1
 }
 
-workflowTest('the outcomes are those that an older server gives', async ({ cluster, client, queue, drop }) => {
-  const jobs = await queue('q', { attempts: 1, leaseMs: 1000 })
-  const purged = await jobs.add(0)
-  await jobs.purge()
-  const added = await jobs.addMany([0, 0, 0, 'fail', 'nothing', null, [2n ** 63n, 0.5]].map((payload) => ({ payload })))
-  await client.call('queue.take', { queue: 'q' })
-  await drop('q', added[1]!.n)
-  jobs.work({ concurrency: 8, onError() {} }, ({ payload }) => {
-    if (payload === 'fail') throw new JobError('declined')
-    return payload === 'nothing' ? undefined : payload
-  })
-  await sleep(100)
-  await erase(cluster, added[2]!.n)
-  const asked = [purged.n, ...added.map(({ n }) => n), 1, 2 ** 40, 0.5]
-  const read = () => Promise.allSettled([...asked.map((n) => jobs.result(n)), client.result('unknown', 1)])
-  const count = watchRequests(cluster)
-  const ends = await read()
-  assert.deepEqual(
-    ends.slice(1).map((end) => ('value' in end ? end.value : end.reason.code)),
-    [
-      ...['job_dead', 'job_dropped', 'not_found', 'job_dead', undefined, null, [2n ** 63n, 0.5]],
-      ...['not_found', 'not_found', 'bad_request', 'not_found'],
-    ],
-  )
-  assert.equal(count('queue.job'), 1)
-  cluster.servers[0]!.services.delete('queue:results')
-  assert.deepEqual(await read(), ends)
-})
+workflowTest(
+  'each reader of a shared poll gets the outcome of its own job',
+  async ({ cluster, client, queue, drop }) => {
+    const jobs = await queue('q', { attempts: 1, leaseMs: 1000 })
+    const purged = await jobs.add(0)
+    await jobs.purge()
+    const added = await jobs.addMany(
+      [0, 0, 0, 'fail', 'nothing', null, [2n ** 63n, 0.5]].map((payload) => ({ payload })),
+    )
+    await client.call('queue.take', { queue: 'q' })
+    await drop('q', added[1]!.n)
+    jobs.work({ concurrency: 8, onError() {} }, ({ payload }) => {
+      if (payload === 'fail') throw new JobError('declined')
+      return payload === 'nothing' ? undefined : payload
+    })
+    await sleep(100)
+    await erase(cluster, added[2]!.n)
+    const asked = [purged.n, ...added.map(({ n }) => n), 1, 2 ** 40, 0.5]
+    const ends = await Promise.allSettled([...asked.map((n) => jobs.result(n)), client.result('unknown', 1)])
+    assert.deepEqual(
+      ends.slice(1).map((end) => ('value' in end ? end.value : end.reason.code)),
+      [
+        ...['job_dead', 'job_dropped', 'not_found', 'job_dead', undefined, null, [2n ** 63n, 0.5]],
+        ...['not_found', 'not_found', 'bad_request', 'not_found'],
+      ],
+    )
+  },
+)
 
 workflowTest('the last reader that aborts withdraws its poll', async ({ cluster, client, queue }) => {
   const added = await (await queue('q')).addMany(numbers(250).map((payload) => ({ payload })))

@@ -39,26 +39,21 @@ workflowTest('close waits for a long call of an RPC worker', async ({ cluster, c
   assert.equal((await reply).by, 'the old worker')
 })
 
-for (const level of [10, 12])
-  workflowTest(
-    `at level ${level}, a stop gives back a parent when it only waits, and runs no catch`,
-    async ({ cluster, queue, fate }) => {
-      const [parents, steps, old] = [await queue('parents'), await queue('steps'), cluster.connect()]
-      const seen: string[] = []
-      const worker = old.work('parents', async (job) => {
-        const step = job.step('a', steps, null).catch(() => seen.push('refund'))
-        await sleep(10_000)
-        seen.push(job.signal.aborted ? 'interrupted' : 'worked')
-        await step
-      })
-      const parent = await parents.add(null)
-      await sleep(100)
-      await worker.stop()
-      await old.close()
-      assert.deepEqual([await fate('parents', parent.n), seen], ['waiting 0', ['worked']])
-    },
-    { level },
-  )
+workflowTest('a stop gives back a parent when it only waits, and runs no catch', async ({ cluster, queue, fate }) => {
+  const [parents, steps, old] = [await queue('parents'), await queue('steps'), cluster.connect()]
+  const seen: string[] = []
+  const worker = old.work('parents', async (job) => {
+    const step = job.step('a', steps, null).catch(() => seen.push('refund'))
+    await sleep(10_000)
+    seen.push(job.signal.aborted ? 'interrupted' : 'worked')
+    await step
+  })
+  const parent = await parents.add(null)
+  await sleep(100)
+  await worker.stop()
+  await old.close()
+  assert.deepEqual([await fate('parents', parent.n), seen], ['waiting 0', ['worked']])
+})
 
 workflowTest('a stop gives back a parent whose steps wait for room', async ({ queue, fate }) => {
   const [parents, steps] = [await queue('parents'), await queue('steps', { limit: 1 })]

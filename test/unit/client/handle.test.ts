@@ -1,48 +1,16 @@
-/** The handle's newer methods and the worker's options, with a cluster that the test plays, so it can be older. */
+/** The handle's methods and the worker's options, with a cluster that the test plays. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { waitFor } from '../../support/wait.ts'
 import { connectToFake, leaseOf, refusal } from './fake-broker.ts'
 
 const NO_QUEUE = refusal('not_found', 'there is no queue "q"; queue.set makes one')
 
-test("an older server's refusal of a new field names the level", async (t) => {
-  let description = ''
-  const queue = (await connectToFake(t, () => refusal('bad_request', description))).client.queue('q')
-  for (const [path, field, use] of [
-    ['jobs.0', 'dedupe_until', () => queue.add(1, { dedupe: 'a', dedupeUntil: 'taken' })],
-    ['data', 'dedupe_until', () => queue.schedule('s', { everyMs: 1000 }, 1, { dedupeUntil: 'closed' })],
-    ['data', 'per_key', () => queue.set({ perKey: 1 })],
-    ['data', 'dead_to', () => queue.set({ deadTo: 'd' })],
-    ['data', 'replace', () => queue.declare()],
-  ] as const) {
-    description = `${path}: unknown field "${field}"`
-    await assert.rejects(use(), new RegExp(`${field} needs level 16`))
-  }
-})
-
-test('a job with dedupeUntil is batched only from its feature level on, so that it delays no others', async (t) => {
-  for (const [level, requests] of [
-    [LEVELS.fairJobs - 1, 2],
-    [LEVELS.fairJobs, 1],
-  ]) {
-    const { client, sent } = await connectToFake(t, () => ({ level, n: 1, ns: [1, 2], existed: [] }))
-    const queue = client.queue('q')
-    const addTwo = () => Promise.all([queue.add(1), queue.add(2, { dedupe: 'a', dedupeUntil: 'taken' })])
-    await addTwo()
-    await client.call('queues', {})
-    await addTwo()
-    // The first two adds travel separately in any case, because the client does not know the level yet.
-    assert.equal(sent('enqueue').length - 2, requests)
-  }
-})
-
-test('counts reads the pages of an older server, and only a missing job is undefined', async (t) => {
+test('counts and get name a missing queue, and only a missing job is undefined', async (t) => {
   const { client } = await connectToFake(t, ({ service, data }) => {
     if (service !== 'queues') return data.queue === 'q' ? NO_QUEUE : refusal('expired', 'gone')
-    return data.after ? { queues: [{ queue: 'b', dead: 2 }], next: null } : { queues: [{ queue: 'a' }], next: 'a' }
+    return { queues: data.queue === 'b' ? [{ queue: 'b', dead: 2 }] : [], next: null }
   })
   assert.deepEqual([(await client.queue('b').counts()).dead, await client.queue('b').get(1)], [2, undefined])
   await assert.rejects(client.queue('q').counts(), { reason: 'unknown_queue' })
@@ -60,12 +28,10 @@ test('a worker without its queue names waitForQueue, and with that asks again un
   assert.notEqual(sent('queue.take')[1]!.id, sent('queue.take')[2]!.id)
 })
 
-test('isLast warns once if the cluster cannot say it, and onDone hears only of stored results', async (t) => {
-  const canSay = { level: LEVELS.fairJobs }
-  const cannotSay = { level: LEVELS.fairJobs - 1 }
-  const replies: Data[] = [canSay, { ...canSay, last: true }, { alone: true }, cannotSay, {}]
+test('isLast is true for a last attempt and a suspect, and onDone hears only of stored results', async (t) => {
+  const replies: Data[] = [{}, { last: true }, { alone: true }, {}, {}]
   const takes = replies.map((more, index) => leaseOf(index + 1, more))
-  const { client, warnings } = await connectToFake(t, ({ service, data }) => {
+  const { client } = await connectToFake(t, ({ service, data }) => {
     if (service === 'queue.take') return takes.shift() ?? null
     // A slow machine makes the worker give a lease back.
     if (data.released) takes.unshift(leaseOf(Number(data.lease), replies[Number(data.lease) - 1]))
@@ -73,9 +39,9 @@ test('isLast warns once if the cluster cannot say it, and onDone hears only of s
   })
   const done: unknown[] = []
   const options = { onDone: (result: unknown) => done.push(result), onError() {} }
-  client.work('q', options, (job) => `${job.n} ${job.isLast} ${warnings.length}`)
+  client.work('q', options, (job) => `${job.n} ${job.isLast}`)
   await waitFor(() => done.length >= 4, 'the results')
-  assert.deepEqual(done, ['1 false 0', '2 true 0', '3 true 0', '5 false 1'])
+  assert.deepEqual(done, ['1 false', '2 true', '3 true', '5 false'])
 })
 
 test('an ambiguous schedule gives its times and a warning', async (t) => {

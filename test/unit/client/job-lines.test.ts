@@ -7,7 +7,6 @@ import { expandLines } from '../../../src/client/calls/job-lines.ts'
 import { makeLine } from '../../../src/core/records/lines.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { scopedId } from '../../../src/protocol/id-scope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { decode, encode, encodeExactly, MalformedError } from '../../../src/protocol/msgpack/codec.ts'
 import { asExact, asValue } from '../../../src/protocol/msgpack/payload-values.ts'
 import { decodeAround } from '../../../src/protocol/msgpack/split-payloads.ts'
@@ -83,16 +82,10 @@ test('a reply with fewer lines than attempts is malformed', () => {
   assert.throws(() => expandLines({ lines: Buffer.alloc(0), attempts: [1] }, asValue), MalformedError)
 })
 
-test('takes ask for lines only after a reply has stated a level that has them, and not on a new connection', () => {
+test('a take asks for lines, and says that it can fetch large payloads', () => {
   const { table, sent, add } = start()
-  const asksAt = (level: number) => {
-    add('queue.take', { queue: 'q' })
-    table.flush(0)
-    table.receive(0, sent.length, encode({ service: 'queue.take', data: { status: 'OK', jobs: [], level } }), 0)
-    return sent.at(-1)!.envelopes[0]!.data.lines
-  }
-  const { workflows, fewerCommits } = LEVELS
-  assert.deepEqual([workflows, fewerCommits, fewerCommits].map(asksAt), [undefined, undefined, true])
-  table.connectionLost(0)
-  assert.equal(asksAt(workflows), undefined)
+  add('queue.take', { queue: 'q' })
+  table.flush(0)
+  const { lines, large } = sent[0]!.envelopes[0]!.data
+  assert.deepEqual({ lines, large }, { lines: true, large: true })
 })

@@ -16,7 +16,7 @@ test('a follow-up whose time would be ignored is refused', () => {
 
 test('send ignores a priority or meta that a program has in its options for other reasons', () => {
   const job = createAttempt()
-  for (const options of [{ key: 'k', priority: 3 }, { priority: 'high', meta: 'text' }, job])
+  for (const options of [{ key: 'k', priority: 300 }, { priority: 'high', meta: 'text' }, job])
     job.send('next', 1, options as object)
   assert.doesNotMatch(JSON.stringify((job.done(1) as { send: unknown }).send), /priority|meta/)
 })

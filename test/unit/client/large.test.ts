@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LargeQueues } from '../../../src/client/calls/large-queues.ts'
-import { CallError, type Data } from '../../../src/client/client.ts'
+import type { Data } from '../../../src/client/client.ts'
 import { digestOf } from '../../../src/client/large/digest.ts'
 import { fromLarge, LargeValue } from '../../../src/client/large/value.ts'
 import { createStream } from '../../../src/client/subscriptions/stream.ts'
@@ -44,13 +43,6 @@ test("an obviously large value is not sent inline, and its upload has the caller
   assert.deepEqual([services()[0], sent('upload:begin')[0]!.data.token], ['upload:check', 't'])
 })
 
-test('a large follow-up reaches a server that does not know follow_up', async (t) => {
-  const unknown = { ...refusal('bad_request'), description: 'data: unknown field "follow_up"' }
-  const { client, services } = await connectToFake(t, ({ data }) => (data.follow_up ? unknown : {}))
-  await client.call('queue.finish', { queue: 'q', lease: 1, send: [{ channel: 'c', payload: Buffer.alloc(1 << 20) }] })
-  assert.deepEqual(services().slice(0, 3), ['upload:begin', 'upload:begin', 'upload:piece'])
-})
-
 test('a page of large values ends early, in both directions', async (t) => {
   const piecesAtLimit = 64
   const page = { items: [itemOf(1, 1), { n: 2 }, itemOf(3, piecesAtLimit), { n: 4 }, itemOf(5, 1)], next: null }
@@ -82,21 +74,6 @@ test('live items keep their order while one is loaded', async () => {
     results.map(({ value }) => value),
     [10, 2, 4, undefined],
   )
-})
-
-test('takes say large from a needs_large until a rollback', () => {
-  const queues = new LargeQueues()
-  const take = (queue: string) => {
-    const request = { service: 'queue.take', data: { queue } as Data }
-    queues.mark(request)
-    return request
-  }
-  const first = take('a')
-  const needsLarge = new CallError('unavailable', '', true, 'needs_large')
-  assert.deepEqual([queues.adapt(first, needsLarge), queues.adapt(first, needsLarge)], ['now', 'later'])
-  assert.deepEqual([take('a').data.large, take('b').data.large], [true, undefined])
-  assert.equal(queues.adapt(first, new CallError('bad_request', 'data: unknown field "large"', false)), 'later')
-  assert.deepEqual([first.data.large, take('a').data.large], [undefined, undefined])
 })
 
 test('a digest ignores only the order of keys and the form of whole numbers', () => {

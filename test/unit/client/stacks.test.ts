@@ -2,10 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CallError } from '../../../src/client/error.ts'
 import { Attempt, JobError } from '../../../src/client/queues/job.ts'
-import { createFinish } from '../../../src/client/queues/stacks.ts'
-import type { Data } from '../../../src/protocol/envelope.ts'
 import { STACK_MARK, splitError } from '../../../src/protocol/job-error.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 
 const sentFor = (thrown: unknown): string =>
@@ -38,32 +35,4 @@ test('a message that has the mark of a stack stays whole', () => {
   assert.ok(splitError(sentFor(new CallError('full', text, false))).error.endsWith(text))
   const sent = sentFor(text.padEnd(LIMITS.errorLength, 'x'))
   assert.deepEqual([sent.length, splitError(sent).error.startsWith(text)], [LIMITS.errorLength, true])
-})
-
-test('once the cluster has answered, a failure is sent in the same turn, before a handler can block', async () => {
-  const failed = [{ n: 1, error: sentFor(new Error('no')) }]
-  for (const stacks of [true, false]) {
-    let requests = 0
-    const finish = createFinish(async () => ({ stacks, number: ++requests }))
-    await finish({ failed })
-    void finish({ failed })
-    // One request asks for the feature level, and two are finishes.
-    assert.equal(requests, 3)
-  }
-})
-
-test('a cluster that would show a stack as part of the error gets none, and is asked once', async () => {
-  const error = sentFor(new Error('no'))
-  const withStacks: Data[] = [{ level: LEVELS.fullJobs }, { level: LEVELS.fewerCommits }, { stacks: true }]
-  for (const reply of [...withStacks, { level: LEVELS.fullJobs - 1 }, { stacks: false }, {}]) {
-    const stacks = withStacks.includes(reply)
-    const requests: unknown[] = []
-    const finish = createFinish(async (service, { failed }) => {
-      requests.push((failed as Data[] | undefined)?.[0]?.error ?? service)
-      return reply
-    })
-    await finish({ done: [] })
-    await Promise.all([1, 2].map((n) => finish({ failed: [{ n, error }] })))
-    assert.deepEqual(requests, ['queue.finish', 'queues', ...Array(2).fill(stacks ? error : 'no')])
-  }
 })

@@ -6,7 +6,6 @@ import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-ho
 import { BasicTracerProvider, type ReadableSpan, type SpanProcessor } from '@opentelemetry/sdk-trace-base'
 import type { WorkflowHandler } from '../../../src/client/client.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { waitFor } from '../../support/wait.ts'
 import { type Answer, connectToFake, leaseOf, refusal } from './fake-broker.ts'
@@ -32,8 +31,8 @@ const headerOf = (span: ReadableSpan) => `00-${span.spanContext().traceId}-${spa
 const metasOf = (jobs: unknown) => (jobs as Data[]).map(({ meta }) => meta)
 
 /** Runs one job, in a worker that starts within another trace. */
-async function runJob(t: TestContext, { meta, level }: Data, handler: WorkflowHandler, answer: Answer = () => ADDED) {
-  const takes = [leaseOf(1, { level, jobs: [{ n: 1, attempt: 1, channel: 'q', payload: 1, meta }] })]
+async function runJob(t: TestContext, { meta }: Data, handler: WorkflowHandler, answer: Answer = () => ADDED) {
+  const takes = [leaseOf(1, { jobs: [{ n: 1, attempt: 1, channel: 'q', payload: 1, meta }] })]
   const { client, sent } = await connectToFake(t, (request) => {
     if (request.service === 'step:wait') return null
     return request.service === 'queue.take' ? (takes.shift() ?? null) : answer(request)
@@ -66,19 +65,9 @@ test("adds carry their span, unless the sender's meta has a trace or is full", a
   assert.deepEqual(metasOf(second!.data.jobs), [{ a: 1, traceparent: headerOf(addManySpan!) }, REMOTE, full])
 })
 
-test('a cluster that has no meta yet gets the add again, with the same id and without the trace', async (t) => {
-  startSdk(t)
-  const early = { ...refusal('unavailable', 'meta needs level 9 of the rules'), retriable: true }
-  for (const answer of [refusal('bad_request', 'data: unknown field "meta"'), early]) {
-    const { client, sent } = await connectToFake(t, ({ data }) => (data.meta ? answer : ADDED))
-    assert.equal((await client.queue('q').add(1)).n, 7)
-    assert.equal(new Set(sent('enqueue').map(({ id }) => id)).size, 1)
-  }
-})
-
 test("a handler continues its job's trace, and passes it to steps and follow-ups", async (t) => {
   const spans = startSdk(t)
-  const sent = await runJob(t, { meta: REMOTE, level: LEVELS.fairJobs }, async (job) => {
+  const sent = await runJob(t, { meta: REMOTE }, async (job) => {
     await inSpan('own', () => void job.step('s', { name: 'other' } as never, 1))
     job.send('next', 1)
   })
@@ -114,12 +103,10 @@ test('onDone and onError do not join the trace in which the worker was started',
   assert.deepEqual([...active.values()], [undefined, undefined])
 })
 
-test('follow-ups go without the trace if the cluster may be too old, or if they are too large with it', async (t) => {
+test('follow-ups go without the trace if they are too large with it', async (t) => {
   startSdk(t)
   const handler: WorkflowHandler = (job) => job.send('next', 1)
-  const old = await runJob(t, {}, handler)
-  assert.deepEqual(metasOf(old('queue.finish')[0]!.data.send), [undefined])
-  const sent = await runJob(t, { level: LEVELS.fairJobs }, handler, ({ data }) =>
+  const sent = await runJob(t, {}, handler, ({ data }) =>
     metasOf(data.send ?? [])[0] ? refusal('too_large', 'too long') : {},
   )
   const first = sent('queue.finish')[0]!
@@ -139,7 +126,7 @@ test('an attempt links to its sender, names the type of its error, and has none 
   const spans = startSdk(t)
   const handlers: WorkflowHandler[] = [() => JSON.parse('{'), (job) => job.postpone(1), (job) => job.waitFor('go')]
   for (const handler of handlers)
-    await runJob(t, { meta: REMOTE, level: LEVELS.waits }, handler, () => ({
+    await runJob(t, { meta: REMOTE }, handler, () => ({
       waits: [{ state: 'open', end: 0 }],
       ends: 0,
     }))

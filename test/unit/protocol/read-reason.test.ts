@@ -3,8 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { CallError, errorIn } from '../../../src/client/error.ts'
-import { withNeededLevel } from '../../../src/client/older-server.ts'
+import { errorIn } from '../../../src/client/error.ts'
 import { readReason } from '../../../src/protocol/read-reason.ts'
 import { CHECKOUT } from '../../support/clients/python-package.ts'
 
@@ -38,11 +37,4 @@ test('a reason in the reply counts, whatever the sentence says, and also if it i
   const reply = { status: 'erro', code: 'unavailable', description: 'no worker for mean' }
   assert.equal(errorIn(reply)?.reason, 'no_worker')
   assert.equal(errorIn({ ...reply, reason: 'of_a_later_release' })?.reason, 'of_a_later_release')
-})
-
-test('the refusal of an older server names the level', () => {
-  for (const [service, code, description, needs] of CASES.refusals_of_older_servers) {
-    const error = withNeededLevel(service, new CallError(code, description, false))
-    assert.deepEqual([error.code, /\S+ needs level \d+/.exec(error.description)?.[0] ?? null], [code, needs])
-  }
 })

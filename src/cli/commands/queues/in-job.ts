@@ -32,7 +32,7 @@ export const environmentOf = (queue: string, job: Job, strictSteps: boolean): Re
   COMPASSO_CHANNEL: job.channel,
   COMPASSO_JOB: String(job.n),
   COMPASSO_ATTEMPT: String(job.attempt),
-  COMPASSO_IS_LAST: (job as Attempt).knowsLast ? String(Number(job.isLast)) : '',
+  COMPASSO_IS_LAST: String(Number(job.isLast)),
   COMPASSO_ID: job.id,
   COMPASSO_KEY: job.key ?? '',
   COMPASSO_LEASE: String(job.lease),

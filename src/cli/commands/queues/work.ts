@@ -24,7 +24,7 @@ type Options = { concurrency: number; name?: string; send?: string; waitForQueue
 const HELP = `
 The command gets the job's payload as one line of JSON on its standard input, and COMPASSO_QUEUE, COMPASSO_CHANNEL,
 COMPASSO_JOB, COMPASSO_ATTEMPT, COMPASSO_ID, COMPASSO_KEY, COMPASSO_LEASE and COMPASSO_META in its environment.
-COMPASSO_IS_LAST is 1 in the job's last attempt and 0 before it, or empty if the cluster is too old to say.
+COMPASSO_IS_LAST is 1 in the job's last attempt and 0 before it.
 Its standard output is stored as the result, of up to 16 MiB. It may use the commands "progress" and "step".
 If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once.
 The command is killed at the queue's time limit, and if the worker dies or loses the job.

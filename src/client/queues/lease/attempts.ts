@@ -5,7 +5,6 @@
  * reason to run it again. This file also has the warnings that explain why a job could not be parked.
  */
 import type { CallError } from '../../error.ts'
-import { supports } from '../../features.ts'
 import { Attempt, type AttemptHost, type Outcome } from '../job.ts'
 import type { ParkingHost } from '../steps/parking.ts'
 import { Steps } from '../steps/steps.ts'
@@ -39,9 +38,8 @@ export function createAttempts(
   worker: LeaseOwner,
   { report, onWaiting, onGone, suspend, leave, hurryProgress }: AttemptsHost,
 ): Attempt[] {
-  const { lease, level = 0, alone: isSuspect = false } = reply
+  const { lease, alone: isSuspect = false } = reply
   const { queue, call, warn, strictSteps, linger, watching } = worker
-  const hasWaits = supports(level, 'waits')
   // Parking needs to watch the handlers' promises, which a worker otherwise does only during a short trial.
   if (worker.park) watching.keepOn()
   const warnOfKeptSlot = ({ n }: Attempt, obstacle: Obstacle | null): void =>
@@ -51,12 +49,11 @@ export function createAttempts(
     suspend(job.postponed(NO_CAPACITY_DELAY_MS))
   }
   const onLost = (job: Attempt, refusal: unknown): void => onGone(refusal, (other) => other === job)
-  const hasRecords = supports(level, 'records')
   const resumed = reply.resumed && new Set(reply.resumed)
   const parkingOf = (job: Attempt): ParkingHost => ({
     run: job.handlerRun,
-    hasWaits,
-    parksForSteps: worker.park && hasWaits,
+    hasWaits: true,
+    parksForSteps: worker.park,
     isSuspect,
     linger,
     watching,
@@ -73,12 +70,9 @@ export function createAttempts(
     onNoCapacity: (refusal) => onNoCapacity(job, refusal),
   })
   const host: AttemptHost = {
-    hasWaits,
-    keepsProgress: hasRecords,
-    watching: hasWaits && !worker.runsWorkflows ? watching : null,
-    isLinked: supports(level, 'linkedSteps'),
-    isLast: isLastAttempt(reply),
-    onLastUnknown: worker.onLastUnknown,
+    watching: worker.runsWorkflows ? null : watching,
+    // A job in its last attempt always has a lease to itself, and a suspect is always in its last attempt.
+    isLast: reply.last === true || isSuspect,
     createSteps: (job) => {
       const { channel, n, inherit } = job
       // A lost lease is handled like any other loss of this job. Other errors only abort the handler.
@@ -87,7 +81,7 @@ export function createAttempts(
       const onCaughtUp = resumed?.has(n) ? () => job.releaseProgress() : undefined
       return new Steps(
         { queue, channel, n, lease, inherit },
-        { call, warn, strictSteps, onFailure, parking: parkingOf(job), reportsReceived: hasRecords, onCaughtUp },
+        { call, warn, strictSteps, onFailure, parking: parkingOf(job), reportsReceived: true, onCaughtUp },
       )
     },
     onLateStep: ({ message }) => warn('a step was not added', { queue, why: message }),
@@ -117,15 +111,4 @@ export function createAttempts(
   const attempts = reply.jobs.map((item) => new Attempt(item, lease, host))
   if (resumed !== undefined) for (const job of attempts) if (resumed.has(job.n)) job.holdProgress()
   return attempts
-}
-
-/**
- * Whether the leased jobs are in their last attempt, or undefined if the cluster is too old to say so. A job in its
- * last attempt always has a lease to itself, so in a lease of several jobs the answer is false. `alone` marks a job
- * that may have crashed its previous worker, and implies the last attempt.
- */
-function isLastAttempt({ last, alone, jobs, level = 0 }: TakeReply): boolean | undefined {
-  if (last || alone) return true
-  const isKnown = jobs.length > 1 || supports(level, 'fairJobs')
-  return isKnown ? false : undefined
 }

@@ -18,25 +18,25 @@ const FRESH_MS = 20
 export type OnGone = (refusal: unknown, isGone?: (job: Attempt) => boolean) => void
 
 export class Checker {
-  readonly #ask: ((fields?: Data) => Promise<Data>) | null
+  readonly #ask: (fields?: Data) => Promise<Data>
   readonly #onGone: OnGone
   #secondsUnchecked = 0
   #answeredAt = performance.now()
 
-  /** @param ask sends a check; null if the servers are too old for checks, and would extend the lease instead */
-  constructor(ask: ((fields?: Data) => Promise<Data>) | null, onGone: OnGone) {
+  /** @param ask sends a check */
+  constructor(ask: (fields?: Data) => Promise<Data>, onGone: OnGone) {
     this.#ask = ask
     this.#onGone = onGone
   }
 
   /** Whether a job needs a check before it begins. */
   get isStale(): boolean {
-    return this.#ask !== null && performance.now() - this.#answeredAt > FRESH_MS
+    return performance.now() - this.#answeredAt > FRESH_MS
   }
 
   /** Call this once a second, while the lease has jobs that it could lose. */
   onSecond(): void {
-    if (this.#ask === null || ++this.#secondsUnchecked !== CHECK_SECONDS) return
+    if (++this.#secondsUnchecked !== CHECK_SECONDS) return
     void this.check().finally(() => {
       // A negative count delays the next check.
       this.#secondsUnchecked = Math.min(
@@ -51,20 +51,20 @@ export class Checker {
    * ignored here, because the next extension of the lease gets them too.
    */
   async check(): Promise<void> {
-    await this.#ask?.().then(
+    await this.#ask().then(
       (reply) => this.handleReply(reply),
       (refusal) => refusal?.code === 'not_found' && this.#onGone(refusal),
     )
     this.#answeredAt = performance.now()
   }
 
-  /** Whether the cluster confirms that the job is done or dropped. Older servers never do. */
+  /** Whether the cluster confirms that the job is done or dropped. */
   async isClosed({ n }: Attempt): Promise<boolean> {
-    const reply = await this.#ask?.({ ask_closed: [n] }).catch(() => null)
+    const reply = await this.#ask({ ask_closed: [n] }).catch(() => null)
     return Array.isArray(reply?.closed) && reply.closed.includes(n)
   }
 
-  /** Reports the jobs that are missing from a reply to `queue.extend`. Older servers do not list any jobs. */
+  /** Reports the jobs that are missing from a reply to `queue.extend`. */
   handleReply(reply: Data): void {
     if (!Array.isArray(reply.jobs)) return
     const stillLeased = new Set(reply.jobs)

@@ -13,7 +13,6 @@
  * - A job of a workflow awaits other jobs (*steps*). It is *parked* if it returns to the cluster meanwhile.
  */
 import { CallError } from '../../error.ts'
-import { supports } from '../../features.ts'
 import type { Attempt, Outcome } from '../job.ts'
 import { processState } from '../yielding.ts'
 import { createAttempts } from './attempts.ts'
@@ -50,14 +49,7 @@ export class Lease {
   #progress: Progress | null = null
 
   constructor(takeReply: TakeReply, worker: LeaseOwner, requestedJobs: number) {
-    const {
-      lease,
-      until,
-      timestamp,
-      level = 0,
-      serial: isSerial = false,
-      deadline = Number.POSITIVE_INFINITY,
-    } = takeReply
+    const { lease, until, timestamp, serial: isSerial = false, deadline = Number.POSITIVE_INFINITY } = takeReply
     this.#worker = worker
     this.#requestedJobs = requestedJobs
     const report = (n: number, value: unknown): void => {
@@ -98,8 +90,8 @@ export class Lease {
     })
     this.#outbox = new Outbox(this.#states, {
       isSerial,
-      knowsReceived: supports(level, 'received') && !worker.runsWorkflows,
-      finish: (fields) => worker.finish({ lease, ...fields }),
+      knowsReceived: !worker.runsWorkflows,
+      finish: (fields) => worker.ask('queue.finish', { lease, ...fields }, worker.givenUp),
       isClosed: (job) => this.#checker.isClosed(job),
       onRefused: worker.onError,
       onDone: worker.onDone,
@@ -108,8 +100,7 @@ export class Lease {
       onDrained: () => this.#onDrained(),
     })
     const check = (fields = {}) => worker.ask('queue.extend', { lease, check: true, ...fields }, worker.givenUp)
-    // Checks came with the same feature level as linked steps. An older cluster would take a check for an extension.
-    this.#checker = new Checker(supports(level, 'linkedSteps') ? check : null, this.#onJobsGone)
+    this.#checker = new Checker(check, this.#onJobsGone)
     this.#extender = new Extender(takeReply.lease_ms, until - timestamp, {
       extend: (signal) =>
         worker.ask('queue.extend', { lease }, signal).then((reply) => {

@@ -7,16 +7,12 @@
  * A job is *lost* if it has left the lease while its handler runs. A job is *postponed* if its handler has asked to run
  * again after a delay. `#afterHandler` decides the outcome.
  */
-import { pause } from '../../../platform/base/waiting.ts'
 import { type Attempt, JobError, type Outcome, RELEASE_JOB } from '../job.ts'
 import type { Failure } from '../steps/steps.ts'
 import { betweenHandlers, processState, watchPromises } from '../yielding.ts'
 import { fetchPayload } from './fetching.ts'
 import type { AttemptStates } from './states.ts'
 import type { LeaseOwner } from './types.ts'
-
-/** The pause before a job that needs a newer cluster is released. Without it, the job would be taken again at once. */
-const UPGRADE_PAUSE_MS = 3000
 
 export type RunnerHost = {
   isSerial: boolean
@@ -146,8 +142,6 @@ export class Runner {
     const conclude = (failure: Failure | null): void => {
       // The handler may have noticed that `close()` has interrupted it, so its work may be incomplete.
       if (job.handlerRun.isCutShort) return this.#fail(job, RELEASE_JOB)
-      // The cluster is too old to postpone the job, and a failure instead might use up its last attempt.
-      if (job.awaitsUpgrade) return void this.#releaseLater(job)
       if (job.postponedWith !== undefined) return this.#fail(job, job.postponedWith)
       if (failure !== null) return this.#fail(job, failure.error)
       this.#succeed(job, result)
@@ -160,12 +154,6 @@ export class Runner {
       job.abort(job.postponedWith)
     }
     void job.steps.close(thrown).then(conclude)
-  }
-
-  async #releaseLater(job: Attempt): Promise<void> {
-    this.#worker.onError(job.postponedWith, job)
-    await pause(UPGRADE_PAUSE_MS, this.#worker.givenUp)
-    this.#fail(job, RELEASE_JOB)
   }
 
   #succeed(job: Attempt, result: unknown): void {

@@ -12,7 +12,7 @@ import type { StepsHost } from '../steps/steps.ts'
 import type { Watching } from '../steps/watching.ts'
 import type { WorkflowHandler } from '../types.ts'
 
-/** Its times are in milliseconds since 1970, by the servers' clock. Older servers omit some of the optional fields. */
+/** Its times are in milliseconds since 1970, by the servers' clock. */
 export type TakeReply = {
   /** The number of the lease. */
   lease: number
@@ -31,8 +31,6 @@ export type TakeReply = {
   deadline?: number
   /** Whether the queue has further jobs that did not fit into this reply. */
   full?: boolean
-  /** The cluster's feature level, which says what it supports. */
-  level?: number
   /** The workflows that have no record yet. */
   fresh?: number[]
   /** The jobs of a plain queue that have stored steps or waits in earlier attempts. */
@@ -54,8 +52,6 @@ export type LeaseOwner = Pick<StepsHost, 'call' | 'warn' | 'strictSteps'> & {
   watching: Watching
   /** Makes a request about the queue, and repeats it until it is answered or the signal is aborted. */
   ask(service: string, fields: Data, signal: AbortSignal): Promise<Data>
-  /** Sends a `queue.finish`, and repeats it until it is answered or `givenUp` is aborted. */
-  finish(fields: Data): Promise<Data>
   /** Fetches a large payload, through any outage. */
   fetch(job: Attempt, signal: AbortSignal): Promise<unknown>
   /** Aborted when the worker stops. */
@@ -66,8 +62,6 @@ export type LeaseOwner = Pick<StepsHost, 'call' | 'warn' | 'strictSteps'> & {
   flush(): void
   onError(error: unknown, job: Attempt): void
   onDone: Finishing['onDone']
-  /** Called when a handler reads `job.isLast`, and the cluster is too old to tell. */
-  onLastUnknown(): void
   /** Called when a job has postponed all jobs with its key. */
   onKeyHeld(key: string, delayMs: number): void
   /** Called when an extension of the lease has gone unanswered for a third of the lease's time. */
