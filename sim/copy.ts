@@ -11,5 +11,5 @@ export function makeCopy(folder: string): void {
   const filter = (path: string): boolean => !path.endsWith('.map') && !path.endsWith('.d.ts')
   for (const part of PARTS) cpSync(join(root, 'dist', part), join(folder, 'dist', part), { recursive: true, filter })
   cpSync(join(root, 'package.json'), join(folder, 'package.json'))
-  for (const name of ['node_modules', 'docs']) symlinkSync(join(root, name), join(folder, name))
+  for (const name of ['node_modules', 'docs', 'test']) symlinkSync(join(root, name), join(folder, name))
 }

@@ -10,7 +10,7 @@
  * Invariants 2, 3 and 5, about answers, are in operations.ts; the sixth, convergence, is in cluster.ts.
  */
 import { type ParsedLine, parseLine, spans, textOf } from '../../src/core/records/lines.ts'
-import { LEVELS, RULES_LOG } from '../../src/protocol/levels.ts'
+import { RULES_LOG } from '../../src/protocol/levels.ts'
 import { NO_CLUSTER, type Origin, readOrigin } from '../../src/protocol/replica.ts'
 import { liveFiles } from '../cluster/disk.ts'
 import { append, contents, createFile, durable, linesBetween, type SimFile } from '../cluster/file.ts'
@@ -108,7 +108,9 @@ export function createCheck(note: (text: string) => void, failures: string[] = [
     lines,
     fail,
     identity: () => identity,
-    hasPledges: () => levels.pledged > LEVELS.first,
+    level: levels.level,
+    pledged: levels.pledged,
+    oldestRelease: levels.oldestRelease,
     bytesOf({ n }) {
       const [log, start, end] = places.get(n)!
       return truthOf(log).buffer.subarray(start, end)
@@ -178,7 +180,11 @@ export function createCheck(note: (text: string) => void, failures: string[] = [
       const wrong = onTooFewDisks(servers, replica, seq) ?? seals.told(replica, seq)
       if (wrong !== null) fail(`server ${replica.rank} reports an event as durable too early: ${wrong}`)
     },
-    finish: () => checkOrder(lines, fail),
+    finish() {
+      checkOrder(lines, fail)
+      const early = levels.finish(identity, lines)
+      if (early !== null) fail(early)
+    },
   }
 }
 

@@ -12,7 +12,7 @@ import { CATALOGUE } from '../../src/services/course/music/tracks.ts'
 import type { Operation } from '../checks/operation.ts'
 import { Violation } from '../checks/violation.ts'
 import { drawCopy, type Message, MOST_IN_BATCH, TEXTS } from '../weather/batches.ts'
-import { EAGER_MS, isEager, nextId, rest } from '../weather/keys.ts'
+import { nextId } from '../weather/keys.ts'
 import { carry } from '../weather/network.ts'
 import { countFault } from '../world.ts'
 import type { Cluster } from './types.ts'
@@ -72,7 +72,7 @@ export function createClients(cluster: () => Cluster): Clients {
     perform(cluster(), client, batch, () => {
       busy--
       const pause = batch.length * world.random.between(0, world.weather.think) + (batch.length - 1) * REQUEST_MS
-      rest(cluster(), client.name, pause, () => next(client))
+      world.schedule.after(pause, () => next(client))
     })
   }
   return {
@@ -201,10 +201,7 @@ function perform(cluster: Cluster, client: Client, batch: readonly Operation[], 
       countFault(world, 'request doubled')
       send()
     }
-    if (!isEager(cluster, client.name)) return world.schedule.after(RETRY_MS, attempt)
-    countFault(world, 'request of a key repeated during the rise')
-    send()
-    world.schedule.after(EAGER_MS, attempt)
+    world.schedule.after(RETRY_MS, attempt)
   }
   const take = (id: unknown, data: Record<string, unknown>): void => {
     const operation = open.get(id)

@@ -24,7 +24,7 @@ import { planRot } from '../weather/rot.ts'
 import { scale } from '../weather/scale.ts'
 import { issueStale } from '../weather/stale-issuer.ts'
 import { starve } from '../weather/starved.ts'
-import { isUpgraded, mixVersions } from '../weather/versions.ts'
+import { installEarlierRelease, isUpgraded, mixVersions } from '../weather/versions.ts'
 import { CARELESS_PROFILE, drawWeather, nameOf, RESTORES_PROFILE, type Weather } from '../weather/weather.ts'
 import { countFault, createWorld } from '../world.ts'
 import { createCluster, type Whole } from './create.ts'
@@ -125,6 +125,7 @@ function play(cluster: Whole, seed: number): number {
   }
   cluster.ref.start()
   cluster.broker.start()
+  if (weather.mixed) installEarlierRelease(cluster)
   for (const server of servers) schedule.after(random.between(0, 300), () => startServer(cluster, server))
   clients.start(weather.clients)
   const queues = weather.queues === null ? null : startQueues(cluster)

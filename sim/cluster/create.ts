@@ -1,5 +1,4 @@
 /** Makes the parts of a simulated cluster. None of them runs yet. */
-import { FIRST_OFFER } from '../../src/protocol/levels.ts'
 import type { Rank } from '../../src/protocol/replica.ts'
 import { createCheck } from '../checks/check.ts'
 import type { QueueRun } from '../queues/queues.ts'
@@ -62,7 +61,7 @@ export function createServer({ random, weather }: World, rank: Rank, wanted: boo
     beside: [],
     mayBeStopped: false,
     trust: null,
-    version: weather.mixed ? FIRST_OFFER : NEWEST,
+    version: NEWEST,
     disk: createDisk(),
     backup: null,
     life: 0,

@@ -1,8 +1,8 @@
 /** A simulated data directory: a server's files, and what can happen to them while the server is down. */
 import { makeGroup, readSegment } from '../../src/core/records/journal.ts'
 import type { Checkpoint } from '../../src/core/types.ts'
-import { LEVELS } from '../../src/protocol/levels.ts'
 import type { Marks } from '../../src/protocol/replica.ts'
+import { OLDEST_LEVEL } from '../../src/upgrade/levels.ts'
 import type { Random } from '../random.ts'
 import { append, checksum, cloneFile, contents, createFile, damage, losePower, type SimFile, sync } from './file.ts'
 
@@ -58,7 +58,7 @@ export function createDisk(): Disk {
     free: [],
     aside: [],
     isUnclean: false,
-    pledged: LEVELS.first,
+    pledged: OLDEST_LEVEL,
     marks: {},
     cleanAt: 0,
   }

@@ -14,6 +14,7 @@ import { withOperator } from '../cuts/plan.ts'
 import { withSizes } from '../queues/plan.ts'
 import { createQueueReplies } from '../queues/replies.ts'
 import { setTimer } from '../weather/cpu.ts'
+import { asRelease } from '../weather/earlier-release.ts'
 import { withMoods } from '../weather/moods.ts'
 import { RESTORES_PROFILE } from '../weather/weather.ts'
 import { countFault, note, type World } from '../world.ts'
@@ -60,8 +61,11 @@ function run(cluster: Cluster, server: SimServer): void {
   }
   const onRefusedLine = ({ log, n, code }: RefusedLine): void =>
     cluster.check.fail(`${server.name} refuses the stored line ${n} of ${log}.jsonl with ${code}`)
-  const version = { ...createApplication(), rules: server.version, onRefusedLine }
-  const app = withMoods(withOperator(withSizes(version, world.weather.queues), world.weather), world)
+  const version = { ...createApplication(), onRefusedLine }
+  const app = withMoods(
+    asRelease(withOperator(withSizes(version, world.weather.queues), world.weather), server.version),
+    world,
+  )
   const { recovery, damaged } = loadDisk(app, server.disk, world.weather.options.windowPositions)
   const restored = { ...recovery.restored, requiredLevel: server.disk.pledged }
   if (levelOf(restored.state) > restored.requiredLevel)

@@ -3,7 +3,6 @@
  * policies keep (K11), and all servers must reach the same snapshot.
  */
 
-import { LEVELS } from '../../src/protocol/levels.ts'
 import { checkOperations } from '../checks/operations.ts'
 import { EPOCH_MS } from '../cluster/machine.ts'
 import type { Cluster, CutRun, SimServer } from '../cluster/types.ts'
@@ -38,7 +37,7 @@ export function startCuts(cluster: Cluster): CutRun {
   const callers = withUploads(cluster, createCallers(cluster), 'guests')
   const guests: Guest[] = []
   for (let i = 0; i < GUESTS; i++) guests.push(startGuest(world, callers, guests, history))
-  const stranger = startStranger(world, callers, guests, () => history.state.level >= LEVELS.terms)
+  const stranger = startStranger(world, callers, guests)
   const lodger = startLodger(world, callers, judge)
   const operator = startOperator(cluster, judge, guests)
   const wanted = (): SimServer[] => servers.filter((server) => server.wanted)
@@ -76,7 +75,7 @@ export function startCuts(cluster: Cluster): CutRun {
     const abandoned = weather.large ? findAbandoned(history.entries, removals) : undefined
     if (abandoned !== undefined) return `H3: upload ${abandoned} was abandoned`
     const excess = excessOf(history, removals)
-    return excess ? `K11: ${excess}` : judge.ends.whyOpen(history.state.level < LEVELS.ageing ? [] : lodger.channels)
+    return excess ? `K11: ${excess}` : judge.ends.whyOpen(lodger.channels)
   }
   let quiet: { at: number; position: number } | null = null
   const { calendar } = paces

@@ -1,5 +1,4 @@
 /** K22, K23: checks by the full history which channels end, and that no late request is stranded by an end. */
-import { LEVELS } from '../../src/protocol/levels.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { countFault } from '../world.ts'
 import { type Entry, type History, isRuled } from './history.ts'
@@ -86,7 +85,7 @@ export class Ends {
     const datesBefore = (n: number): number => state.storage.calendar.filter(([at]) => at < n).length
     const isPublish = ({ file, line }: Entry): boolean =>
       file === 'publications' && line.n > deletion && line.body.with === undefined && expired.has(line.n)
-    if (state.level >= LEVELS.publishedChannels && lines.some(isPublish)) return 'it has had a publish since'
+    if (lines.some(isPublish)) return 'it has had a publish since'
     const isLate = forgives && deletion > 0 && datesBefore(deletion) === datesBefore(message)
     return message < deletion || isLate ? null : 'it has had a message since'
   }

@@ -5,7 +5,7 @@
  */
 import { type ParsedLine, SKIPPED } from '../../src/core/records/lines.ts'
 import type { Ordering } from '../../src/core/writes/ordering.ts'
-import { firstLevelOf, inCluster, LEVELS } from '../../src/protocol/levels.ts'
+import { firstLevelOf, inCluster } from '../../src/protocol/levels.ts'
 import { type Origin, readOrigin } from '../../src/protocol/replica.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { type Own, type Proposal, policyOf, type RetentionPolicy, type Subject } from '../../src/protocol/storage.ts'
@@ -35,17 +35,14 @@ export type Erased = { n: number; subject: Subject; upTo: number; removedBy: num
 /** By `channel NAME`, `file NAME`, `default` or `fallback`. */
 export type RuleBook = ReadonlyMap<string, RetentionPolicy>
 
+/** A cluster that began at this level or a later one lets old refusals expire. */
+const ENDS_LEVEL = 17
+
 /** A compaction, with all that held at its position. */
 export type Proposed = Proposal & {
   n: number
   rules: RuleBook
-  /** Whether K13 to K15 hold, which the first feature level does not promise. */
-  isSafe: boolean
-  /** Whether an operator's erasure removes all earlier lines of routes. */
-  erasesRoutes: boolean
-  /** Whether K20 and the later ones hold. */
-  hasEnds: boolean
-  /** Whether they have held from the cluster's beginning. */
+  /** Whether K20 and the later ones have held from the cluster's beginning. */
   endsRefusals: boolean
   channels: ReadonlySet<string>
   /**
@@ -96,7 +93,7 @@ export class History {
   #dated = Number.POSITIVE_INFINITY
   #ruledAt = 0
   #aheadMs = 0
-  /** For each user, the position of the last hash that has given the name a password; 0 at the first level. */
+  /** For each user, the position of the last hash that has given the name a password. */
   readonly #claimedAt = new Map<unknown, number>()
   /** The last erasure that a compaction has taken up. */
   #takenUp = 0
@@ -109,10 +106,6 @@ export class History {
 
   get state(): State {
     return this.fold.state as State
-  }
-
-  get isSafe(): boolean {
-    return this.state.level >= LEVELS.safeDeletion
   }
 
   stepped({ replica }: SimServer): void {
@@ -141,7 +134,7 @@ export class History {
       else this.#noteStranger(line)
       this.onLine(this.entries.at(-1)!)
       const hasEnded = pending !== null && pending !== this.state.storage.pending
-      if (hasEnded && file !== 'cuts' && this.isSafe) check.fail(`K13: ${line.id} cancels cut ${pending.cut}`)
+      if (hasEnded && file !== 'cuts') check.fail(`K13: ${line.id} cancels cut ${pending.cut}`)
       if (hasEnded && this.cuts.get(pending.cut)!.agreed === null)
         countFault(world, line.body.op === 'cut' ? 'cut replaced' : 'cut given up')
     }
@@ -156,8 +149,8 @@ export class History {
 
   #beginRule(n: number, now: unknown): void {
     if (isRuled(this.rules)) return
-    this.#dated = this.isSafe ? n : Number.POSITIVE_INFINITY
-    this.#aheadMs = this.isSafe ? Math.max(0, Number(now) - EPOCH_MS - this.#cluster.world.schedule.now) : 0
+    this.#dated = n
+    this.#aheadMs = Math.max(0, Number(now) - EPOCH_MS - this.#cluster.world.schedule.now)
   }
 
   #noteStranger({ n, id, log, skipped, body }: ParsedLine): void {
@@ -165,17 +158,17 @@ export class History {
     if (log === 'queues' && skipped === 'unavailable') countFault(world, 'queue refused during a cut')
     if (skipped !== null) return
     if (log === 'passwords' && body.replaces === null && this.state.passwords.get(body.user as string) === body.hash)
-      this.#claimedAt.set(body.user, this.isSafe ? n : 0)
+      this.#claimedAt.set(body.user, n)
     if (body.keep_ms === undefined) return
     this.#beginRule(n, body.now)
     this.rules.set(`channel ${body.queue}`, {
       ms: Number(body.keep_ms),
       bytes: 0,
-      ...(this.isSafe && { yields: true }),
+      yields: true,
       ...(body.deletable === true && { deletable: true }),
     })
     const other = this.rules.get('default')
-    if (this.isSafe && other && ageOf(policyOf(this.state.storage.policies, body.queue as string)) < ageOf(other))
+    if (other && ageOf(policyOf(this.state.storage.policies, body.queue as string)) < ageOf(other))
       check.fail(`K13: ${id} has made a channel keep less than the default`)
   }
 
@@ -191,7 +184,7 @@ export class History {
         ['default', 'fallback'].find((one) => body[one]) ??
         (body.file ? `file ${body.file}` : `channel ${body.channel}`)
       this.#beginRule(n, body.now)
-      const counting = this.state.level >= LEVELS.ageing && !body.default && { countsJobs: true as const }
+      const counting = !body.default && { countsJobs: true as const }
       if (body.unset) this.rules.delete(target)
       else this.rules.set(target, { ms: Number(body.ms ?? 0), bytes: Number(body.bytes ?? 0), ...counting })
       this.#ruledAt = n
@@ -226,10 +219,7 @@ export class History {
     this.cuts.set(proposal.cut, {
       ...proposal,
       ...facts,
-      isSafe: this.isSafe,
-      erasesRoutes: this.state.level >= LEVELS.workflows,
-      endsRefusals: firstLevelOf(this.#cluster.check.identity()) >= LEVELS.ageing,
-      hasEnds: this.state.level >= LEVELS.ageing,
+      endsRefusals: firstLevelOf(this.#cluster.check.identity()) >= ENDS_LEVEL,
       channels: new Set(this.state.channels.toJSON()),
       aheadMs: this.#aheadMs,
       uploads: [...this.state.queues.uploads.open.values()].map(({ began }) => began),

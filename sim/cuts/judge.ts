@@ -42,7 +42,7 @@ export class Judge {
     this.removals = new Removals(cluster)
     this.history = new History(cluster, this.#app, (cut) => this.#agreed(cut))
     this.ends = new Ends(cluster, this.history, this.removals)
-    this.losses = new Losses(cluster, () => this.history.state.level)
+    this.losses = new Losses(cluster)
     this.history.onLine = (entry) => this.ends.note(entry)
   }
 
@@ -148,7 +148,7 @@ export class Judge {
     const { cut = 0, clean = [] } =
       this.history.state.storage.receipts.findLast(({ waiting }) => waiting.length === 0) ?? {}
     // No erasure reaches a backup.
-    if (!this.history.cuts.get(cut)?.isSafe || world.faults.has('old backup')) return
+    if (!this.history.cuts.has(cut) || world.faults.has('old backup')) return
     if (cut > this.#completeAt) countFault(world, 'receipt complete')
     this.#completeAt = cut
     for (const server of servers) {

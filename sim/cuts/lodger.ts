@@ -1,6 +1,5 @@
 /** A lodger makes queues, uses them and deletes them. It often comes back just when one of their channels ends. */
 import type { Data } from '../../src/protocol/envelope.ts'
-import { LEVELS } from '../../src/protocol/levels.ts'
 import type { Callers } from '../queues/callers.ts'
 import type { World } from '../world.ts'
 import type { Judge } from './judge.ts'
@@ -31,7 +30,7 @@ export function startLodger(world: World, callers: Callers, judge: Judge): Lodge
   const next = (): void => {
     if (!world.raging) return
     schedule.after(random.between(0, REST_MS), next)
-    if (visits > 2 || judge.history.state.level < LEVELS.fairJobs) return
+    if (visits > 2) return
     const channel = `lodging-${channels.length}x`
     channels.push(channel)
     const requests = stay(channel)

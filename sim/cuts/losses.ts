@@ -3,12 +3,13 @@
  * up (K28, K29 and K31). A build cannot read such bytes. A server gets them back from another one that has them, but so
  * slowly that it often proposes to give them up first.
  */
+
 import type { FileAccess } from '../../src/compaction/file-access.ts'
 import type { Lacking } from '../../src/compaction/giving-up.ts'
 import type { Manifest } from '../../src/compaction/manifest.ts'
 import { positionAt, spans } from '../../src/core/records/lines.ts'
-import { LEVELS } from '../../src/protocol/levels.ts'
 import { type ByteRange, isInGap, type Loss } from '../../src/protocol/losses.ts'
+import { SERVED_LEVEL } from '../../src/upgrade/levels.ts'
 import { fileAt } from '../cluster/archive.ts'
 import { liveFiles } from '../cluster/disk.ts'
 import { contents, type SimFile } from '../cluster/file.ts'
@@ -34,7 +35,7 @@ export class Losses {
   readonly #foundAt = new WeakMap<SimFile, { life: number; since: number }>()
 
   /** The ledgers of queues and uploads do not know of losses, so the weathers with those have none. */
-  constructor(cluster: Cluster, levelOf: () => number) {
+  constructor(cluster: Cluster) {
     this.#cluster = cluster
     const { world } = cluster
     const { losesBlocks, queues, large } = world.weather
@@ -46,7 +47,7 @@ export class Losses {
       const victim = random.pick(cluster.servers)
       const paths = this.#pathsOf(victim).filter((path) => fileAt(victim.disk, path)!.length > 0)
       const isHealthy = cluster.servers.every((server) => this.#wounded(server).length === 0)
-      if (!isHealthy || !isUp(victim) || paths.length === 0 || levelOf() < LEVELS.losses) return
+      if (!isHealthy || !isUp(victim) || paths.length === 0 || cluster.check.level() < SERVED_LEVEL) return
       const path = random.pick(paths)
       const bytes = contents(fileAt(victim.disk, path)!).subarray(0, this.#lengthOf(victim, path))
       const from = random.between(0, bytes.length - 1)

@@ -5,7 +5,6 @@
 
 import type { Data } from '../../src/protocol/envelope.ts'
 import { isRetriable } from '../../src/protocol/errors.ts'
-import { LEVELS } from '../../src/protocol/levels.ts'
 import { POLICY_FILES } from '../../src/protocol/storage.ts'
 import { CATALOG } from '../../src/services/logs.ts'
 import { erase } from '../../src/services/storage/erase.ts'
@@ -32,10 +31,9 @@ export function startOperator(cluster: Cluster, { history, removals }: Judge, gu
 
   const drawRule = (): Data => {
     // Only then can the lodger's channels end.
-    if (history.state.level >= LEVELS.ageing && !history.rules.has('fallback') && random.chance(0.3))
-      return { fallback: true, ms: AGES_MS[0] }
+    if (!history.rules.has('fallback') && random.chance(0.3)) return { fallback: true, ms: AGES_MS[0] }
     const channel = random.pick([LOBBY, 'choro', random.pick(guests).names.channel, ...withQueues])
-    const others = history.state.level >= LEVELS.ageing ? [{ fallback: true }] : []
+    const others = [{ fallback: true }]
     const target = random.pick<Data>([
       { channel },
       { channel },

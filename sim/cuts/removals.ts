@@ -80,7 +80,6 @@ export class Removals {
     // Routes, and the previews of large values that were skipped.
     const untold = entries.filter(
       ({ line }) =>
-        cut.erasesRoutes &&
         (line.log === 'routes' || (line.skipped !== null && largeIn(line).length > 0)) &&
         erasures.some(({ erasure }) => !isByUser(erasure) && line.n <= erasure.upTo),
     )
@@ -123,7 +122,7 @@ export class Removals {
           continue
         }
         // K22: the marks of a name that is no channel go with its last lines.
-        const hasLostMark = cut.hasEnds && !isThere && owner !== null && !cut.channels.has(owner) && !floors.has(owner)
+        const hasLostMark = !isThere && owner !== null && !cut.channels.has(owner) && !floors.has(owner)
         const isBelow = hasLostMark || n <= Math.max(floors.get('') ?? 0, floors.get(mark) ?? 0)
         // A line that an erasure may remove, but does not, can expire meanwhile.
         const isSpared = isBelow && isThere && erased.has(entry) && !mustGo.has(entry) && !this.expired.has(n)

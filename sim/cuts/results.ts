@@ -10,7 +10,7 @@ const BITS = 1024
 export type Past = { cut: Proposed; previous: Manifest | null; entries: readonly Entry[]; isGone(job: number): boolean }
 
 /** The lines that finish a job whose message is gone, and may have been the subject's. Users remove none (K13). */
-export function doubtfulResults(erasure: Erased, { cut, previous, entries, isGone }: Past): Entry[] {
+export function doubtfulResults(erasure: Erased, { previous, entries, isGone }: Past): Entry[] {
   const { subject, upTo } = erasure
   if (isByUser(erasure) || (subject.kind !== 'user' && subject.kind !== 'key')) return []
   const isAlike = (user: unknown): boolean =>
@@ -19,7 +19,7 @@ export function doubtfulResults(erasure: Erased, { cut, previous, entries, isGon
   const mayOwn = (channel: string | null, job: number): boolean => {
     if (subject.kind === 'key') return subject.channel === channel
     const unknownUpTo = previous?.authors?.find(([name]) => name === channel)?.[1] ?? previous?.position ?? 0
-    return !cut.isSafe || channels.has(channel) || job <= unknownUpTo
+    return channels.has(channel) || job <= unknownUpTo
   }
   // A user has erased these messages, though their lines may still await the room for a rewrite.
   const erased = new Set(subject.kind === 'key' ? previous?.shared?.map(([, job]) => job) : [])

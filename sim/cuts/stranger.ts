@@ -16,12 +16,7 @@ const THINK_MS = 150
 
 type Request = [service: string, data: Data]
 
-export function startStranger(
-  world: World,
-  callers: Callers,
-  guests: readonly Guest[],
-  hasTerms: () => boolean,
-): { isDone: boolean } {
+export function startStranger(world: World, callers: Callers, guests: readonly Guest[]): { isDone: boolean } {
   const { random, weather } = world
   const caller = callers.open('guest')
   const stranger = { isDone: false }
@@ -46,7 +41,7 @@ export function startStranger(
     // The ledger of a weather with queues knows only its own.
     if (weather.queues !== null || random.chance(0.4))
       return claimAndErase(random.chance(0.8) ? random.pick(guests).names.user : name, `hash-${count}`)
-    if (weather.terms && hasTerms() && random.chance(0.6)) return makeAndDelete(name)
+    if (weather.terms && random.chance(0.6)) return makeAndDelete(name)
     const settings = random.chance(0.3) ? { keep_ms: STORAGE_LIMITS.leastMs } : { channel: LOBBY, from: 1 }
     return [
       ['queue.set', { queue: name, ...settings }],

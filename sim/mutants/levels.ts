@@ -2,7 +2,7 @@
 import type { Mutant } from './mutant.ts'
 
 const MIXED = { profile: 'calm, cuts, mixed', seeds: 100 }
-const KEYS = { profile: 'calm, batches, mixed, keys', seeds: 100 }
+const KEYS = { profile: 'crashes, mixed, keys', seeds: 100 }
 
 export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
@@ -22,8 +22,8 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'U3: the level rises in spite of HOLD_RULES',
     file: 'protocol/levels.js',
-    find: 'offer === null || offer.holds',
-    replace: 'offer === null',
+    find: 'offer.holds ? (',
+    replace: 'false ? (',
     ...MIXED,
   },
   {
@@ -41,23 +41,30 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     ...MIXED,
   },
   {
-    name: "U6: a key's write is taken between the pledge and the rise",
-    file: 'core/writes/requests.js',
-    find: 'isPaused(replica)',
-    replace: 'false',
+    name: 'U7: clients are served before the rise',
+    file: 'core/writes/admit.js',
+    find: '!isGated(app.rules, levelOf(state))',
+    replace: 'true',
     ...KEYS,
   },
   {
-    name: "U6: a key's raw batch is taken between the pledge and the rise",
-    file: 'core/raw/take.js',
-    find: 'isPaused(replica)',
-    replace: 'false',
+    name: 'U7: a server works beside a release without the gate',
+    file: 'upgrade/gate.js',
+    find: '|| hasGate(other)',
+    replace: '|| true',
+    ...KEYS,
+  },
+  {
+    name: 'U3: HOLD_RULES holds only earlier releases',
+    file: 'protocol/levels.js',
+    find: '? SERVED_LEVEL : OLDEST_LEVEL',
+    replace: '? offer.knows : OLDEST_LEVEL',
     ...KEYS,
   },
   {
     name: 'U6: an id from before the rise gets a scope',
     file: 'core/writes/key-ids.js',
-    find: 'isShared(engine, write) ?',
+    find: 'isSharedId(engine, write.id) ?',
     replace: 'false ?',
     ...KEYS,
   },

@@ -4,7 +4,6 @@
  */
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
-import { LEVELS } from '../../src/protocol/levels.ts'
 
 export type Judge = { fail(what: string): void; count(kind: string): void }
 export type Handed = { n: number; attempt: number }
@@ -76,7 +75,7 @@ export class Ledger {
   }
 
   /** Q95. @param handed what the lease with the number of this message has got */
-  handOver(line: ParsedLine, handed: readonly Handed[], level: number): void {
+  handOver(line: ParsedLine, handed: readonly Handed[]): void {
     const { term, made, known } = line.body
     const now = line.body.now as number
     if (made !== this.#since)
@@ -93,7 +92,7 @@ export class Ledger {
       if (job.n !== line.n && (isFree || comesBack)) this.#fail(`Q95: message ${line.n} overtakes job ${job.n}`)
     }
     if (handed.some(({ n }) => n !== line.n)) this.#fail(`Q95: message ${line.n} leases another job`)
-    this.take({ ...line, body: { now, term, max: 1 } }, handed, level)
+    this.take({ ...line, body: { now, term, max: 1 } }, handed)
   }
 
   /** Q24. */
@@ -101,7 +100,7 @@ export class Ledger {
     for (const job of this.#ofTerm) if (job.until! <= now) job.until = Math.min(now + this.rules.lease_ms, job.deadline)
   }
 
-  take({ n: lease, body }: ParsedLine, handed: readonly Handed[], level: number): void {
+  take({ n: lease, body }: ParsedLine, handed: readonly Handed[]): void {
     const now = body.now as number
     if (typeof body.turn === 'number') {
       if (body.turn <= (this.#lastTake?.turn ?? -1))
@@ -110,10 +109,10 @@ export class Ledger {
       this.#keepLeasesOfTerm(now)
     }
     const { paused, lease_ms } = this.rules
-    const [max, ahead] = [body.max as number, level >= LEVELS.fewerCommits ? Number(body.ahead ?? 0) : 0]
+    const [max, ahead] = [body.max as number, Number(body.ahead ?? 0)]
     if (handed.length > (paused ? 0 : max + ahead)) this.#fail(`lease ${lease} has too many jobs`)
     if (paused) return
-    this.#endLeases(body, level)
+    this.#endLeases(body)
     const deadline = now + (this.#pace.timeout_ms ?? Number.POSITIVE_INFINITY)
     for (const { n, attempt } of handed) {
       const job = this.open.get(n)
@@ -151,11 +150,11 @@ export class Ledger {
     if (priorities.size > 1) this.#fail('Q40: a lease with jobs ahead has several priorities')
   }
 
-  #endLeases(body: Data, level: number): void {
+  #endLeases(body: Data): void {
     const now = body.now as number
     for (const job of this.open.values()) {
       if (job.until === null || job.until > now) continue
-      if (level >= LEVELS.fairAttempts && !(body.ends as number[] | undefined)?.includes(job.lease)) {
+      if (!(body.ends as number[] | undefined)?.includes(job.lease)) {
         this.#judge.count('lease spared')
         continue
       }
@@ -191,11 +190,11 @@ export class Ledger {
     if (recent > rate.max) this.#fail(`Q15: ${recent} jobs are handed out within ${rate.per_ms} ms`)
   }
 
-  purge(body: Data, level: number): void {
+  purge(body: Data): void {
     this.#judge.count('queue purged')
-    this.#endLeases(body, level)
+    this.#endLeases(body)
     for (const { n, until } of this.open.values()) if (until === null) this.#close(n, null)
-    if (level >= LEVELS.fewerCommits) for (const job of this.#ofTerm) job.purgedIn = job.lease
+    for (const job of this.#ofTerm) job.purgedIn = job.lease
   }
 
   #whyNotFree(job: Entry, now: number, handed: readonly Handed[]): string | null {
@@ -220,8 +219,8 @@ export class Ledger {
   }
 
   /** Q62. @param refusedAt the time of a refusal, at which a last lease counts that no event has ended yet */
-  releasesDead({ released = [] }: Data, level: number, refusedAt = 0): boolean {
-    const jobs = level < LEVELS.revivals ? [] : (released as number[]).flatMap((n) => this.open.get(n) ?? [])
+  releasesDead({ released = [] }: Data, refusedAt = 0): boolean {
+    const jobs = (released as number[]).flatMap((n) => this.open.get(n) ?? [])
     return jobs.some((job) => this.isDead(job.earliestUntil! <= refusedAt ? { ...job, until: null } : job))
   }
 
@@ -249,8 +248,8 @@ export class Ledger {
     }
   }
 
-  finish(body: Data, level: number): void {
-    if (this.releasesDead(body, level)) this.#fail('Q62: a dead job is released')
+  finish(body: Data): void {
+    if (this.releasesDead(body)) this.#fail('Q62: a dead job is released')
     const { lease, now, done = [], failed = [], released = [] } = body
     if (!this.mayFinish(body)) return this.#fail(`Q2, Q3: lease ${lease} finishes a job that it does not have`)
     if (new Set((done as Handed[]).map(({ n }) => this.open.get(n)!.lease)).size > 1)

@@ -17,14 +17,13 @@ type Request = [service: string, data: Data]
 
 /** What a listener would learn from its reads. */
 type Facts = {
-  hasTerms(): boolean
   jobsOfWorkers(queue: string): number[]
-  /** The position that has made a queue; undefined without the queue, or below the level of handovers. */
+  /** The position that has made a queue; undefined without the queue. */
   madeOf(queue: string): number | undefined
 }
 
 export function startListener(world: World, callers: Callers, name: string, facts: Facts): void {
-  const { hasTerms, jobsOfWorkers, madeOf } = facts
+  const { jobsOfWorkers, madeOf } = facts
   const { random } = world
   let caller = callers.open('listener')
   let term: number | null = null
@@ -99,8 +98,7 @@ export function startListener(world: World, callers: Callers, name: string, fact
   }
   const next = (): void => {
     if (!world.raging) return
-    if (!hasTerms()) rest(STANDBY_MS)
-    else if (term === null) ask()
+    if (term === null) ask()
     else if (random.chance(CHANCES.pause)) rest(LONGEST_PAUSE_MS)
     else if (random.chance(CHANCES.release)) caller.call('listener.hold', { term, release: true }, crash)
     else {

@@ -1,6 +1,5 @@
 /** Q45 and Q99: which `dedupe` names are in use. No two channels of a run have a name in common. */
 import type { ParsedLine } from '../../src/core/records/lines.ts'
-import { LEVELS } from '../../src/protocol/levels.ts'
 import type { Judge, Ledger } from './ledger.ts'
 
 type Facts = {
@@ -13,7 +12,7 @@ type Facts = {
 }
 
 /** `keepers` has the queues in which the job was open when its name was forgotten. */
-type Named = { line: ParsedLine; level: number; keepers: Ledger[] }
+type Named = { line: ParsedLine; keepers: Ledger[] }
 
 /** The files decide whether a job of a backlog is still there, so the state may be wrong after erasure or expiry. */
 export type Use = 'used' | 'free' | 'uncertain'
@@ -25,25 +24,17 @@ export class NameLedger {
   readonly #all = new Map<unknown, Named[]>()
   /** A job that an operator has retried counts as taken. */
   readonly #retried = new Set<number>()
-  /** The queues that have loaded the job whose name is forgotten next. */
-  #loaders: readonly string[] = []
   readonly #facts: Facts
 
   constructor(facts: Facts) {
     this.#facts = facts
   }
 
-  /** Call this before each line. A name from below level 18 stays only where its job is loaded. */
-  noteLoaded(queuesWith: (n: number) => string[]): void {
-    const [oldest] = this.#recent
-    this.#loaders = oldest && oldest.level < LEVELS.records ? queuesWith(oldest.line.n) : []
-  }
-
   /** @param line a message with a name, or null for an erased channel */
-  add(line: ParsedLine | null, level: number): void {
-    const named = line && { line, level, keepers: [] }
+  add(line: ParsedLine | null): void {
+    const named = line && { line, keepers: [] }
     const oldest = this.#recent.length === this.#facts.capacity ? this.#recent.shift() : null
-    if (oldest && level >= LEVELS.records) this.#keep(oldest)
+    if (oldest) this.#keep(oldest)
     this.#recent.push(named)
     if (named !== null) this.#all.set(named.line.body.dedupe, [...this.#namesakesOf(named.line.body.dedupe), named])
   }
@@ -79,11 +70,7 @@ export class NameLedger {
   #keep(named: Named): void {
     const { n, body } = named.line
     if (this.#namesakesOf(body.dedupe).at(-1) !== named) return
-    named.keepers = this.#facts
-      .ledgersOf(body.channel)
-      .filter(({ name, open }) =>
-        named.level < LEVELS.records ? this.#loaders.includes(name) : open.has(n) || this.#facts.hasExpired(n),
-      )
+    named.keepers = this.#facts.ledgersOf(body.channel).filter(({ open }) => open.has(n) || this.#facts.hasExpired(n))
     if (this.#isKept(named)) this.#facts.judge.count('name kept by its job')
   }
 

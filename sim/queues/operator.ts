@@ -1,6 +1,5 @@
 /** The operator makes the queues, meddles with them while the faults last, and afterwards leaves no job dead. */
 import type { Data } from '../../src/protocol/envelope.ts'
-import { LEVELS } from '../../src/protocol/levels.ts'
 import { DEAD, type Job, LEASED, type Queue, type Queues } from '../../src/services/queues/types.ts'
 import { CLOCKS_PROFILE } from '../cluster/timekeeping.ts'
 import type { Cluster } from '../cluster/types.ts'
@@ -16,13 +15,7 @@ type Order = [service: string, data: Data]
 export type Operator = { isContent(): boolean }
 
 /** @param seen gives the newest state, and its position */
-export function startOperator(
-  cluster: Cluster,
-  caller: Caller,
-  hasPriorities: () => boolean,
-  seen: () => [Queues, number],
-  level: () => number,
-): Operator {
+export function startOperator(cluster: Cluster, caller: Caller, seen: () => [Queues, number]): Operator {
   const { world, times, servers } = cluster
   const { random, schedule, weather } = world
   const serialAt = random.between(0, weather.rage)
@@ -43,18 +36,17 @@ export function startOperator(
     if (kind < 0.05) return ['queue.set', { ...named, paused: true }]
     if (kind < 0.08) return ['queue.delete', { queue: CHAT.queue }]
     if (kind < 0.1) return ['queue.set', { queue: SECOND.queue, serial: random.chance(0.5) }]
-    if (kind > 0.96 && hasPriorities() && queue.name !== FIRST.queue) return ['queue.purge', named]
+    if (kind > 0.96 && world.weather.priorities && queue.name !== FIRST.queue) return ['queue.purge', named]
     if (kind > 0.2 || queue.jobs.size === 0) return kind > 0.4 ? repair(queue) : null
     return [random.pick(['queue.retry', 'queue.drop']), { ...named, jobs: [random.pick([...queue.jobs.values()]).n] }]
   }
   const changeSchedule = (): Order => {
-    if (level() < LEVELS.workflows) return ['schedule.set', SCHEDULE]
     const user = random.pick([null, ...SENDERS, REMOVED_KEY])
-    const channel = level() < LEVELS.fairJobs ? undefined : random.pick(SCHEDULED)
+    const channel = random.pick(SCHEDULED)
     if (random.chance(0.1)) return ['schedule.delete', { schedule: SCHEDULE.schedule, channel, user }]
-    const until = channel && random.pick([null, 'taken', 'closed'])
+    const until = random.pick([null, 'taken', 'closed'])
     const naming = until && { dedupe: `tick of ${channel}`, dedupe_until: until }
-    return ['schedule.set', { ...SCHEDULE, ...(channel && { channel }), ...naming, overlap: random.chance(0.5), user }]
+    return ['schedule.set', { ...SCHEDULE, channel, ...naming, overlap: random.chance(0.5), user }]
   }
   const decide = (): Order | null => {
     const [{ byName, schedules }, position] = seen()
@@ -64,11 +56,11 @@ export function startOperator(
     if (missing !== undefined) return ['queue.set', missing]
     const isUnset = ({ queue, ...settings }: Data): boolean =>
       !(Object.keys(settings)[0]! in byName.get(queue as string)!.settings)
-    const paced = world.raging && hasPriorities() ? PACED.find(isUnset) : undefined
+    const paced = world.raging && world.weather.priorities ? PACED.find(isUnset) : undefined
     if (paced !== undefined) return ['queue.set', paced]
     const [first] = schedules.byId.values()
-    const lacksSchedule = schedules.byId.size < (level() < LEVELS.fairJobs ? 1 : SCHEDULED.length)
-    if (world.raging && hasPriorities() && (lacksSchedule || random.chance(0.05))) return changeSchedule()
+    const lacksSchedule = schedules.byId.size < SCHEDULED.length
+    if (world.raging && world.weather.priorities && (lacksSchedule || random.chance(0.05))) return changeSchedule()
     if (!world.raging && first !== undefined)
       return ['schedule.delete', { schedule: first.name, channel: first.channel }]
     const queues = [...byName.values()]

@@ -4,7 +4,6 @@ import { isDeepStrictEqual } from 'node:util'
 import { DUPLICATE, type ParsedLine, REFUSALS } from '../../src/core/records/lines.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { PIECES_LOG } from '../../src/protocol/large.ts'
-import { LEVELS } from '../../src/protocol/levels.ts'
 import { hasErased } from '../../src/services/queues/erased.ts'
 import { jobsLeasedBy } from '../../src/services/queues/jobs.ts'
 import { ROUTES_LOG } from '../../src/services/queues/listeners/logs.ts'
@@ -15,13 +14,12 @@ import type { Call } from './callers.ts'
 import { type Handed, type Judge, Ledger } from './ledger.ts'
 import { NameLedger } from './names.ts'
 import { SCHEDULED } from './plan.ts'
-import { findUnreleased } from './released.ts'
 import { ScheduleLedger } from './schedules.ts'
 import { TermLedger } from './terms.ts'
 import { createWitness, type Witness } from './witness.ts'
 
 /** The state's bytes are checked at every so many positions. */
-const BYTES_EVERY = 13
+const NAMES_EVERY = 13
 
 function handedBy({ leases }: Queue, position: number): Handed[] {
   const lease = leases.get(position)
@@ -40,8 +38,6 @@ export class Oracle {
   readonly #schedules: ScheduleLedger[]
   readonly terms: TermLedger
   readonly #leastQuorum: number
-  readonly #hasNewEvents: boolean
-  readonly #hasUploads: boolean
   readonly #names: NameLedger
   /** The large publications, whose lines are follow-ups. uploads.ts checks those. */
   readonly #claims = new Set<unknown>()
@@ -76,8 +72,6 @@ export class Oracle {
     this.terms = new TermLedger(this.#judge)
     // Servers may be taken away, down to one.
     this.#leastQuorum = world.weather.scaling > 0 ? 1 : 2
-    this.#hasNewEvents = world.weather.priorities || world.weather.terms
-    this.#hasUploads = world.weather.large
     this.#lines = check.lines
     this.#calls = calls
   }
@@ -87,24 +81,19 @@ export class Oracle {
     return this.#witness.state.queues
   }
 
-  get level(): number {
-    return this.#witness.state.level
-  }
-
   catchUp(): void {
     while (this.#lines.has(this.position + 1)) {
       const line = this.#lines.get(++this.position)!
       const { size } = this.#witness.state.channels
-      this.#names.noteLoaded((n) => [...this.queues.byName].flatMap(([name, { jobs }]) => (jobs.has(n) ? name : [])))
       this.#witness.follow(line)
-      for (let left = this.#witness.state.channels.size; left < size; left++) this.#names.add(null, this.level)
+      for (let left = this.#witness.state.channels.size; left < size; left++) this.#names.add(null)
       if (line.skipped !== null) this.#skipped(line)
       else if (this.terms.isOld(line.body.term)) this.#judge.fail(`Q19: ${line.id} counts, although its term is over`)
       else if (line.log === ROUTES_LOG) this.#ofListener(line)
       else if (line.log === 'publications') this.#published(line)
       else if (line.log === 'queues') this.#changed(line)
       else if (line.log === PIECES_LOG && line.body.op === 'claim') this.#claims.add(line.id)
-      if (line.n % BYTES_EVERY === 0) this.#checkBytes()
+      if (line.n % NAMES_EVERY === 0) this.#checkNames()
     }
   }
 
@@ -118,17 +107,10 @@ export class Oracle {
     }
   }
 
-  /** Only weather with priorities, terms or uploads has events that earlier releases do not know. */
-  #checkBytes(): void {
+  #checkNames(): void {
     for (const { name, names } of this.queues.byName.values())
       if (names !== undefined && !this.#names.mayKeepAny(this.ledgers.get(name)!))
         this.#judge.fail(`Q99: queue ${name} keeps the name of a job that is not open`)
-    const hasOvertakers = [...this.queues.byName.values()].some(({ overtakers }) => overtakers !== undefined)
-    if (this.level >= LEVELS.ageing && (this.queues.packed > 0 || hasOvertakers)) return
-    if (this.#hasNewEvents && this.level >= LEVELS.fullJobs) return
-    if (this.#hasUploads && this.level >= LEVELS.largeValues) return
-    const part = findUnreleased(this.queues, this.level)
-    if (part !== null) this.#judge.fail(`Q17: earlier releases would write ${part} otherwise`)
   }
 
   #ledgersOf(channel: unknown): Ledger[] {
@@ -144,9 +126,9 @@ export class Oracle {
     const { channel, dedupe, limited, payload, large } = line.body
     if (limited === true && this.#isFull(channel)) fail(`${line.id} exceeds the limit of a queue`)
     if (this.#names.useOf(dedupe) === 'used') fail(`Q45, Q99: ${line.id} has a dedupe that is in use`)
-    if (typeof dedupe === 'string') this.#names.add(line, this.level)
+    if (typeof dedupe === 'string') this.#names.add(line)
     this.messages.push(line)
-    for (const schedule of this.#schedules) schedule.published(line, this.level)
+    for (const schedule of this.#schedules) schedule.published(line)
     for (const ledger of this.#ledgersOf(channel)) ledger.add(line)
     if (line.body.term !== undefined) this.#ofListenerAlone(line)
     this.#checkMemory()
@@ -165,13 +147,12 @@ export class Oracle {
   /** Takes a listener's single message, which the ledgers have already. */
   #ofListenerAlone(line: ParsedLine): void {
     const { n, id, body } = line
-    if (this.level < LEVELS.handovers) this.#judge.fail(`${id} has a term in its message at level ${this.level}`)
     if (this.#isFull(body.channel, 0)) this.#judge.fail(`${id} exceeds the limit of a queue`)
     for (const ledger of this.#ledgersOf(body.channel)) {
       const queue = this.queues.byName.get(ledger.name)!
       const handed = handedBy(queue, n)
       if (handed.length > 0) this.leases.set(n, handed)
-      ledger.handOver(line, handed, this.level)
+      ledger.handOver(line, handed)
       this.#compare(ledger, queue)
     }
   }
@@ -203,7 +184,7 @@ export class Oracle {
       isTrue =
         (isEarly && data.lease === undefined) ||
         !ledger?.mayFinish(data) ||
-        ledger.releasesDead(data, this.level, isEarly ? time : 0)
+        ledger.releasesDead(data, isEarly ? time : 0)
     } else if (skipped === 'lease_lost' && service.startsWith('upload:')) {
       const { queue, job, lease } = [...this.#calls.values()].find((one) => one.data.upload === data.upload)!.data
       isTrue = !this.ledgers.get(queue as string)?.mayFinish({ lease, done: [{ n: job }] })
@@ -245,15 +226,15 @@ export class Oracle {
     if (op === 'set') ledger.set(body)
     else if (op === 'load') this.#judge.count('load')
     else if (op === 'extend') ledger.extend(body)
-    else if (op === 'purge') ledger.purge(body, this.level)
+    else if (op === 'purge') ledger.purge(body)
     else if (op === 'finish') {
-      ledger.finish(body, this.level)
+      ledger.finish(body)
       this.owed.set(id, [...((this.#calls.get(id)!.data.send as Data[] | undefined) ?? [])])
     } else if (op === 'take') {
       const handed = handedBy(queue, n)
       this.leases.set(n, handed)
       this.#checkLarge(id, handed)
-      ledger.take(line, handed, this.level)
+      ledger.take(line, handed)
     } else ledger.manage(body)
     if (op === 'retry') this.#names.noteRetry(body.jobs as number[])
     this.#compare(ledger, queue)
@@ -317,8 +298,7 @@ export class Oracle {
       // Jobs with a priority may be under way when the limit is met.
       const urgent = inMemory.filter(({ priority }) => priority > 0).length
       // Q55: a few idle jobs stay unpacked. So do the oldest jobs of a queue that has become serial.
-      const idle =
-        this.level < LEVELS.ageing ? 0 : settings.serial ? sizes.load : Math.max(1, sizes.load / 4, inMemory.length / 8)
+      const idle = settings.serial ? sizes.load : Math.max(1, sizes.load / 4, inMemory.length / 8)
       entries -= inMemory.length - urgent - idle <= sizes.load ? inMemory.length : urgent + idle
     }
     if (entries > sizes.entries) this.#judge.fail(`Q10: the long queues have ${entries} entries`)

@@ -45,7 +45,7 @@ export const PACED = [
 ]
 
 export const SCHEDULE = { schedule: 'tick', channel: SECOND.channel, every_ms: 1000, payload: { of: 'the schedule' } }
-/** From level 16 on, each of these channels has such a schedule. */
+/** Each of these channels has such a schedule. */
 export const SCHEDULED = [SECOND.channel, FIRST.channel]
 
 /** Keys that may only send. A request names one as its `user`. The servers have heard that the last is removed. */

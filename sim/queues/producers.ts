@@ -8,7 +8,7 @@ const BURST = 7
 const PAUSE_MS = 2400
 const RESULT_MS = 1000
 
-export function startProducer(world: World, caller: Caller, hasPriorities: () => boolean): void {
+export function startProducer(world: World, caller: Caller): void {
   const { random } = world
   let sent = 0
   const rest = (): void => caller.after(random.between(0, PAUSE_MS), () => send(random.between(1, BURST)))
@@ -34,7 +34,7 @@ export function startProducer(world: World, caller: Caller, hasPriorities: () =>
     if (!world.raging) return
     const next = ({ n }: Data): void =>
       left > 1 ? send(left - 1) : n === undefined || n === 0 ? rest() : awaitResult(n)
-    if (hasPriorities() && random.chance(0.5)) {
+    if (world.weather.priorities && random.chance(0.5)) {
       const fields = random.chance(0.5) ? newJob() : { jobs: Array.from({ length: random.between(1, 6) }, newJob) }
       return caller.call('enqueue', { channel: FIRST.channel, ...fields }, next)
     }

@@ -3,7 +3,6 @@
  * one more job must reach a parked worker (Q11).
  */
 
-import { LEVELS } from '../../src/protocol/levels.ts'
 import type { State } from '../../src/services/index.ts'
 import { nextAllowed } from '../../src/services/queues/rate-limits.ts'
 import { showState } from '../checks/whole.ts'
@@ -47,17 +46,10 @@ export function startQueues(cluster: Cluster): QueueRun {
   const callers = withUploads(cluster, createCallers(cluster), 'jobs')
   const oracle = new Oracle(cluster, callers.calls)
   const [replies, prober] = [callers.open('operator'), callers.open('producer')]
-  const hasPriorities = (): boolean => world.weather.priorities && oracle.level >= LEVELS.fullJobs
-  const operator = startOperator(
-    cluster,
-    replies,
-    hasPriorities,
-    () => {
-      oracle.catchUp()
-      return [oracle.queues, oracle.position]
-    },
-    () => oracle.level,
-  )
+  const operator = startOperator(cluster, replies, () => {
+    oracle.catchUp()
+    return [oracle.queues, oracle.position]
+  })
   checkOutages(cluster, oracle)
   let idle: { at: number; position: number; messages: number } | null = null
   let probe: { at: number; isMet: boolean } | null = null
@@ -68,18 +60,16 @@ export function startQueues(cluster: Cluster): QueueRun {
     if (schedule.now - probe.at > (world.keepsOrder ? MEET_IN_ORDER_MS : MEET_MS))
       check.fail(`Q11: a job met a parked take after ${schedule.now - probe.at} ms`)
   }
-  const workers = WORKERS.map(({ queue }) => startWorker(world, callers, queue, meet, hasPriorities))
+  const workers = WORKERS.map(({ queue }) => startWorker(world, callers, queue, meet))
   workers.push(...startServed(cluster, callers))
-  for (let i = 0; i < PRODUCERS; i++) startProducer(world, callers.open('producer'), hasPriorities)
-  const hasTerms = (): boolean => oracle.level >= LEVELS.terms
+  for (let i = 0; i < PRODUCERS; i++) startProducer(world, callers.open('producer'))
   const jobsOfWorkers = (queue: string): number[] => {
     oracle.catchUp()
     return oracle.ledgers.get(queue)?.ofWorkers ?? []
   }
-  const madeOf = (queue: string): number | undefined =>
-    oracle.level >= LEVELS.handovers ? oracle.queues.byName.get(queue)?.since : undefined
+  const madeOf = (queue: string): number | undefined => oracle.queues.byName.get(queue)?.since
   for (const name of world.weather.terms ? LISTENERS : [])
-    startListener(world, callers, name, { hasTerms, jobsOfWorkers, madeOf })
+    startListener(world, callers, name, { jobsOfWorkers, madeOf })
 
   const isDrained = (): boolean =>
     operator.isContent() && callers.busy === 0 && [...oracle.ledgers.values()].every(({ open }) => open.size === 0)

@@ -1,7 +1,6 @@
 /** Q18, Q36 to Q39 and Q50 to Q52, for the schedule of one channel. Its times are easy to tell without the code under test. */
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
-import { LEVELS } from '../../src/protocol/levels.ts'
 import { readOrigin } from '../../src/protocol/replica.ts'
 import type { Schedules } from '../../src/services/queues/schedules/state.ts'
 import type { Call } from './callers.ts'
@@ -26,7 +25,7 @@ export class ScheduleLedger {
   /** The first time that has fired, and whose job is not stored. */
   #owedFrom: number | null = null
   #owedTimes = 0
-  /** Null for the operator, and undefined below the level that records it. */
+  /** Null for the operator. */
   #owner: unknown
   #mayOverlap = true
   /** The first time that no job has stood for yet. */
@@ -42,9 +41,9 @@ export class ScheduleLedger {
   }
 
   /** Takes each publication that has an effect. */
-  published({ n, body }: ParsedLine, level: number): void {
+  published({ n, body }: ParsedLine): void {
     if (body.schedule === undefined || body.channel !== this.#channel) return
-    if (level >= LEVELS.workflows) this.#lastJob = n
+    this.#lastJob = n
     const { due, missed } = body.meta as Record<'due' | 'missed', number>
     if (this.#owedFrom !== null && (due !== this.#owedFrom || missed + 1 !== this.#owedTimes))
       this.#facts.judge.fail(`Q52: job ${n} does not stand for the ${this.#owedTimes} times from ${this.#owedFrom} on`)

@@ -3,7 +3,6 @@
  * half-way, make a mistake, or race its own commit. After a refusal it begins again, as the libraries do.
  */
 import type { Data } from '../../src/protocol/envelope.ts'
-import { LEVELS } from '../../src/protocol/levels.ts'
 import type { State } from '../../src/services/index.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { countFault } from '../world.ts'
@@ -72,8 +71,7 @@ export function withUploads({ world, servers }: Cluster, callers: Callers, group
     if (service === 'queue.take') return caller.call(service, { ...plain, large: !happens('olderWorker') }, then)
     const data = structuredClone(plain)
     const values = valuesIn(service, data).filter(({ holder, field }) => field in holder && happens('large'))
-    if (values.length === 0 || (newestState()?.level ?? 0) < LEVELS.largeValues)
-      return caller.call(service, plain, then)
+    if (values.length === 0 || newestState() == null) return caller.call(service, plain, then)
     const requests = values.slice(-2).flatMap(uploadOf)
     const [, begin] = requests[0]!
     const end: Request = ['upload:end', { upload: begin.upload }]

@@ -17,13 +17,7 @@ type Job = { n: number; payload?: Work }
 export type Worker = { restart(): void; stop(): void }
 
 /** @param onJob is told of each job that the worker gets */
-export function startWorker(
-  world: World,
-  callers: Callers,
-  queue: string,
-  onJob: (n: number) => void,
-  hasPriorities: () => boolean,
-): Worker {
+export function startWorker(world: World, callers: Callers, queue: string, onJob: (n: number) => void): Worker {
   const { random } = world
   const happens = (what: keyof typeof CHANCES): boolean => world.raging && random.chance(CHANCES[what])
   let caller: Caller = callers.open(queue)
@@ -70,7 +64,7 @@ export function startWorker(
     if (pause > 0) countFault(world, 'worker paused')
     caller.after(pause + random.between(0, world.raging ? WORK_MS : 0), () => {
       // A worker that has lost its lease goes on all the same.
-      const progress = hasPriorities() ? { progress: [{ n: jobs[0]!.n, value: lease }] } : {}
+      const progress = world.weather.priorities ? { progress: [{ n: jobs[0]!.n, value: lease }] } : {}
       if (happens('extend')) caller.call('queue.extend', { queue, lease, ...progress }, () => work(lease, jobs))
       else finish(lease, jobs)
     })
@@ -87,7 +81,7 @@ export function startWorker(
       request.released = [...((request.released as number[] | undefined) ?? []), ...jobs.splice(0).map(({ n }) => n)]
     request.done = some.map(({ n }) => ({ n, result: lease }))
     if (queue === FIRST.queue) request.send = some.flatMap(({ n }) => outputsOf(n, lease))
-    if (queue === FIRST.queue && hasPriorities())
+    if (queue === FIRST.queue && world.weather.priorities)
       for (const output of request.send as Data[])
         Object.assign(output, random.pick([{}, { dedupe: `o${lease % 4}` }, output.key ? {} : { priority: 3 }]))
     if (jobs.length > 0 || isFinishing || random.chance(0.5))

@@ -2,6 +2,7 @@
 import { crashServer } from '../cluster/server.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { countFault, note } from '../world.ts'
+import { isServing } from './versions.ts'
 
 const LOOK_MS = 100
 
@@ -11,7 +12,8 @@ export function planLoss(cluster: Cluster): void {
   if (loses === null) return
   const lose = (): void => {
     // Only `ref` helps a server that has never been in a view.
-    if (servers.some(({ suspect }) => suspect)) return world.schedule.after(LOOK_MS, lose)
+    // An older cluster rises only with all its servers, and only `ref` can forget one.
+    if (servers.some(({ suspect }) => suspect) || !isServing(cluster)) return world.schedule.after(LOOK_MS, lose)
     if (!world.raging) return
     countFault(world, `${loses} lost for good`)
     ref.isGone = true

@@ -3,20 +3,20 @@
  * and what their messages mean. Stored and public names call that the `rules`. One level is in force at each position,
  * and a release knows all levels up to its newest. So servers of different releases work together until all have the
  * newer one. docs/internals/levels.md says how the level rises, and how to add one. A cluster's identity ends in its
- * first level, as in `-r7`; without that ending it is 6.
+ * first level, as in `-r19`; without that ending it is the oldest.
  *
  * - U1: No server applies or copies a line of a level that it does not know.
  * - U2: A server records a level as its *required level* before it stores a line of that level. From then on, no
  *   version that lacks the level opens its folder or shares a view with it.
- * - U3: The first server to require a level needs all ranks: their servers run, know it, and have no `HOLD_RULES`.
+ * - U3: The first server to require a level needs all ranks: their servers run, know it, and do not hold it back.
  * - U4: Formats follow the level in force, not the version. So all versions build the same bytes for a snapshot.
  * - U5: When all ranks agree, the level rises.
- * - U6: A write with a key that became an event below level 12 is ordered before the rise to 12, or never. So all
- *   copies that are ordered have the same id.
- *
- * For U6, a server of the built-in engine that requires level 12 takes no write with a key until it has ordered the
- * rise. On a log, the rise ends its batch, and a later batch counts as empty if it was made before its server saw that.
+ * - U6: A write that became an event without its key's scope is ordered before the rise that brings scopes, or never.
+ *   So all copies that are ordered have the same id.
+ * - U7: Below the level at which it serves, a server makes no event but rises (upgrade/gate.ts).
  */
+import { describeGate, hasGate, isGated } from '../upgrade/gate.ts'
+import { OLDEST_LEVEL, SERVED_LEVEL } from '../upgrade/levels.ts'
 import { isMap } from './envelope.ts'
 import { FROZEN } from './frozen.ts'
 import type { StorageState } from './storage.ts'
@@ -110,13 +110,13 @@ export const levelOf = (state: unknown): number => (state as LevelState).level
 /** The newest level that a server knows, whether it has HOLD_RULES, and its KEEP_FALLBACK in hours. */
 export type Offer = { knows: number; holds: boolean; fallback?: number }
 
-/** Stands for a server that states no offer. */
-export const FIRST_OFFER: Offer = { knows: LEVELS.first, holds: false }
+/** Stands for a server, or a stored record of a log, that states no offer. */
+export const FIRST_OFFER: Offer = { knows: OLDEST_LEVEL, holds: false }
 
 const MAX_LEVEL = 9999
 
 export const isLevel = (value: unknown): value is number =>
-  typeof value === 'number' && Number.isInteger(value) && value >= LEVELS.first && value <= MAX_LEVEL
+  typeof value === 'number' && Number.isInteger(value) && value >= OLDEST_LEVEL && value <= MAX_LEVEL
 
 const HOUR_MS = 3_600_000
 
@@ -133,16 +133,19 @@ export const isOfferOrNone = (value: unknown): value is Offer | undefined =>
 /** For each rank that counts, its server's offer; null while that server is away. */
 export type Offers = ReadonlyMap<number, Offer | null>
 
+/** HOLD_RULES cannot keep a server behind its gate. */
+const agreedBy = (offer: Offer): number => (offer.holds ? (hasGate(offer) ? SERVED_LEVEL : OLDEST_LEVEL) : offer.knows)
+
 /** U3: the highest level to which all these servers agree. */
 export function commonLevel(offers: Iterable<Offer | null>): number {
-  const levels = [...offers].map((offer) => (offer === null || offer.holds ? LEVELS.first : offer.knows))
-  return levels.length === 0 ? LEVELS.first : Math.min(...levels)
+  const levels = [...offers].map((offer) => (offer === null ? OLDEST_LEVEL : agreedBy(offer)))
+  return levels.length === 0 ? OLDEST_LEVEL : Math.min(...levels)
 }
 
 /** K20: the fallback of a cluster that these servers found. It keeps what any of them would keep; 0 is none. */
 export function commonFallback(offers: readonly (Offer | null)[]): number {
   const hours = offers.map((offer) => offer?.fallback ?? 0)
-  return hours.includes(0) || commonLevel(offers) < LEVELS.ageing ? 0 : Math.max(...hours)
+  return hours.includes(0) || commonLevel(offers) < SERVED_LEVEL ? 0 : Math.max(...hours)
 }
 
 /** The level in force on a server, the newest that it knows, and the ranks for which the next level waits. */
@@ -155,13 +158,14 @@ export function rulesStatusOf(level: number, { knows }: Offer, offers: Offers): 
     level,
     knows,
     older: ranks((offer) => offer !== null && offer.knows <= level),
-    holding: ranks((offer) => offer?.holds === true),
+    holding: ranks((offer) => offer?.holds === true && agreedBy(offer) <= level),
     away: ranks((offer) => offer === null),
   }
 }
 
 export function describeRules({ level, knows, older, holding, away }: RulesStatus): string {
   if (level >= knows) return `level ${level} is in force`
+  if (isGated({ knows }, level)) return describeGate(level, away)
   const clause = (ranks: readonly number[], one: string, many: string): string[] =>
     ranks.length === 0 ? [] : [ranks.length === 1 ? `server ${ranks[0]} ${one}` : `servers ${ranks.join(', ')} ${many}`]
   const reasons = [
@@ -176,14 +180,14 @@ export function describeRules({ level, knows, older, holding, away }: RulesStatu
 /**
  * A new cluster begins at the level of its servers without an event, so that position 1 is its first write. Its
  * identity ends in that level, because every server, checkpoint and log has the identity before it has any line.
- * The hours of its first fallback policy come before that, as in `-k72-r17`, so no later start can add one (K20).
+ * The hours of its first fallback policy come before that, as in `-k72-r19`, so no later start can add one (K20).
  */
 export const makeCluster = (nonce: string, level: number, fallback = 0): string =>
-  level > LEVELS.first ? `${nonce}${fallback > 0 ? `-k${fallback}` : ''}-r${level}` : nonce
+  level > OLDEST_LEVEL ? `${nonce}${fallback > 0 ? `-k${fallback}` : ''}-r${level}` : nonce
 
 export const firstFallbackOf = (cluster: string): number => Number(/-k(\d{1,6})-r\d+$/.exec(cluster)?.[1] ?? 0)
 
-export const firstLevelOf = (cluster: string): number => Number(/-r(\d{1,4})$/.exec(cluster)?.[1] ?? LEVELS.first)
+export const firstLevelOf = (cluster: string): number => Number(/-r(\d{1,4})$/.exec(cluster)?.[1] ?? OLDEST_LEVEL)
 
 /** Gives a state the level and the fallback with which its cluster began, unless it has reached that level. */
 export function inCluster<State>(state: State, cluster: string): State {

@@ -1,5 +1,5 @@
 /**
- * The identity of a cluster that begins with a backup, such as `5e1f09c2d7ab-b3fa9c01d77-p221-v7-r12`. After its random
+ * The identity of a cluster that begins with a backup, such as `5e1f09c2d7ab-b3fa9c01d77-p221-v7-r19`. After its random
  * part, it names the backup, that backup's position and highest view, and the first feature level. So every server
  * knows these before it has any line. Until the cluster is founded, a restored disk has `backup` as the first part.
  */

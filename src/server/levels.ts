@@ -8,14 +8,12 @@ import type { Engine } from './engine.ts'
 /** @returns a function that stops it */
 export function logLevels(logger: Logger, engine: Engine): () => void {
   let told: RulesStatus | undefined
-  let isUpgrading = false
   const stop = everySecond(() => {
     const { rules } = engine.status()
     if (rules === undefined || isDeepStrictEqual(rules, told)) return
     told = rules
-    // The launcher is still the old one then, and shows a record that it does not know only if it is a warning.
-    isUpgrading ||= rules.level < rules.knows && rules.older.length + rules.holding.length > 0
-    logger.tell(isUpgrading ? 'warn' : 'info', 'level of rules', { rules })
+    const isHeldUp = rules.older.length + rules.holding.length + rules.away.length > 0
+    logger.tell(isHeldUp ? 'warn' : 'info', 'level of rules', { rules })
     if (rules.level === rules.knows) stop()
   })
   return stop

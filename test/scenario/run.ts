@@ -25,6 +25,7 @@ import {
 import { createApplication, NO_HOST } from '../../src/services/index.ts'
 import type { Kit } from '../../src/services/kit.ts'
 import { emptyFound } from '../support/empty-disk.ts'
+import { CLUSTER } from '../support/identity.ts'
 
 /** `journal`: all that it committed, a group for each time. `durable`: what is left of that after its last checkpoint. */
 type Server = {
@@ -188,7 +189,7 @@ export function createWorld(overtake: (message: ReplicaMessage) => ReplicaMessag
       }
       return kept ?? { ...fresh, endpoint: { peer: '' } }
     })
-    view = { number, nonce: `n${number}`, cluster: 'c', quorum: Math.floor(servers.size / 2) + 1, members }
+    view = { number, nonce: `n${number}`, cluster: CLUSTER, quorum: Math.floor(servers.size / 2) + 1, members }
     for (const server of servers.values()) if (!held.has(`ref>${server.rank}`)) feed(server, { type: 'view', view })
   }
   const commands: [RegExp, (...parts: string[]) => void][] = [

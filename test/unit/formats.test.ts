@@ -2,6 +2,7 @@
  * Every format of stored data has a fixture in test/vectors/data, and this build opens each of them.
  * `e2e/operating/upgrade` starts whole clusters on the same fixtures.
  */
+
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
@@ -14,12 +15,13 @@ import { readChecked, showChecked } from '../../src/platform/disk/checked-json.t
 import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { formatKeyFile, readKeyFile } from '../../src/platform/keys/key-file.ts'
 import { KeyList } from '../../src/platform/keys/list.ts'
-import { LEVELS, NEWEST_LEVEL } from '../../src/protocol/levels.ts'
+import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import { loadState, saveState } from '../../src/ref/state-file.ts'
 import { loadSaved, readSaved } from '../../src/server/log-engine/directory.ts'
 import { FORMAT } from '../../src/store/directory/format.ts'
 import { requiredLevelOf } from '../../src/store/directory/marker.ts'
 import { loadWindow } from '../../src/store/directory/window.ts'
+import { OLDEST_LEVEL } from '../../src/upgrade/levels.ts'
 import { filesOf } from '../support/files.ts'
 import { ETCD_FOLDER, KEY_FILE, oldData, unpackData } from '../support/fixtures/old-data.ts'
 import { NEWEST_RELEASE } from '../support/fixtures/releases.ts'
@@ -96,7 +98,7 @@ test('every format of server.json has a fixture', () => {
 
 test('every released level of rules has a whole directory', () => {
   const levels = [...fixtures.values()].map((folder) => requiredLevelOf(join(folder, 'server-1')))
-  for (const level of Object.values(LEVELS).filter((one) => one <= NEWEST_RELEASE.level!))
+  for (let level = OLDEST_LEVEL; level <= NEWEST_RELEASE.level!; level++)
     assert.ok(levels.includes(level), `level ${level} has no fixture`)
   assert.ok(filesNamed('_rules.jsonl').length > 0, 'no fixture has a level that rose')
 })

@@ -1,10 +1,12 @@
 /** One version means one product, and each release has left its data. */
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { LEVELS, NEWEST_LEVEL } from '../../src/protocol/levels.ts'
+import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import { requiredLevelOf } from '../../src/store/directory/marker.ts'
+import { OLDEST_LEVEL } from '../../src/upgrade/levels.ts'
 import { unpackData } from '../support/fixtures/old-data.ts'
 import { NEWEST_RELEASE, RELEASES } from '../support/fixtures/releases.ts'
 import { temporaryFolder } from '../support/temporary.ts'
@@ -48,5 +50,5 @@ for (const { name, level, data } of RELEASES)
   test(`${name} has a whole data folder at its level`, (t) => {
     const folder = temporaryFolder(t)
     assert.ok(unpackData(data, folder).reads.length > 0)
-    assert.equal(requiredLevelOf(join(folder, 'server-1')), level ?? LEVELS.first)
+    assert.equal(requiredLevelOf(join(folder, 'server-1')), level ?? OLDEST_LEVEL)
   })

@@ -7,11 +7,9 @@
  */
 
 import { tick } from '../../protocol/lamport.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import type { Runs } from '../../protocol/replica.ts'
 import { addRun } from '../records/journal.ts'
 import { isFollowUp } from '../writes/chains.ts'
-import { SCOPES_BEGIN } from '../writes/key-ids.ts'
 import { hasSameWrites } from './fold.ts'
 import { neededFor, writesOf } from './levels.ts'
 import { type Content, makeRecord } from './record.ts'
@@ -48,17 +46,11 @@ export function appendIfDue(follower: Follower): void {
   else if (follower.batch !== null) {
     const logs: Runs = []
     for (const { log } of follower.batch.events) addRun(logs, log)
-    // `needs` is the feature level (version of behaviour) that a reader must know. By `made`, readers recognise and
-    // drop a batch that was made before an erasure of data.
+    // `needs` is the feature level that a reader must know. By `made`, readers recognise and drop a batch that was
+    // made before an erasure of data.
     const needs = neededFor(follower, follower.batch.events)
     const made = follower.batch.events[0]?.position
-    const content = {
-      type: 'batch',
-      number: follower.batches,
-      logs,
-      made,
-      ...(needs > LEVELS.first && { needs }),
-    } as const
+    const content = { type: 'batch', number: follower.batches, logs, made, needs } as const
     append(follower, content, follower.batch.events.map(({ line }) => line).join(''))
   }
 }
@@ -70,13 +62,8 @@ const mayJoin = (follower: Follower): boolean =>
 function makeBatch(follower: Follower): void {
   let count = 0
   let bytes = 0
-  while (count < follower.queue.length && (bytes < BATCH_BYTES || isFollowUp(follower.queue[count]!.id))) {
-    const event = follower.queue[count++]!
-    bytes += event.bytes
-    // This event gives client keys their own ids. The events behind it were made with shared ids, so they belong in a
-    // later batch, which will be dropped as stale (invariant U6 in src/protocol/levels.ts).
-    if (event.id === SCOPES_BEGIN) break
-  }
+  while (count < follower.queue.length && (bytes < BATCH_BYTES || isFollowUp(follower.queue[count]!.id)))
+    bytes += follower.queue[count++]!.bytes
   follower.queuedBytes -= bytes
   follower.batch = { events: follower.queue.splice(0, count), madeAt: follower.now }
   follower.batches++

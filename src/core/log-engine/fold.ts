@@ -9,7 +9,7 @@
  * whole log.
  *
  * A member numbers its events under a name, its *origin*. All members must have the same *writes*, the list of write
- * services. `rules` says which *feature levels* (versions of the shared behaviour) a sender knows. A follower ends with
+ * services. `rules` says which feature levels a sender knows. A follower ends with
  * `stop` if it cannot go on, and with `behind` if it must first copy the files of another server.
  */
 import { isUtf8 } from 'node:buffer'
@@ -18,6 +18,7 @@ import { merge } from '../../protocol/lamport.ts'
 import { describeUnknownLevel, FIRST_OFFER, levelOf } from '../../protocol/levels.ts'
 import { makeOrigin } from '../../protocol/replica.ts'
 import { areEqual, describeWrites } from '../../protocol/writes.ts'
+import { whyNotBeside } from '../../upgrade/gate.ts'
 import { type BufferedEvent, createEventReader, idOf } from '../records/event.ts'
 import { addToFile, DUPLICATE, SKIPPED } from '../records/lines.ts'
 import { foldEvent } from '../writes/applying.ts'
@@ -100,6 +101,10 @@ function foldBatch(follower: Follower, batch: Batch): void {
   const { needs = 0, rules = FIRST_OFFER } = batch
   if (needs > follower.app.rules.knows)
     return end(follower, 'stop', describeUnknownLevel(needs, follower.app.rules.knows))
+  // A batch that is read while catching up is history, and its sender may have been upgraded since.
+  const why =
+    follower.isCaughtUp && whyNotBeside(follower.app.rules, { rank: batch.rank, ...rules }, levelOf(follower.state))
+  if (why) return end(follower, 'stop', why)
   follower.offers.set(batch.rank, rules)
   // A live member with other services stops this server. Old events of other services are copied instead of applied.
   if (!hasSameWrites(follower)) {

@@ -16,10 +16,7 @@ import {
   type Runs,
 } from '../../protocol/replica.ts'
 
-/**
- * Probes and joins are the same in every format. Format 2 is that of a batch with `needs`, so that a version which
- * knows only the first feature level stops before it.
- */
+/** Probes and joins are the same in every format. Format 2 is that of a batch with `needs`. */
 const RECORD_FORMAT = 2
 const PLAIN_FORMAT = 1
 
@@ -33,7 +30,7 @@ export type Sender = {
   clock: number
   /** The offset in the log of the sender's last fsynced checkpoint. The log is trimmed by these. */
   saved: number
-  /** The feature levels that the sender knows. Older versions leave it out. */
+  /** The feature levels that the sender knows. The oldest stored records lack it. */
   rules?: Offer
 }
 
@@ -44,7 +41,7 @@ export type Content =
   | { type: 'join'; after: number; writes: readonly string[] }
   /**
    * Events, or none. `number` counts the batches of a session from 1. `needs` is the feature level that a reader must
-   * know, unless that is the first. `made` is the sender's position when it made the first event, by which a batch from
+   * know, if it is not the oldest. `made` is the sender's position when it made the first event, by which a batch from
    * before an erasure is recognised.
    */
   | { type: 'batch'; number: number; logs: Runs; needs?: number; made?: number | undefined }

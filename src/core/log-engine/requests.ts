@@ -29,9 +29,11 @@ function reply(follower: Follower, replyTo: unknown, outcome: Outcome): void {
   follower.effects.push({ type: 'reply', replyTo, outcome, position: follower.position })
 }
 
+const absentRanks = ({ roster: { ranks, live } }: Follower): number[] => ranks.filter((rank) => !live.includes(rank))
+
 export function handleRequest(follower: Follower, clientRequest: ClientRequest): void {
   const { replyTo, id, scope, rights, caller } = clientRequest
-  const admitted = admit(follower, clientRequest)
+  const admitted = admit(follower, clientRequest, absentRanks)
   if (!('service' in admitted)) return reply(follower, replyTo, admitted)
   const { service, request } = admitted
   if (stateOf(follower) !== 'following') return reply(follower, replyTo, NO_LOG)

@@ -10,7 +10,7 @@
  * client keys (invariant U6 in src/protocol/levels.ts).
  */
 import { UNAVAILABLE } from '../writes/answers.ts'
-import { positionOfRise } from '../writes/key-ids.ts'
+import { positionOfRise } from '../writes/upgrade/shared-ids.ts'
 import type { LogRecord } from './record.ts'
 import type { Follower, Member } from './state.ts'
 

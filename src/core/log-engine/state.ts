@@ -6,8 +6,8 @@
  *
  * A *rank* is a server's number, and a *session* is one run of it. A session that has joined the log is a *member*, and
  * numbers its events under a new name, its *origin*. An event's *position* counts events; an entry's *offset* counts
- * entries. A *probe* is an entry without effect. A *feature level* is a version of the behaviour on which all servers
- * agree, and a server's *offer* says which levels it knows. The *window* has the outcomes of recent request ids.
+ * entries. A *probe* is an entry without effect. A server's *offer* says which feature levels it knows.
+ * The *window* has the outcomes of recent request ids.
  */
 
 import type { DiskState } from '../../protocol/disk.ts'

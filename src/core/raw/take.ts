@@ -16,13 +16,15 @@ import { type Hash, hashAscii, hashText } from '../../protocol/hash.ts'
 import { PREFIX_LENGTH, scopedId } from '../../protocol/id-scope.ts'
 import { GROWTH, putText } from '../../protocol/json-text.ts'
 import { mergeTrusted, tick } from '../../protocol/lamport.ts'
+import { levelOf } from '../../protocol/levels.ts'
 import { checkRequest } from '../../protocol/service.ts'
+import { isGated } from '../../upgrade/gate.ts'
 import { createBufferedEvent } from '../records/event.ts'
 import { CLOCK, ID, originPart } from '../records/plain.ts'
 import type { RawWaiter, Replica } from '../state.ts'
 import type { RawNotice, RawRequest } from '../types.ts'
 import { broadcastEvents, sendOwn } from '../writes/events.ts'
-import { eventIdOf, hasScopes, isPaused } from '../writes/key-ids.ts'
+import { eventIdOf } from '../writes/key-ids.ts'
 import { appendEvent } from '../writes/origin-events.ts'
 import { prepareWrite } from '../writes/prepare.ts'
 import { keyOf } from '../writes/raw-waiters.ts'
@@ -38,10 +40,8 @@ export function handleRawBatch(replica: Replica, request: RawRequest): void {
   // be checked. It is also opened if the server cannot make this many events now.
   const bodies =
     raw.clock <= replica.clock && cannotWrite(replica, raw.count - 1) === null ? prepare(replica, raw) : null
-  // Scopes apply from a certain feature level on. While the cluster rises to it (`isPaused`), keys cannot write.
-  const scope = hasScopes(replica) ? request.scope : undefined
-  const ids =
-    bodies === null || (request.scope !== undefined && isPaused(replica)) ? null : claimIds(replica, raw, scope)
+  const isClosed = isGated(replica.app.rules, levelOf(replica.state))
+  const ids = bodies === null || isClosed ? null : claimIds(replica, raw, request.scope)
   if (bodies === null || ids === null) {
     for (const single of request.open()) handleRequest(replica, single)
     return
@@ -51,7 +51,7 @@ export function handleRawBatch(replica: Replica, request: RawRequest): void {
   const { origin, receivedSeq } = replica.own!
   const notice: RawNotice = {
     raw,
-    scope,
+    scope: request.scope,
     bodies,
     origin,
     seq: receivedSeq + 1,

@@ -30,7 +30,7 @@ export class Unsettled extends Error {}
  */
 export function settleOrder(app: Application, furthest: Restored, disks: readonly Restored[]): Settled {
   const { state, window, checkpoint } = furthest
-  const flushes = disks.map((disk) => ({ ...flushOf(disk), rules: app.rules }))
+  const flushes = disks.map(flushOf)
   const { seals } = decide({ members: [] } as unknown as View, flushes)
   const origins = new Map<Origin, OriginEvents>()
   for (const [origin, seal] of Object.entries(seals) as [Origin, number][])

@@ -7,13 +7,14 @@
  * So servers list their write services in their messages. The members ignore the `hello` of a joining server that
  * differs, so it is never admitted, and it stops itself when it copies its first lines. If a view begins with servers
  * that differ, the *flush* messages that they exchange show it before the view is installed. Those that differ from
- * most stop, and the others go on without them. The same goes for a server whose software lacks a *feature level*, a
- * version of the shared behaviour, that another server requires.
+ * most stop, and the others go on without them. The same goes for a server whose software lacks a feature level that
+ * another server requires, and for one whose gate is closed beside a server that has none.
  */
 
-import { LEVELS } from '../../protocol/levels.ts'
 import { type CopiedMessage, type Fit, type FlushMessage, readOrigin } from '../../protocol/replica.ts'
 import { areEqual, atLevel, canFollow, describeWrites, levelIn } from '../../protocol/writes.ts'
+import { whyNotBeside } from '../../upgrade/gate.ts'
+import { OLDEST_LEVEL } from '../../upgrade/levels.ts'
 import { logText, type Replica } from '../state.ts'
 import { offerIn } from './levels.ts'
 
@@ -25,6 +26,7 @@ export const isCompatible = (replica: Replica, other: Fit): boolean =>
  * @returns whether they are the same
  */
 export function checkCopySource(replica: Replica, message: CopiedMessage): boolean {
+  if (stopsAtGate(replica, [message])) return false
   if (isCompatible(replica, message)) return true
   stop(replica, message.rank, message.writes)
   return false
@@ -35,7 +37,9 @@ export function checkCopySource(replica: Replica, message: CopiedMessage): boole
  * most, it stops.
  */
 export function areMembersCompatible(replica: Replica): boolean {
-  const flushes = comparable([replica.flush!, ...[...replica.peers.values()].map((peer) => peer.flush!)])
+  const others = [...replica.peers.values()].map((peer) => peer.flush!)
+  if (stopsAtGate(replica, others)) return false
+  const flushes = comparable([replica.flush!, ...others])
   const reference = chooseReference(replica, flushes)
   const differing = flushes.filter((flush) => !areEqual(flush.writes, reference.writes))
   if (differing.some(({ rank }) => rank === replica.rank)) stop(replica, reference.rank, reference.writes)
@@ -46,6 +50,16 @@ export function areMembersCompatible(replica: Replica): boolean {
   return differing.length === 0
 }
 
+/** Stops this server if one of the others would serve clients at a level at which this one refuses them. */
+function stopsAtGate(replica: Replica, others: readonly (FlushMessage | CopiedMessage)[]): boolean {
+  const level = Math.max(replica.requiredLevel, ...others.map(({ writes }) => levelIn(writes)))
+  const why = others
+    .map((other) => whyNotBeside(replica.app.rules, { rank: other.rank, ...offerIn(other) }, level))
+    .find((text) => text !== null)
+  if (why !== undefined) replica.effects.push({ type: 'stop', why })
+  return why !== undefined
+}
+
 /**
  * A flush's list of write services also names the feature level that its sender requires. If every member's software
  * knows the highest of these levels, the levels are removed, so that only the services are compared.
@@ -53,7 +67,7 @@ export function areMembersCompatible(replica: Replica): boolean {
 function comparable(flushes: readonly FlushMessage[]): readonly FlushMessage[] {
   const needed = Math.max(...flushes.map(({ writes }) => levelIn(writes)))
   if (flushes.some((flush) => offerIn(flush).knows < needed)) return flushes
-  return flushes.map((flush) => ({ ...flush, writes: atLevel(flush.writes, LEVELS.first) }))
+  return flushes.map((flush) => ({ ...flush, writes: atLevel(flush.writes, OLDEST_LEVEL) }))
 }
 
 /**

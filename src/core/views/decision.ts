@@ -13,7 +13,6 @@
  * view that a member has installed, with the seals that were decided then. The newest record is the starting point.
  */
 
-import { LEVELS } from '../../protocol/levels.ts'
 import {
   type FlushMessage,
   type Installed,
@@ -43,9 +42,7 @@ export function decide(view: View, flushes: readonly FlushMessage[]): Decision {
   const members = new Set(view.members.map((member) => member.origin))
   const newestRecord = highestRecord(flushes)
   const seals: Seqs = { ...newestRecord?.seals }
-  // `rules.knows` is the newest feature level (version of behaviour) in a member's software. Software that knows only
-  // the first level does not lower seals, and all members must decide alike.
-  if (flushes.every(({ rules }) => rules !== undefined && rules.knows > LEVELS.first)) lowerToHave(seals, have)
+  lowerToHave(seals, have)
   // Members of the newest record that are not in the new view have left, and end at their last reported event.
   for (const member of newestRecord?.view.members ?? []) {
     if (!members.has(member.origin)) seals[member.origin] = have.get(member.origin) ?? 0

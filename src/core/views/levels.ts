@@ -1,9 +1,8 @@
 /**
- * Raises the cluster's *feature level*, the version of the behaviour on which all servers must agree. Each server
- * *offers* the levels that its software knows. Software changes only with a restart, and so with a new *view* (list of
- * members), for which all members exchange a *flush* message. If those show that every server knows a higher level,
- * each member durably *requires* that level before it installs the view. When all have installed it, the member with
- * the lowest rank (server number) makes the event that raises the level.
+ * Raises the cluster's feature level. Each server *offers* the levels that its software knows. Software changes only
+ * with a restart, and so with a new view, for which all members exchange a flush. If those show that every server knows
+ * a higher level, each member durably *requires* that level before it installs the view. When all have installed it,
+ * the member with the lowest rank makes the event that raises the level.
  *
  * The requirement comes first because a version that lacks the level would order that event without noticing it. Every
  * later view has a member that requires the level, since two quorums overlap, so no view with such a version is

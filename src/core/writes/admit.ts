@@ -3,7 +3,9 @@
  * advances the server's Lamport clock, finds the service that the request names, and validates the request's data.
  */
 import type { Data } from '../../protocol/envelope.ts'
+import { refuse } from '../../protocol/errors.ts'
 import { mergeClient, mergeTrusted } from '../../protocol/lamport.ts'
+import { levelOf } from '../../protocol/levels.ts'
 import {
   type Application,
   checkRequest,
@@ -11,6 +13,7 @@ import {
   unknownService,
   type WriteService,
 } from '../../protocol/service.ts'
+import { describeGate, isGated } from '../../upgrade/gate.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
 
 /** A request that needs the state, as its service's schema has read it. */
@@ -18,10 +21,15 @@ type Admitted = { service: ReadService<unknown> | WriteService<unknown>; request
 
 /**
  * Merges the request's clock into the engine's, finds its service and checks its data.
- * @returns the answer, if the request is invalid or its service needs no state
+ * @param absentRanks gives the ranks that count, but whose servers are not members
+ * @returns the answer, if the request is invalid, its service needs no state, or the gate is closed
  */
-export function admit(engine: { clock: number; app: Application }, clientRequest: ClientRequest): Admitted | Outcome {
-  const { app } = engine
+export function admit<Engine extends { clock: number; app: Application; state: unknown }>(
+  engine: Engine,
+  clientRequest: ClientRequest,
+  absentRanks: (engine: Engine) => readonly number[],
+): Admitted | Outcome {
+  const { app, state } = engine
   engine.clock = mergeClient(mergeTrusted(engine.clock, clientRequest.stamp), clientRequest.clock)
   const service = app.services.get(clientRequest.service)
   if (service === undefined) return { refusal: unknownService(app, clientRequest.service) }
@@ -31,5 +39,7 @@ export function admit(engine: { clock: number; app: Application }, clientRequest
       : { request: clientRequest.checked }
   if ('refusal' in checked) return checked
   const { request } = checked
-  return service.ack === 'stateless' ? service.answer(request, app.host) : { service, request }
+  if (service.ack === 'stateless') return service.answer(request, app.host)
+  if (!isGated(app.rules, levelOf(state))) return { service, request }
+  return { refusal: refuse('unavailable', describeGate(levelOf(state), absentRanks(engine))) }
 }

@@ -84,8 +84,7 @@ export function register(
       if (Array.isArray(data.servers)) {
         others = readServers(data.servers, instance)
         servers = data.servers.filter(isMap) as ListedServer[]
-        // An older ref does not send the ranks.
-        ranks = Array.isArray(data.ranks) ? data.ranks.filter(isRank) : servers.map((server) => server.rank)
+        if (Array.isArray(data.ranks)) ranks = data.ranks.filter(isRank)
       }
       if (!isCluster(data.cluster) || data.cluster === NO_CLUSTER) return
       cluster = data.cluster

@@ -10,6 +10,7 @@ import { measure } from '../../platform/metrics/measure.ts'
 import { readTlsFiles } from '../../platform/net/tls-files.ts'
 import type { DiskState } from '../../protocol/disk.ts'
 import { encodeDigest } from '../../protocol/hash.ts'
+import { levelOf } from '../../protocol/levels.ts'
 import { type Cluster, NO_CLUSTER } from '../../protocol/replica.ts'
 import type { ServerState } from '../../protocol/status.ts'
 import type { State } from '../../services/index.ts'
@@ -69,6 +70,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   const readiness = createReadiness(context, parts, {
     takesRequests: isFollowing,
     isActive: isFollowing,
+    level: () => (session == null ? 0 : levelOf(session.follower.state)),
     progress: () => session?.follower.ledger.last.offset ?? 0,
     isWaiting() {
       const follower = session?.follower

@@ -25,7 +25,7 @@ import type { ExpectedSegment } from '../journal/segments.ts'
  * Format 6 is that of a marker (marker.ts), so the next one is 7.
  */
 export const FORMAT = 5
-/** The format of a checkpoint without a snapshot, and of a marker (marker.ts) at the first feature level. */
+/** The format of a checkpoint without a snapshot, and of a marker (marker.ts) at the oldest feature level. */
 export const PLAIN_FORMAT = 4
 
 export type StoredCheckpoint = {

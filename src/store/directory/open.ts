@@ -14,8 +14,9 @@ import { salvageCommand } from '../../platform/base/installation.ts'
 import { StartError, unusable } from '../../platform/base/start-error.ts'
 import { retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
-import { LEVELS, levelOf } from '../../protocol/levels.ts'
+import { levelOf } from '../../protocol/levels.ts'
 import type { ViewId } from '../../protocol/replica.ts'
+import { isGated } from '../../upgrade/gate.ts'
 import { type BytesToCheck, closeFiles, describeDamage } from '../files/check.ts'
 import { PublicFiles, publicPath } from '../files/files.ts'
 import { Journal } from '../journal/journal.ts'
@@ -24,7 +25,7 @@ import { segmentPath } from '../journal/segments.ts'
 import { bytesToCheckUnlessListed, CHECKED_AT_ONCE } from './checked.ts'
 import { keepDiscarded } from './discards.ts'
 import { BUILTIN_CHECKPOINT_FILE, type StoredCheckpoint, suspectPath, writeCheckpointFile } from './format.ts'
-import { arrangeLayout, isFlat } from './layout.ts'
+import { arrangeLayout } from './layout.ts'
 import {
   type Damage,
   type FileLookup,
@@ -40,6 +41,7 @@ import { repairDamage, resumeRepair, setAside } from './repair.ts'
 import { SnapshotStore } from './snapshot-store.ts'
 import { startStateCache } from './state-cache.ts'
 import { type StartupState, Store, type StoreOptions } from './store.ts'
+import { isFlat } from './upgrade/flat-layout.ts'
 
 /**
  * Opens a directory that this process has locked. Damage is repaired with the help of the other servers, however long
@@ -165,8 +167,8 @@ async function openForWriting(
   const snapshots = await SnapshotStore.start(options, archive, files, stateCache)
   const { window, state } = restored
   const copyForSalvage = (): void => {
-    // Below this level an older release may get the directory, and it would never remove the copy.
-    if (levelOf(state) < LEVELS.losses) return
+    // Until the data has risen, the release that wrote it may get it back, and would never remove the copy.
+    if (isGated(options.app.rules, levelOf(state))) return
     copyOpenErasures(options.directory, options.app.compactable?.storage(state), archive.snapshotId?.cut)
     copyMarks(options.directory, state)
   }

@@ -1,5 +1,5 @@
 /**
- * Replaces the processes of a running cluster of an earlier release one at a time under load, takes them back, and
+ * Replaces the processes of a running cluster of the last release one at a time under load, takes them back, and
  * replaces them again. The tests of an engine share one cluster, and each goes on from the one before.
  */
 import assert from 'node:assert/strict'
@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { describeRules, LEVELS, NEWEST_LEVEL, type RulesStatus } from '../../../src/protocol/levels.ts'
+import { describeRules, NEWEST_LEVEL, type RulesStatus } from '../../../src/protocol/levels.ts'
 import { compasso } from '../../support/clients/command.ts'
 import {
   keepAndCut,
@@ -135,15 +135,9 @@ function defineSuite(release: Release, engine: TestEngine, build: () => Promise<
   const level = release.level!
   const waits = `level ${level} is in force, and level ${level + 1} waits: `
   const skip = isMissing('proc') || lacksCommit(release.commit) || engine.isMissing()
-  // A release with only the first level knows nothing of levels.
-  const tooNew = new RegExp(`needs level \\d+ of the rules, and this version knows levels up to ${level}`)
-  const [refusesFolder, refusesCluster] =
-    level === LEVELS.first
-      ? [/format 6/, /rules \d+/]
-      : [
-          new RegExp(`server-3: the cluster ${tooNew.source}`),
-          new RegExp(`(?<!server-3: the cluster )${tooNew.source}`),
-        ]
+  const tooNew = `needs level \\d+ of the rules, and this version knows levels up to ${level}`
+  const refusesFolder = new RegExp(`server-3: the cluster ${tooNew}`)
+  const refusesCluster = new RegExp(`(?<!server-3: the cluster )${tooNew}`)
 
   suite(`from ${release.name}, on the engine ${engine.name}`, { skip }, () => {
     let log: TestLog | undefined
@@ -235,7 +229,7 @@ function defineSuite(release: Release, engine: TestEngine, build: () => Promise<
       const { entries, jobs } = await shop.finish()
       assert.deepEqual(
         storedLines(cluster, 'server-3', '_rules').map(({ level }) => level),
-        [...new Set(Object.values(LEVELS))].filter((one) => one > level),
+        [NEWEST_LEVEL],
       )
       const { code, out, errors } = await compasso(['verify'], variablesOf(cluster))
       assert.equal(code, 0, out + errors)

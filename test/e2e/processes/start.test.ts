@@ -7,7 +7,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { LEVELS, type RulesStatus } from '../../../src/protocol/levels.ts'
+import { NEWEST_LEVEL, type RulesStatus } from '../../../src/protocol/levels.ts'
 import { compasso, startCommand } from '../../support/clients/command.ts'
 import { areEqual, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { seemingly } from '../../support/cluster/container.ts'
@@ -277,5 +277,5 @@ test('a server that starts again no longer holds the rules once HOLD_RULES has l
   await waitFor(() => rules()?.holding.length === 1, cluster.log)
   writeFileSync(join(cwd, '.env'), '')
   cluster.kill('server-1', 'SIGTERM')
-  await waitFor(() => rules()!.level > LEVELS.first, cluster.log)
+  await waitFor(() => rules()!.level === NEWEST_LEVEL, cluster.log)
 })

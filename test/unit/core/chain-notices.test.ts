@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { requestOf, startReplicas } from './replicas.ts'
 
 test('subscribers hear exactly the jobs of a list that are in the file, even if its last job is a duplicate', () => {
   const { servers, ask, settle } = startReplicas(3)
-  for (const { replica } of servers) Object.assign(replica.state as object, { level: LEVELS.fullJobs })
   ask(1, requestOf('set', 'queue.set', { queue: 'q' }))
   settle()
   for (const names of ['aabcb', 'd', 'ef']) {

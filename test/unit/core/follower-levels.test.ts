@@ -4,18 +4,12 @@ import { test } from 'node:test'
 import { rulesOf } from '../../../src/core/log-engine/levels.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { scopeOfKey } from '../../../src/protocol/id-scope.ts'
-import {
-  describeRules,
-  FIRST_OFFER,
-  LEVELS,
-  levelOf,
-  NEWEST_LEVEL,
-  type Offer,
-  RULES_LOG,
-} from '../../../src/protocol/levels.ts'
-import { NO_RIGHTS } from '../../../src/protocol/rights.ts'
+import { describeRules, levelOf, NEWEST_LEVEL, type Offer } from '../../../src/protocol/levels.ts'
+import { SCOPES_LEVEL, SERVED_LEVEL } from '../../../src/upgrade/levels.ts'
 import { APP, linesIn, type Server, World } from './follower-world.ts'
 
+const LAST_RELEASE = { knows: SERVED_LEVEL, holds: false }
+const WITHOUT_SCOPES = { knows: SCOPES_LEVEL - 1, holds: false }
 const CALM_MS = 40_000
 const ALL = { ranks: [1, 2, 3], live: [1, 2, 3] }
 
@@ -24,9 +18,12 @@ function replace(server: Server, rules: Offer): void {
   server.restart()
 }
 
-function begin(seed = 1) {
-  const world = new World(seed, 1 << 20)
+/** Begins a cluster at the oldest level, which then rises as far as this release allows. */
+function begin(seed = 1, release: Offer = APP.rules) {
+  const world = new World(seed, 1 << 20, 'old')
   world.roster = ALL
+  for (const server of world.servers) replace(server, release)
+  world.run(10_000)
   const [first, second, third] = world.servers as [Server, Server, Server]
   const send = (server: Server, service: string, data: Data, id = `id-${world.now}`): string[] => {
     const answers: string[] = []
@@ -45,60 +42,49 @@ function begin(seed = 1) {
   return { world, first, second, third, send, propose, agree }
 }
 
-const RIGHTS = { ...NO_RIGHTS, send: ['news'] }
-
-const publishWithKey = (server: Server, id: string): void =>
-  server.ask('publish', id, { user: 'ana', channel: 'news', message: id }, undefined, RIGHTS, scopeOfKey('shop'))
-
-const publishedOn = ({ files }: Server): unknown[] =>
-  linesIn(files)
-    .flatMap(({ log, skipped, body }) => (log === 'publications' && !skipped ? body.message : []))
-    .sort()
-
 function assertUpgraded({ servers }: World, message = ''): void {
   for (const { state, follower, files } of servers)
     assert.deepEqual([state, levelOf(follower.state), files], ['following', NEWEST_LEVEL, servers[0]!.files], message)
 }
 
 test('U3: the level rises when all servers run, know it and do not hold it', () => {
-  const { world, first, second, third } = begin()
+  const { world, first, second, third } = begin(1, LAST_RELEASE)
   const status = (): string => {
     world.run(10_000)
     return describeRules(rulesOf(first.follower)!)
   }
-  replace(second, FIRST_OFFER)
+  replace(first, APP.rules)
   replace(third, { ...APP.rules, holds: true })
   assert.equal(
     status(),
-    'level 6 is in force, and level 7 waits: server 2 has an older version; server 3 has HOLD_RULES=1',
+    'level 18 is in force, and level 19 waits: server 2 has an older version; server 3 has HOLD_RULES=1',
   )
   world.roster = { ...ALL, live: [1, 2] }
   for (const server of [second, third]) replace(server, APP.rules)
-  assert.equal(status(), 'level 6 is in force, and level 7 waits: server 3 is away')
+  assert.equal(status(), 'level 18 is in force, and level 19 waits: server 3 is away')
   world.roster = ALL
   assert.equal(status(), `level ${NEWEST_LEVEL} is in force`)
-  assert.ok(linesIn(first.files)[0]!.time >= 20_000, 'the event has its time')
+  assert.ok(linesIn(first.files).at(-1)!.time >= 30_000, 'the event has its time')
   assertUpgraded(world)
 })
 
 test('U1: in a storm, a server that is taken back too late stops before the event, and no other server stops', () => {
   let stops = 0
   for (let seed = 1; seed <= 30; seed++) {
-    const { world } = begin(seed)
+    const { world } = begin(seed, LAST_RELEASE)
     const { random, servers } = world
-    for (const server of servers) replace(server, FIRST_OFFER)
     world.isStormy = true
     for (let turn = 0; turn < 60; turn++) {
       const server = random.pick(servers)
       // The marker refuses an old version once the server has folded the event.
-      const mayGoBack = !server.files.has(RULES_LOG)
-      if (random.chance(0.4)) replace(server, mayGoBack && random.chance(0.3) ? FIRST_OFFER : APP.rules)
+      const mayGoBack = linesIn(server.files).every(({ body }) => body.level !== NEWEST_LEVEL)
+      if (random.chance(0.4)) replace(server, mayGoBack && random.chance(0.3) ? LAST_RELEASE : APP.rules)
       random.pick(servers).ask('login', `id-${turn}`, { user: 'ana' })
       world.run(random.between(100, 1500))
       for (const { app, follower, stopped } of servers) {
         assert.ok(levelOf(follower.state) <= app.rules.knows, `seed ${seed}`)
         if (stopped === null) continue
-        assert.match(stopped, /needs level 7 of the rules, and this version knows levels up to 6/, `seed ${seed}`)
+        assert.match(stopped, /needs level 19 of the rules, and this version knows levels up to 18/, `seed ${seed}`)
         stops++
       }
     }
@@ -158,17 +144,15 @@ test('K13: a queue that comes during a compaction does not cancel it, and its re
 
 test('in a storm, each key writes once under a shared id, and a retry from before the upgrade has no effect', () => {
   for (let seed = 1; seed <= 10; seed++) {
-    const { world, first, send } = begin(seed)
+    const { world, first, send } = begin(seed, WITHOUT_SCOPES)
     const { servers, random } = world
     const publish = (key: string, id: string): void => {
       const data = { user: key, channel: 'news', message: id }
       random.pick(servers).ask('publish', id, data, undefined, undefined, scopeOfKey(key))
       world.run(random.between(0, 300))
     }
-    for (const server of servers) replace(server, { knows: LEVELS.fences, holds: false })
-    world.run(20_000)
     send(first, 'channel', { channel: 'news' })
-    publish('shop', 'early')
+    first.ask('publish', 'early', { user: 'shop', channel: 'news', message: 'early' })
     world.run(1000)
     assert.equal(linesIn(first.files).at(-1)!.id, 'early')
     for (const server of servers) replace(server, APP.rules)
@@ -189,45 +173,36 @@ test('in a storm, each key writes once under a shared id, and a retry from befor
   }
 })
 
-test("U6: a key's write counts once if one server takes it before the rise, and another one afterwards", () => {
-  // Without the channel, the first copy waits for the state, and its event is made after the rise.
-  for (const isChannelLate of [false, true]) {
-    const { world, first, third, send } = begin()
-    for (const server of world.servers) replace(server, { knows: LEVELS.fences, holds: false })
-    world.run(20_000)
-    if (!isChannelLate) send(first, 'channel', { channel: 'news' })
-    world.roster = { ...ALL, live: [1, 2] }
-    for (const server of world.servers) replace(server, APP.rules)
-    world.run(20_000)
-    third.pausedUntil = Number.POSITIVE_INFINITY
-    world.roster = ALL
-    world.run(2000)
-    if (isChannelLate) send(first, 'channel', { channel: 'news' })
-    assert.deepEqual([levelOf(first.follower.state), levelOf(third.follower.state)], [NEWEST_LEVEL, LEVELS.fences])
-    for (const server of [first, third]) publishWithKey(server, 'order')
-    third.pausedUntil = 0
-    world.run(CALM_MS)
-    assert.deepEqual(publishedOn(first), ['order'])
-    assertUpgraded(world)
-  }
+test('U7: below the served level, only rises are ordered, and a refusal names the server that is missing', () => {
+  const { world, first, send } = begin(1, WITHOUT_SCOPES)
+  world.roster = { ...ALL, live: [1, 2] }
+  for (const server of world.servers) replace(server, { ...APP.rules, holds: true })
+  world.run(20_000)
+  const refusals: string[] = []
+  for (const service of ['login', 'users'])
+    first.ask(service, service, { user: 'ana' }, (outcome) => {
+      if ('refusal' in outcome) refusals.push(`${outcome.refusal.code}: ${outcome.refusal.description}`)
+    })
+  world.run(2000)
+  assert.equal(refusals.length, 2)
+  for (const refusal of refusals) assert.match(refusal, /^unavailable: .*level 11.*start server 3 .*compasso forget 3$/)
+  world.roster = ALL
+  world.run(10_000)
+  assert.deepEqual(new Set(linesIn(first.files).map(({ log }) => log)), new Set(['_rules']))
+  assert.deepEqual([levelOf(first.follower.state), send(first, 'login', { user: 'ana' })], [SERVED_LEVEL, ['ok']])
 })
 
-test("U6: a key's writes count once while they stream to all servers through the rise", () => {
-  const { world, first, send } = begin()
-  world.roster = { ...ALL, live: [1, 2] }
-  world.run(6000)
-  send(first, 'channel', { channel: 'news' })
-  world.roster = ALL
-  const ids: string[] = []
-  while (world.servers.some(({ follower }) => levelOf(follower.state) < LEVELS.workflows)) {
-    ids.push(`order-${ids.length}`)
-    for (const server of world.servers) publishWithKey(server, ids.at(-1)!)
-    // With a slow log, writes queue up behind the event of the rise.
-    for (const append of world.appends) append.due = Math.ceil(append.due / 300) * 300
-    world.run(1)
-  }
-  world.run(2000)
-  for (const id of ids) publishWithKey(first, id)
-  world.run(2000)
-  assert.deepEqual(publishedOn(first), ids.sort())
-})
+for (const [release, remedy] of [
+  [WITHOUT_SCOPES, /level 11 .*: stop all servers/],
+  [{ ...LAST_RELEASE, holds: true }, /level 6 .*remove HOLD_RULES first/],
+] as const)
+  test(`U7: a server stops beside one that knows level ${release.knows} and serves below the gate`, () => {
+    const { world, first, third, send } = begin(1, release)
+    replace(third, APP.rules)
+    world.run(20_000)
+    assert.match(third.stopped!, remedy)
+    assert.deepEqual([first.stopped, send(first, 'login', { user: 'ana' })], [null, ['ok']])
+    for (const server of world.servers) replace(server, APP.rules)
+    world.run(CALM_MS)
+    assertUpgraded(world)
+  })

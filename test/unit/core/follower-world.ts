@@ -18,6 +18,7 @@ import { linesOf } from '../../../src/core/restart/tails.ts'
 import type { Outcome } from '../../../src/core/types.ts'
 import { createWindow } from '../../../src/core/writes/window.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { inCluster, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import type { Rank } from '../../../src/protocol/replica.ts'
 import type { Rights } from '../../../src/protocol/rights.ts'
 import type { Application } from '../../../src/protocol/service.ts'
@@ -51,7 +52,10 @@ export class World {
   /** The feature level rises only if this names the servers. */
   roster: Roster = { ranks: [], live: [] }
 
-  constructor(seed: number, keptBytes: number) {
+  readonly cluster: string
+
+  constructor(seed: number, keptBytes: number, cluster = makeCluster('ours', NEWEST_LEVEL)) {
+    this.cluster = cluster
     this.keptBytes = keptBytes
     this.random = createRandom(seed)
     this.servers = [1, 2, 3].map((rank) => new Server(this, rank))
@@ -87,7 +91,7 @@ export class Server {
   /** The offset that the connection reads next. */
   #next: number | null = null
 
-  constructor(world: World, rank: number, cluster = 'ours') {
+  constructor(world: World, rank: number, cluster = world.cluster) {
     this.#world = world
     this.#rank = rank as Rank
     this.saved = { checkpoint: firstCheckpoint(cluster), files: new Map() }
@@ -101,7 +105,12 @@ export class Server {
   restart(): void {
     const { app } = this
     const { checkpoint, files } = this.saved
-    const found = { checkpoint, state: app.create(), window: createWindow(4096), existingLines: new Map() }
+    const found = {
+      checkpoint,
+      state: inCluster(app.create(), checkpoint.cluster),
+      window: createWindow(4096),
+      existingLines: new Map(),
+    }
     for (const line of linesIn(files)) if (line.skipped === null) app.folds.get(line.log)?.apply?.(line, found.state)
     for (const [log, bytes] of this.files) {
       const durable = files.get(log) ?? EMPTY

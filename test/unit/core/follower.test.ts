@@ -156,7 +156,7 @@ test('L7: a server of another cluster stops, and foreign or invalid entries have
     world.run(500)
     assert.match(
       world.servers.pop()!.state,
-      /^the log belongs to cluster ours, but this server belongs to cluster theirs/,
+      /^the log belongs to cluster ours-r\d+, but this server belongs to cluster theirs/,
     )
   }
   assertWhole(world)
@@ -174,7 +174,7 @@ test('L7: one server with other services stops; if all change, they continue and
   world.run(6000)
   assert.match(first.state, /write services differ from server-\d's: additional vote/)
   first.files.clear()
-  first.saved = { checkpoint: firstCheckpoint('ours'), files: new Map() }
+  first.saved = { checkpoint: firstCheckpoint(world.cluster), files: new Map() }
   world.appends = []
   world.servers.forEach(upgrade)
   world.run(CALM_MS)

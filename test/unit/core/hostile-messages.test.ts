@@ -2,6 +2,7 @@
  * Messages that no server of ours would send, to real replicas: whatever is in them, nothing throws, the journal can be read
  * after a restart, and what can be seen to be wrong changes nothing.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
@@ -24,6 +25,7 @@ import { receiveMessage } from '../../../src/server/peers/receive.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { createWorld } from '../../scenario/run.ts'
 import { emptyFound } from '../../support/empty-disk.ts'
+import { CLUSTER } from '../../support/identity.ts'
 import { spoil, spoilt } from '../hostile.ts'
 
 type World = ReturnType<typeof createWorld>
@@ -107,7 +109,7 @@ const LINE = makeLine(HEAD, BODY)
 /** An events message in the name of server 2, with other things in it than there should be. */
 function forge(line = LINE, log = 'logins', others: Partial<EventsMessage> = {}): EventsMessage {
   const lines = Buffer.from(line)
-  const from = { cluster: 'c', rank: 2 as Rank, instance: 'instance-2' as Instance, clock: 1001 }
+  const from = { cluster: CLUSTER, rank: 2 as Rank, instance: 'instance-2' as Instance, clock: 1001 }
   return { ...from, type: 'events', view: null, origin, from: HEAD.seq, logs: [[log, 1]], lines, ...others }
 }
 
@@ -196,7 +198,7 @@ test('an ack from another process with the same rank and origin is ignored', () 
     world.take()
     world.run('request 1 publish {"user":"ana","channel":"samba","message":"olá"} as b')
     const own = makeOrigin(1 as Rank, 1)
-    const from = { cluster: 'c', rank: 2 as Rank, instance: instance as Instance, clock: 1000 }
+    const from = { cluster: CLUSTER, rank: 2 as Rank, instance: instance as Instance, clock: 1000 }
     const rest = { view: null, made: 0, held: {}, ordered: 0, digest: '0'.repeat(16), ask: null }
     world.tell(1, { type: 'message', message: { ...from, ...rest, type: 'ack', origin, have: { [own]: 1 } } })
     return world.take()
@@ -209,7 +211,7 @@ test('a view number too large to have a successor is not accepted from a server'
   const world = worldOfThree()
   const replica = world.servers.get(1)!.replica!
   const tell = (number: number): number => {
-    const from = { cluster: 'c', rank: 2 as Rank, instance: 'instance-2' as Instance, clock: 1000 }
+    const from = { cluster: CLUSTER, rank: 2 as Rank, instance: 'instance-2' as Instance, clock: 1000 }
     world.tell(1, { type: 'message', message: { ...from, type: 'view', view: { ...replica.known!, number } } })
     return replica.known!.number
   }

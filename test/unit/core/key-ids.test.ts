@@ -1,30 +1,23 @@
 /** Which id the event of a key's write gets. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { eventIdOf, SCOPES_BEGIN } from '../../../src/core/writes/key-ids.ts'
+import { eventIdOf } from '../../../src/core/writes/key-ids.ts'
+import { SCOPES_BEGIN } from '../../../src/core/writes/upgrade/shared-ids.ts'
 import { createWindow, rememberId, SUCCESS } from '../../../src/core/writes/window.ts'
 import { scopeOfKey } from '../../../src/protocol/id-scope.ts'
-import { LEVELS, makeCluster } from '../../../src/protocol/levels.ts'
-import { NO_RIGHTS, type Rights } from '../../../src/protocol/rights.ts'
 import { requestOf, startReplicas } from './replicas.ts'
 
 /** Stored lines have this form, so it must never change. */
 const OWN = '~f9d50fecf10fb59b-Korder'
 
-type Circumstances = { level?: number; firstLevel?: number; rights?: Rights }
-
-function idAfter(positions: Record<string, number>, circumstances: Circumstances = {}): string {
-  const { level = LEVELS.workflows, firstLevel = LEVELS.fences, rights } = circumstances
+function idAfter(positions: Record<string, number>): string {
   const window = createWindow(100)
   for (const [id, position] of Object.entries(positions)) rememberId(window, id, position, SUCCESS)
   const position = Math.max(0, ...Object.values(positions))
-  const engine = { cluster: makeCluster('5e1f09c2d7ab', firstLevel), window, position, state: { level } }
-  return eventIdOf(engine, { id: 'order', scope: scopeOfKey('shop'), rights })
+  return eventIdOf({ window, position }, { id: 'order', scope: scopeOfKey('shop') })
 }
 
-test('an id belongs to its key only from the level on', () => {
-  assert.deepEqual([idAfter({}, { level: LEVELS.fences }), idAfter({})], ['order', OWN])
-})
+test('an id belongs to its key', () => assert.equal(idAfter({}), OWN))
 
 test('an id from before the rise stays shared', () => {
   assert.equal(idAfter({ order: 1, [SCOPES_BEGIN]: 2 }), 'order')
@@ -35,17 +28,8 @@ test('a later write without a key does not use up the id', () => {
   assert.equal(idAfter({ [SCOPES_BEGIN]: 2, order: 3 }), OWN)
 })
 
-test('a write is recognised if its first copy may have passed a broker that names no keys', () => {
-  const old = { firstLevel: LEVELS.first }
-  assert.equal(idAfter({ [SCOPES_BEGIN]: 2, order: 3 }, old), 'order')
-  assert.equal(idAfter({ [SCOPES_BEGIN]: 2, order: 3 }, { ...old, rights: NO_RIGHTS }), OWN)
-  assert.equal(idAfter({ [SCOPES_BEGIN]: 2, [OWN]: 3, order: 4 }, old), OWN)
-  assert.equal(idAfter({ order: 3 }, old), OWN)
-})
-
 test('the longest id counts once for each key, when all servers take it at the same moment', () => {
   const { servers, ask, pass } = startReplicas(3)
-  for (const { replica } of servers) Object.assign(replica.state as object, { level: LEVELS.workflows })
   for (const { rank } of servers)
     for (const user of ['billing', 'shop'])
       ask(rank, {

@@ -1,4 +1,5 @@
 /** Real replicas whose messages and disks wait until the test lets them go on. */
+
 import assert from 'node:assert/strict'
 import { createReplica, type Options, type Replica, step } from '../../../src/core/replica.ts'
 import { recover } from '../../../src/core/restart/recovery.ts'
@@ -8,6 +9,7 @@ import type { Data } from '../../../src/protocol/envelope.ts'
 import { type Instance, makeOrigin, type Rank, type ReplicaMessage } from '../../../src/protocol/replica.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { emptyFound } from '../../support/empty-disk.ts'
+import { CLUSTER } from '../../support/identity.ts'
 
 export const app = createApplication()
 
@@ -82,7 +84,7 @@ export function startReplicas(count: number, options: Partial<Options> = {}) {
     const rank = (i + 1) as Rank
     return { rank, origin: makeOrigin(rank, 1), instance: instanceOf(rank), endpoint: { peer: '' } }
   })
-  const view = { number: 1, nonce: 'n', cluster: 'c', quorum: (count >> 1) + 1, members }
+  const view = { number: 1, nonce: 'n', cluster: CLUSTER, quorum: (count >> 1) + 1, members }
   /** Starts a server with an empty disk. Those after the first `count` are no members, and copy. */
   const add = (options: Partial<Options>): Server => {
     const rank = servers.length + 1

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { requestOf, startReplicas } from './replicas.ts'
 
 function start(settings: Data = {}) {
@@ -26,7 +25,6 @@ function start(settings: Data = {}) {
         .map((line) => JSON.parse(line).op),
     }
   }
-  for (const { replica } of servers) Object.assign(replica.state as object, { level: LEVELS.fullJobs })
   run(['queue.set', { queue: 'q', ...settings }])
   run(['queue.set', { queue: 'other' }])
   return run

@@ -44,7 +44,7 @@ export async function buildCompaction(server: Server, cut: number, position: num
   const { app } = server.replica
   const plan = await server.store.snapshots.planBuild(cut)
   const options = {
-    cluster: '',
+    cluster: server.replica.cluster,
     previous: plan.previous,
     cut,
     position,

@@ -1,4 +1,5 @@
 /** Servers on real directories for the tests of the store: the real replica and the real store, without sockets. */
+
 import assert from 'node:assert/strict'
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -20,6 +21,7 @@ import { openStore } from '../../../src/store/directory/open.ts'
 import type { RepairOptions } from '../../../src/store/directory/repair.ts'
 import type { RepairPeers, StartupState, Store } from '../../../src/store/directory/store.ts'
 import type { PublicFiles } from '../../../src/store/files/files.ts'
+import { CLUSTER } from '../../support/identity.ts'
 
 const directories: string[] = []
 
@@ -157,7 +159,7 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
   const learn = async (rank: Rank, member: Instance): Promise<number> => {
     const number = (replica.known?.number ?? 0) + 1
     const members = [{ rank, origin: makeOrigin(rank, number), instance: member, endpoint }]
-    await feed({ type: 'view', view: { number, nonce: 'n', cluster: 'c', quorum: 1, members } })
+    await feed({ type: 'view', view: { number, nonce: 'n', cluster: CLUSTER, quorum: 1, members } })
     return number
   }
   return {

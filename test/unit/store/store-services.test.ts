@@ -1,16 +1,19 @@
 /** A directory outlives the set of services: those of a later version, or of a plug-in that comes and goes. */
+
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { showState } from '../../../sim/checks/whole.ts'
 import { readChecked, showChecked } from '../../../src/platform/disk/checked-json.ts'
+import { inCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import type { Application } from '../../../src/protocol/service.ts'
 import { CATALOGUE } from '../../../src/services/course/music/tracks.ts'
 import { createApplication, type State } from '../../../src/services/index.ts'
 import { readState } from '../../../src/store/directory/fold.ts'
 import { checkpointPath, type StoredCheckpoint } from '../../../src/store/directory/format.ts'
 import type { Readable } from '../../../src/store/files/lines.ts'
+import { CLUSTER } from '../../support/identity.ts'
 import { fill, newDirectory, removeDirectories, request, type Server, start, textOf } from './store-harness.ts'
 
 after(removeDirectories)
@@ -88,7 +91,8 @@ test('the state does not depend on the size of the pieces in which the files are
   await server.close()
   const app = createApplication() as Application
   const files = [...app.folds.keys()].filter((log) => readdirSync(directory).includes(`${log}.jsonl`)).map(readable)
-  for (const size of [200, 333, 4096]) assert.equal(showState(await readState(app, files, undefined, size)), state)
+  const start = () => ({ state: inCluster(app.create(), CLUSTER), position: 0 })
+  for (const size of [200, 333, 4096]) assert.equal(showState(await readState(app, files, start(), size)), state)
 
   function readable(log: string): Readable {
     const bytes = readFileSync(join(directory, `${log}.jsonl`))
@@ -127,10 +131,12 @@ test('a directory of a version that kept the state in registry.json is taken ove
   await again.close()
 })
 
-test('a view change reads only the level of the state, however large it is', async () => {
+test('a view change reads only the level, the erasures and the marks of the state, however large it is', async () => {
   const fail = (): never => assert.fail('the state was looked at')
   // Whether it is a promise is looked at when it comes out of an asynchronous function.
-  const get = (_: object, key: unknown): unknown => (key === 'then' ? undefined : key === 'level' ? 6 : fail())
+  const small: Record<string, unknown> = { level: NEWEST_LEVEL, storage: createApplication().create().storage }
+  const get = (_: object, key: string): unknown =>
+    ['then', 'routes'].includes(key) ? undefined : (small[key] ?? fail())
   const state = new Proxy({}, { get, ownKeys: fail, has: fail })
   const app = { ...(createApplication() as Application), create: () => state }
   const directory = newDirectory()
