@@ -5,7 +5,7 @@
 import { createRequire } from 'node:module'
 
 /** The versions in package.json, which a program that is bundled cannot read. */
-const VERSIONS = { zeromq: '6.8.0', 'sodium-native': '5.2.0' }
+const VERSIONS = { zeromq: '6.8.0', 'sodium-native': '5.3.0' }
 
 /** A program that is bundled as CommonJS has no `import.meta.url`. */
 const location = import.meta.url ?? __filename

@@ -28,7 +28,7 @@ const PROGRAMS = [
   'cli',
 ]
 /** Packages that have binaries, or that few processes load. */
-const NOT_BUNDLED = ['zeromq', 'sodium-native', 'msgpackr', 'amqplib', 'prom-client']
+const NOT_BUNDLED = ['zeromq', 'sodium-native', 'msgpackr', 'amqplib', 'jsonc-parser', 'smol-toml']
 const MAIN = `import { runBundle } from '../../test/support/cluster/bundle.js'\nawait runBundle(import.meta.dirname)\n`
 
 /** V8 stores compiled code only for a script, which has neither `import` nor `import.meta`. */

@@ -2,6 +2,7 @@
 import { totalmem } from 'node:os'
 import { CONTAINER_BYTES } from '../../../platform/base/memory.ts'
 import { version } from '../../../platform/base/version.ts'
+import type { Family, Sample } from '../../../platform/metrics/text.ts'
 import { descriptorLimit } from '../../../platform/net/descriptors.ts'
 import { ownCluster } from '../../../platform/net/own-cluster.ts'
 import { counts, type QueueTypeCounts } from '../counts.ts'
@@ -10,7 +11,6 @@ import { isQuorum } from '../queues/settings.ts'
 import { fullVersionOf } from '../queues/versions.ts'
 import { listUnroutable } from '../unroutable.ts'
 import type { QueueRow, Scrape } from './scrape.ts'
-import type { Family, Sample } from './text.ts'
 
 export type Endpoint = 'aggregated' | 'per-object' | 'detailed'
 

@@ -6,16 +6,16 @@ import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { isDoneWithin } from '../../../platform/base/done-within.ts'
 import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
+import { CONTENT_TYPE, toText } from '../../../platform/metrics/text.ts'
 import { admit, closeOldestSilent } from '../../../platform/net/descriptors.ts'
 import type { RoleContext } from '../../../platform/process/role.ts'
 import type { Admit } from '../access/logins.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Listener } from '../listener.ts'
-import { nextSlice } from '../slices.ts'
+import { nextSlice, noteWork } from '../slices.ts'
 import { createGate } from './gate.ts'
 import { type Endpoint, familiesOf } from './metrics.ts'
 import { readScrape } from './scrape.ts'
-import { toText } from './text.ts'
 
 export type PrometheusOptions = {
   port: number
@@ -28,6 +28,8 @@ export type PrometheusOptions = {
 }
 
 type Answer = { status: number; body: Iterable<string> | AsyncIterable<string> }
+
+const STEPS_PER_LINE = 3
 
 export const ENDPOINTS: ReadonlyMap<string, Endpoint> = new Map([
   ['/metrics', 'aggregated'],
@@ -61,7 +63,7 @@ export async function openPrometheusPort(context: RoleContext, options: Promethe
     const filter = new URLSearchParams(query.join('?'))
     const vhosts = endpoint === 'detailed' ? filter.getAll('vhost') : []
     const scrape = await readScrape(options, standing.is === 'active' ? standing.vhosts : null, vhosts)
-    return { status: 200, body: toText(familiesOf(scrape, endpoint, filter.getAll('family'))) }
+    return { status: 200, body: toText(familiesOf(scrape, endpoint, filter.getAll('family')), pause) }
   }
 
   /** An answer may still wait for the cluster when its socket has closed. */
@@ -74,7 +76,7 @@ export async function openPrometheusPort(context: RoleContext, options: Promethe
     const isInTime = await isDoneWithin(made, answerMs)
     const { status, body } = isInTime ? await made : refusal(503, 'the cluster does not answer in time')
     response.writeHead(status, {
-      'content-type': 'text/plain; version=0.0.4; charset=utf-8',
+      'content-type': CONTENT_TYPE,
       'cache-control': 'no-store',
       'x-content-type-options': 'nosniff',
       connection: 'close',
@@ -118,4 +120,9 @@ export async function openPrometheusPort(context: RoleContext, options: Promethe
     server.close()
     for (const socket of sockets) socket.destroy()
   })
+}
+
+function pause(lines: number): Promise<void> | null {
+  noteWork(lines * STEPS_PER_LINE)
+  return nextSlice()
 }
