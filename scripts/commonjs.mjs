@@ -1,5 +1,5 @@
 /**
- * Writes each entry of a package as one CommonJS file, for Jest and for a Node that cannot require an ES module. The
+ * Writes each entry of a package as one CommonJS file, for Jest and other loaders that cannot require an ES module. The
  * conditions in package.json give all others the ES module, so that `import` and `require` share one copy.
  */
 import { join } from 'node:path'

@@ -4,9 +4,9 @@
  */
 import { fileURLToPath } from 'node:url'
 
-/** Why this version of Node will not do, or null. src/platform/base/oldest-node.ts says why 24 is tolerated. */
+/** Why this version of Node will not do, or null. */
 export function nodeProblem(version) {
-  return Number.parseInt(version, 10) >= 24 ? null : `Node 26 or newer is required, but this is ${version}`
+  return Number.parseInt(version, 10) >= 26 ? null : `Node 26 or newer is required, but this is ${version}`
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url) && process.platform === 'win32') {

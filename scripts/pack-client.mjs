@@ -16,8 +16,8 @@ import { copyLibrary, LIBRARY, writeDeclarations } from './types.mjs'
  * ranges, because npm refuses to install a package beside another version of its peer, even of an optional one.
  */
 const OPTIONAL_PEERS = { 'sodium-native': '^5.0.1', zeromq: '^6.4.1' }
-/** The library runs inside its users' programs, so it supports every Node that a release has supported. */
-const CLIENT_NODE = '^20.15 || >=22.2'
+/** The oldest Node that is still maintained. sodium-native needs Node-API 10, which came with 22.14. */
+const CLIENT_NODE = '^22.14 || >=24'
 
 await setup({ productOnly: true })
 const folder = mkdtempSync(join(tmpdir(), 'compasso-client-'))

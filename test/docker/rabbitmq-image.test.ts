@@ -20,7 +20,7 @@ const team = (...words: string[]): Promise<string> => compose('--file', `${TEAM}
 async function flowerShows(row: string): Promise<void> {
   let page = ''
   const isShown = async (): Promise<boolean> => {
-    // Until Flower listens, Docker closes each connection at once, and Node 20's `fetch` may then never settle.
+    // Until Flower listens, Docker closes each connection at once.
     page = await once(get(`http://127.0.0.1:${env.HTTP_HOST_PORT}/broker`), 'response').then(
       ([response]) => text(response),
       String,

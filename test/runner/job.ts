@@ -88,7 +88,7 @@ export async function runJob(job: Job, { options, isBackground, isShown, signal 
   }
 }
 
-/** The exit code is not enough. A test may set it, and in Node 24 a file's last hook may fail without setting it. */
+/** The exit code is not enough. A test may set it, and a file's last hook may fail without setting it. */
 function whyNotPassed(output: string, isFiltered: boolean): string | null {
   const counts = countsIn(output)
   if (counts === null) return 'ended before its summary'
@@ -96,17 +96,11 @@ function whyNotPassed(output: string, isFiltered: boolean): string | null {
   return isFiltered || counts.passed + skipsIn(output).length > 0 ? null : 'has no test'
 }
 
-/** fast-check needs iterator helpers, which the library's oldest Node has only with a flag. */
-const FLAGS: Record<string, string[]> = {
-  sim: NODE_FLAGS,
-  unit: 'Iterator' in globalThis ? [] : ['--harmony-iterator-helpers'],
-}
-
 function wordsOf({ name, path }: Job, options: readonly string[]): string[] {
   if (suiteOf(name) === 'mutants') return [join(DIST, 'sim', 'mutate.js'), mutatedBy(name)]
   if (suiteOf(name) === 'released')
     return ['--test-reporter=spec', ...options, join(DIST, 'test', 'released', 'main.js'), originalOf(name)]
-  return [...(FLAGS[suiteOf(name)] ?? []), '--import', STUCK, '--test-reporter=spec', ...options, path]
+  return [...(suiteOf(name) === 'sim' ? NODE_FLAGS : []), '--import', STUCK, '--test-reporter=spec', ...options, path]
 }
 
 function signalGroup(pid: number, signal: NodeJS.Signals): void {

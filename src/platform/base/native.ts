@@ -32,15 +32,3 @@ export function missingPackage(name: keyof typeof VERSIONS, neededBy: string): s
     )
   }
 }
-
-/**
- * From 5.3 on, sodium-native needs Node-API 10, which came with Node 22.14. An older Node crashes when it loads that.
- * @returns the text of an error if that would happen, otherwise null
- */
-export function sodiumProblem(): string | null {
-  if (Number(process.versions.napi) >= 10) return null
-  const { version } = requireNative('sodium-native/package.json') as { version: string }
-  if (version.localeCompare('5.3', 'en', { numeric: true }) < 0) return null
-  const remedy = `use Node 22.14 or newer, or run: npm install sodium-native@${VERSIONS['sodium-native']}`
-  return `sodium-native ${version} would crash Node ${process.versions.node}; ${remedy}`
-}

@@ -277,14 +277,13 @@ for (const [name, cwd] of Object.entries({
     const code = `try { console.log(typeof require('${name}').connect) } catch (error) { console.log(error.message) }`
     const load = async (...flags: string[]): Promise<string> =>
       (await run(process.execPath, [...flags, '--input-type=commonjs', '-e', code], { cwd })).stdout
-    const canRequire = 'require_module' in process.features && process.features.require_module === true
     assert.equal(await load(), 'function\n')
-    if (canRequire) assert.equal(await load('--no-experimental-require-module'), 'function\n')
+    assert.equal(await load('--no-experimental-require-module'), 'function\n')
   })
 
 for (const { name, cwd, oldest, dependency } of [
   { name: 'compasso-cluster', cwd: project, oldest: '26.0.0', dependency: 'fastify' },
-  { name: 'compasso-client', cwd: light, oldest: '20.15.0', dependency: 'msgpackr' },
+  { name: 'compasso-client', cwd: light, oldest: '22.14.0', dependency: 'msgpackr' },
 ])
   test(`${name}, and every package that npm installs with it, supports Node ${oldest}`, async () => {
     const npm = realpathSync((await run('sh', ['-c', 'command -v npm'], { env: shell })).stdout.trim())

@@ -1,7 +1,7 @@
 /** The tests of the TypeScript library on the oldest Node that it supports, on which no cluster starts. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
@@ -34,17 +34,7 @@ for (const [way, words] of Object.entries(WAYS))
     assert.ok(stderr.includes(`Node 26 or newer is required, but this is ${version}`), stderr)
   })
 
-test('a version of sodium-native that would crash this Node is refused, with a remedy', { skip }, () => {
-  const sodium = join(folder, 'node_modules/sodium-native')
-  mkdirSync(sodium, { recursive: true })
-  cpSync(join(CHECKOUT, 'dist/src/platform/base/native.js'), join(folder, 'native.mjs'))
-  const problemOf = (node: string, installed: string) => {
-    writeFileSync(join(sodium, 'package.json'), JSON.stringify({ version: installed }))
-    const code = "import('./native.mjs').then(({ sodiumProblem }) => console.log(sodiumProblem()))"
-    return spawnSync(node, ['-e', code], options).stdout
-  }
-  for (const installed of ['5.3.0', '5.10.1'])
-    assert.match(problemOf(program, installed), /would crash Node 20.*npm install sodium-native@5\.2\.0\n$/)
-  assert.equal(problemOf(program, '5.2.0'), 'null\n')
-  assert.equal(problemOf(process.execPath, '5.3.0'), 'null\n')
+test('sodium-native, which the option key needs, works on this Node', { skip }, () => {
+  const code = "console.log(require('sodium-native').crypto_box_PUBLICKEYBYTES)"
+  assert.equal(spawnSync(program, ['-e', code], { ...options, cwd: CHECKOUT }).stdout, '32\n')
 })

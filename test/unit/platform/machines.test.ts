@@ -146,8 +146,8 @@ test('on Windows, npm start and a lock each end with one line of advice', async 
 
 test('the setup and doctor accept the same versions of Node', async () => {
   const { nodeProblem } = await import(join(project, 'scripts', 'machine.mjs'))
-  const good = ['24.0.0', '26.0.0', '26.15.1', '27.0.0', '100.0.0']
-  for (const version of [...good, '8.17.0', '20.20.2', '22.22.0', '23.11.0']) {
+  const good = ['26.0.0', '26.15.1', '27.0.0', '100.0.0']
+  for (const version of [...good, '8.17.0', '20.20.2', '22.22.0', '24.0.0', '25.9.0']) {
     assert.equal(nodeProblem(version) === null, good.includes(version), version)
     assert.equal(checkNode(version).state === 'ok', good.includes(version), version)
   }

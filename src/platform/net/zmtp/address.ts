@@ -36,7 +36,7 @@ export function closeWhenMoved(socket: Socket, url: string): void {
 
 /** The options of `connect` for an address. @throws as `readUrl` */
 export function routeTo(url: string): NetConnectOpts {
-  // For the library, this is a name in Linux's abstract namespace. Node 20 does not reach such a socket of the library.
+  // For the library, this is a name in Linux's abstract namespace.
   if (url.startsWith('ipc://@')) throw new TypeError(`${url} is an abstract socket, which is not supported; use a path`)
   if (url.startsWith('ipc://')) return { path: url.slice('ipc://'.length) }
   const [, source, sourcePort] = TCP.exec(url) ?? []
