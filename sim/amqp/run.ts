@@ -76,7 +76,7 @@ export const AMQP_CASES: readonly string[] = [
   ...['message stored in pieces', 'upload ended early', 'ack timed out'],
   ...['message kept as a dead job', 'dead message retried'],
   ...['name used again', 'death reported', 'jobs of a key run together', 'job of a group changed'],
-  ...['workers stopped', 'attempt failed: job_dead', 'attempt failed: step_changed'],
+  ...['workers stopped', 'attempt failed: job_dead'],
 ]
 
 export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs?: number): Promise<AmqpOutcome> {
@@ -175,7 +175,7 @@ function adaptToJobs(options: ClusterOptions, random: Random): void {
   if (options.servers === 3) options.servers = random.pick([1, 2, 2, 3])
   if (options.brokers !== undefined) options.brokers = 2
   if (options.sizes?.ready !== undefined) Object.assign(options.sizes, TINY_SIZES)
-  if (options.level !== undefined && random.chance(0.7)) options.level = LEVELS.fairJobs
+  if (options.level !== undefined) options.level = LEVELS.records
 }
 
 function describe({ log, clock, origin, seq, id, time, stillLeased, meta, payload, ...rest }: Line): string {

@@ -4,7 +4,6 @@
  */
 
 import type { Data } from '../../src/protocol/envelope.ts'
-import { LEVELS } from '../../src/protocol/levels.ts'
 import { stepPrefix } from '../../src/protocol/steps.ts'
 import { CATALOGUE } from '../../src/services/course/music/tracks.ts'
 import type { Callers } from '../queues/callers.ts'
@@ -13,7 +12,7 @@ import type { History } from './history.ts'
 
 /** All guests publish here, and in rooms of their own. */
 export const LOBBY = 'lobby'
-/** In weather with large values, jobs get steps in this queue. Nobody works on them. */
+/** In weather with large values, the jobs of a room's own queue are workflows, and get steps here. Nobody works on them. */
 const STEPS = 'steps'
 const THINK_MS = 60
 /** After a user was erased, a real server accepts the `finish` of an earlier lease once it has swept its queues. */
@@ -41,12 +40,14 @@ export function startGuest(world: World, callers: Callers, guests: readonly Gues
     names[kind] = unique(kind)
     if (kind !== 'key') due.push([kind === 'user' ? 'login' : 'channel', { [kind]: names[kind] }])
   }
+  const kindOf = (queue: unknown): Data => (queues.has(STEPS) && queue !== 'inbox' ? { workflow: true } : {})
   const work = (channel: string): Request => {
     // The name `inbox` is free again when its room is erased.
     const queue = random.pick([channel, 'inbox'])
-    if (queues.has(queue) && random.chance(0.8)) return ['queue.take', { queue, max: 3 }]
+    if (queues.has(queue) && random.chance(0.8))
+      return ['queue.take', { queue, max: 3, waits: kindOf(queue).workflow, ...kindOf(queue) }]
     queues.add(queue)
-    return ['queue.set', { queue, channel, from: 'last', lease_ms: 1000, backoff_ms: 0, attempts: 2 }]
+    return ['queue.set', { queue, channel, from: 'last', lease_ms: 1000, backoff_ms: 0, attempts: 2, ...kindOf(queue) }]
   }
   const draw = (): Request => {
     const { user, key } = names
@@ -75,7 +76,7 @@ export function startGuest(world: World, callers: Callers, guests: readonly Gues
         isOpen = false
         rest()
       })
-    if (queues.has(STEPS) && named.length > 0 && history.state.level >= LEVELS.workflows && random.chance(0.3))
+    if (kindOf(queue).workflow && named.length > 0 && random.chance(0.5))
       caller.call('step:add', { lease, ...stepOf(queue as string, named[0]!.n as number) }, end)
     else end()
     caller.after(FINISH_MS, () => {

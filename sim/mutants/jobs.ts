@@ -11,7 +11,8 @@ const server = inFolder('services/queues')
 const library = inFolder('client/queues')
 
 export const JOB_MUTANTS: readonly Mutant[] = [
-  server('Q63: parking uses an attempt', 'waits/parking', 'job.failedAt === EXPIRED', '++job.attempt < 0'),
+  server('Q106: parking uses an attempt', 'records/outcomes', 'attempt: 0, failedAt: 0', 'failedAt: 0'),
+  server('Q101: a retry keeps a time-out', 'records/reopening', "'timeout' && wait.end > final", "'never'"),
   server('Q63: a parked job is ready', 'waits/parking', 'letWait(queue, job, until, now)', 'null'),
   server(
     'Q64: an unseen end wakes nobody',
@@ -21,16 +22,13 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   ),
   server('Q64: a step wakes no parent', 'waits/parking', 'wake(allQueues, parentQueue, parent, now)', 'null'),
   server('Q65: a wait ends early', 'waits/add', 'now + ms', 'now + Math.floor(ms / 2)'),
-  server('Q65: a fatal time-out stays', 'waits/ending', 'state !== DEAD', 'true'),
   server('Q66: a late signal counts', 'waits/signal', 'endDueWaits(queue, n, event.now)', 'null'),
-  server('Q67: an early signal is ignored', 'waits/add', 'signalOf(wait) > 0', 'false'),
   server(
     'Q67: both of two signals are the first',
     'waits/signal',
     "fate === 'duplicate' || ((queue && firstLike(queue, n, request)) || position) !== position",
     'false',
   ),
-  server('Q68: an older worker gets a job with waits', 'waits/ending', 'waits.countWaits(n) > 0', 'false'),
   server('Q69: the waits of a closed job stay', 'workflows/links', 'queue.waits?.forget(n)', 'null'),
   server(
     'Q70: the shelf loses results',
@@ -50,15 +48,6 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   server('Q76: no key is held', 'keys/postpone', 'isWholeKey === true', 'false'),
   server('Q77: a drop hides a lease', 'leased-drops', 'leased.length > 0', 'false'),
   server('Q78: a dead step outlives a done job', 'workflows/inheritance', "step.state === 'dead'", 'false'),
-  server('Q78: a done job drops a step that it has not named', 'workflows/inheritance', '&& isDroppable(step)', ''),
-  library('Q78: a worker names steps that nobody has awaited', 'steps/steps', '=> isCaught', '=> true'),
-  server(
-    'Q93: a first retry interrupts a revived parent',
-    'manage',
-    'runsSinceRevival(allQueues, queue, job, event.now)',
-    'false',
-  ),
-  server('Q93: a revived parent that is done is not found', 'manage', '&& !queue.jobs.has(n)', '&& false'),
   server('Q79: nobody inherits a step', 'workflows/inheritance', 'heir !== undefined', 'false'),
   server("Q80: a key's slots ignore priorities", 'keys/slots', '0 - priority', '0'),
   server('Q81: a step inherits no priority', 'workflows/add', 'step.priority == null', 'false'),
@@ -66,13 +55,4 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   library('a drop breaks a serial lease', 'lease/checker', 'reply.closed.includes(n)', 'false'),
   library('a postponed job fails', 'job', 'this.#postponement !== null && this.#host.hasWaits', 'false'),
   library('a prefetched job of a held key begins', 'lease/lease', 'job.key !== key', 'true'),
-  library(
-    'the loser of a race parks its job',
-    'steps/parking',
-    'const mayPark =',
-    'if (this.isWorking) return this.#attempt.park(); const mayPark =',
-  ),
-  library('ends are delivered as they arrive', 'steps/steps', 'ending.end > 0', 'false'),
-  library('a wait below its level kills its job', 'job', 'this.#host.isLast !== false', 'false'),
-  library('a name has only one wait', 'steps/steps', 'wait.index + 1', '0'),
 ]

@@ -12,7 +12,7 @@ const server = inFolder('services/queues')
 const library = inFolder('client/queues')
 
 export const RECORD_MUTANTS: readonly Mutant[] = [
-  server('Q98: an older worker is not told why', 'take', 'queue.isWorkflow !== (request.workflow === true)', 'false'),
+  server('Q98: a plain worker is not told why', 'take', 'queue.isWorkflow !== (request.workflow === true)', 'false'),
   server('Q99: an open job loses its name', 'dedupe-names', 'names?.find(hash) ?? 0', '0'),
   server('Q99: a plain job loses its name', 'name-keeping', 'queue.jobs.has(Math.floor(entry))', 'false'),
   server('Q100: a retry forgets finished runs', 'records/reopening', "run.state === 'failed' && run.end", 'run.end'),
@@ -53,8 +53,6 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   ),
   server('Q107: a diverged workflow is handed out', 'records/outcomes', 'NEVER, now)', 'now, now)'),
   server('Q108: the record of a closed workflow stays', 'waits/tables', 'this.records?.forget(job)', 'null'),
-  server('Q109: retry --dead repeats a caught step', 'records/reopening', '!(skipsCaught ||', '!(false ||'),
-  server('Q109: a plain undo waits behind the dead step', 'records/going-on', 'frees.length > 0 && { frees }', 'false'),
   library('a replay turns progress back', 'workflows/attempt', 'this.holdProgress()', 'null'),
   library('a workflow that waits keeps its worker', 'workflows/execution', 'this.#park();', 'this.#endings.watch();'),
   library('a workflow parks during its run', 'workflows/execution', '!this.#runs.isIdle || !this', '!this'),

@@ -34,6 +34,8 @@ const inQueue =
     await habit(node, fresh, queue)
   }
 
+const inWorkflows = (habit: Habit): Habit => inQueue(habit, { workflow: true })
+
 /** The habit's own name is that of a user. */
 const asUser =
   (habit: Habit): Habit =>
@@ -100,15 +102,15 @@ const OF_JOBS: Record<string, Habit> = {
     await call(node, 'schedule.delete', { schedule, channel })
     await call(node, 'queue.purge', { queue: channel })
   }),
-  workflow: inQueue(async (node, fresh, queue) => {
+  workflow: inWorkflows(async (node, fresh, queue) => {
     await declare(node, 'steps')
-    const worker = node.client.queue(queue).work((job) => job.step(fresh, node.client.queue('steps'), fresh))
-    const job = await node.client.queue(queue).add(fresh)
+    const worker = node.client.workflow(queue).work((job) => job.step(fresh, node.client.queue('steps'), fresh))
+    const job = await node.client.workflow(queue).start(fresh, fresh)
     await finish(node, 'steps', { result: fresh })
     await job.result()
     await worker.stop()
   }),
-  approval: inQueue(async (node, name, queue) => {
+  approval: inWorkflows(async (node, name, queue) => {
     await declare(node, 'steps')
     const [n] = await add(node, queue)
     const job = await takeOne(node, queue)
@@ -121,43 +123,37 @@ const OF_JOBS: Record<string, Habit> = {
     await call(node, 'queue:signal', { queue, n, name, value: name })
     await finish(node, queue)
   }),
-  record: inQueue(
-    async (node, id, queue) => {
-      await declare(node, 'steps')
-      const [n] = await add(node, queue, { dedupe: id })
-      await call(node, 'queue:signal', { queue, id, name: id, value: id, dedupe: id })
-      await call(node, 'workflow:again', { ...(await takeOne(node, queue)), payload: id })
-      const job = await takeOne(node, queue)
-      await call(node, 'workflow:run', { ...job, name: id, result: id })
-      await addStep(node, job, 'steps', id)
-      await finish(node, 'steps', DIES)
-      await park(node, job, [
-        { kind: 'signal', name: id },
-        { kind: 'sleep', name: id, ms: 300 * DAY_MS },
-      ])
-      await call(node, 'workflow:skip', { queue, id })
-      const { lease } = await take(node, queue)
-      await call(node, 'queue.finish', { queue, lease, diverged: [{ n, error: id }] })
-      await call(node, 'queue.retry', { queue, ids: [id] })
-      await finish(node, queue)
-    },
-    { workflow: true },
-  ),
-  'unstarted-workflows': inQueue(
-    async (node, fresh, queue) => {
-      const jobs = times(70, (index) => ({ payload: fresh, dedupe: `${fresh}-${index}` }))
-      await call(node, 'enqueue', { channel: queue, jobs })
-      await call(node, 'queue.drop', { queue, ids: [jobs.at(-1)!.dedupe] })
-      await finish(node, queue, {}, jobs.length - 1)
-    },
-    { workflow: true },
-  ),
-  'unheard-signal': inQueue(async (node, name, queue) => {
+  record: inWorkflows(async (node, id, queue) => {
+    await declare(node, 'steps')
+    const [n] = await add(node, queue, { dedupe: id })
+    await call(node, 'queue:signal', { queue, id, name: id, value: id, dedupe: id })
+    await call(node, 'workflow:again', { ...(await takeOne(node, queue)), payload: id })
+    const job = await takeOne(node, queue)
+    await call(node, 'workflow:run', { ...job, name: id, result: id })
+    await addStep(node, job, 'steps', id)
+    await finish(node, 'steps', DIES)
+    await park(node, job, [
+      { kind: 'signal', name: id },
+      { kind: 'sleep', name: id, ms: 300 * DAY_MS },
+    ])
+    await call(node, 'workflow:skip', { queue, id })
+    const { lease } = await take(node, queue)
+    await call(node, 'queue.finish', { queue, lease, diverged: [{ n, error: id }] })
+    await call(node, 'queue.retry', { queue, ids: [id] })
+    await finish(node, queue)
+  }),
+  'unstarted-workflows': inWorkflows(async (node, fresh, queue) => {
+    const jobs = times(70, (index) => ({ payload: fresh, dedupe: `${fresh}-${index}` }))
+    await call(node, 'enqueue', { channel: queue, jobs })
+    await call(node, 'queue.drop', { queue, ids: [jobs.at(-1)!.dedupe] })
+    await finish(node, queue, {}, jobs.length - 1)
+  }),
+  'unheard-signal': inWorkflows(async (node, name, queue) => {
     const numbers = await add(node, queue, {}, 70)
     for (const n of [numbers[0], numbers.at(-1)]) await call(node, 'queue:signal', { queue, n, name, value: name })
     await call(node, 'queue.purge', { queue })
   }),
-  'crashed-step': inQueue(async (node, name, queue) => {
+  'crashed-step': inWorkflows(async (node, name, queue) => {
     await declare(node, 'crashing', { attempts: 1, lease_ms: 1000 })
     await add(node, queue)
     const job = await takeOne(node, queue)
@@ -282,7 +278,7 @@ export const ERASING: Readonly<Record<string, Habit>> = {
     await call(node, 'queue.delete', { queue })
     await call(node, 'channel.delete', { channel: queue })
   },
-  'erased-step': inQueue(async (node, key, queue) => {
+  'erased-step': inWorkflows(async (node, key, queue) => {
     await declare(node, 'lost-steps')
     const [n] = await add(node, queue)
     const { lease } = await take(node, queue)

@@ -142,18 +142,22 @@ export const HOGS: Readonly<Record<string, Hog>> = {
   'large-schedules': ofSchedules('schedule_bytes', 'x'.repeat(4000)),
   steps: {
     cap: 'links',
+    begin: declareWorkflows,
     async grow(node) {
       const [n] = await add(node, HOG)
       const { lease } = await take(node, HOG)
       const jobs = variantsOf(`${n}/${HOG}/step`, JOBS).map((dedupe) => ({ payload: 'x', dedupe }))
       await call(node, 'step:add', { queue: HOG, n, lease, to: 'steps', jobs })
-      await finish(node, 'steps', {}, JOBS)
+      await finish(node, 'steps', {}, JOBS - 1)
+      // A dead step keeps the links of its workflow from being packed.
+      await finish(node, 'steps', DIES)
       await call(node, 'queue.finish', { queue: HOG, lease, failed: [{ n, ...DIES }] })
     },
     wayOut: dropAll,
   },
   waits: {
     cap: 'waits',
+    begin: declareWorkflows,
     async grow(node, prefix) {
       await add(node, HOG)
       await park(

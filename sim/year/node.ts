@@ -10,7 +10,7 @@ import { startListener } from '../../src/amqp/listener/start.ts'
 import { startBroker } from '../../src/broker/start.ts'
 import { addSet, readSet } from '../../src/cli/commands/queues/set.ts'
 import { addKeep, readKeep } from '../../src/cli/commands/storage/keep.ts'
-import { type Client, connect } from '../../src/client/client.ts'
+import { connect, type FullClient } from '../../src/client/client.ts'
 import { type Config, loadConfig } from '../../src/platform/config/config.ts'
 import { ClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { measure } from '../../src/platform/metrics/measure.ts'
@@ -65,7 +65,7 @@ export class AgeingNode {
   readonly tools: AskTarget
   processes: Process[] = []
   server!: RunningServer
-  client!: Client
+  client!: FullClient
   #listener!: Listener
   readonly #scheduler = new Scheduler(1)
   readonly #config: Config
@@ -121,7 +121,7 @@ export class AgeingNode {
     await this.settle()
   }
 
-  connect(): Client {
+  connect(): FullClient {
     return connect({ broker: this.#config.brokerUrls, tokens: new Map(), log: { warn() {} } })
   }
 

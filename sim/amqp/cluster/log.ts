@@ -9,6 +9,8 @@ export type Leases = {
   stillLeased?: ReadonlySet<number>
   /** For a finish: the attempts in which its jobs were, unless the run has begun without `newest_lease`. */
   attemptsOfJobs?: ReadonlyMap<number, number | undefined>
+  /** The dead steps that it has closed. */
+  closedSteps?: number[]
 }
 
 /** An event that has had an effect. */

@@ -160,10 +160,13 @@ function notingLeases(leased: Map<number, Leases>, firstLevel: number): Applicat
       if (kept) leased.set(event.n, { leased: [], stillLeased: new Set(kept.map(({ n }) => n)) })
       if (event.body.op === 'finish' && firstLevel >= LEVELS.namedLeases)
         leased.set(event.n, { attemptsOfJobs: attemptsAt(event.body, state) })
+      const deadSteps = [...state.queues.workflows.steps.values()].filter((step) => step.state === 'dead')
       const code = service.apply!(event, state)
       const jobs = leases?.get(event.n)?.jobs.map(({ n }) => n) ?? []
       if (['take', 'purge', 'report'].includes(event.body.op as string))
         leased.set(event.n, { leased: jobs, stillLeased: new Set(leases?.keys()) })
+      const closedSteps = deadSteps.filter((step) => step.state === 'failed').map(({ n }) => n)
+      if (closedSteps.length > 0) leased.set(event.n, { ...leased.get(event.n), closedSteps })
       return code
     },
   })

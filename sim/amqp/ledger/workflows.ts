@@ -4,13 +4,10 @@ import type { Line } from '../cluster/log.ts'
 import { fail } from './records.ts'
 
 /** The payload of every job. A step repeats who has asked for it, so that the ledger need not trust its link. */
-export type Task = { kind: string; parent?: number; name?: string; lease?: number }
+export type Task = { kind: string; parent?: number; name?: string }
 
-/**
- * What a handler has done under one lease. `isWorking` is false while it awaits steps, and `deadStep` is the first step
- * that has thrown `job_dead`.
- */
-export type Run = { begun: Set<string>; isWorking: boolean; hasLinks: boolean; deadStep?: JobRecord | undefined }
+/** What a handler has done under one lease. `isWorking` is false while it awaits steps. */
+export type Run = { begun: Set<string>; isWorking: boolean }
 
 export type JobRecord = {
   n: number
@@ -19,7 +16,6 @@ export type JobRecord = {
   fate: 'open' | 'done' | 'dropped'
   /** A purge, an erasure or its done parent may have closed it without a line that names it. */
   mayBeGone: boolean
-  isLinked: boolean
   steps: Map<string, JobRecord>
   /** By lease; the last one is the newest. */
   runs: Map<number, Run>
@@ -27,23 +23,18 @@ export type JobRecord = {
 
 const nameOf = ({ n, queue }: JobRecord): string => `job ${n} of ${queue}`
 
-/** A job's linked steps that are not done, and those that it has inherited from the done ones. */
+/** A job's steps that are not done, and those that it has inherited from the done ones. */
 const ownedBy = ({ steps }: JobRecord): JobRecord[] =>
-  [...steps.values()]
-    .filter(({ isLinked }) => isLinked)
-    .flatMap((step) => (step.fate === 'done' ? ownedBy(step) : step))
+  [...steps.values()].flatMap((step) => (step.fate === 'done' ? ownedBy(step) : step))
 
 export class WorkflowLedger {
   readonly jobs = new Map<number, JobRecord>()
   readonly #queues: readonly string[]
-  readonly #hasLinks: () => boolean
   /** The jobs whose last attempt so far has failed. The ledger of the program `jobs` knows exactly which are dead. */
   readonly #failed = new Set<number>()
 
-  /** @param hasLinks whether the feature level has certainly risen */
-  constructor(queues: readonly string[], hasLinks: () => boolean) {
+  constructor(queues: readonly string[]) {
     this.#queues = queues
-    this.#hasLinks = hasLinks
   }
 
   get open(): JobRecord[] {
@@ -59,10 +50,6 @@ export class WorkflowLedger {
     else if (line.op === 'finish') this.#finish(line)
     else if (line.op === 'drop') for (const n of line.jobs as number[]) this.#drop(this.jobs.get(n)!)
     else if (line.op === 'purge') for (const job of this.open) job.mayBeGone ||= job.queue === line.queue
-    else if (line.adopts !== undefined) {
-      const { parent, steps } = line.adopts as { parent: number; steps: [number][] }
-      if (this.jobs.get(parent)!.fate === 'open') for (const [n] of steps) this.jobs.get(n)!.isLinked = true
-    }
   }
 
   #noteFailures({ failed = [], ends = [], expired_steps: expired = [], leased = [] }: Line): void {
@@ -75,23 +62,12 @@ export class WorkflowLedger {
 
   #enter({ n, channel, payload, parent_lease: lease }: Line): void {
     const { kind, parent: number = 0, name = '' } = payload as Task
-    const [queue, isLinked] = [channel as string, lease !== undefined]
-    const job: JobRecord = {
-      n,
-      queue,
-      kind,
-      fate: 'open',
-      mayBeGone: false,
-      isLinked,
-      steps: new Map(),
-      runs: new Map(),
-    }
+    const queue = channel as string
+    const job: JobRecord = { n, queue, kind, fate: 'open', mayBeGone: false, steps: new Map(), runs: new Map() }
     this.jobs.set(n, job)
     const parent = this.jobs.get(number)
     if (parent === undefined) return
-    if (!isLinked && [...parent.runs.values()].every(({ hasLinks }) => hasLinks))
-      fail('wrong', `${nameOf(job)} has no link to its parent`)
-    if (isLinked && (parent.fate !== 'open' || [...parent.runs.keys()].at(-1) !== lease))
+    if (parent.fate !== 'open' || [...parent.runs.keys()].at(-1) !== lease)
       fail('wrong', `${nameOf(parent)} is ${parent.fate}, and its former lease ${lease} adds the step ${name}`)
     const earlier = parent.steps.get(name)
     if (earlier?.fate === 'done' || (earlier?.fate === 'open' && !earlier.mayBeGone))
@@ -104,7 +80,7 @@ export class WorkflowLedger {
   #lease({ n: lease, leased = [] }: Line): void {
     for (const job of leased.map((n) => this.jobs.get(n)!)) {
       if (job.fate !== 'open') fail('doubled', `${nameOf(job)} is ${job.fate}, and is handed out`)
-      job.runs.set(lease, { begun: new Set(), isWorking: false, hasLinks: this.#hasLinks() })
+      job.runs.set(lease, { begun: new Set(), isWorking: false })
     }
   }
 
@@ -124,9 +100,7 @@ export class WorkflowLedger {
   #drop(job: JobRecord): void {
     if (job.fate !== 'open') return
     job.fate = 'dropped'
-    for (const step of job.steps.values()) if (step.isLinked) this.#drop(step)
-    // Below level 17, nothing is inherited.
-    for (const step of ownedBy(job)) step.mayBeGone ||= step.fate === 'open'
+    for (const step of ownedBy(job)) this.#drop(step)
   }
 
   #erase(root: JobRecord | undefined): void {

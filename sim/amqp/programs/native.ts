@@ -22,12 +22,7 @@ async function add({ ledger }: Stage, client: Client, queue: QueueRecord, channe
 }
 
 /** A worker whose handler is slow, and fails now and then. It ends when the queues are drained, unless it `stays`. */
-function work(
-  stage: Stage,
-  queue: QueueRecord,
-  stays: boolean,
-  handle?: (job: Job<string>, client: Client) => unknown,
-): void {
+function work(stage: Stage, queue: QueueRecord, stays: boolean, handle?: (job: Job<string>) => unknown): void {
   const { random } = stage
   queue.asked.add('native work')
   stage.native(`worker of ${queue.plan.name}`, async (client) => {
@@ -36,7 +31,7 @@ function work(
       { name: 'w', concurrency: random.pick([1, 4]), onError() {} },
       async (job) => {
         await sleep(random.pick([1, 1, 100, stage.isBusy ? 1500 : 1]))
-        const result = await handle?.(job, client)
+        const result = await handle?.(job)
         if (stage.isBusy && random.chance(0.2)) throw new Error('by chance')
         queue.copies.get(idIn(job.payload))?.verdicts.add('ack')
         return result
@@ -123,19 +118,27 @@ export const reusedNames: Program = async (stage) => {
   Object.assign(stage.cluster.rules, before)
 }
 
-/** Each order makes one step, gets that step's result, and sends one follow-up, however often it is tried. */
+/** Each order makes one step, and gets that step's result. The step sends one follow-up, however often it is tried. */
 export const workflow: Program = async (stage) => {
   const { ledger, random } = stage
   const queues = ['orders', 'charges', 'receipts'].map((name) => ledger.addQueue({ name }))
   const [[orders, charges, receipts], own] = [queues, stage.cluster.connect()]
-  for (const { plan } of queues) await own.queue(plan.name).set({ attempts: 0, leaseMs: 1000, backoffMs: 0 })
-  work(stage, charges!, true, ({ payload }) => `paid ${payload}`)
-  work(stage, receipts!, true)
-  work(stage, orders!, true, async (job, client) => {
-    const result = await job.step('charge', client.queue<string, string>('charges'), job.payload)
-    if (result !== `paid ${job.payload}`) fail('wrong', `${job.payload} got the result ${result}`)
+  for (const handle of [own.workflow('orders'), own.queue('charges'), own.queue('receipts')])
+    await handle.set({ attempts: 0, leaseMs: 1000, backoffMs: 0 })
+  work(stage, charges!, true, (job) => {
     job.send('receipts', job.payload)
-    ledger.count('step done')
+    return `paid ${job.payload}`
+  })
+  work(stage, receipts!, true)
+  orders!.asked.add('native work')
+  stage.native('worker of orders', async (client) => {
+    client.workflow<string>('orders').work({ name: 'w', concurrency: 4, onError() {} }, async ({ step, payload }) => {
+      const result = await step('charge', client.queue<string, string>('charges'), payload)
+      if (result !== `paid ${payload}`) fail('wrong', `${payload} got the result ${result}`)
+      ledger.count('step done')
+      if (stage.isBusy && random.chance(0.2)) throw new Error('by chance')
+      orders!.copies.get(idIn(payload))?.verdicts.add('ack')
+    })
   })
   for (const queue of queues) queue.declaredAt = 0
   stage.native('shop', async (client) => {

@@ -1,4 +1,4 @@
-/** What users, an operator and an older worker do, again and again while the faults last. */
+/** What users, an operator and a plain worker do, again and again while the faults last. */
 import { CallError } from '../../../src/client/client.ts'
 import { askServer, installSnapshot } from '../cluster/compaction.ts'
 import { fail } from '../ledger/records.ts'
@@ -52,12 +52,13 @@ const start: Act = async (scene, client) => {
   const { ledger, stage } = scene
   const { roots } = ledger
   if (roots.filter(({ isOpen }) => isOpen).length >= MOST_OPEN) return
-  const { queue, task } = drawTask(stage.random)
+  const task = drawTask(stage.random)
+  const queue = stage.random.chance(0.8) ? TRIPS : ACCOUNTS
   const known = roots.filter((job) => job.queue === queue && (job.isOpen || stage.random.chance(0.3)))
   const id = stage.maybe(0.35, ...known.map((job) => job.id)) ?? `id ${++scene.serial}`
   const { n, existed } = await (queue === TRIPS
     ? client.workflow(queue).start(id, task)
-    : client.queue(queue).add(task, { dedupe: id }))
+    : client.queue(queue).add({ ...task, story: 'account' }, { dedupe: id, delayMs: 5 * task.ms }))
   if (n !== 0 && ledger.jobs.get(n)?.id !== id) fail('lost', `the start of ${id} gives job ${n}`)
   if (existed) ledger.count('id in use')
 }
@@ -78,15 +79,13 @@ const clearDead: Act = async (scene, client): Promise<unknown> => {
   const { random } = stage
   const queue = random.pick([TRIPS, CHORES, ...QUEUES])
   // Some steps with keys stay dead, so that the jobs behind them get no help.
-  const isNeglected = ({ root, task }: Job): boolean =>
-    queue === CHORES && task.hasKey && (task.isParallel || root.queue === ACCOUNTS)
+  const isNeglected = ({ task }: Job): boolean => queue === CHORES && task.hasKey && task.isParallel
   const dead = (await listJobs(scene, client, queue, { state: 'dead' })).filter((job) => !isNeglected(job))
   const job = random.pick(dead)
   if (job === undefined) return
   if (random.chance(queue === TRIPS ? 0.15 : 0.35))
     return client.call('queue.drop', { queue, jobs: [job.n], dead_since: Number.MAX_SAFE_INTEGER })
-  // A plain parent's past does change if its step is retried by its number.
-  if (job.root.queue !== ACCOUNTS && random.chance(0.5)) return retry(scene, client, job)
+  if (random.chance(0.5)) return retry(scene, client, job)
   const { skipped } = await client.call('queue.retry', { queue, jobs: dead.map(({ n }) => n), skip_final: true })
   if (skipped !== undefined && queue !== TRIPS) ledger.count('retry skipped a step')
   return skipped
@@ -97,7 +96,7 @@ const interfere: Act = async (scene, client): Promise<unknown> => {
   const { random, cluster } = stage
   const queue = random.pick(QUEUES)
   const job = random.pick(await listJobs(scene, client, queue, {}))
-  if (job === undefined || job.root.queue === ACCOUNTS) return
+  if (job === undefined) return
   if (random.chance(0.4)) return retry(scene, client, job)
   if (random.chance(0.6)) return client.queue(queue).drop(job.n)
   if (random.chance(0.5)) return askServer(cluster.servers[0]!, '(erase)', { kind: 'message', message: job.n })
@@ -124,11 +123,11 @@ const readProgress: Act = async (scene, client) => {
   scene.ledger.count('progress read')
 }
 
-const takeAsOlderWorker: Act = async ({ ledger }, client) => {
+const takeAsPlainWorker: Act = async ({ ledger }, client) => {
   const refusal = await client.call('queue.take', { queue: TRIPS, waits: true }).catch((error: unknown) => error)
-  if (!(refusal instanceof CallError)) return fail('silent', 'an older worker is not told why it gets no workflow')
+  if (!(refusal instanceof CallError)) return fail('silent', 'a plain worker is not told why it gets no workflow')
   if (refusal.reason !== 'wrong_kind') throw refusal
-  ledger.count('older worker refused')
+  ledger.count('plain worker refused')
 }
 
 /** A worker that takes a job, and dies. */
@@ -148,7 +147,7 @@ export const ACTS: readonly [Act, number][] = [
   [retryDiverged, 2000],
   [skip, 2000],
   [readProgress, 1000],
-  [takeAsOlderWorker, 5000],
+  [takeAsPlainWorker, 5000],
   [crash, 700],
   [snapshot, 2000],
 ]

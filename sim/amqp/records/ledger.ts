@@ -5,22 +5,22 @@ import { fail } from '../ledger/records.ts'
 import { EffectLedger } from './effects.ts'
 
 /** Users start `trips` and `accounts`, and the others have steps. Only `trips` and `legs` have workflows. */
-export const [TRIPS, LEGS, ACCOUNTS, BUNDLES, CHORES] = ['trips', 'legs', 'accounts', 'bundles', 'chores'] as const
+export const [TRIPS, LEGS, ACCOUNTS, CHORES] = ['trips', 'legs', 'accounts', 'chores'] as const
 export const WORKFLOW_QUEUES: readonly string[] = [TRIPS, LEGS]
-export const QUEUES: readonly string[] = [TRIPS, LEGS, ACCOUNTS, BUNDLES, CHORES]
+export const QUEUES: readonly string[] = [TRIPS, LEGS, ACCOUNTS, CHORES]
 
 export const RECORD_CASES = [
   ...['workflow done', 'run recorded', 'run tried again', 'compensation', 'workflow began again', 'race decided'],
   ...['failure replayed', 'failure reopened', 'retry refused', 'retry skipped a step', 'dead job dropped'],
-  ...['dead job expired', 'steps purged', 'job erased', 'workflow diverged', 'older worker refused'],
+  ...['dead job expired', 'steps purged', 'job erased', 'workflow diverged', 'plain worker refused'],
   ...['signal taken', 'signal kept', 'signal repeated', 'signal heard in a later round', 'deadline skipped'],
-  ...['id in use', 'id used again', 'attempts came back', 'plain parent went on', 'progress read', 'workers stopped'],
+  ...['id in use', 'id used again', 'attempts came back', 'progress read', 'workers stopped'],
   ...['signal moved', 'trial'],
 ] as const
 
 export type Count = (what: (typeof RECORD_CASES)[number]) => void
 
-export type Operation = 'run' | 'chore' | 'bundle' | 'leg' | 'sleep' | 'signal'
+export type Operation = 'run' | 'chore' | 'leg' | 'sleep' | 'signal'
 
 /** The payload of every job. */
 export type Task = {
@@ -55,14 +55,6 @@ export class Job {
   /** Of a root: whether it or one of its steps was erased, and whether one of its steps is a workflow. */
   isErased = false
   hasLegs = false
-  /** Of a plain root: whether it has stored its undo, and whether an operator has changed its step before that. */
-  hasGoneOn = false
-  wasOvertaken = false
-  /**
-   * Of a plain root: whether a worker has reported on its step before that, and whether it has seen a lease run out.
-   */
-  hasReport = false
-  hasSeenExpiry = false
   isDiverged = false
   /** The position at which its worker has made it dead, and that of its last retry by name. */
   diedAt = 0
@@ -95,11 +87,6 @@ export class Job {
     this.root = parent?.root ?? this
   }
 
-  /** A plain parent keeps a failure only from the moment at which it stores that it has gone on. */
-  get keepsPast(): boolean {
-    return !this.root.wasOvertaken && !(this.root.hasReport && this.root.hasSeenExpiry)
-  }
-
   toString(): string {
     return `job ${this.n} of ${this.queue} (${this.task.story})`
   }
@@ -126,12 +113,11 @@ export class RecordLedger {
   }
 
   take(line: Line): void {
-    const { op, queue } = line
+    const { op } = line
     if (line.log === 'publications') this.#add(line)
     else if (op === 'erase') this.#erase(this.jobs.get(line.message)!)
     else if (op === 'take') for (const n of line.leased!) this.#lease(this.jobs.get(n)!, line.n)
     else if (op === 'finish') this.#finish(line)
-    else if (op === 'purge') for (const job of this.jobs.values()) if (job.queue === queue) noteChanged(job)
     if (line.log !== 'queues') return
     for (const { n, value } of entriesOf(line.progress)) noteProgress(this.jobs.get(n)!, value as number)
     for (const n of (line.jobs ?? []) as number[]) this.#change(this.jobs.get(n)!, line)
@@ -143,10 +129,8 @@ export class RecordLedger {
     const namesake = this.roots.findLast((other) => other.queue === queue && other.id === id)
     this.jobs.set(job.n, job)
     root.hasLegs ||= queue === LEGS
-    if (parent !== undefined) {
-      noteRenewal(parent)
-      parent.hasGoneOn ||= job.task.undoes !== undefined
-    } else if (namesake !== undefined && !namesake.isErased) {
+    if (parent !== undefined) noteRenewal(parent)
+    else if (namesake !== undefined && !namesake.isErased) {
       if (this.#keepsAllNames || namesake.isOpen) fail('doubled', `${job} has the id of ${namesake}`)
       this.count('id used again')
     }
@@ -167,18 +151,13 @@ export class RecordLedger {
   #finish(line: Line): void {
     const lease = line.lease as number
     const jobsIn = (list: unknown): Job[] => entriesOf(list).map(({ n }) => this.jobs.get(n)!)
-    for (const { parent } of [...jobsIn(line.done), ...jobsIn(line.failed)])
-      if (parent?.queue === ACCOUNTS && !parent.hasGoneOn) parent.hasReport = true
     for (const job of jobsIn(line.done)) {
       job.isOpen = false
       if (job.queue === CHORES) this.effects.record(job.task.path!, { lease, position: line.n })
       if (job.queue === TRIPS) this.count('workflow done')
     }
     for (const job of jobsIn(line.failed)) job.isFinal ||= job.finalIn.has(lease)
-    // Q53: a plain job is revived at once if the step of which it dies was retried during its lease.
-    const wasRetried = (step: number): boolean => (this.jobs.get(step)?.retriedAt ?? 0) > lease
-    for (const { n, final, dead_steps: causes } of entriesOf(line.failed))
-      if (final && !(causes as number[] | undefined)?.some(wasRetried)) this.jobs.get(n)!.diedAt = line.n
+    for (const { n, final } of entriesOf(line.failed)) if (final) this.jobs.get(n)!.diedAt = line.n
     for (const job of jobsIn(line.parked)) {
       job.takes = 0
       job.parkedAt = line.n
@@ -206,10 +185,8 @@ export class RecordLedger {
       if (isDeadStepOfWorkflow(job)) fail('wrong', `${job} is a dead step of a workflow, and is retried alone`)
       job.retriedAt = line.n
       job.isDiverged = false
-      noteChanged(job)
     } else if (op === 'drop') {
       job.isOpen = false
-      noteChanged(job)
       // The operator's own drops name the largest number.
       const { dead_since: since } = line
       if (since !== undefined) this.count(since === Number.MAX_SAFE_INTEGER ? 'dead job dropped' : 'dead job expired')
@@ -236,10 +213,6 @@ function isDeadStepOfWorkflow({ parent, root, diedAt, retriedAt }: Job): boolean
 /** The running attempt becomes the first. */
 function noteRenewal(job: Job): void {
   job.takes = Math.min(job.takes, 1)
-}
-
-function noteChanged({ parent }: Job): void {
-  if (parent?.queue === ACCOUNTS && !parent.hasGoneOn) parent.wasOvertaken = true
 }
 
 function noteProgress(job: Job, progress: number): void {

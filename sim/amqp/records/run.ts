@@ -11,7 +11,7 @@ import type { AmqpOutcome } from '../outcome.ts'
 import { unless } from '../programs/jobs/scene.ts'
 import { Stage } from '../stage.ts'
 import { ACTS } from './acts.ts'
-import { ACCOUNTS, BUNDLES, CHORES, RecordLedger, WORKFLOW_QUEUES } from './ledger.ts'
+import { ACCOUNTS, CHORES, RecordLedger, WORKFLOW_QUEUES } from './ledger.ts'
 import type { Client, Scene } from './scene.ts'
 import { settle } from './settle.ts'
 import { deploy } from './stories.ts'
@@ -71,10 +71,8 @@ async function declareQueues({ stage, attempts }: Scene, client: Client): Promis
     deadKeepMs: random.pick([0, 0, 1000]),
   })
   for (const queue of WORKFLOW_QUEUES) await client.workflow(queue).set({ ...drawSettings(), attempts })
-  for (const queue of [BUNDLES, CHORES])
+  for (const queue of [ACCOUNTS, CHORES])
     await client.queue(queue).set({ ...drawSettings(), attempts: random.pick([1, 2]) })
-  // A plain parent must not die, because its retry would repeat all its dead steps.
-  await client.queue(ACCOUNTS).set({ ...drawSettings(), attempts: 0 })
 }
 
 async function play(scene: Scene, busyMs: number): Promise<void> {

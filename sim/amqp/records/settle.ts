@@ -21,7 +21,7 @@ async function help(scene: Scene, client: Client): Promise<void> {
   for (const queue of QUEUES)
     for (const job of await listJobs(scene, client, queue, { state: 'dead' })) {
       const { root } = job
-      const isHopeless = job === root ? await retry(scene, client, job) : !root.isOpen || !root.keepsPast
+      const isHopeless = job === root ? await retry(scene, client, job) : !root.isOpen
       if (isHopeless) await drop(job)
     }
 }

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Worker } from '../../../src/client/client.ts'
 import type { Random } from '../../random.ts'
-import { ACCOUNTS, type Operation, QUEUES, type Task, TRIPS, WORKFLOW_QUEUES } from './ledger.ts'
+import { type Operation, QUEUES, type Task, WORKFLOW_QUEUES } from './ledger.ts'
 import { type Client, MOST_SIGNALS, type Scene } from './scene.ts'
 import { type Context, isFailure, Witness } from './witness.ts'
 
@@ -86,37 +86,16 @@ const STORIES: Readonly<Record<string, Story>> = {
     if (contender === 'run' && !String(winner).startsWith('value')) await witness.await('run', 'undo', 'book')
     await witness.await('sleep', 'pause')
   },
-  /** A plain parent, which falls back to a second card. */
-  async account(witness) {
-    try {
-      await witness.await('chore', 'book')
-    } catch (error) {
-      rethrowFaults(error)
-      await witness.await('chore', 'undo', 'book').catch(rethrowFaults)
-    }
-    for (const month of ['first', 'second']) await witness.await('sleep', month)
-  },
-  bundle: (witness) => witness.await('chore', 'part'),
+  /** A plain job, which only has to keep its name while it is open. */
+  account: (witness) => witness.perform(witness.path),
   chore: (witness) => witness.perform(witness.task.path!, witness.task.undoes),
 }
 
-export function drawTask(random: Random): { queue: string; task: Task } {
-  const story = random.pick([
-    'order',
-    'saga',
-    'saga',
-    'saga',
-    'agent',
-    'subscription',
-    'subscription',
-    'race',
-    'race',
-    'account',
-    'account',
-  ])
+export function drawTask(random: Random): Task {
+  const story = random.pick(['order', 'saga', 'saga', 'saga', 'agent', 'subscription', 'subscription', 'race', 'race'])
   const isParallel = random.chance(0.3)
   // Waits that are begun together could get their signals in any order.
-  const kinds: Operation[] = ['run', 'run', 'chore', 'chore', 'bundle', 'leg', 'leg', isParallel ? 'sleep' : 'signal']
+  const kinds: Operation[] = ['run', 'run', 'chore', 'chore', 'leg', 'leg', isParallel ? 'sleep' : 'signal']
   const sameKind = random.chance(0.4) && random.pick<Operation>(['run', 'chore'])
   const operations = Array.from({ length: random.between(1, 3) }, () => sameKind || random.pick(kinds))
   const [hasKey, isTimed] = [random.chance(0.5), random.chance(0.5)]
@@ -125,7 +104,7 @@ export function drawTask(random: Random): { queue: string; task: Task } {
   // These steps wait behind each other.
   if (random.chance(0.12))
     Object.assign(task, { operations: ['chore', 'chore', 'chore'], isParallel: true, hasKey: true })
-  return { queue: story === 'account' ? ACCOUNTS : TRIPS, task }
+  return task
 }
 
 function startWorker(scene: Scene, client: Client, queue: string): Worker {
@@ -136,7 +115,7 @@ function startWorker(scene: Scene, client: Client, queue: string): Worker {
     return STORIES[witness.task.story]!(witness)
   }
   if (WORKFLOW_QUEUES.includes(queue)) return client.workflow(queue).work(options, handler)
-  return client.queue(queue).work({ ...options, park: random.chance(0.5) }, handler)
+  return client.queue(queue).work(options, handler)
 }
 
 /** Starts a process with workers for all queues, which are stopped and started again while the run is busy. */

@@ -4,20 +4,19 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError, JobError, type WorkflowContext } from '../../../src/client/client.ts'
-import { LEASE_RAN_OUT } from '../../../src/services/queues/view.ts'
 import { running } from '../../virtual/scheduler.ts'
 import { fail } from '../ledger/records.ts'
-import { ACCOUNTS, BUNDLES, CHORES, type Job, LEGS, type Operation, type Task } from './ledger.ts'
+import { CHORES, type Job, LEGS, type Operation, type Task } from './ledger.ts'
 import { type Client, type Scene, SIGNAL } from './scene.ts'
 
 const FAILURES: readonly string[] = ['run_failed', 'job_dead', 'job_dropped', 'wait_timeout']
-const QUEUES_OF_STEPS = { chore: CHORES, bundle: BUNDLES, leg: LEGS }
+const QUEUES_OF_STEPS = { chore: CHORES, leg: LEGS }
 
 /** Whether the error is an outcome, and not a passing fault of the handler. */
 export const isFailure = (error: unknown): error is CallError =>
   error instanceof CallError && FAILURES.includes(error.code)
 
-/** A plain job has the same members, apart from `run` and `beginAgain`. */
+/** A plain job has no operations. */
 export type Context = WorkflowContext<Task> & { lease: number }
 
 export class Witness {
@@ -60,7 +59,7 @@ export class Witness {
     const value = `value ${++this.scene.serial}`
     cluster.note(`EFFECT ${path}, lease ${lease}`)
     ledger.effects.check(path, lease)
-    if (undoes !== undefined && this.job.keepsPast) {
+    if (undoes !== undefined) {
       // A step shares its lease with other jobs of its queue, which it does not come before.
       const own = this.job.queue === CHORES ? 0 : lease
       ledger.effects.compensate(undoes, { lease: own, position: cluster.log.position })
@@ -115,8 +114,7 @@ export class Witness {
   /** @returns the library's own promise, so that it knows whether that is awaited, unless it is a wrapped wait */
   begin(operation: Operation, name: string, undoneName?: string): Promise<unknown> {
     const { context, task } = this
-    // A plain step loses its own steps when it is dropped, so its replacement repeats them.
-    const path = `${this.path}/${name}${this.job.queue === BUNDLES ? ` of ${context.n}` : ''}`
+    const path = `${this.path}/${name}`
     const undoes = undoneName && `${this.path}/${undoneName}`
     if (operation === 'run') return this.#run(name, path, undoes)
     if (operation === 'sleep') return context.sleep(name, task.ms)
@@ -177,9 +175,6 @@ export class Witness {
     const { past, failures, ledger, stage } = this.scene
     const path = `${this.path}/${name}`
     stage.cluster.note(`OUTCOME ${path}, lease ${this.context.lease}: ${outcome}`)
-    this.job.hasSeenExpiry ||= outcome.includes(LEASE_RAN_OUT)
-    // Nothing is promised about the past of a plain step.
-    if (this.job.queue === BUNDLES || !this.job.keepsPast) return
     const known = past.get(path)
     if (known !== undefined && known.lease <= this.context.lease) {
       if (known.outcome !== outcome) fail('wrong', `${path} was "${known.outcome}", and is now "${outcome}"`)
@@ -190,7 +185,6 @@ export class Witness {
     this.#seen.push([path, outcome])
     this.#goOn(before)
     if (!isFailed) this.#keep(path, outcome)
-    if (before > 0 && this.job.queue === ACCOUNTS && this.job.hasGoneOn) ledger.count('plain parent went on')
   }
 
   #goOn(count: number): void {

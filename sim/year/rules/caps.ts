@@ -30,7 +30,7 @@ const PRODUCERS: Readonly<Record<string, Neighbour>> = {
   'urgent job': (node) => run(node, 'other', { priority: 5 }),
   'jobs with a key': (node) => run(node, 'other', { key: 'key' }, {}, 3),
   'large value': (node) => HABITS['large-value']!(node, 'value', 'other'),
-  workflow: (node) => HABITS.workflow!(node, 'step', 'other'),
+  workflow: (node) => HABITS.workflow!(node, 'step', 'flows'),
   'AMQP message': (_, channel) => Promise.all([once(channel, 'delivery'), send(channel, 'relayed')]),
 }
 
@@ -69,6 +69,7 @@ export const caps: Rule = {
   async judge(node, [name]) {
     const hog = HOGS[name!]!
     for (const queue of [HOG, 'waiting', 'other', 'steps']) await declare(node, queue)
+    await declare(node, 'flows', { workflow: true })
     await add(node, 'waiting', {}, 2)
     const { channel } = await node.amqp()
     for (const queue of ['messages', 'relayed']) await channel.assertQueue(queue)

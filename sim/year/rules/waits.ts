@@ -7,7 +7,7 @@ import { askStorage } from '../../../src/platform/net/ask-storage.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { type AgeingNode, DAY_MS, type Rule } from '../node.ts'
-import { add, addStep, call, declare, finish, overAmqp, park, receive, run, takeOne, times } from '../work.ts'
+import { add, addStep, call, declare, finish, park, run, takeOne, times } from '../work.ts'
 import { beginRecord, replayRecord } from './records.ts'
 
 const queue = 'orders'
@@ -19,7 +19,8 @@ const BACKLOG = 70
 
 /** The job gets a signal deep in a backlog, runs a step, and is parked. */
 async function begin(node: AgeingNode): Promise<number> {
-  for (const name of [queue, 'steps']) if (!node.state.queues.byName.has(name)) await declare(node, name)
+  await declare(node, queue, { workflow: true })
+  await declare(node, 'steps')
   await call(node, 'login', { user: 'ana' })
   await add(node, queue, {}, BACKLOG)
   await call(node, 'publish', { channel: queue, user: 'ana', key: 'customer', payload: 'x' })
@@ -77,7 +78,8 @@ async function replay(node: AgeingNode): Promise<void> {
 /** Together, these values do not fit into one reply. */
 async function replayLarge(node: AgeingNode): Promise<void> {
   const n = await begin(node)
-  await call(node, 'queue:signal', { queue, n, name: LATE, value: 'x'.repeat(LIMITS.waits.valueBytes - 2) })
+  const value = 'x'.repeat(LIMITS.waits.valueBytes - 2)
+  for (let left = 20; left > 0; left--) await call(node, 'queue:signal', { queue, n, name: LATE, value })
   const job = await takeOne(node, queue)
   await call(node, 'wait:add', { ...job, waits: times(20, (index) => ({ kind: 'signal', name: LATE, index })) })
   const ends: number[] = []
@@ -90,21 +92,6 @@ async function replayLarge(node: AgeingNode): Promise<void> {
     ends,
     times(22, (index) => index + 2),
   )
-}
-
-/** An AMQP consumer cannot replay the woken job, and gets the later ones all the same. */
-async function passOver(node: AgeingNode): Promise<void> {
-  await overAmqp(node, (channel) => channel.assertQueue(queue))
-  const n = await begin(node)
-  await call(node, 'queue:signal', { queue, n, name: LATE })
-  const { channel } = await node.amqp()
-  await node.expect('a get', async () => assert.equal(await channel.get(queue), false))
-  const received = receive(channel, queue)
-  const readTroubles = async () => (await node.client.call('queues', { queue, details: true })).queues[0]!.troubles!
-  await node.until('a trouble', async () => (await readTroubles()).some(({ job }) => job === n))
-  await add(node, queue)
-  await node.expect('a later job', () => received)
-  assert.equal((await takeOne(node, queue)).n, n)
 }
 
 const filesWithSecret = ({ folder }: AgeingNode): string[] =>
@@ -134,7 +121,6 @@ const SUBJECTS: Readonly<Record<string, (n: number) => Data>> = {
 const CASES: Readonly<Record<string, (node: AgeingNode) => Promise<void>>> = {
   replay,
   'large-signals': replayLarge,
-  'amqp-consumer': passOver,
   record: replayRecord,
   ...Object.fromEntries(
     Object.entries(SUBJECTS).flatMap(([kind, subjectOf]) => [

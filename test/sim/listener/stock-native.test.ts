@@ -85,9 +85,9 @@ virtualTest("a user's job among others is not delivered after account.erase", {}
 virtualTest("a step is not delivered after the erasure of its parent's user", {}, async (scene) => {
   const { client } = scene
   await fill(scene, 11)
-  await client.call('queue.set', { queue: 'parents' })
+  await client.call('queue.set', { queue: 'parents', workflow: true })
   await client.call('enqueue', { channel: 'parents', user: 'ana', payload: 1 })
-  client.work('parents', (job) => job.step('a', client.queue(queue), 'secret'))
+  client.workflow('parents').work((job) => job.step('a', client.queue(queue), 'secret'))
   await getTen(scene)
   assert.ok(numberOf(scene, 'secret') > 0)
   await erase(scene, { kind: 'user', user: 'ana' })

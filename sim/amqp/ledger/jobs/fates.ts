@@ -1,10 +1,9 @@
 /** Follows each job's state, attempts and owner by the lines of the log. */
 import type { Data } from '../../../../src/protocol/envelope.ts'
-import { LEVELS, RULES_LOG } from '../../../../src/protocol/levels.ts'
 import type { Line } from '../../cluster/log.ts'
 import { fail } from '../records.ts'
 import { type Count, JobRecord, type Moment, type QueueRecord, type Task } from './records.ts'
-import { checkOutcome, checkReceived } from './runs.ts'
+import { checkOutcome } from './runs.ts'
 import { checkTake } from './takes.ts'
 import { WaitLedger } from './waits.ts'
 
@@ -12,7 +11,7 @@ import { WaitLedger } from './waits.ts'
 export const REPORTS = 'obituaries'
 export const FOLLOW_UPS = 'receipts'
 
-type Options = { queues: readonly string[]; level: number; loadsAll: boolean; count: Count }
+type Options = { queues: readonly string[]; loadsAll: boolean; count: Count }
 
 const names = ({ kind, message, channel, key }: Line, job: JobRecord): boolean =>
   kind === 'key' ? job.queue.name === channel && job.key === key : job.n === message
@@ -24,7 +23,6 @@ export class JobLedger {
   readonly count: Count
   /** Whether the servers have room for all jobs in memory. */
   readonly loadsAll: boolean
-  level: number
   /** The position of the last retry. */
   retriedAt = 0
   /** The last line of one of the queues. */
@@ -32,12 +30,10 @@ export class JobLedger {
   readonly #leases = new Map<unknown, { until: number; deadline: number }>()
   /** Until a compaction takes them up, these also reach the jobs whose `add` was under way. */
   readonly #openErasures = new Set<Line>()
-  #erasedAt = 0
 
-  constructor({ queues, level, loadsAll, count }: Options) {
+  constructor({ queues, loadsAll, count }: Options) {
     for (const name of queues)
       this.queues.set(name, { name, settings: { attempts: 0, lease_ms: 0 }, open: new Set(), holds: new Map() })
-    this.level = level
     this.loadsAll = loadsAll
     this.count = count
     this.waits = new WaitLedger(count)
@@ -50,13 +46,12 @@ export class JobLedger {
   take(line: Line): void {
     const queue = this.queues.get(line.log === 'publications' ? line.channel : line.queue)
     if (typeof line.now === 'number') this.waits.passTime({ n: line.n, now: line.now })
-    if (line.went_on !== undefined) this.#free(line)
-    if (line.log === RULES_LOG) this.level = line.level as number
-    else if (line.op === 'erase') this.#beginErasure(line)
+    if (line.went_on !== undefined) this.#goOn(line.went_on as Data)
+    if (line.op === 'erase') this.#beginErasure(line)
     else if (line.op === 'cut') this.#takeUpErasures(line.known as number)
-    else if (line.adopts !== undefined) this.#adopt(line.adopts as { parent: number; steps: [number][] })
     else if (line.log === 'publications') queue === undefined ? this.#receive(line) : this.#add(queue, line)
     else if (queue !== undefined) this.#change(queue, line)
+    for (const n of line.closedSteps ?? []) this.#closeAsFinal(this.jobs.get(n)!, line)
   }
 
   #receive({ channel, payload }: Line): void {
@@ -80,34 +75,31 @@ export class JobLedger {
     if (earlier !== undefined && earlier.state !== 'dropped' && !earlier.isErased)
       fail('doubled', `${earlier} is a step of ${parent}, and is stored again as job ${n}`)
     parent.steps.push(job)
-    job.isUnsteady = lease === undefined || earlier !== undefined
-    if (lease === undefined) return
-    job.hasLineage = true
+    job.isUnsteady = earlier !== undefined
     job.isErased ||= parent.isErased
     if (parent.lease !== lease && !job.isErased) fail('wrong', `the former lease ${lease} of ${parent} adds a step`)
     this.#own(parent, job)
-    const mustInherit = this.loadsAll && key === undefined && parent.runOf(lease)!.level >= LEVELS.waits
+    const mustInherit = this.loadsAll && key === undefined
     if (!mustInherit || parent.priority === 0 || queue.settings.serial) return
     if (priority !== parent.priority) fail('wrong', `${job} lacks the priority of ${parent}`)
     this.count('priority inherited')
   }
 
-  /** Q109: a dead step is dropped if its parent has received its error, and adds a step that would wait behind it. */
-  #free({ n, now, went_on: wentOn }: Line): void {
-    const { parent: number, lease, frees = [] } = wentOn as { parent: number; lease: number; frees?: number[] }
-    const parent = this.jobs.get(number)
-    if (parent === undefined || parent.lease !== lease || frees.length === 0) return
-    this.moment = { n, now: now as number }
-    for (const step of frees.map((one) => this.jobs.get(one)!)) {
-      if (step.parent !== parent || !this.#isDead(step)) continue
-      if (!parent.runOf(lease)!.received.has(step.n)) fail('wrong', `${parent} frees ${step} without having its error`)
-      this.#dropStep(step)
-    }
+  /** Q106: the running attempt becomes the first. */
+  #goOn({ parent, lease }: Data): void {
+    const job = this.jobs.get(parent)!
+    if (job.lease === lease) job.attempt = Math.min(job.attempt, 1)
   }
 
-  #adopt({ parent, steps }: { parent: number; steps: [number][] }): void {
-    const owner = this.jobs.get(parent)
-    if (owner?.isOpen) for (const [n] of steps) this.#own(owner, this.jobs.get(n)!)
+  /** Q102. Which of the dead steps a workflow has gone on from is judged by the profile `records`. */
+  #closeAsFinal(step: JobRecord, { n, op, jobs, parked = [], went_on: wentOn }: Line): void {
+    if (!step.isOpen) return
+    const goers = op === 'wait' || op === 'run' ? (jobs as number[]) : (parked as Data[]).map((one) => one.n)
+    const hasGoneOn = [...goers, (wentOn as Data | undefined)?.parent].includes(step.parent?.n ?? 0)
+    if (step.isErased) return this.#drop(step)
+    if (step.state !== 'dead' || !hasGoneOn) fail('lost', `${step} is ${step.state}, and line ${n} closes it`)
+    this.#drop(step)
+    this.count('dead step closed as final')
   }
 
   #own(owner: JobRecord | undefined, step: JobRecord): void {
@@ -121,24 +113,20 @@ export class JobLedger {
     this.moment = { n, now: line.now as number }
     const named = ((line.jobs ?? []) as number[]).map((number) => this.jobs.get(number)!)
     for (const job of named)
-      if (!job.isOpen && !job.isErased && !(op === 'retry' && job.isRevived))
-        fail('wrong', `${job} is ${job.state}, and line ${n} has a ${op} for it`)
+      if (!job.isOpen && !job.isErased) fail('wrong', `${job} is ${job.state}, and line ${n} has a ${op} for it`)
     for (const job of queue.open) if (job.state === 'leased' && stillLeased?.has(job.lease) === false) this.#fail(job)
     if (op === 'set') Object.assign(queue.settings, line)
     else if (op === 'take') this.#lease(queue, line)
     else if (op === 'extend') this.#extend(queue, line.lease)
     else if (op === 'finish') this.#finish(line)
-    else if (op === 'retry') this.#retry(named, (line.revived ?? []) as number[])
-    else if (op === 'wait') this.waits.add(named[0]!, line)
+    else if (op === 'retry') this.#retry(named)
+    else if (op === 'run' || (op === 'wait' && this.waits.add(named[0]!, line)))
+      this.#goOn({ parent: named[0]!.n, lease: line.lease })
+    else if (op === 'skip') this.waits.skipSleeps(named[0]!, this.moment)
     else if (op === 'signal') this.waits.signal(named[0]!, line)
     else if (op === 'expire') this.count('lease ended for a parked parent')
     else if (op === 'drop') for (const job of named) this.#drop(job)
-    else if (op === 'purge') for (const job of queue.open) if (job.state !== 'leased') this.#purge(job)
-  }
-
-  #purge(job: JobRecord): void {
-    job.isPurged = true
-    this.#drop(job)
+    else if (op === 'purge') for (const job of queue.open) if (job.state !== 'leased') this.#drop(job)
   }
 
   #lease(queue: QueueRecord, line: Line): void {
@@ -151,16 +139,7 @@ export class JobLedger {
     const isSerial = queue.settings.serial === true
     for (const job of jobs) {
       const attempt = ++job.attempt
-      job.runs.push({
-        job,
-        lease: n,
-        attempt,
-        level: this.level,
-        isSerial,
-        isLast: !job.hasAttempts,
-        begunSteps: [],
-        received: new Set(),
-      })
+      job.runs.push({ job, lease: n, attempt, isSerial, begunSteps: [] })
       if (job.isOpen) Object.assign(job, { state: 'leased', lease: n, due: 0, isParked: false, hasNews: false })
       this.waits.noteTake(job, this.moment)
     }
@@ -187,13 +166,16 @@ export class JobLedger {
         else if (outcome === 'failed') this.#reportFailure(job, entry)
         else this.#giveBack(job, outcome === 'parked', entry)
         job.lease = 0
-        job.changedAt = line.n
       }
+    for (const job of ((line.diverged ?? []) as Data[]).map(({ n }) => this.jobs.get(n)!)) {
+      if (![job, ...job.steps].some(({ isErased }) => isErased)) fail('wrong', `${job} diverges without an erasure`)
+      job.isDiverged = true
+    }
   }
 
   #giveBack(job: JobRecord, isParked: boolean, { delay_ms: ms, whole_key: wholeKey }: Data): void {
-    if (job.state === 'dead' && this.level >= LEVELS.waits) fail('wrong', `${job} is dead, and is given back`)
-    Object.assign(job, { state: 'waiting', attempt: job.attempt - 1, isParked })
+    if (job.state === 'dead') fail('wrong', `${job} is dead, and is given back`)
+    Object.assign(job, { state: 'waiting', attempt: isParked ? 0 : job.attempt - 1, isParked })
     if (isParked) this.count(job.waits.size > 0 ? 'job parked' : 'job parked for a step')
     if (typeof ms !== 'number' || ms === 0) return
     const { holds } = job.queue
@@ -202,15 +184,10 @@ export class JobLedger {
     this.count('job postponed')
   }
 
-  /** A done job's dead steps are dropped if its handler has received their errors. The others pass to its own owner. */
-  #complete(job: JobRecord, { expired_steps: expired = [], received = [] }: Line): void {
-    checkReceived(job.runs.at(-1)!, received)
+  /** A done workflow's dead steps are dropped. The others pass to its own owner. */
+  #complete(job: JobRecord, { expired_steps: expired = [] }: Line): void {
     for (const step of job.owned) {
-      const hasDied = step.state === 'dead' || ((expired as number[]).includes(step.n) && this.#isDead(step))
-      const mayGo = this.level < LEVELS.receivedErrors || received === true || (received as number[]).includes(step.n)
-      if (hasDied && !mayGo) this.count('dead step left by a done job')
-      if (this.level < LEVELS.waits) this.#own(undefined, step)
-      else if (hasDied && mayGo) {
+      if (step.state === 'dead' || ((expired as number[]).includes(step.n) && this.#isDead(step))) {
         this.#dropStep(step)
         this.count('dead step dropped with a done job')
       } else {
@@ -223,16 +200,10 @@ export class JobLedger {
     this.#close(job, 'done')
   }
 
-  #reportFailure(job: JobRecord, { final, dead_steps: deadSteps = [] }: Data): void {
-    const { uncaught, lease } = job.runs.at(-1)!
+  #reportFailure(job: JobRecord, { final }: Data): void {
+    const { uncaught } = job.runs.at(-1)!
     this.#fail(job, final === true)
-    if (job.state !== 'dead') return
-    if (uncaught !== undefined) this.waits.forget(job, uncaught)
-    const causes = job.steps.filter(({ n }) => (deadSteps as number[]).includes(n))
-    job.diedOf = causes.map(({ n }) => n)
-    const hasRecovered = (step: JobRecord): boolean =>
-      step.changedAt > lease && step.state !== 'dropped' && !step.isErased && !this.#isDead(step)
-    if (causes.some(hasRecovered)) this.#revive(job)
+    if (job.state === 'dead' && uncaught !== undefined) this.waits.forget(job, uncaught)
   }
 
   #fail(job: JobRecord, isFinal = false): void {
@@ -252,45 +223,23 @@ export class JobLedger {
     return state === 'dead' || (state === 'leased' && !hasAttempts && this.#leases.get(lease)!.until <= this.moment.now)
   }
 
-  /** Q93: a revived parent keeps its lease, unless the retry changes one of its steps. */
-  #goesOn(job: JobRecord): boolean {
-    const isLost = (step: JobRecord): boolean => (step.state === 'dropped' || step.isErased) && !step.isVoid
-    const hasFailed = (step: JobRecord): boolean => isLost(step) || (step.parent === job && this.#isDead(step))
-    return job.isRevived && job.state === 'leased' && !this.#isDead(job) && !job.steps.some(hasFailed)
-  }
-
-  /** @param done the revived parents that its server has found done */
-  #retry(jobs: readonly JobRecord[], done: readonly number[]): void {
+  /** Only the retry of a dead workflow restarts its dead steps. */
+  #retry(jobs: readonly JobRecord[]): void {
     this.retriedAt = this.moment.n
-    const open = jobs.filter(({ isOpen }) => isOpen)
-    const retried = open.filter((job) => !this.#goesOn(job))
-    if (retried.length < open.length) this.count('revived parent retried while it runs')
-    if (done.length > 0) this.count('revived parent retried when it is done')
-    for (const job of [...jobs, ...done.map((n) => this.jobs.get(n)!)]) job.isRevived = false
-    for (const job of open) job.queue.holds.delete(job.key)
+    const retried = jobs.filter(({ isOpen }) => isOpen)
+    for (const job of retried) job.queue.holds.delete(job.key)
     for (const job of retried) {
-      this.#restart(job)
-      for (const step of job.steps) step.isVoid ||= step.state === 'dropped' || step.isErased
+      const wasDead = this.#isDead(job)
+      Object.assign(job, { state: 'waiting', attempt: 0, lease: 0, due: 0, isParked: false, isDiverged: false })
+      if (!wasDead) continue
+      this.waits.reopen(job)
       for (const step of job.owned) {
         if (step.parent !== job || !this.#isDead(step)) continue
         if (step.state === 'leased') this.#noteDeath(step)
         retried.push(step)
+        this.count('dead step retried with its workflow')
       }
     }
-    for (const { n, parent } of jobs) if (parent?.diedOf.includes(n)) this.#revive(parent)
-  }
-
-  #revive(job: JobRecord): void {
-    this.#restart(job)
-    job.isRevived = this.level >= LEVELS.revivedParents
-    this.count('parent revived')
-    if (job.parent?.diedOf.includes(job.n)) this.#revive(job.parent)
-  }
-
-  #restart(job: JobRecord): void {
-    if (job.isParked) this.waits.endSleeps(job, this.moment)
-    Object.assign(job, { state: 'waiting', attempt: 0, lease: 0, due: 0, isParked: false, diedOf: [] })
-    job.changedAt = this.moment.n
   }
 
   #drop(job: JobRecord): void {
@@ -298,7 +247,6 @@ export class JobLedger {
     const steps = [...job.owned]
     for (const step of steps) this.#dropStep(step)
     const wasLeased = job.state === 'leased' || steps.some(({ dropped }) => dropped!.wasLeased)
-    job.isRevived = false
     job.dropped = { at: performance.now(), wasLeased }
     job.isUnsteady = true
     if (job.isParked) this.count(job.isErased ? 'parked job erased' : 'parked job dropped')
@@ -318,13 +266,7 @@ export class JobLedger {
     this.#own(undefined, job)
   }
 
-  /** By the contract of `queue.purge`, a purged job is unknown if anything was erased since it was added. */
-  isUnknown({ n, isErased, isPurged }: JobRecord): boolean {
-    return isErased || (isPurged && this.#erasedAt > n)
-  }
-
   #beginErasure(line: Line): void {
-    this.#erasedAt = line.n
     this.#openErasures.add(line)
     this.#erase(line)
   }
@@ -340,7 +282,7 @@ export class JobLedger {
     for (const job of erased) {
       job.isErased = true
       job.isUnsteady = true
-      erased.push(...job.steps.filter(({ hasLineage }) => hasLineage))
+      erased.push(...job.steps)
     }
     for (const job of named) this.#drop(job)
     if (kind === 'key') this.queues.get(channel)?.holds.delete(key)

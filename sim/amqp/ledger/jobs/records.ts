@@ -12,8 +12,10 @@ export type Wait = {
   storedAt: number
   ms: number
   until: number
-  /** The first position at which time or a retry may have ended it; Infinity before that. */
+  /** The first position at which time or a skip may have ended it; Infinity before that. */
   dueAt: number
+  /** Whether its workflow was dead and is retried, so that it begins the wait anew if that has timed out. */
+  mayReopen?: boolean
 }
 
 /** What has happened to a job under one lease. */
@@ -21,19 +23,14 @@ export type Run = {
   job: JobRecord
   lease: number
   attempt: number
-  level: number
   isSerial: boolean
-  isLast: boolean
   begunSteps: string[]
-  /** The steps for which its handler has got `job_dead`. */
-  received: Set<number>
   /** Whether its handler does work of its own now. */
   isWorking?: boolean
   hasReturned?: boolean
   /** Whether its signal was aborted when it returned. */
   wasAborted?: boolean
   hasFollowUp?: boolean
-  mayPark?: boolean
   postponed?: { ms: number; wholeKey: boolean }
   /** The wait whose time-out its handler has not caught. */
   uncaught?: string
@@ -42,6 +39,7 @@ export type Run = {
 export type QueueRecord = {
   name: string
   settings: {
+    workflow?: boolean
     attempts: number
     lease_ms: number
     timeout_ms?: number
@@ -67,16 +65,11 @@ export class JobRecord {
   state: 'waiting' | 'leased' | 'dead' | 'done' | 'dropped' = 'waiting'
   /** The servers may find an erased job later, and lease or drop it until then. */
   isErased = false
-  isPurged = false
-  /** Whether its line names its ancestors, so that their erasure finds it. Steps below level 12 lack that. */
-  hasLineage = false
   attempt = 0
   /** The lease that may finish it, or 0. */
   lease = 0
   /** No take with an earlier time may get it. */
   due = 0
-  /** The position of its last finish or retry. */
-  changedAt = 0
   doneAt: Moment | undefined
   /** The true time of its drop, and whether it or one of its steps was leased then. */
   dropped: { at: number; wasLeased: boolean } | undefined
@@ -89,15 +82,11 @@ export class JobRecord {
   readonly owned = new Set<JobRecord>()
   /** All steps that it has ever added. */
   readonly steps: JobRecord[] = []
-  diedOf: number[] = []
-  /** Whether a step has revived it from level 18 on, and nobody has retried it since. */
-  isRevived = false
-  /** Whether a retry has let its parent add it again. */
-  isVoid = false
   /** Whether it may have had an end other than its result, or none in its parent's order of ends. */
   isUnsteady = false
 
   isParked = false
+  isDiverged = false
   /** Whether one of its steps has ended since its last take. */
   hasNews = false
   readonly waits = new Map<string, Wait>()
@@ -146,13 +135,11 @@ export const JOB_CASES = [
   'parked job packed',
   'parked job dropped',
   'parked job erased',
-  'parked job retried',
   'parked jobs are quiet',
   'sleep ended',
   'wait timed out',
   'name of a wait used again',
   'job died of a time-out',
-  'wait below its level',
   'no room for a wait',
   'outcome replayed',
   'race replayed',
@@ -168,20 +155,16 @@ export const JOB_CASES = [
   'signal to a dead job',
   'job postponed',
   'held key passed over',
-  'older worker passes over a job',
-  'older worker refused',
   'leased job dropped',
   'running job of a serial lease dropped',
   'job dropped before its turn',
   'dead step dropped with a done job',
-  'dead step left by a done job',
+  'dead step closed as final',
+  'dead step retried with its workflow',
   'step inherited',
   'inherited step dropped',
   'priority inherited',
   'urgent job overtakes its key',
-  'parent revived',
-  'revived parent retried while it runs',
-  'revived parent retried when it is done',
   'lease ended for a parked parent',
   'deadlock of parked jobs shown',
   'death reported',

@@ -1,6 +1,5 @@
 /** Compares what a handler has done with what its worker reports. */
 import type { Data } from '../../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../../src/protocol/levels.ts'
 import { fail } from '../records.ts'
 import type { JobRecord, Run } from './records.ts'
 
@@ -10,7 +9,7 @@ const DROP_WINDOW_MS = 20 + 15
 /** @param entry the job's part of the line of a `finish` */
 export function checkOutcome(run: Run, outcome: 'done' | 'failed' | 'released' | 'parked', entry: Data): void {
   const { job, postponed } = run
-  if (postponed !== undefined && run.level >= LEVELS.waits) {
+  if (postponed !== undefined) {
     if (outcome !== 'released') fail('wrong', `${job} was postponed, and is recorded as ${outcome}`)
     const holdsAsAsked = job.key === undefined || Boolean(entry.whole_key) === postponed.wholeKey
     // After a refused outcome, a serial lease only releases its jobs.
@@ -20,25 +19,11 @@ export function checkOutcome(run: Run, outcome: 'done' | 'failed' | 'released' |
   }
   if (outcome === 'failed' && run.uncaught !== undefined && !entry.final)
     fail('wrong', `${job} has not caught a time-out, and may try again`)
-  const awaitsUpgrade = outcome === 'failed' && String(entry.error).includes(`level ${LEVELS.waits}`)
-  if (awaitsUpgrade && run.isLast && !job.hasAttempts) fail('lost', `${job} dies because the level has not risen yet`)
   if (outcome === 'parked' && run.isWorking) fail('doubled', `${job} is parked while it works`)
-  if (outcome === 'parked' && !run.mayPark) fail('wrong', `${job} is parked without a wait, and without the option`)
   if (outcome === 'done' && !run.hasReturned) fail('lost', `${job} is done, but its handler has not returned`)
   if (outcome !== 'done' && outcome !== 'parked') return
   const missing = run.begunSteps.find((name) => job.stepOf(name) === undefined)
   if (missing !== undefined) fail('lost', `${job} is ${outcome}, and its step ${missing} is not stored`)
-}
-
-/** Q78. @param received that field of the line that makes the job done */
-export function checkReceived({ job, level, received: seen }: Run, received: unknown): void {
-  if (level < LEVELS.receivedErrors) return
-  if (received === true) fail('lost', `${job} is done, and drops dead steps that it has not named`)
-  for (const step of job.steps) {
-    const isNamed = Array.isArray(received) && received.includes(step.n)
-    if (isNamed && !seen.has(step.n)) fail('lost', `${job} drops ${step}, whose error its handler has not received`)
-    if (!isNamed && seen.has(step.n)) fail('wrong', `${job} leaves ${step}, whose error its handler has received`)
-  }
 }
 
 /**

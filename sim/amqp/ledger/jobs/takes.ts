@@ -1,11 +1,10 @@
 /** Which jobs a take may get. */
-import { LEVELS } from '../../../../src/protocol/levels.ts'
 import type { Line } from '../../cluster/log.ts'
 import { fail } from '../records.ts'
 import type { Count, JobRecord, QueueRecord } from './records.ts'
 import type { WaitLedger } from './waits.ts'
 
-type Context = { level: number; loadsAll: boolean; waits: WaitLedger; count: Count }
+type Context = { loadsAll: boolean; waits: WaitLedger; count: Count }
 
 /** Call this before the jobs count as leased, and after the holds that are over have been removed. */
 export function checkTake(context: Context, queue: QueueRecord, taken: readonly JobRecord[], line: Line): void {
@@ -16,7 +15,6 @@ export function checkTake(context: Context, queue: QueueRecord, taken: readonly 
     if (job.state !== 'waiting') fail('doubled', `${job} is handed out while it is ${job.state}`)
     if (job.due > now) fail('wrong', `${job} is handed out ${job.due - now} ms early`)
     if (queue.holds.has(job.key)) fail('wrong', `${job} is handed out while its key is held`)
-    if (job.waits.size > 0 && !line.waits) fail('wrong', `${job} has waits, and goes to an older worker`)
     if (job.isParked && !waits.mayWake(job)) fail('wrong', `${job} is parked, and is handed out for no reason`)
     checkOrder(context, job, others, taken)
   }
@@ -25,8 +23,6 @@ export function checkTake(context: Context, queue: QueueRecord, taken: readonly 
   if (leased > (queue.settings.concurrency || Infinity)) fail('wrong', `${queue.name} has ${leased} leased jobs`)
   const passed = others.filter(({ n, state, due }) => n < taken[0]!.n && state === 'waiting' && due <= now)
   if (passed.some(({ key }) => queue.holds.has(key))) count('held key passed over')
-  if (!line.waits && passed.some((job) => job.waits.size > 0 && waits.mayWake(job)))
-    count('older worker passes over a job')
 }
 
 /** A parked or postponed job keeps its position in the order of its key, and of a serial queue. */
@@ -36,7 +32,7 @@ function checkOrder(context: Context, job: JobRecord, others: JobRecord[], taken
   const rivals = serial ? others : others.filter(({ key }) => key === job.key)
   const overtaken = rivals.find(({ n }) => n < job.n)
   if (!perKey && overtaken !== undefined) fail('wrong', `${job} overtakes ${overtaken}`)
-  if (serial || context.level < LEVELS.waits) return
+  if (serial) return
   const running = [...rivals.filter(({ state }) => state === 'leased'), ...taken.filter(({ key }) => key === job.key)]
   if (running.length > (perKey || 1)) fail('wrong', `${running.join(' and ')} have one key, and run at once`)
   if (!perKey || !context.loadsAll) return

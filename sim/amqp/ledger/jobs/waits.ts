@@ -1,4 +1,7 @@
-/** Follows waits and signals by the lines of the log, and judges what handlers and senders are told of them. */
+/**
+ * Follows waits and signals by the lines of the log, and judges what handlers and senders are told of them.
+ * Each signal has its name as its `dedupe`, so only the first of a name counts.
+ */
 import type { Line } from '../../cluster/log.ts'
 import { fail } from '../records.ts'
 import { type Count, type JobRecord, type Moment, type Wait, waitId } from './records.ts'
@@ -28,18 +31,24 @@ export class WaitLedger {
     }
   }
 
-  add(job: JobRecord, line: Line): void {
+  /** @returns whether one of the waits is new */
+  add(job: JobRecord, line: Line): boolean {
+    let hasNew = false
     const now = line.now as number
     if (job.lease !== line.lease && !job.isErased) fail('wrong', `the former lease ${line.lease} of ${job} adds a wait`)
     for (const { kind, name, index = 0, ms = Infinity } of line.waits as StoredWait[]) {
       const id = waitId(kind, name, index)
-      if (job.waits.has(id)) continue
+      const known = job.waits.get(id)
+      if (known !== undefined && !(known.mayReopen && known.ms === ms)) continue
+      hasNew = true
+      job.seen.delete(id)
       const wait = { kind, name, storedAt: line.n, ms, until: now + ms, dueAt: Infinity }
       job.waits.set(id, wait)
       this.#ticking.add(wait)
       if (index > 0) this.#count('name of a wait used again')
     }
     this.passTime({ n: line.n, now })
+    return hasNew
   }
 
   signal(job: JobRecord, line: Line): void {
@@ -58,10 +67,15 @@ export class WaitLedger {
     for (const wait of job.waits.values()) if (wait.until <= now || signalOf(job, wait)) this.#spent.add(wait)
   }
 
-  /** For the retry of a parked job. */
-  endSleeps(job: JobRecord, { n }: Moment): void {
+  skipSleeps(job: JobRecord, { n }: Moment): void {
     for (const wait of job.waits.values()) if (wait.kind === 'sleep') wait.dueAt = Math.min(wait.dueAt, n)
-    this.#count('parked job retried')
+  }
+
+  /** Q101, for the retry of a dead workflow. */
+  reopen(job: JobRecord): void {
+    const last = [...job.waits.values()].at(-1)
+    if (last?.kind === 'signal' && last.dueAt < Infinity && job.steps.every(({ n }) => n < last.storedAt))
+      last.mayReopen = true
   }
 
   /** The job has died of this wait's time-out, so its retry waits anew. */

@@ -2,12 +2,12 @@
 import { CallError, JobError, type Worker } from '../../../../src/client/client.ts'
 import { Violation } from '../../../checks/violation.ts'
 import { FOLLOW_UPS } from '../../ledger/jobs/fates.ts'
-import { type Task, waitId } from '../../ledger/jobs/records.ts'
+import { waitId } from '../../ledger/jobs/records.ts'
 import { checkCalmStart } from '../../ledger/jobs/runs.ts'
 import type { Contender } from '../../ledger/jobs/waits.ts'
 import { fail } from '../../ledger/records.ts'
-import { type Client, DAY_MS, isCalm, type Scene, unless } from './scene.ts'
-import { isTimeOut, Witness } from './witness.ts'
+import { type Client, DAY_MS, isCalm, type Scene, unless, WORKFLOW_QUEUES } from './scene.ts'
+import { type Context, isTimeOut, Witness } from './witness.ts'
 
 type Script = (witness: Witness, ms: number) => Promise<unknown>
 
@@ -72,15 +72,6 @@ const INNER: Readonly<Record<string, Script>> = {
     void witness.job.sleep('never', DAY_MS)
     await witness.work(30)
   },
-  async throttled(witness, ms) {
-    const { random } = witness.scene.stage
-    if (witness.run.job.runs.length > 2) return
-    try {
-      witness.postpone(ms, random.chance(0.6))
-    } catch (error) {
-      if (random.chance(0.5)) throw random.pick([error, new JobError('after a postponement', { final: true })])
-    }
-  },
 }
 
 export const INNER_KINDS = Object.keys(INNER)
@@ -92,13 +83,23 @@ const SCRIPTS: Readonly<Record<string, Script>> = {
     await Promise.all(kinds.map((kind, i) => witness.step(`${i}`, 'parts', kind)))
     if (witness.job.n % 3 > 0) await witness.waitFor('no')
   },
+  // These two are plain jobs.
+  async throttled(witness, ms) {
+    const { random } = witness.scene.stage
+    if (witness.run.job.runs.length > 2) return
+    try {
+      witness.postpone(ms, random.chance(0.6))
+    } catch (error) {
+      if (random.chance(0.5)) throw random.pick([error, new JobError('after a postponement', { final: true })])
+    }
+  },
   async declined({ run }) {
     if (run.job.runs.length === 1) throw new JobError('declined', { final: true })
   },
   // The rest are for stories.
   sleeper: (witness) => witness.sleep('night', DAY_MS),
   patient: (witness) => witness.waitFor('yes'),
-  delegate: (witness, delayMs) => witness.step('out', 'back', 'leaf', { delayMs }).catch(unless('job_dead')),
+  delegate: (witness, delayMs) => witness.step('out', 'side', 'leaf', { delayMs }).catch(unless('job_dead')),
   cycle: (witness) => witness.step('out', 'back', 'return', { delayMs: 500 }),
   return: (witness) => witness.step('home', 'front', 'leaf', { key: 'cycle' }),
 }
@@ -109,7 +110,7 @@ async function handle(witness: Witness): Promise<number> {
   if (job.attempt !== run.attempt && witness.isCurrent)
     fail('wrong', `${run.job} is in attempt ${job.attempt}, and has used only ${run.attempt - 1}`)
   if (isCalm(scene)) checkCalmStart(run, ledger.retriedAt)
-  run.hasFollowUp = job.n % 4 === 0
+  run.hasFollowUp = job.n % 2 === 0 && !run.job.queue.settings.workflow
   if (run.hasFollowUp) job.send(FOLLOW_UPS, { n: job.n })
   await SCRIPTS[job.payload.kind]!(witness, job.payload.ms)
   if (stage.isBusy && stage.random.chance(0.1)) throw new JobError('by chance', { final: stage.random.chance(0.3) })
@@ -118,27 +119,25 @@ async function handle(witness: Witness): Promise<number> {
   return job.n
 }
 
-type Options = { concurrency: number; park?: boolean; ahead?: boolean }
+type Options = { concurrency: number; ahead?: boolean }
 
 export function startWorker(scene: Scene, client: Client, queue: string, options: Options): Worker {
   const { scheduler } = scene.stage.cluster
   const onError = (error: unknown, { n }: { n: number }): void => {
     const job = scene.ledger.jobs.get(n)!
-    // A step from below level 12 is awaited as any result is, so it gives `not_found` once it is unknown.
-    const hasLostOldStep = job.steps.some((step) => !step.hasLineage && scene.ledger.isUnknown(step))
-    const codes = hasLostOldStep ? [...EXPECTED, 'not_found'] : EXPECTED
-    const isExpected = error instanceof JobError || (error instanceof CallError && codes.includes(error.code))
+    const isExpected = error instanceof JobError || (error instanceof CallError && EXPECTED.includes(error.code))
     if (!isExpected) scheduler.fail(new Violation(`wrong: ${job} fails with ${error}`))
   }
-  return client.work<Task>(queue, { name: 'w', ...options, onError }, async (job) => {
+  const handler = async (job: unknown): Promise<number> => {
     try {
-      const witness = new Witness(scene, client, job)
-      witness.run.mayPark = options.park === true
-      return await handle(witness)
+      return await handle(new Witness(scene, client, job as Context))
     } catch (error) {
       // The library would take it for a failure of the job.
       if (error instanceof Violation) scheduler.fail(error)
       throw error
     }
-  })
+  }
+  const common = { name: 'w', concurrency: options.concurrency, onError }
+  if (WORKFLOW_QUEUES.includes(queue)) return client.workflow(queue).work(common, handler)
+  return client.work(queue, { ...common, ...options }, handler)
 }

@@ -1,8 +1,6 @@
 /** All features of jobs at once, while workers are deployed again and an operator interferes. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Data } from '../../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../../src/protocol/levels.ts'
 import { SIZES } from '../../../../src/services/queues/snapshot.ts'
 import type { Line } from '../../cluster/log.ts'
 import { skipAhead } from '../../faults.ts'
@@ -10,7 +8,7 @@ import { FOLLOW_UPS, JobLedger, REPORTS } from '../../ledger/jobs/fates.ts'
 import type { Program } from '../../stage.ts'
 import { ACTS } from './acts.ts'
 import { startWorker } from './handlers.ts'
-import { type Client, QUEUES, type Scene, SIDE_QUEUES, unless } from './scene.ts'
+import { type Client, QUEUES, type Scene, SIDE_QUEUES, unless, WORKFLOW_QUEUES } from './scene.ts'
 import { compareServers, settle } from './settle.ts'
 import { drawStory } from './stories.ts'
 
@@ -20,7 +18,7 @@ function deploy(scene: Scene, name: string): void {
   stage.native(name, async (client) => {
     for (;;) {
       const workers = QUEUES.map((queue) => {
-        const options = { concurrency: random.pick([2, 8]), park: random.chance(0.5), ahead: random.chance(0.3) }
+        const options = { concurrency: random.pick([2, 8]), ahead: random.chance(0.3) }
         return startWorker(scene, client, queue, options)
       })
       await sleep(random.between(500, 8000))
@@ -32,29 +30,13 @@ function deploy(scene: Scene, name: string): void {
   })
 }
 
-/** A job that has begun a wait before the upgrade pauses for so long. */
-const UPGRADE_PAUSE_MS = 60_000
-
-/** An attempt from before the upgrade may come to its wait after the time was moved on, and pauses then. */
-function skipLatePauses({ stage, ledger }: Scene): void {
-  const { log } = stage.cluster
-  const { onLine } = log
-  const isPause = ({ n, delay_ms }: Data): boolean =>
-    delay_ms === UPGRADE_PAUSE_MS && ledger.jobs.get(n)!.runs.at(-1)!.level < LEVELS.waits
-  let pauses = 1
-  log.onLine = (line) => {
-    onLine(line)
-    if (((line.failed ?? []) as Data[]).some(isPause)) skipAhead(stage, ++pauses * UPGRADE_PAUSE_MS)
-  }
-}
+/** A clock that is ahead may have begun a pause or a lease. */
+const SKIP_MS = 60_000
 
 async function conclude(scene: Scene, client: Client): Promise<void> {
   const { stage } = scene
   compareServers(scene)
-  if (['clock is wrong', 'level has risen'].some((what) => stage.ledger.cases.has(what))) {
-    skipAhead(stage, UPGRADE_PAUSE_MS)
-    skipLatePauses(scene)
-  }
+  if (stage.ledger.cases.has('clock is wrong')) skipAhead(stage, SKIP_MS)
   for (const { name, settings } of scene.ledger.queues.values())
     if (settings.paused) await client.queue(name).set({ paused: false })
   await settle(scene, client)
@@ -65,10 +47,9 @@ async function conclude(scene: Scene, client: Client): Promise<void> {
 
 export const jobs: Program = async (stage) => {
   const { cluster, random } = stage
-  const { level, queues } = cluster.servers[0]!.state
+  const { queues } = cluster.servers[0]!.state
   const ledger = new JobLedger({
     queues: [...QUEUES, ...SIDE_QUEUES],
-    level,
     loadsAll: queues.sizes.ready === SIZES.ready,
     count: (what) => stage.ledger.count(what),
   })
@@ -82,16 +63,14 @@ export const jobs: Program = async (stage) => {
     ledger.take(line)
   }
   for (const channel of [REPORTS, FOLLOW_UPS]) await own.call('channel', { channel })
-  for (const queue of SIDE_QUEUES) await own.queue(queue).set({ attempts: 3, leaseMs: 1000 })
+  const handleOf = (queue: string) => (WORKFLOW_QUEUES.includes(queue) ? own.workflow(queue) : own.queue(queue))
+  for (const queue of SIDE_QUEUES) await handleOf(queue).set({ attempts: 3, leaseMs: 1000 })
   for (const queue of QUEUES) {
     const drawn = { attempts: random.pick([1, 2, 3, 5]), leaseMs: random.pick([1000, 4000]) }
-    await own.queue(queue).set({ ...drawn, backoffMs: 50, serial: queue === 'journal' })
+    const perKey = queue === 'orders' || queue === 'chores' ? random.between(0, 2) : 0
+    const deadTo = stage.maybe(0.5, REPORTS)
+    await handleOf(queue).set({ ...drawn, backoffMs: 50, serial: queue === 'journal', perKey, deadTo })
   }
-  // In a mixed cluster, this is repeated until the level has risen.
-  stage.native('jobs: settings', async (client) => {
-    await client.queue('orders').set({ serial: false, perKey: random.between(0, 2) })
-    for (const queue of QUEUES) if (random.chance(0.5)) await client.queue(queue).set({ deadTo: REPORTS })
-  })
   for (let left = random.pick([1, 1, 2]); left > 0; left--) deploy(scene, `jobs: workers ${left}`)
   stage.native('jobs: users', async (client) => {
     const ignore = unless('not_found', 'full', 'lease_lost', 'unavailable', 'timeout')

@@ -1,6 +1,7 @@
 /** What the parts of the program `jobs` share. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CallError, type WorkflowClient } from '../../../../src/client/client.ts'
+import { CallError } from '../../../../src/client/client.ts'
+import type { Cluster } from '../../cluster/cluster.ts'
 import { FAULTS } from '../../faults.ts'
 import type { JobLedger } from '../../ledger/jobs/fates.ts'
 import { fail } from '../../ledger/records.ts'
@@ -9,14 +10,16 @@ import type { Stage } from '../../stage.ts'
 /** A job's steps go to a later queue of these, so no workflow waits for itself. `journal` begins as a serial queue. */
 export const QUEUES = ['orders', 'journal', 'parts', 'chores']
 /** Only stories use these, and bring their own workers. */
-export const SIDE_QUEUES = ['front', 'back']
+export const SIDE_QUEUES = ['front', 'back', 'side']
+/** The others are plain queues. */
+export const WORKFLOW_QUEUES = ['orders', 'parts', 'front', 'back']
 export const SIGNALS = ['yes', 'no']
 export const DAY_MS = 86_400_000
 
 const PATIENCE_MS = 60_000
 const DISTURBANCES = [...Object.keys(FAULTS), 'clock is wrong', 'level has risen']
 
-export type Client = WorkflowClient
+export type Client = ReturnType<Cluster['connect']>
 
 export type Scene = {
   stage: Stage

@@ -4,7 +4,7 @@ import type { Queues } from '../../../../src/services/queues/types.ts'
 import { countLinks } from '../../../../src/services/queues/workflows/links.ts'
 import type { JobRecord } from '../../ledger/jobs/records.ts'
 import { fail } from '../../ledger/records.ts'
-import { signal } from './acts.ts'
+import { drop, retry, signal } from './acts.ts'
 import { type Client, type Scene, unless, waitForNone } from './scene.ts'
 
 /** Servers that have applied the same lines have the same state, whether or not it has been through a snapshot. */
@@ -19,7 +19,10 @@ async function help(scene: Scene, client: Client, job: JobRecord): Promise<void>
   const waits = [...job.waits.values()].filter(({ kind }) => kind === 'signal')
   const name = job.task.kind === 'deadline' ? 'yes' : waits[0]?.name
   if (name !== undefined && !job.signals.has(name)) await signal(scene, client, job, name)
-  if (job.state === 'dead') await client.queue(job.queue.name).retry(job.n).catch(unless('not_found'))
+  // A replay cannot go on without the outcome of an erased step. A dead step is left to its parent.
+  const isHopeless = job.isDiverged || (job.state === 'dead' && job.steps.some(({ isErased }) => isErased))
+  if (isHopeless || (job.state === 'dead' && job.parent === undefined && (await retry(client, job))))
+    await drop(scene, client, job).catch(unless('not_found'))
 }
 
 function findRemains({ ledger }: Scene, all: Queues): string | undefined {

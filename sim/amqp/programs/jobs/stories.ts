@@ -7,17 +7,22 @@ import { installSnapshot } from '../../cluster/compaction.ts'
 import { skipAhead } from '../../faults.ts'
 import type { JobRecord, Task } from '../../ledger/jobs/records.ts'
 import { fail } from '../../ledger/records.ts'
-import { drop, signal, takeAsOlderWorker } from './acts.ts'
+import { drop, signal } from './acts.ts'
 import { startWorker } from './handlers.ts'
 import { type Client, DAY_MS, type Scene, waitForNone } from './scene.ts'
 import { compareServers } from './settle.ts'
 
 type Story = (scene: Scene, client: Client) => Promise<unknown>
 
-async function add(scene: Scene, client: Client, tasks: Task[], options: SendOptions = {}): Promise<JobRecord[]> {
-  const added = await client.queue<Task>('front').addMany(tasks.map((payload) => ({ payload, ...options })))
-  return added.map(({ n }) => scene.ledger.jobs.get(n)!)
-}
+const adding =
+  (queue: string) =>
+  async (scene: Scene, client: Client, tasks: Task[], options: SendOptions = {}): Promise<JobRecord[]> => {
+    const added = await client.queue<Task>(queue).addMany(tasks.map((payload) => ({ payload, ...options })))
+    return added.map(({ n }) => scene.ledger.jobs.get(n)!)
+  }
+
+const add = adding('front')
+const addPlain = adding('side')
 
 const untilParked = (jobs: readonly JobRecord[]): Promise<void> =>
   waitForNone(() => jobs.find(({ isParked }) => !isParked), 'is never parked')
@@ -26,7 +31,7 @@ const untilParked = (jobs: readonly JobRecord[]): Promise<void> =>
 const night: Story = async (scene, client) => {
   const { stage, ledger } = scene
   await client.queue('front').set({ concurrency: 1, perKey: 1, timeoutMs: 1500, attempts: 1 })
-  for (const queue of ['front', 'back']) startWorker(scene, client, queue, { concurrency: 1, park: true })
+  for (const queue of ['front', 'side']) startWorker(scene, client, queue, { concurrency: 1 })
   const tasks = ['sleeper', 'patient', 'delegate', 'sleeper'].map((kind) => ({ kind, ms: DAY_MS }))
   const jobs = await add(scene, client, tasks, { key: 'a' })
   await untilParked(jobs)
@@ -42,17 +47,17 @@ const night: Story = async (scene, client) => {
   if (kinds !== 'sleep,signal,step,sleep') fail('silent', `the parked jobs are shown as waiting for ${kinds}`)
   compareServers(scene)
   ledger.count('parked jobs are quiet')
-  await client.queue('front').retry(jobs[0]!.n)
-  await waitForNone(() => jobs[0]!.isOpen && jobs[0], 'sleeps on after its retry')
+  await client.call('workflow:skip', { queue: 'front', n: jobs[0]!.n })
+  await waitForNone(() => jobs[0]!.isOpen && jobs[0], 'sleeps on after its time was skipped')
   skipAhead(stage, 2 * DAY_MS)
 }
 
 /** A job of a serial lease is dropped before its turn, or while it runs. */
 const cancellation: Story = async (scene, client) => {
   const { random } = scene.stage
-  await client.queue('front').set({ serial: true, leaseMs: 9000 })
-  const jobs = await add(scene, client, Array(6).fill({ kind: 'leaf', ms: random.pick([600, 1500]) }))
-  startWorker(scene, client, 'front', { concurrency: 8 })
+  await client.queue('side').set({ serial: true, leaseMs: 9000 })
+  const jobs = await addPlain(scene, client, Array(6).fill({ kind: 'leaf', ms: random.pick([600, 1500]) }))
+  startWorker(scene, client, 'side', { concurrency: 8 })
   await waitForNone(() => jobs[0]!.state === 'waiting' && jobs[0], 'is never taken')
   const victim = random.pick(jobs.filter(({ runs }) => !runs[0]?.hasReturned).slice(1))
   const isRunning = random.chance(0.5)
@@ -61,52 +66,39 @@ const cancellation: Story = async (scene, client) => {
   await drop(scene, client, victim)
 }
 
-/** Only an older worker is left when a job wakes. It must get the other job, and then be told why it gets no more. */
-const rollback: Story = async (scene, client) => {
-  const worker = startWorker(scene, client, 'front', { concurrency: 1 })
-  const [woken] = await add(scene, client, [{ kind: 'deadline', ms: 600 }])
-  await untilParked([woken!])
-  await worker.stop()
-  // The signal comes after the deadline, and before any take.
-  await sleep(600)
-  await signal(scene, client, woken!, 'yes')
-  const [plain] = await add(scene, client, [{ kind: 'leaf', ms: 0 }])
-  await takeAsOlderWorker(scene, client, 'front')
-  if (plain!.runs.length === 0) fail('stuck', `${plain} waits behind a job that needs a newer worker`)
-  await drop(scene, client, plain!)
-  // A server that has not applied the drop yet would make a take for that job, which then gets nothing.
-  await sleep(200)
-  if (!(await takeAsOlderWorker(scene, client, 'front'))) fail('silent', `an older worker is not told of ${woken}`)
-  startWorker(scene, client, 'front', { concurrency: 1 })
-}
-
 /** The step of a parked job crashes the last worker of its queue, so no take ends its lease. */
 const lastWorker: Story = async (scene, client) => {
-  await client.queue('back').set({ attempts: 1 })
-  startWorker(scene, client, 'front', { concurrency: 1, park: true })
+  await client.queue('side').set({ attempts: 1 })
+  startWorker(scene, client, 'front', { concurrency: 1 })
   const jobs = await add(scene, client, [{ kind: 'delegate', ms: 0 }])
   await untilParked(jobs)
-  await client.call('queue.take', { queue: 'back' })
+  await client.call('queue.take', { queue: 'side' })
   await waitForNone(() => jobs.find(({ isOpen }) => isOpen), 'never hears of the death of its step')
 }
 
 /** Signals and a held key reach jobs that are only in the files, if memory is small. */
 const backlog: Story = async (scene, client) => {
-  await client.queue('front').set({ perKey: 2 })
-  await add(scene, client, [{ kind: 'throttled', ms: 500 }], { key: 'a' })
+  const { random, cluster } = scene.stage
+  const [queue, first, waiting] = random.pick([
+    ['front', 'naps', 'patient'],
+    ['side', 'throttled', 'leaf'],
+  ] as const)
+  const add = adding(queue)
+  await client.queue(queue).set({ perKey: 2 })
+  await add(scene, client, [{ kind: first, ms: 500 }], { key: 'a' })
   await add(scene, client, Array(12).fill({ kind: 'leaf', ms: 0 }))
-  const jobs = await add(scene, client, Array(4).fill({ kind: 'patient', ms: 0 }), { key: 'a' })
+  const jobs = await add(scene, client, Array(4).fill({ kind: waiting, ms: 0 }), { key: 'a' })
   await add(scene, client, [{ kind: 'leaf', ms: 0 }], { key: 'a', priority: 1 })
-  await Promise.all(jobs.map((job) => signal(scene, client, job, 'yes')))
+  if (queue === 'front') await Promise.all(jobs.map((job) => signal(scene, client, job, 'yes')))
   await drop(scene, client, jobs[1]!)
-  installSnapshot(scene.stage.random.pick(scene.stage.cluster.servers))
-  startWorker(scene, client, 'front', { concurrency: 4 })
+  installSnapshot(random.pick(cluster.servers))
+  startWorker(scene, client, queue, { concurrency: 4 })
 }
 
 /** A parked job awaits a descendant that waits behind it for their key. No worker has either of them. */
 const deadlock: Story = async (scene, client) => {
   await client.queue('front').set({ perKey: 1 })
-  for (const queue of ['front', 'back']) startWorker(scene, client, queue, { concurrency: 1, park: true })
+  for (const queue of ['front', 'back']) startWorker(scene, client, queue, { concurrency: 1 })
   const [root] = await add(scene, client, [{ kind: 'cycle', ms: 0 }], { key: 'cycle' })
   await untilParked([root!])
   await client.queue('front').set({ paused: true })
@@ -139,12 +131,12 @@ const crowd: Story = async (scene, client) => {
 
 /** A worker has taken jobs of a key ahead when the first of them holds that key. */
 const throttling: Story = async (scene, client) => {
-  await client.queue('front').set({ perKey: 8 })
-  await add(scene, client, Array(6).fill({ kind: 'leaf', ms: 0 }))
-  await add(scene, client, Array(4).fill({ kind: 'throttled', ms: 200 }), { key: 'a' })
-  startWorker(scene, client, 'front', { concurrency: 1, ahead: true })
+  await client.queue('side').set({ perKey: 8 })
+  await addPlain(scene, client, Array(6).fill({ kind: 'leaf', ms: 0 }))
+  await addPlain(scene, client, Array(4).fill({ kind: 'throttled', ms: 200 }), { key: 'a' })
+  startWorker(scene, client, 'side', { concurrency: 1, ahead: true })
 }
 
 /** A deadlock takes 15 s to show, so it is rare. */
 export const drawStory = (random: Random): Story =>
-  random.chance(0.05) ? deadlock : random.pick([night, cancellation, rollback, lastWorker, backlog, crowd, throttling])
+  random.chance(0.05) ? deadlock : random.pick([night, cancellation, lastWorker, backlog, crowd, throttling])

@@ -1,7 +1,7 @@
 /** Gives a handler the calls of its job, and tells the ledger what each has returned. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CallError, type StepOptions, type WorkflowJob } from '../../../../src/client/client.ts'
-import { LEVELS } from '../../../../src/protocol/levels.ts'
+import { CallError, type StepOptions, type WorkflowContext } from '../../../../src/client/client.ts'
+import type { Attempt } from '../../../../src/client/queues/job.ts'
 import { type Run, type Task, waitId } from '../../ledger/jobs/records.ts'
 import { type Contender, TIMED_OUT } from '../../ledger/jobs/waits.ts'
 import { fail } from '../../ledger/records.ts'
@@ -9,15 +9,18 @@ import { type Client, DAY_MS, type Scene } from './scene.ts'
 
 export const isTimeOut = (error: unknown): boolean => error instanceof CallError && error.code === 'wait_timeout'
 
+/** A plain job has no operations, and a workflow neither `send` nor `postpone`. */
+export type Context = WorkflowContext<Task> & Pick<Attempt, 'lease' | 'send' | 'postpone'>
+
 export class Witness {
   readonly scene: Scene
-  readonly job: WorkflowJob<Task>
+  readonly job: Context
   readonly run: Run
   readonly #client: Client
   /** The kind and name of each wait that it has begun. */
   readonly #begun: string[] = []
 
-  constructor(scene: Scene, client: Client, job: WorkflowJob<Task>) {
+  constructor(scene: Scene, client: Client, job: Context) {
     this.scene = scene
     this.job = job
     this.run = scene.ledger.jobs.get(job.n)!.runOf(job.lease) ?? fail('doubled', `job ${job.n} runs without a lease`)
@@ -30,11 +33,14 @@ export class Witness {
     return job.lease === lease && !job.isErased && !this.job.signal.aborted
   }
 
-  async work(ms: number): Promise<void> {
-    this.run.isWorking = true
-    await sleep(ms)
-    // A job that is parked meanwhile must still count as working when its line comes.
-    this.run.isWorking = this.job.signal.aborted
+  work(ms: number): Promise<void> {
+    const work = async (): Promise<void> => {
+      this.run.isWorking = true
+      await sleep(ms)
+      // A job that is parked meanwhile must still count as working when its line comes.
+      this.run.isWorking = this.job.signal.aborted
+    }
+    return this.run.job.queue.settings.workflow ? this.job.run('work', work) : work()
   }
 
   /** The library's own promise, which the caller need not await. */
@@ -45,14 +51,7 @@ export class Witness {
   }
 
   async step(name: string, queue: string, kind = 'leaf', options: StepOptions = {}): Promise<void> {
-    let result: unknown
-    try {
-      result = await this.begin(name, queue, kind, options)
-    } catch (error) {
-      const isDeath = error instanceof CallError && error.code === 'job_dead'
-      if (isDeath) this.run.received.add(Number(/job (\d+) of queue/.exec(error.description)![1]))
-      throw error
-    }
+    const result = await this.begin(name, queue, kind, options)
     const step = this.run.job.stepOf(name)
     if (this.isCurrent && (step?.state !== 'done' || result !== step.n))
       fail('wrong', `${step} is ${step?.state}, and gives its parent ${result}`)
@@ -96,8 +95,6 @@ export class Witness {
   #nextId(kind: string, name: string): string {
     const index = this.#begun.filter((one) => one === `${kind} ${name}`).length
     this.#begun.push(`${kind} ${name}`)
-    this.run.mayPark = true
-    if (this.run.level < LEVELS.waits) this.scene.ledger.count('wait below its level')
     return waitId(kind, name, index)
   }
 
