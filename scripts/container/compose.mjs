@@ -13,8 +13,7 @@ export async function chooseComposeAccess() {
   if (!hasSettings && !existsSync(join(env.COMPOSE_HOST_DIR, 'data'))) return
   const { defaultAccess, hasUsersIn } = await import('../../dist/src/node/default-access.js')
   const hasUsers = Boolean(env.COMPOSE_HAS_USER) || (hasSettings && asOwnerOf('definitions.json', hasUsersIn))
-  const choose = (dataDir) => defaultAccess({ dataDir, holdRules: env.HOLD_RULES === '1' }, hasUsers)
-  Object.assign(env, asOwnerOf('data', choose))
+  env.ACCESS = asOwnerOf('data', (dataDir) => defaultAccess(dataDir, hasUsers))
 }
 
 /** Root lacks the capability to read the files of others, and their owner can reach them only by a relative path. */

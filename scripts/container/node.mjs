@@ -58,7 +58,7 @@ export async function openLoneNode() {
   const { loadConfig } = await import('../../dist/src/platform/config/config.js')
   const { defaultAccess, definesUsers } = await import('../../dist/src/node/default-access.js')
   const config = loadConfig()
-  Object.assign(env, config.access === null ? defaultAccess(config, definesUsers(config)) : { ACCESS: config.access })
+  env.ACCESS = config.access ?? defaultAccess(config.dataDir, definesUsers(config))
   if (env.ACCESS === 'keys') return
   const what = env.ACCESS === 'open' ? '' : ' native queues, but not those of AMQP users'
   process.stderr.write(

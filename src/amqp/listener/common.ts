@@ -64,8 +64,6 @@ export class Common {
   readonly bodies: LargeBodies
   readonly saved: SavedRoutes
   readonly replicated: ReplicatedQueues
-  /** The keys that were lost below level 17. It is set before any route is loaded. */
-  lostEarly: ReadonlySet<string> = new Set()
   readonly #begunAt = performance.now()
 
   constructor(term: Term, options: TermOptions) {

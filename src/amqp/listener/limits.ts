@@ -93,7 +93,7 @@ export const LISTENER_LIMITS = {
   heldLetters: 10_000,
   /**
    * Copies that wait for one queue, because a lost key has declared its route. Further messages for that route are
-   * refused. If the key was lost below level 17, the oldest copy is dropped instead.
+   * refused.
    */
   lostKeyCopies: 10_000,
   /**

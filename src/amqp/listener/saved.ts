@@ -28,8 +28,6 @@ type Route =
   | ({ kind: 'binding' } & Binding)
   /** The publications up to `n` are copied to this exchange. */
   | { kind: 'position'; name: string; n: number }
-  /** The owners that were lost below level 17 (lost-keys/early.ts). */
-  | { kind: 'lost'; name: 'keys'; keys: string[] }
 
 /** This virtual host always exists, and shares its names with native programs. */
 export const ROOT = '/'
@@ -102,16 +100,12 @@ function nameOf(saved: Saved): string {
  * Changes are written one after the other, in the order of the calls. Only the routes of queues may overtake each
  * other, so that they share commits. Their caller makes one change at a time for each name.
  */
-export const hasOwner = (saved: Saved): boolean => 'owners' in saved && Boolean(saved.owners?.length)
-
 export class SavedRoutes {
   readonly #term: Term
   #last: Promise<unknown> = Promise.resolve()
   #isOrdered = true
   /** The last change that nothing may overtake. */
   #barrier = this.#last
-  /** Called once, before the next route with an owner is written. */
-  beforeOwned: (() => void) | null = null
 
   constructor(term: Term) {
     this.#term = term
@@ -128,11 +122,6 @@ export class SavedRoutes {
 
   /** @param channel the route goes when this channel is erased  @throws {CallError} */
   set(saved: Saved, channel?: string): Promise<unknown> {
-    const { beforeOwned } = this
-    if (beforeOwned !== null && hasOwner(saved)) {
-      this.beforeOwned = null
-      beforeOwned()
-    }
     const isOfQueue = saved.kind === 'queue' || saved.kind === 'deleted'
     return this.#write({ channel, routes: [{ name: nameOf(saved), value: wrap(saved) }] }, isOfQueue)
   }

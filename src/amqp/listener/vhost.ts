@@ -480,7 +480,7 @@ export class Vhost {
 
   /** The result is the queue's own object, because a later policy changes it. */
   #withPolicy(name: string, declared: QueueSettings): QueueSettings {
-    if (isCopiesName(name)) return copiesSettingsOf(name, declared)
+    if (isCopiesName(name)) return copiesSettingsOf(declared)
     return takesPolicies(name) ? { ...withPolicy(this.defined.policies, name, declared) } : declared
   }
 

@@ -4,7 +4,6 @@ import { type Login, mayOpen } from './access/logins.ts'
 import { Common, type TermOptions } from './common.ts'
 import { saveMissing } from './definitions/apply.ts'
 import { StoredDefinitions } from './definitions/stored/stored.ts'
-import { findLostEarly } from './lost-keys/early.ts'
 import { expireInheritedMessages } from './queues/inherited.ts'
 import { watchForNativeChanges } from './queues/native-changes.ts'
 import type { Queue } from './queues/queue.ts'
@@ -61,8 +60,6 @@ export class Vhosts {
     await choices.start([...this.byName.values()].flatMap(({ defined }) => defined.policies))
     const owners = all.flatMap((route) => ('owners' in route && route.owners) || [])
     await options.owners?.untilKnown(owners, term.ended)
-    if (options.owners !== undefined)
-      this.common.lostEarly = await findLostEarly(this.common, all, options.owners.findLost({ owners }))
     const [routes, queues] = [byVhost(all), byVhost(await replicated.load(all))]
     const hosts = [...this.byName.values()].map((vhost) => ({
       vhost,

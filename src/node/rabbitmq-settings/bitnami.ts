@@ -2,8 +2,8 @@
  * Turns the variables of Bitnami's image into RabbitMQ's own settings. scripts/container/bitnami.mjs has its folders.
  *
  * Applications use the name `RABBITMQ_PASSWORD` too. So in a service that is not recognised as Bitnami's, it has no
- * effect if the files have a default user, a script starts the node, the login is `guest`/`guest`, the name is in
- * `RABBITMQ_USER`, or a release before 0.5.0 has founded the cluster.
+ * effect if the files have a default user, a script starts the node, the login is `guest`/`guest`, or the name is in
+ * `RABBITMQ_USER`.
  */
 import { existsSync } from 'node:fs'
 import { StartError } from '../../platform/base/start-error.ts'
@@ -12,7 +12,6 @@ import { hasUsersIn } from '../default-access.ts'
 import { hasDefaultUser } from './defined.ts'
 import { isFolder, read } from './files.ts'
 import type { Note, Setting } from './read.ts'
-import { isOlderCluster } from './seeds.ts'
 
 const DEFAULT_DEFINITIONS = '/app/load_definition.json'
 const KEYS_OF = {
@@ -69,7 +68,7 @@ function whyOfApplication(env: Environment): string | false {
   const remedy = 'set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS'
   const hasName = env.RABBITMQ_USERNAME || env.RABBITMQ_USERNAME_FILE
   if (env.RABBITMQ_USER && !hasName) return `RABBITMQ_USER is the variable of an application; ${remedy}`
-  return isOlderCluster(env) && `an older release has founded this cluster without it; ${remedy}`
+  return false
 }
 
 function valueOrFile(env: Environment, name: string): string | undefined {

@@ -17,7 +17,7 @@ const LOGINS: readonly Row[] = [
   ),
   honoured(
     'default_users.$name.*',
-    'Further users, in the virtual hosts of the variables and the definitions file. A cluster that was founded before 0.5.0 ignores them.',
+    'Further users, in the virtual hosts of the variables and the definitions file.',
   ),
   honoured('load_definitions definitions.local.path management.load_definitions', 'One definitions file.', {
     variable: 'AMQP_DEFINITIONS',
@@ -62,7 +62,7 @@ const MESSAGES: readonly Row[] = [
   ),
   honoured(
     'default_policies.operator.$id.*',
-    'Operator policies, in the virtual hosts of the variables and the definitions file. A cluster that was founded before 0.5.0 ignores them.',
+    'Operator policies, in the virtual hosts of the variables and the definitions file. Where they could delete messages that were stored without them, the log says that they have no effect.',
   ),
   lacking('message_interceptors.*', 'No timestamp or name of a node is added to a message.'),
   lacking(

@@ -1,22 +1,15 @@
-/**
- * Turns `default_users` and `default_policies` into entries of a definitions file. RabbitMQ applies them when it creates
- * a virtual host. So a cluster of an older release, which has ignored them, goes on without: a policy could delete its
- * messages, and a first user would lock `guest` out.
- */
+/** Turns `default_users` and `default_policies` into entries of a definitions file. */
 import { readPattern } from '../../amqp/listener/access/patterns.ts'
 import { parseDefinitions } from '../../amqp/listener/definitions/parse.ts'
 import { Refusal } from '../../amqp/listener/wire/refusal.ts'
 import type { Environment } from '../../platform/config/config.ts'
 import type { RabbitConf } from '../../platform/config/rabbitmq-conf.ts'
-import { clusterOfRestored, clustersIn } from '../../platform/disk/marks.ts'
 import type { Data } from '../../protocol/envelope.ts'
-import { firstLevelOf } from '../../protocol/levels.ts'
 import { definedUsers, definedVhosts } from './defined.ts'
 import type { Note, Settings } from './read.ts'
 import { PART } from './rows.ts'
+import { whyNoDefaultPolicies } from './upgrade/default-policies.ts'
 
-/** The level with which the release that first honours these keys founds a cluster. */
-const FIRST_LEVEL = 18
 const SEED = new RegExp(`^(default_users|default_policies\\.operator)\\.(${PART})\\.(.+)$`)
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 6e4, h: 36e5, d: 864e5, w: 6048e5, f: 12_096e5 }
 
@@ -26,11 +19,13 @@ type Entries = NonNullable<RabbitConf['entries']>
 export function seededEntries(settings: Settings, env: Environment, note: Note): Pick<RabbitConf, 'entries'> {
   const seeds = findSeeds(settings)
   if (seeds.length === 0) return {}
-  const [vhosts, users, whyNone] = [definedVhosts(env), definedUsers(env), whyNotSeeded(env)]
+  const [vhosts, users] = [definedVhosts(env), definedUsers(env)]
   const all: Entries = { users: [], permissions: [], parameters: [] }
   for (const seed of seeds) {
-    const isDefined = seed.isUser && users.includes(seed.name)
-    const entries = whyNone ?? (isDefined ? 'that user is defined elsewhere' : checked(seed, vhosts))
+    const whyNot = seed.isUser
+      ? users.includes(seed.name) && 'that user is defined elsewhere'
+      : whyNoDefaultPolicies(env)
+    const entries = whyNot || checked(seed, vhosts)
     if (typeof entries === 'string') note(`${seed.label} has no effect, because ${entries}`)
     else for (const section of ['users', 'permissions', 'parameters'] as const) all[section].push(...entries[section])
   }
@@ -53,20 +48,6 @@ function findSeeds(settings: Settings): Seed[] {
     seeds.get(id)!.fields[field!] = value
   }
   return [...seeds.values()]
-}
-
-const clustersOf = ({ DATA_DIR: dataDir }: Environment) =>
-  dataDir ? [...clustersIn(dataDir), clusterOfRestored(dataDir)].filter(Boolean) : []
-
-/** Whether its clients may rely on a release that ignored further users. */
-export const isOlderCluster = (env: Environment): boolean =>
-  clustersOf(env).some((cluster) => firstLevelOf(cluster) < FIRST_LEVEL)
-
-function whyNotSeeded(env: Environment): string | null {
-  if (isOlderCluster(env)) return 'an older release has founded this cluster; a definitions file can have the same'
-  return clustersOf(env).length === 0 && env.PEERS
-    ? 'this node learns the age of its cluster only at its next start'
-    : null
 }
 
 /** @returns why not, if the listener would not take them */

@@ -1,19 +1,7 @@
-/** What follows from ACCESS, together with the defined users and the age of the cluster. */
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { firstLevelOf, LEVELS } from '../../protocol/levels.ts'
+/** What follows from ACCESS, together with the defined users. */
 import { MARKS } from '../../protocol/stored-definitions.ts'
 import type { Config } from './config.ts'
-import { hasStoredMark, serverDirectories } from './stored-marks.ts'
-
-/** The files of a server's directory that may name its cluster, for both engines and layouts. */
-const NAMING_FILES = ['server.json', 'log.json', 'cluster.json'].flatMap((name) => [join('private', name), name])
-
-/** Only a container's entry point sets this variable (node/default-access.ts). */
-export const LEFT_OPEN = 'COMPASSO_LEFT_OPEN'
-
-/** Whether a cluster with defined users is open only because an older release has founded it. */
-export const isLeftOpen = (): boolean => process.env[LEFT_OPEN] === '1'
+import { hasStoredMark } from './stored-marks.ts'
 
 /** Only a container's entry point sets this variable (node/rabbitmq-settings/cluster.ts). */
 export const KEY_OF_COOKIE = 'COMPASSO_KEY_OF_COOKIE'
@@ -39,33 +27,7 @@ export function hasStoredUsers(dataDir: string): boolean {
 export const needsOwnKey = ({ access, brokerUrls }: Config): boolean =>
   access === 'keys' || (access === 'passwords' && !brokerUrls.every((url) => /^tcp:\/\/127\.[\d.]+:/.test(url)))
 
-/**
- * Whether a scrape from another host needs the monitoring token to see AMQP queues. Older clusters' scrapers have none.
- */
+/** Whether a scrape from another host needs the monitoring token to see AMQP queues. */
 export const hidesAmqpMetrics = (config: Config): boolean =>
   config.access === 'passwords' ||
-  (config.access === 'keys' &&
-    (mayDefineUsers(config) || hasStoredUsers(config.dataDir)) &&
-    !isOfOlderRelease(config.dataDir))
-
-/**
- * Whether a release without ACCESS=passwords has founded the cluster of a data folder. A cluster's identity has its
- * first feature level, also after an upgrade or a restore. In doubt, the answer is no.
- */
-export function isOfOlderRelease(dataDir: string): boolean {
-  const clusters = serverDirectories(dataDir).flatMap(clusterIn)
-  return clusters.length > 0 && clusters.every((cluster) => firstLevelOf(cluster) < LEVELS.declaredChannels)
-}
-
-const clusterIn = (directory: string): string[] =>
-  NAMING_FILES.flatMap((file) =>
-    orNone(() => /"cluster":\s*"([\w-]+)"/.exec(readFileSync(join(directory, file), 'utf8'))?.slice(1) ?? []),
-  )
-
-function orNone(read: () => string[]): string[] {
-  try {
-    return read()
-  } catch {
-    return []
-  }
-}
+  (config.access === 'keys' && (mayDefineUsers(config) || hasStoredUsers(config.dataDir)))

@@ -12,7 +12,7 @@ const PLACES: readonly [folder: string, files: RegExp][] = [
 ]
 
 /** The directories of the servers in a data folder, and that of a restored backup. */
-export const serverDirectories = (dataDir: string): string[] => entriesLike(dataDir, /^(server-\d+|restored)$/)
+const serverDirectories = (dataDir: string): string[] => entriesLike(dataDir, /^(server-\d+|restored)$/)
 
 /** Whether the folder has one of these marks. What cannot be read has none. */
 export function hasStoredMark(dataDir: string, ...marks: Mark[]): boolean {

@@ -2,13 +2,11 @@
 import { createHmac } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClientRequest } from '../../core/types.ts'
-import { isLeftOpen } from '../../platform/config/access.ts'
 import type { ClusterKey } from '../../platform/keys/cluster-key.ts'
 import { createTokens, OPERATOR, TOKEN_MS } from '../../platform/keys/tokens.ts'
 import type { Audit } from '../../platform/logger/audit.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { STORE_HASH } from '../../protocol/names.ts'
 import { isAnonymous } from '../../protocol/rights.ts'
 import { checkRequest } from '../../protocol/service.ts'
@@ -78,9 +76,7 @@ export function createLogin(
     if (hash === null && claim === false) throw wrong
     // A14: only the operator takes the mark away.
     const wasMarked = hash?.startsWith(ANONYMOUS_HASH_PREFIX) === true
-    // An open broker does not say where a request comes from.
-    const mayBeAnonymous = isAnonymous(request.rights) || (isLeftOpen() && state().level >= LEVELS.declaredChannels)
-    const isMarked = !isOperator && (hash === null ? mayBeAnonymous : wasMarked)
+    const isMarked = !isOperator && (hash === null ? isAnonymous(request.rights) : wasMarked)
     // The current password comes first, so that the owner's change does not count as a wrong guess.
     const isOwnersChange = wanted !== password && hash !== null && (await matches(hash, password))
     // This is true for an ordinary login, and for the retry of a change.

@@ -10,7 +10,7 @@ for (const [part, title] of Object.entries({
   namesake: 'a worker, the troubles and a scrape say that an AMQP queue is hidden, and the remedy works',
   missing: 'a start without its users or its password keeps the stored ones, also in a restored backup',
   cookie: "a key that comes from an Erlang cookie opens neither the console's port nor the management port",
-  older: "an older release's folder stays open, and the log and doctor name the setting that closes it",
+  older: 'a password protects the queues in the data of every release, and ACCESS=open opens them',
   compose: 'the processes of docker-compose.yml choose passwords alike, and share queues with loopback',
   nodes: 'on three nodes, defined users have AMQP without TLS, with keys and without',
 }))

@@ -7,7 +7,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Options } from 'amqplib'
 import { Owners } from '../../../src/amqp/listener/access/owners.ts'
 import { ClusterStore } from '../../../src/amqp/listener/queues/cluster-store.ts'
-import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { IN_MEMORY, range, type Scene, textsOf } from '../../support/virtual.ts'
 import { type Connected, type Keys, keysTest } from '../../support/virtual-keys.ts'
 
@@ -57,10 +56,9 @@ async function assertErased(scene: Scene, channel: string): Promise<void> {
   assert.ok(scene.cluster.log.lines.some((line) => line.op === 'erase' && JSON.stringify(line).includes(channel)))
 }
 
-for (const level of [16, 17, NEWEST_LEVEL])
   for (const fate of ['adopt', 'remove'] as const)
     keysTest(
-      `at level ${level}, the live queue gets its messages, and the copies outlast a restart until: ${fate}`,
+      `the live queue gets its messages, and the copies outlast a restart until: ${fate}`,
       async (scene, keys) => {
         const first = await lose(scene, keys)
         const texts = [...range(3), 'large'.repeat(100_000)]
@@ -77,7 +75,6 @@ for (const level of [16, 17, NEWEST_LEVEL])
         assert.deepEqual(await next.drain('live'), ['later'])
         await assertErased(scene, copies!.channel)
       },
-      { level },
     )
 
 keysTest(
@@ -92,52 +89,6 @@ keysTest(
     assert.deepEqual(await publish(await scene.open(), ['taken']), ['taken'])
   },
   FEW,
-)
-
-async function raiseLevel({ cluster }: Scene): Promise<void> {
-  cluster.rules.holds = false
-  while (cluster.servers[0]!.state.level < NEWEST_LEVEL) await sleep(100)
-}
-
-keysTest(
-  'a key that was lost below level 17 drops its oldest copies, also after the rise',
-  async (scene, keys) => {
-    assert.deepEqual(await publish(await lose(scene, keys), range(5)), range(5))
-    await raiseLevel(scene)
-    const next = await scene.restart()
-    assert.deepEqual(await publish(next, range(2, 5)), range(2, 5))
-    await sleep(1000)
-    await keys.decide('app', 'adopt')
-    assert.deepEqual([await next.drain('live'), await next.drain('old')], [range(7), range(3, 4)])
-  },
-  { ...FEW, level: 16 },
-)
-
-for (const [when, hasRecord] of Object.entries({ 'in the first term after the rise': false, later: true }))
-  keysTest(
-    `a key that is found missing ${when} ${hasRecord ? 'drops no copy' : 'counts as lost below level 17'}`,
-    async (scene, keys) => {
-      await bindBoth(scene, keys)
-      // An older listener keeps no record.
-      const routes = [{ name: readFixture()[0].name }]
-      if (!hasRecord) await scene.client.call('routes.set', { term: scene.vhost().term.n, routes })
-      await raiseLevel(scene)
-      assert.deepEqual(await publish(await keys.restartWith('lost'), range(5)), range(hasRecord ? 3 : 5))
-    },
-    { ...FEW, level: 16 },
-  )
-
-keysTest(
-  'a mandatory message that only a key lost below level 17 would get comes back',
-  async (scene, keys) => {
-    const next = await lose(scene, keys)
-    await next.channel.deleteQueue('live')
-    let returns = 0
-    next.channel.on('return', () => returns++)
-    await publish(next, ['back'], { mandatory: true })
-    assert.deepEqual([returns, await countCopies(scene)], [1, 0])
-  },
-  { level: 16 },
 )
 
 keysTest('each copy follows the route that it has matched', async (scene, keys) => {

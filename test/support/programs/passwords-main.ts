@@ -5,17 +5,17 @@
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { get } from 'node:http'
 import { networkInterfaces, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { gunzipSync } from 'node:zlib'
 import amqplib, { type ConfirmChannel } from 'amqplib'
 import { connect, type Data } from '../../../src/client/client.ts'
 import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { createPassSeal, PASS_HEADER } from '../../../src/platform/keys/pass.ts'
 import { createTokens, monitoringToken, OPERATOR } from '../../../src/platform/keys/tokens.ts'
-import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { LISTENER_POLICY } from '../../../src/protocol/storage.ts'
 import { MARKS } from '../../../src/protocol/stored-definitions.ts'
 import { readMarkCopies } from '../../../src/store/directory/mark-copies.ts'
@@ -36,6 +36,7 @@ import {
 } from '../clients/outsider.ts'
 import { PYTHON, PYTHON_ENV } from '../clients/python-package.ts'
 import { checkIdentities, checkRaces, checkSharing } from '../clients/sharing.ts'
+import { unpackData } from '../fixtures/old-data.ts'
 import { tool } from '../hostile/tools.ts'
 import { waitFor } from '../wait.ts'
 import { programOf } from './paths.ts'
@@ -65,6 +66,19 @@ async function start(variables: Variables, role = 'node'): Promise<void> {
     200,
   )
   assert.ok(!hasEnded(child), log)
+}
+
+/** Starts three servers and the other roles on this host, as `npm start` does. */
+async function startCluster(variables: Variables): Promise<void> {
+  const child = startProcess([process.execPath, join(ROOT, 'dist/src/cluster/main.js')], { ...BASE, ...variables })
+  running.push(child)
+  for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (part) => (log += part))
+  await waitFor(
+    () => open('app:secret').catch(() => null),
+    () => log,
+    120_000,
+    200,
+  )
 }
 
 async function stop(): Promise<void> {
@@ -363,28 +377,31 @@ async function missing(): Promise<void> {
 }
 
 async function older(): Promise<void> {
-  // This founds a cluster at an older level. unit/node/default-access has the folders that the releases have written.
-  await start({ ACCESS: 'keys', HOLD_RULES: '1', ...APP })
-  for (const told of [log, await command('doctor')]) assert.match(told, /no AMQP listener.*AMQP_WITHOUT_TLS=1/s)
-  await command('password early', {}, ANA.password)
-  await stop()
+  writeFileSync(join(home, 'old.tar'), gunzipSync(readFileSync(join(ROOT, 'test/vectors/backup-archive-1.tar.gz'))))
+  await command(`restore ${join(home, 'old.tar')} --new-secret`)
   await start(APP)
-  await rpc('queue.set', { queue: SECRET })
-  await send(await open('app:secret'))
-  assert.equal(((await rpc('history', { channel: SECRET })).items as Data[]).length, 1)
-  await waitFor(async () => (await rpc('queues', { details: true })).level === NEWEST_LEVEL, 'the newest level')
-  await rpc('login', ANA)
-  const token = await logIn(ANA.user, ANA.password)
-  await open(`${ANA.user}:${ANA.password}`)
-  await command('password later', {}, ANA.password)
-  const findings = await command('doctor')
-  for (const told of [log, findings]) assert.match(told, /protect only the AMQP ports.*ACCESS=passwords/s)
+  assert.notEqual((await rpc('users', {})).users?.length ?? 0, 0, 'the backup is restored')
+  const channel = await open('app:secret')
+  await send(channel)
+  await checkBroker(5555, { queues: [SECRET], publish: () => send(channel) })
+  await checkHealth(9110)
   await stop()
-  await start({ ...APP, ACCESS: 'passwords' })
-  await checkBroker(5555, { queues: [SECRET], publish: async () => {} })
-  await checkSelfMade(token!)
-  for (const user of ['early', 'later']) await open(`${user}:${ANA.password}`)
-  assert.match(findings, /all rights, whatever ACCESS is: "early", "later" /)
+  await start({ ...APP, ACCESS: 'open' })
+  assert.notEqual(((await rpc('history', { channel: SECRET })).items as Data[]).length, 0)
+  await stop()
+
+  // Their AMQP queue `letters` has no mark that says so, and one message. They have three servers.
+  for (const name of ['level-10-stopped', 'level-16-killed']) {
+    const variables = { ...APP, DATA_DIR: join(home, name), BIND_HOST: '0.0.0.0', AMQP_PORT: '5672' }
+    unpackData(name, variables.DATA_DIR)
+    await startCluster({ ...variables, ACCESS: 'passwords' })
+    const native = namesIn(JSON.parse((await http(8080, '/queues')).text))
+    assert.ok(native.length > 0 && !native.includes('letters'), `${name}: ${native}`)
+    assert.ok(await isRefused('history', { channel: 'letters' }), name)
+    assert.ok(await isRefused('queue.take', { queue: 'letters' }), name)
+    assert.ok(await (await open('app:secret')).get('letters'), name)
+    await stop()
+  }
 }
 
 /** As in docker-compose.yml, the processes reach each other from beyond loopback, and only two have the users. */

@@ -49,7 +49,7 @@ test('a container finds the marks wherever a server has them', (t) => {
       writeFileSync(join(DATA_DIR, name), text)
     }
     const config = loadConfig({ DATA_DIR })
-    return defaultAccess(config, definesUsers(config)).ACCESS
+    return defaultAccess(config.dataDir, definesUsers(config))
   }
   const [hadUsers, lostGuest] = [JSON.stringify(MARKS.hadUsers), JSON.stringify(MARKS.lostGuest)]
   const acrossChunks = ' '.repeat((1 << 20) - 9) + hadUsers

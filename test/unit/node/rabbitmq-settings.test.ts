@@ -190,7 +190,7 @@ test('default_queue_type is that of the virtual hosts without their own', (t) =>
   assert.deepEqual(Object.fromEntries(types), { '/': true, a: true, b: false })
 })
 
-test('default users and policies reach the virtual hosts that they match, but no older cluster', (t) => {
+test('default users and policies reach the virtual hosts that they match, and no policy reaches old messages', (t) => {
   const files = {
     ...conf(
       ...['default_users.Ana\\.B.password = hush', 'default_users.Ana\\.B.vhost_pattern = ^sh'],
@@ -214,8 +214,9 @@ test('default users and policies reach the virtual hosts that they match, but no
     assert.doesNotMatch(notes, /hush/)
   }
   for (const given of [{ DATA_DIR: '~/old' }, { DATA_DIR: '~/empty', PEERS: 'a,b,c' }] as Record<string, string>[]) {
-    const { env, notes } = take(t, files, given)
-    assert.deepEqual(Object.keys(env), Object.keys(given))
+    const { env, notes } = take(t, files, { ...given, RABBITMQ_DEFAULT_VHOST: 'shop' })
+    const { users, vhosts } = parseDefinitions({}, loadConfig({ ...env, PEERS: '' }).amqpDefaults)
+    assert.deepEqual([[...users.keys()], [...vhosts.values()].flatMap(({ policies }) => policies)], [['Ana.B'], []])
     assert.match(notes, /operator.a has no effect/)
   }
 })
@@ -246,6 +247,8 @@ test("Bitnami's login counts unless it is evidently an application's, or another
   const app = { RABBITMQ_USERNAME: 'app', RABBITMQ_PASSWORD: 'hush', RABBITMQ_VHOST: 'shop' }
   const evident = { BITNAMI_APP_NAME: 'rabbitmq' }
   assert.equal(login(app), 'app,hush,shop,false')
+  const old = { 'old/server-1/cluster.json': '{"cluster":"abc-r17"}' }
+  assert.equal(login({ ...app, DATA_DIR: '~/old' }, old), 'app,hush,shop,false')
   assert.equal(login({ RABBITMQ_PASSWORD_FILE: '~/pass' }, { pass: '\uFEFFhush\r\n' }), 'user,hush,,false')
   assert.equal(login({ ...evident, RABBITMQ_USERNAME: 'app' }), ',,,false')
   assert.equal(login({ ...app, ...evident, RABBITMQ_DEFAULT_USER: 'a', RABBITMQ_DEFAULT_PASS: 'b' }), 'a,b,,true')

@@ -22,7 +22,6 @@ type Host = {
   exchanges: Exchanges
   warn: ThrottledWarn
   sendNames: SendNames
-  common: { lostEarly: ReadonlySet<string> }
 }
 /** Stores the new owners. */
 type Save = () => Promise<unknown> | false
@@ -118,11 +117,9 @@ export class Forwardings {
 
   #review(owned: Binding | Exchange, { what, needs }: Forwarding): void {
     const isStopped = !this.#owners.allow(owned, needs)
-    const lost = isStopped ? this.#owners.findLost(owned) : []
-    const isOrphan = lost.length > 0
-    const { exchanges, warn, common } = this.#host
-    const loss = lost.every((owner) => common.lostEarly.has(owner)) ? 'early' : 'recent'
-    exchanges.setOrphan(owned, isOrphan ? loss : null)
+    const isOrphan = isStopped && this.#owners.findLost(owned).length > 0
+    const { exchanges, warn } = this.#host
+    exchanges.setOrphan(owned, isOrphan)
     if (exchanges.setStopped(owned, isStopped) && isStopped)
       warn('stopped passing messages on', { why: `${what}: ${isOrphan ? LOST_KEY : NO_RIGHTS}` })
   }

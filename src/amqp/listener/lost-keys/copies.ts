@@ -10,7 +10,7 @@
 import { LOST_KEY } from '../access/forwardings.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
-import { type CopiesFor, copiesNameOf } from '../queues/copies-role.ts'
+import { copiesNameOf } from '../queues/copies-role.ts'
 import { keyOf } from '../queues/dead-letters/index.ts'
 import { DELAY_QUEUE } from '../queues/delays.ts'
 import type { Queue } from '../queues/queue.ts'
@@ -50,7 +50,7 @@ export class LostKeyCopies {
       },
       onChange: () => void this.changes++,
       onEnd: (queue) => {
-        removeFrom(this.#all, queue.for.target, queue)
+        removeFrom(this.#all, queue.target, queue)
         this.changes++
       },
     }
@@ -91,25 +91,23 @@ export class LostKeyCopies {
     const targets = new Set(queuesOf(withheld.queues).filter(mayEnter).map(keyOf))
     for (const queue of queuesOf(withheld.served)) targets.delete(keyOf(queue))
     message.orphanedAt = withheld.sources
-    const copies = [...targets].map((target) => this.#open({ target, dropsOldest: withheld.isOfEarlyKeys }))
+    const copies = [...targets].map((target) => this.#open(target))
     const refusing = copies.find((queue) => !queue.admit())
     if (refusing === undefined) return { copies, why: null }
     const cause = refusing.failure ?? `${LISTENER_LIMITS.lostKeyCopies} copies wait already`
     return { copies, why: `${LOST_KEY} (${cause})` }
   }
 
-  #open(copiesFor: CopiesFor): CopyQueue {
-    const { target, dropsOldest } = copiesFor
-    for (const known of this.#all.get(target) ?? [])
-      if (known.for.dropsOldest === dropsOldest && !known.queue?.isGone) return known
+  #open(target: string): CopyQueue {
+    for (const known of this.#all.get(target) ?? []) if (!known.queue?.isGone) return known
     const { term, warn, declareHidden } = this.#host
     warn('copies of messages wait', { queue: target, why: LOST_KEY })
-    return this.#add(copiesFor, declareHidden(copiesNameOf(copiesFor, `${term.n}.${++this.#made}`)))
+    return this.#add(target, declareHidden(copiesNameOf(target, `${term.n}.${++this.#made}`)))
   }
 
-  #add(copiesFor: CopiesFor, queue: Queue | Promise<Queue>): CopyQueue {
-    const added = new CopyQueue(this.#forQueues, copiesFor, queue)
-    addTo(this.#all, copiesFor.target, added)
+  #add(target: string, queue: Queue | Promise<Queue>): CopyQueue {
+    const added = new CopyQueue(this.#forQueues, target, queue)
+    addTo(this.#all, target, added)
     return added
   }
 

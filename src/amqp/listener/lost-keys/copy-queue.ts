@@ -3,7 +3,6 @@ import { pause } from '../../../platform/base/waiting.ts'
 import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { type Message, sizeOf } from '../message.ts'
-import type { CopiesFor } from '../queues/copies-role.ts'
 import type { Queue } from '../queues/queue.ts'
 import type { Stored } from '../queues/store.ts'
 import type { Term } from '../term.ts'
@@ -29,7 +28,8 @@ export type CopyQueueHost = ReleaseHost & {
 }
 
 export class CopyQueue {
-  readonly for: CopiesFor
+  /** The `keyOf` the queue for which the copies wait. */
+  readonly target: string
   /** Null until the native queue is made. */
   queue: Queue | null = null
   /** Why the cluster has not made the native queue, or null. */
@@ -47,9 +47,9 @@ export class CopyQueue {
   #hasRefused = false
   #hasEnded = false
 
-  constructor(host: CopyQueueHost, copiesFor: CopiesFor, queue: Queue | Promise<Queue>) {
+  constructor(host: CopyQueueHost, target: string, queue: Queue | Promise<Queue>) {
     this.#host = host
-    this.for = copiesFor
+    this.target = target
     if (!(queue instanceof Promise)) this.queue = queue
     this.#opened = queue instanceof Promise ? this.#open(queue) : Promise.resolve()
     void this.#opened.then(() => this.#watch())
@@ -57,23 +57,21 @@ export class CopyQueue {
 
   /** For the log. */
   get name(): string {
-    return this.for.target
+    return this.target
   }
 
   /** Call this for each message that needs a copy. @returns false if that message must be refused */
   admit(): boolean {
     this.#usedAt = performance.now()
     const length = this.#unsent.length + (this.queue?.store.unfinished ?? 0)
-    const isAdmitted = this.for.dropsOldest || (this.failure === null && length < LISTENER_LIMITS.lostKeyCopies)
+    const isAdmitted = this.failure === null && length < LISTENER_LIMITS.lostKeyCopies
     this.#hasRefused ||= !isAdmitted
     return isAdmitted
   }
 
   put(message: Message, then: Stored, sender?: object): void {
-    // The publishers of a key that was lost early have never been refused for its routes.
-    const onStored: Stored = this.for.dropsOldest ? () => then(null) : then
-    if (this.queue !== null) return this.queue.put(message, onStored, sender)
-    if (this.failure !== null) return onStored(this.failure)
+    if (this.queue !== null) return this.queue.put(message, then, sender)
+    if (this.failure !== null) return then(this.failure)
     this.#unsent.push([message, then, sender])
     this.#host.memory.add(sizeOf(message))
   }
@@ -90,7 +88,7 @@ export class CopyQueue {
     if (this.#isReviewDue || this.#hasEnded) return
     this.#isReviewDue = true
     const reviewed = this.#opened.then(() => this.#host.inTurn(() => this.#review()))
-    for (const target of this.#host.findTargets(this.for.target)) void target.deferPuts(() => reviewed)
+    for (const target of this.#host.findTargets(this.target)) void target.deferPuts(() => reviewed)
   }
 
   async #open(opening: Promise<Queue>): Promise<void> {
@@ -112,7 +110,7 @@ export class CopyQueue {
     this.#isReviewDue = false
     const { queue } = this
     if (queue === null || queue.isGone || this.#hasEnded) return
-    if (this.#host.findTargets(this.for.target).length === 0) return this.#end()
+    if (this.#host.findTargets(this.target).length === 0) return this.#end()
     try {
       const againMs = await releaseCopies(this.#host, queue)
       this.#isBlocked = againMs === AGAIN_MS
@@ -136,7 +134,7 @@ export class CopyQueue {
       if (ended.aborted || this.#hasEnded) return
       const now = performance.now()
       if (queue.isGone || (queue.store.unfinished === 0 && now - this.#usedAt >= UNUSED_MS)) return this.#end()
-      const isInVain = this.#isBlocked && this.#host.findTargets(this.for.target).some((target) => target.isFull())
+      const isInVain = this.#isBlocked && this.#host.findTargets(this.target).some((target) => target.isFull())
       if (now >= this.#reviewAt && !isInVain) {
         this.#reviewAt = NEVER
         this.#requestReview()

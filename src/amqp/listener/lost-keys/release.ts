@@ -70,7 +70,7 @@ export async function releaseCopies(host: ReleaseHost, queue: Queue): Promise<nu
       left -= entries.length
       const endings: Promise<unknown>[] = []
       for (const entry of entries) {
-        const fate = isBlocked ? 'undecided' : fateOf(host, queue.role.copiesFor!.target, entry)
+        const fate = isBlocked ? 'undecided' : fateOf(host, queue.role.copiesFor!, entry)
         if (fate === 'undecided') leave(entry)
         else if (fate === 'unrouted' && host.mayLackRoutes(entry)) {
           againMs = LISTENER_LIMITS.reconnectMs

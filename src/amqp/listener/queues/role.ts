@@ -16,8 +16,8 @@ export type Role = {
   readonly ordersByDue: boolean
   /** For a waiting queue: the queue that its messages come from, and the one that they wait for. */
   readonly waits?: { source: string; target: string }
-  /** For a queue of a lost key's copies: for whom they wait, and what happens at its limit. */
-  readonly copiesFor?: { target: string; dropsOldest: boolean }
+  /** For a queue of a lost key's copies: the `keyOf` the queue for which they wait. */
+  readonly copiesFor?: string
   /** The consumer that the queue has from its beginning. */
   readonly consumer?: Consumer
   /** What the log calls a message that it forwards. */

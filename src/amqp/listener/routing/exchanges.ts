@@ -6,7 +6,7 @@ import { askedDelayOf, DELAY_QUEUE } from '../queues/delays.ts'
 import { isHidden } from '../queues/role.ts'
 import { refuse } from '../wire/refusal.ts'
 import { Address, type Binding, EXCHANGE_TYPES, Exchange, type ExchangeSettings, idOf } from './exchange.ts'
-import { type End, type Loss, Orphans } from './orphans.ts'
+import { type End, Orphans } from './orphans.ts'
 import type { Destination } from './trie.ts'
 
 /** Indexing all bindings at once could take so long that a standby takes over. */
@@ -38,7 +38,6 @@ export type Withheld = {
   queues: string[]
   /** The queues that get it anyway. */
   served: ReadonlySet<string>
-  isOfEarlyKeys: boolean
   /** Whether it is delayed anyway, and an orphan leads to a further delayed exchange. */
   isDelayedTwice: boolean
 }
@@ -60,7 +59,6 @@ export class Exchanges {
   readonly #totals: Totals
   readonly #alternateByPolicy: AlternateByPolicy
   readonly #orphans = new Orphans()
-  readonly #recentOrphans = new Orphans()
   #steps = 0
   #changes = 0
 
@@ -143,17 +141,15 @@ export class Exchanges {
     return true
   }
 
-  /** @param loss null if it is no orphan */
-  setOrphan(what: Binding | Exchange, loss: Loss | null): void {
+  setOrphan(what: Binding | Exchange, isOrphan: boolean): void {
     const source = what instanceof Exchange ? what : this.#byName.get(what.source)
-    if (source !== undefined) this.#setOrphan(source, what, loss)
+    if (source !== undefined) this.#setOrphan(source, what, isOrphan)
   }
 
-  #setOrphan(source: Exchange, what: Binding | Exchange, loss: Loss | null): void {
-    if (this.#recentOrphans.set(source, what, loss === 'recent')) this.#changes++
-    if (!this.#orphans.set(source, what, loss !== null)) return
+  #setOrphan(source: Exchange, what: Binding | Exchange, isOrphan: boolean): void {
+    if (!this.#orphans.set(source, what, isOrphan)) return
     this.#changes++
-    if (loss === null) this.onOrphanGone(what)
+    if (!isOrphan) this.onOrphanGone(what)
   }
 
   get hasOrphans(): boolean {
@@ -170,14 +166,10 @@ export class Exchanges {
       return []
     })
     if (sources.length === 0) return null
-    let isOfEarlyKeys = true
     const copy: Message = { ...message, delayedBy: undefined }
-    const all = this.route(copy, keys, sources, (...search) => {
-      isOfEarlyKeys &&= this.#recentOrphans.search(...search).length === 0
-      return this.#orphans.search(...search)
-    })
+    const all = this.route(copy, keys, sources, (...search) => this.#orphans.search(...search))
     const isDelayedTwice = copy.delayedBy?.some((name) => passed.delayedBy?.includes(name) === false) === true
-    return { sources, queues: [...all].filter((name) => !served.has(name)), served, isOfEarlyKeys, isDelayedTwice }
+    return { sources, queues: [...all].filter((name) => !served.has(name)), served, isDelayedTwice }
   }
 
   /** With the very object that `bind` has added, it undoes only that call. */
@@ -206,7 +198,7 @@ export class Exchanges {
       const others = incoming.get(binding.destination)!
       if (others.delete(binding) && others.size === 0) incoming.delete(binding.destination)
       source.remove(binding)
-      this.#setOrphan(source, binding, null)
+      this.#setOrphan(source, binding, false)
       bindings.add(binding)
       if (source.settings.auto_delete && source.bindings.size === 0) exchanges.add(source)
     }
@@ -216,7 +208,7 @@ export class Exchanges {
       for (const binding of new Set([...outgoing.values(), ...(this.#incoming.exchange.get(name) ?? [])]))
         remove(binding)
     for (const { name } of exchanges) this.#byName.delete(name)
-    for (const exchange of exchanges) this.#setOrphan(exchange, exchange, null)
+    for (const exchange of exchanges) this.#setOrphan(exchange, exchange, false)
     this.#totals.exchanges -= exchanges.size
     this.#totals.bindings -= bindings.size
     this.#changes += exchanges.size + bindings.size

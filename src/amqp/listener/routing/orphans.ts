@@ -7,9 +7,6 @@ import type { Destination } from './trie.ts'
 
 export type End = Pick<Destination, 'to' | 'name'>
 
-/** When the lost owners of an orphan were lost: all of them early (lost-keys/early.ts), or one of them later. */
-export type Loss = 'early' | 'recent'
-
 export class Orphans {
   /** For each source, an exchange that has only its orphans. */
   readonly #bindings = new Map<Exchange, Exchange>()

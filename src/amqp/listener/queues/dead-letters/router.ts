@@ -34,7 +34,7 @@ export type Plan = {
  * target. A hidden queue that keeps copies for another queue (../../lost-keys) stands for that queue.
  */
 export const keyOf = ({ store, name, role }: Target): string =>
-  role.copiesFor?.target ?? (store.isShared ? store.native.channel : `${name} (in memory)`)
+  role.copiesFor ?? (store.isShared ? store.native.channel : `${name} (in memory)`)
 
 /** The short form of a target's key that a waiting copy stores. */
 const hashOfKey = (key: string): string => hashOf(key).toString(36)
