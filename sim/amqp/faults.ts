@@ -190,8 +190,6 @@ export async function upgrade(stage: Stage): Promise<void> {
   }
   cluster.rules.holds = false
   while (cluster.servers.some(({ state }) => state.level < NEWEST_LEVEL)) await sleep(50)
-  // A listener asks for the level twice a second.
-  await sleep(1000)
   stage.isUpgrading = false
   ledger.count('level has risen')
 }

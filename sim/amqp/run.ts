@@ -1,7 +1,8 @@
 /** One seed: programs work under faults, then in calm, and at last all queues are drained. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { SLICE } from '../../src/amqp/listener/slices.ts'
-import { LEVELS, NEWEST_LEVEL } from '../../src/protocol/levels.ts'
+import { LISTENER_LEVEL } from '../../src/amqp/listener/upgrade/level.ts'
+import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import { Violation } from '../checks/violation.ts'
 import type { Random } from '../random.ts'
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts'
@@ -19,7 +20,7 @@ import { jobs } from './programs/jobs/jobs.ts'
 import { RECORDS_PROFILE, runRecords } from './records/run.ts'
 import { Stage } from './stage.ts'
 
-/** Such a run begins at level 10 of the rules. */
+/** Such a run begins at the oldest level that servers serve. */
 const MIXED = ', mixed'
 const MIXED_EVERY = 5
 /** Such a run has three brokers and three listeners, as a cluster of nodes does. */
@@ -95,7 +96,7 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs?: numbe
   const isLinked = profile === 'amqp' ? seed % LINKED_EVERY.seeds >= LINKED_EVERY.from : profile.includes(LINKED)
   const options = {
     ...drawCluster(stage.random),
-    ...(isMixed && { level: LEVELS.terms }),
+    ...(isMixed && { level: LISTENER_LEVEL }),
     ...(hasNodes && { brokers: 3, listeners: 3 }),
     ...(hasPieces && SMALL_PIECES),
     limits: {
@@ -107,7 +108,6 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs?: numbe
     isDirect,
     isLinked,
   }
-  ledger.isMixed = isMixed
   if (isOfJobs) adaptToJobs(options, stage.random)
   if (hasNodes) stage.favoured.push('broker is killed', 'link to a listener breaks')
   if (isDirect) stage.favoured.push('link to a server breaks')
@@ -175,7 +175,6 @@ function adaptToJobs(options: ClusterOptions, random: Random): void {
   if (options.servers === 3) options.servers = random.pick([1, 2, 2, 3])
   if (options.brokers !== undefined) options.brokers = 2
   if (options.sizes?.ready !== undefined) Object.assign(options.sizes, TINY_SIZES)
-  if (options.level !== undefined) options.level = LEVELS.records
 }
 
 function describe({ log, clock, origin, seq, id, time, stillLeased, meta, payload, ...rest }: Line): string {

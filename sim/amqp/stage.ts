@@ -51,7 +51,7 @@ export class Stage {
   furthestJumpMs = 0
   /** Publishers and faults go on while this is true. */
   isBusy = true
-  /** Whether a listener may still work at the feature level before the newest. */
+  /** Whether the newest feature level is not in force yet. */
   isUpgrading = false
 
   constructor(cluster: Cluster, ledger: Ledger) {

@@ -36,27 +36,22 @@ test('so do a lease and a delay that began while all clocks were 400 days ahead'
 
 test('a queue that is made after a compaction loads its backlog', () => check(3506, 'amqp delays+retries'))
 
-test('a takeover at level 10 costs waiting messages no delivery', () => check(100470, 'amqp backlog+topology, mixed'))
+test('a takeover costs waiting messages no delivery', () => check(100470, 'amqp backlog+topology, mixed'))
 
 test('neither does one during the removal of expired messages', () =>
   check(940110, 'amqp readBack+topology, nodes, mixed'))
-
-test('a long poll from level 10 ends no lease after the rise', () => check(100520, 'amqp polling+hungConsumer, mixed'))
 
 test('a waiting dead letter that is purged does not count as sent', () => check(100721, 'amqp republishing+topology'))
 
 test('a client of a listener that is replaced is no client of the new term', () =>
   check(200717, 'amqp poison+topology'))
 
-test('at level 10, the listener erases no channel', () => check(202830, 'amqp reusedNames+topology, mixed'))
-
 test('a message in memory may die if its ack ends with the listener', () =>
   check(301130, 'amqp fanOut+topology, mixed'))
 
 test('a takeover costs waiting dead letters no delivery', () => check(301821, 'amqp replacedQueue+topology'))
 
-test('at level 10, a trim leaves enough beside a native worker', () =>
-  check(500805, 'amqp sharedQueue+topology, mixed'))
+test('a trim leaves enough beside a native worker', () => check(500805, 'amqp sharedQueue+topology, mixed'))
 
 test('two programs with dead letters share no queue', () => check(940821, 'amqp readBack+quickConsumers, nodes'))
 

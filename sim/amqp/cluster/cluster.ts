@@ -17,6 +17,7 @@ import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import type { RoleContext } from '../../../src/platform/process/role.ts'
 import type { DirectRequest } from '../../../src/protocol/direct-link.ts'
 import { NEWEST_LEVEL, type Offer } from '../../../src/protocol/levels.ts'
+import { readRise } from '../../../src/services/queues/listeners/rises.ts'
 import { SIZES } from '../../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
 import { type Network, networkOf } from '../../virtual/network.ts'
@@ -49,6 +50,8 @@ export type ClusterOptions = {
   pieceBytes?: number
   /** The feature level, which stays until `rules.holds` is cleared. */
   level?: number
+  /** The first value of the cluster's `riseAt`. */
+  riseAt?: number | undefined
   /** With this, the listeners admit only the keys in that folder. The rest of the cluster stays open. */
   keysDir?: string
   consumerTimeoutMs?: number
@@ -74,6 +77,8 @@ export class Cluster {
   readonly scheduler: Scheduler
   readonly network: Network
   readonly log: Log
+  /** No listener works below the served level. So the queues up to this position stand in for those of that time (D32). */
+  riseAt: number | undefined
   readonly rules: Offer = { knows: NEWEST_LEVEL, holds: true }
   readonly listeners: ListenerProcess[] = []
   /** What has happened, with the warnings of all processes. */
@@ -197,8 +202,10 @@ export class Cluster {
     isDirect = false,
     sizes,
     level = NEWEST_LEVEL,
+    riseAt,
   }: ClusterOptions): Promise<void> {
     const { log, rules, scheduler } = this
+    this.riseAt = riseAt
     const ranks = Array.from({ length: servers }, (_, index) => index + 1)
     const configs = BROKER_CONFIGS.slice(0, brokers)
     this.#config = { ...CONFIG, brokerUrls: configs.flatMap((one) => one.brokerUrls) }
@@ -208,7 +215,11 @@ export class Cluster {
     const start = async (rank: number): Promise<Server> => {
       const own = rank === 1 && isDirect ? { url: brokerUrls[0]!, ...(await this.#openBroker(0)) } : undefined
       if (own !== undefined) this.brokers[0] = running!
-      return startServer(this.#role(), { ...common, rank, own })
+      const server = startServer(this.#role(), { ...common, rank, own })
+      const read: typeof readRise.read = (...given) =>
+        this.riseAt === undefined ? readRise.read(...given) : { data: { items: [{ n: this.riseAt }] } }
+      server.services.set(readRise.name, { ...readRise, read })
+      return server
     }
     this.servers = await Promise.all(
       ranks.map((rank) => new Process(scheduler, `server-${rank}`).run(() => start(rank))),

@@ -18,8 +18,8 @@ export class ExhaustedJobs {
   take(queue: QueueRecord, { op, exhausted = [], done = [], jobs = [], leased = [] }: Line): void {
     for (const { n } of exhausted as { n: number }[])
       this.#die(queue.jobs.get(n) ?? fail('doubled', `job ${n} dies twice`))
-    // No run reaches the limits for such jobs, but a listener may hear late that the level has risen.
-    if (op === 'finish' && mustStay(queue) && !this.#ledger.isMixed)
+    // No run reaches the limits for such jobs.
+    if (op === 'finish' && mustStay(queue))
       for (const { n, result } of done as { n: number; result?: string }[])
         if (result === 'delivery_limit') fail('lost', `${queue.jobs.get(n)} is deleted at the default delivery limit`)
     for (const n of leased) if (this.#isDead(queue, n)) fail('doubled', `the dead job ${n} is handed out`)

@@ -29,8 +29,6 @@ export class Ledger {
   term = { n: 0, since: 0 }
   /** When a server last had no memory for a delayed job. */
   noMemoryAt = -1
-  /** Whether the run has begun at an earlier feature level. */
-  isMixed = false
   /** It may replace the body that a program has chosen. */
   reshape = (body: Buffer): Buffer => body
   #messages = 0

@@ -36,7 +36,6 @@ export class LetterOrder {
 
   /** Call this when a copy has been stored. */
   check(copy: Copy): void {
-    if (this.#ledger.isMixed) return
     const overtaken = copy.parent === null ? this.#findDueEarlier(copy) : findDeadEarlier(copy, copy.parent)
     if (overtaken !== undefined) fail('wrong', `${copy} has overtaken ${overtaken}`)
   }

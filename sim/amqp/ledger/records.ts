@@ -120,9 +120,8 @@ export class Copy {
     return new Copy(this.message, queue, this, this.takenAt === NEVER ? this.since : this.takenAt)
   }
 
-  /** Below level 14, a dead letter that is too large for a line stays in memory, wherever it goes. */
   get isInMemory(): boolean {
-    return this.queue.plan.inMemory === true || (this.n === 0 && this.message.body.length > LARGEST_BYTES)
+    return this.queue.plan.inMemory === true
   }
 
   /** Whether its queue, and those in memory before it, have existed all the time. */

@@ -1,6 +1,5 @@
 /** Q45 to Q49, Q60 to Q62: follows the jobs of one queue, their names and their reports, by the lines of the log alone. */
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import type { Line } from '../cluster/log.ts'
 import { fail } from './records.ts'
 
@@ -31,8 +30,6 @@ export class TenantLedger {
   readonly #count: (what: string) => void
   #settings = { attempts: 0, per_key: 0, dead_to: '', dead_keep_ms: 0 }
   #erasedAt = 0
-  /** Whether `per_key` was last changed at level 17 or later. */
-  #awaitsOvertakers = true
 
   /** @param loadsAll whether the servers have all jobs in memory */
   constructor(loadsAll: boolean, count: (what: string) => void) {
@@ -76,16 +73,13 @@ export class TenantLedger {
   }
 
   /** Takes a line of the queue. */
-  change(line: Line, level: number): void {
+  change(line: Line): void {
     const { op, stillLeased, leased = [] } = line
     const { done = [], failed = [] } = line as { done?: Data[]; failed?: Data[] }
     const { jobs = [], released = [] } = line as { jobs?: number[]; released?: number[] }
     const jobOf = (n: unknown): Job => this.jobs.get(n as number)!
-    if ((line.per_key ?? this.#settings.per_key) !== this.#settings.per_key)
-      this.#awaitsOvertakers = level >= LEVELS.revivals
     if (op === 'set') this.#settings = { ...this.#settings, ...line }
-    if (level >= LEVELS.revivals && released.some((n) => jobOf(n).state === 'dead'))
-      fail('wrong', `line ${line.n} releases a dead job`)
+    if (released.some((n) => jobOf(n).state === 'dead')) fail('wrong', `line ${line.n} releases a dead job`)
     const keepMs = this.#settings.dead_keep_ms || Number.POSITIVE_INFINITY
     for (const n of [...leased, ...failed.map(({ n }) => n)]) jobOf(n).tried = { at: performance.now(), keepMs }
     for (const job of this.jobs.values()) {
@@ -125,7 +119,7 @@ export class TenantLedger {
     const [{ n, key }, { per_key: most }] = [job.line, this.#settings]
     if (job.state !== 'waiting') fail('doubled', `job ${n} is handed out while it is ${job.state}`)
     Object.assign(job, { state: 'leased', lease, attempt: job.attempt + 1, isTouched: true })
-    if (key === undefined || (most === 0 && !this.#awaitsOvertakers)) return
+    if (key === undefined) return
     const running = this.where((other) => other.state === 'leased' && other.line.key === key)
     if (running.length > (most || 1)) fail('wrong', `the jobs ${running} of ${key} run at once, and per_key is ${most}`)
     if (most === 0) return

@@ -119,6 +119,7 @@ export const newPolicy: Program = async (stage) => {
   if (stage.isUpgrading && random.chance(0.7)) {
     const definition = { ...policyOf(backlog.plan), 'delivery-limit': 5 }
     entries.policies!.push({ vhost: '/', name: 'skipped', pattern: '^unlimited$', priority: 2, definition })
+    stage.cluster.riseAt = stage.cluster.log.position
     void acceptLater(stage, backlog.plan, limit)
   } else Object.assign(backlog.plan, limit)
   await define(stage, entries)

@@ -93,8 +93,6 @@ export const soleGetter: Program = async (stage) => {
   let queues = 0
   const operator = stage.cluster.connect()
   void stage.client({}, async (channel) => {
-    // Without fences, a late take may change the order.
-    while (stage.isUpgrading) await sleep(100)
     if (!stage.isBusy) return
     const queue = stage.ledger.addQueue({ name: `sole${++queues}`, maxPriority: stage.maybe(0.2, 1) })
     await channel.declare(queue)

@@ -69,7 +69,7 @@ export const republishing: Program = async (stage) => {
   stage.repeat({ pauseMs: 800 }, (channel) => channel.publish([input]))
   stage.serve({ confirms: false }, (channel) =>
     channel.work(input, 5, ({ copy }) => {
-      const trace = 'x'.repeat(random.pick(stage.isUpgrading ? [100, 6000] : [100, 100, 6000, 13_000, 20_000, 60_000]))
+      const trace = 'x'.repeat(random.pick([100, 100, 6000, 13_000, 20_000, 60_000]))
       const published = channel.publish([errors], ledger.newMessage({ trace }))
       copy?.successors.push(...published)
       return 'ack'
@@ -118,8 +118,8 @@ export const readBack: Program = async (stage) => {
   let connections = 0
   stage.favoured.push('write of a listener is late')
   await stage.own([rejects], async (channel) => {
-    // The last get of an earlier connection may take a message, and so may a late take without fences.
-    const isAlone = ++connections === 1 && !stage.isUpgrading
+    // The last get of an earlier connection may take a message.
+    const isAlone = ++connections === 1
     const check = (holds: boolean, what: string): unknown =>
       holds || !isAlone || !stage.isBusy || channel.term !== ledger.term.n || fail('wrong', what)
     for (let [ready, dead] = [0, 0]; stage.isBusy; await sleep(random.pick([0, 0, 600]))) {

@@ -38,7 +38,6 @@ async function send(scene: Scene, client: Client): Promise<void> {
   const service: string = jobs.length > 1 ? 'enqueue' : stage.random.pick(['enqueue', 'publish'])
   const data = jobs.length > 1 ? { channel, jobs } : { channel, ...jobs[0] }
   for (let isDone = false; !isDone;) {
-    const { isUpgrading } = stage
     const options: WaitOptions = { id: `large-${key}`, isCopy: true, deadlineMs: stage.maybe(0.2, 10, 40, 150) }
     try {
       await client.call(service, data, options)
@@ -46,7 +45,7 @@ async function send(scene: Scene, client: Client): Promise<void> {
       isDone = stage.random.chance(0.7)
     } catch (error) {
       if (!(error instanceof CallError)) throw error
-      if (error.code === 'full' || (isUpgrading && error.code === 'too_large')) return
+      if (error.code === 'full') return
       if (!error.retriable) fail('wrong', `H7: a sender gets ${error.message}`)
     }
   }
@@ -138,7 +137,6 @@ export const largeValues: Program = async (stage) => {
       const worker = client.work(queue, options, async ({ n, key, payload }) => {
         // A throw in the handler would only fail the job.
         setImmediate(checkValue, payload, payloadOf(key), n)
-        while (stage.isUpgrading) await sleep(100)
         stage.ledger.count('large value compared')
         return resultOf(key)
       })

@@ -2,7 +2,6 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError, type Client, type Job } from '../../../src/client/client.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { fail, idIn, type QueueRecord } from '../ledger/records.ts'
 import type { Program, Stage } from '../stage.ts'
 
@@ -75,8 +74,6 @@ export const replacedQueue: Program = async (stage) => {
   stage.repeat({ pauseMs: 700 }, (amqp) => amqp.publish([queue]))
   if (random.chance(0.4)) stage.serve({ mayGet: /NOT_FOUND/ }, (amqp) => amqp.work(queue, 100))
   stage.native('operator', async (client) => {
-    // Only the fences of level 11 tell the two queues apart.
-    while (stage.isUpgrading) await sleep(100)
     await sleep(random.between(1, 1500))
     await client.call('queue.delete', { queue: 'replaced' }).catch(ignoring('not_found'))
     await client.call('queue.set', { queue: 'replaced', channel, from: 'last', attempts: 0 })
@@ -110,12 +107,6 @@ export const reusedNames: Program = async (stage) => {
       await client.call('publish', { user: 'ana', channel, message: 'hello' }).catch(ignoring('unknown_channel'))
     }
   })
-  if (!stage.isUpgrading) return
-  // The listener erases channels only from level 11 to level 16.
-  const before = { ...stage.cluster.rules }
-  Object.assign(stage.cluster.rules, { knows: LEVELS.fairJobs, holds: false })
-  await sleep(15_000)
-  Object.assign(stage.cluster.rules, before)
 }
 
 /** Each order makes one step, and gets that step's result. The step sends one follow-up, however often it is tried. */

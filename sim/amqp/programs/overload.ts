@@ -52,12 +52,11 @@ export const largeMessages: Program = async (stage) => {
   const sizes = [{ bytes: 140_000 }, { bytes: inMemory ? 300_000 : LARGEST_BYTES - 50 }, { trace: 'x'.repeat(13_000) }]
   stage.favoured.push('listener is killed before a write')
   const size = random.pick(sizes)
-  // Then one of the sizes is just below the limit for a body, at any feature level.
+  // Then one of the sizes is just below the limit for a body.
   if (!inMemory) stage.cluster.override(LISTENER_LIMITS, { bodyBytes: LARGEST_BYTES })
   if (inMemory) await stage.own([large], (channel) => channel.work(large, 0, () => 'reject'))
   else stage.serve({}, (channel) => channel.work(large, 0, () => 'reject'))
   stage.repeat({ pauseMs: 5000 }, (channel) => {
-    if (stage.isUpgrading && size.trace !== undefined) return
     channel.publish([large], ledger.newMessage({ ...size, fill: random.pick([0x61, 0x22, 0xff]) }))
   })
 }

@@ -50,8 +50,7 @@ export const rabbit4: Program = async (stage) => {
   cluster.amqpDefaults = { ...cluster.amqpDefaults, version }
   for (const { process } of cluster.listeners) process.kill()
   for (const index of cluster.listeners.keys()) cluster.startListener(index)
-  // Before the rise, an explicit limit counts takes.
-  const deliveryLimit = stage.isUpgrading ? undefined : stage.maybe(0.7, 1, 2)
+  const deliveryLimit = stage.maybe(0.7, 1, 2)
   const [shared] = await stage.declare(
     { name: 'quorum', version, deliveryLimit, deadTo: ['quorumDead'] },
     { name: 'quorumDead', version, deliveryLimit: NEVER },
@@ -69,7 +68,6 @@ export const rabbit4: Program = async (stage) => {
   let queues = 0
   // Each connection has a new queue, because the requests of an earlier one may still be under way.
   void stage.client({}, async (channel) => {
-    while (stage.isUpgrading) await sleep(100)
     if (!stage.isBusy) return
     const queue = ledger.addQueue({ name: `modelled${++queues}`, version, deliveryLimit: stage.maybe(0.7, 1, NEVER) })
     await channel.declare(queue)

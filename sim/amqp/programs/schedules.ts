@@ -103,7 +103,7 @@ export const schedules: Program = async (stage) => {
     lines.push(line)
     ticks.take(line)
   }
-  const [own, overlap] = [cluster.connect().queue('ticks'), stage.isUpgrading || random.chance(0.7)]
+  const [own, overlap] = [cluster.connect().queue('ticks'), random.chance(0.7)]
   const payload = ledger.newMessage().body.toString()
   await own.set({ attempts: 0, leaseMs: 1000, backoffMs: 0 })
   stage.native('scheduler', async (client) => {

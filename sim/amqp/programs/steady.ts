@@ -15,8 +15,8 @@ export const steady: Program = async (stage) => {
     await channel.amqp.prefetch(random.pick([1, 5, 100]))
     await channel.consume(queue, {}, async (delivery) => {
       const { copy, message } = delivery
-      // Without fences, a late take may change the order. An earlier connection's messages may come back at any time.
-      const isChecked = !ledger.isMixed && channel.term === ledger.term.n && !message.fields.redelivered
+      // An earlier connection's messages may come back at any time.
+      const isChecked = channel.term === ledger.term.n && !message.fields.redelivered
       if (isChecked && copy !== null) {
         if (copy.n < last) fail('wrong', `${copy} is delivered after job ${last}`)
         last = copy.n

@@ -2,7 +2,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError, type Client, JobError } from '../../../src/client/client.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { SIZES } from '../../../src/services/queues/snapshot.ts'
 import { askServer } from '../cluster/compaction.ts'
 import { skipAhead } from '../faults.ts'
@@ -50,7 +49,7 @@ const operate: Act = async ({ random, cluster }, ledger, client) => {
 
 /** Q59: the newest jobs lie deepest in the backlog. */
 const cancel: Act = async ({ random, cluster }, ledger, client) => {
-  if (random.chance(0.5) || cluster.servers.some(({ state }) => state.level < LEVELS.ageing)) return
+  if (random.chance(0.5)) return
   const { ready } = cluster.servers[0]!.state.queues.sizes
   if (ready < SIZES.ready && random.chance(0.3))
     await client.call('enqueue', { channel: queue, jobs: Array(ready + 10).fill({ payload: 0 }) })
@@ -154,12 +153,11 @@ export const tenants: Program = async (stage) => {
     if (line.log !== 'publications' || (line.channel !== queue && line.channel !== ALARMS)) onLine(line)
     else if (line.channel === queue) ledger.add(line)
     else ledger.report(line.payload as Data)
-    if (line.queue === queue) ledger.change(line, Math.min(...cluster.servers.map(({ state }) => state.level)))
+    if (line.queue === queue) ledger.change(line)
     if (line.op === 'erase') ledger.erase(line)
   }
   await own.call('channel', { channel: ALARMS })
   await own.call('queue.set', { queue, attempts: random.between(1, 3), lease_ms: 1000, backoff_ms: 50 })
-  // In a mixed cluster, this is repeated until the level has risen.
   stage.native('tenants: settings', (client) => client.call('queue.set', { queue, per_key: 2, dead_to: ALARMS }))
   stage.native('tenants: worker', async (client) => {
     const options = {

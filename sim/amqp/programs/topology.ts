@@ -7,11 +7,10 @@ import type { Program, Stage } from '../stage.ts'
 const VERDICTS: readonly Verdict[] = ['ack', 'ack', 'ack', 'reject', 'reject', 'requeue']
 
 /** Beside the program `rabbit4`, every new quorum queue follows RabbitMQ 4. */
-function withVersion({ cluster, isUpgrading }: Stage, plan: QueuePlan): QueuePlan {
+function withVersion({ cluster }: Stage, plan: QueuePlan): QueuePlan {
   const version = cluster.amqpDefaults.version as QueuePlan['version']
   if (version === undefined || plan.hints?.['x-queue-type'] !== 'quorum') return plan
-  // Before the rise, an explicit limit counts takes.
-  return { ...plan, version, deliveryLimit: isUpgrading ? undefined : plan.deliveryLimit }
+  return { ...plan, version }
 }
 
 function drawPlan(stage: Stage, name: string): QueuePlan {

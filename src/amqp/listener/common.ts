@@ -9,7 +9,6 @@ import { Budget } from './budget.ts'
 import { Buffers } from './buffers.ts'
 import { HeldAcks } from './channels/held-acks.ts'
 import type { VhostDefinition } from './definitions/definitions.ts'
-import { OpenChoices } from './definitions/open-choices.ts'
 import type { HashSeals } from './definitions/stored/format.ts'
 import type { Settings } from './definitions/stored/merge.ts'
 import { LargeBodies } from './large/bodies.ts'
@@ -22,6 +21,7 @@ import { SavedRoutes } from './saved.ts'
 import type { Term } from './term.ts'
 import type { LogUnknown } from './unknown-arguments.ts'
 import { Unread } from './unread.ts'
+import { OpenChoices } from './upgrade/open-choices.ts'
 
 export type TermOptions = {
   /** The listener takes jobs under this name. */

@@ -463,7 +463,6 @@ export class Connection implements Link, Holder {
       share = undefined
     }
     const wait = async (): Promise<void> => {
-      if (!this.#common.term.hasUploads) await this.#common.term.refreshLevel()
       if (this.#fullBudget === undefined && isTurn()) return
       await this.#untilRoom(isTurn, giveUpTurn)
       // Small messages and deliveries that have waited for the same room go first.

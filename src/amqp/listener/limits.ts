@@ -2,7 +2,7 @@
 const [KIB, MIB] = [1 << 10, 1 << 20]
 
 export const LISTENER_LIMITS = {
-  /** A body that is stored in one line. A larger one is stored in pieces, or gets 406 below level 14. */
+  /** A body that is stored in one line. A larger one is stored in pieces. */
   replicatedBytes: 180 * KIB,
   /** The body of a message. A larger one gets 406. */
   bodyBytes: 16 * MIB,
@@ -142,7 +142,7 @@ export const LISTENER_LIMITS = {
   },
   /** Time after a takeover in which an earlier delayed message waits for a missing route. */
   reconnectMs: 60_000,
-  /** Time until the listener forgets a deleted queue. Below level 17, it then erases the channel. */
+  /** Pause between two searches for the channels of deleted hidden queues, which the listener erases. */
   sweepMs: 3_600_000,
 } as const
 

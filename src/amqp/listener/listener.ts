@@ -8,7 +8,6 @@ import { everySecond } from '../../platform/base/every-second.ts'
 import { slackMs } from '../../platform/base/own-slack.ts'
 import { aborted, endedBy, pause } from '../../platform/base/waiting.ts'
 import type { Data } from '../../protocol/envelope.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Admit } from './access/logins.ts'
 import type { TermOptions } from './common.ts'
@@ -20,6 +19,7 @@ import { addressOf, Origins } from './origins.ts'
 import { nextSlice, noteWork } from './slices.ts'
 import { type Active, acceptStandby, Following, Relays } from './standby.ts'
 import { CUT_OFF, Term } from './term.ts'
+import { LISTENER_LEVEL } from './upgrade/level.ts'
 import { Vhosts } from './vhosts.ts'
 import { Refusal } from './wire/refusal.ts'
 
@@ -298,6 +298,10 @@ export class Listener {
       const isHeard = following?.heardAt !== heardAt
       if (isHeard && !this.#mayBeCopy) return 'answered'
       if (stale === true) continue
+      if (Number(level) < LISTENER_LEVEL) {
+        this.#options.warn('the listener waits until the servers are upgraded; see compasso status', { level })
+        continue
+      }
       if (term !== null && term !== old) return 'overtaken'
       if (term !== null && !challenged && waitedMs !== null) return 'answered'
       if (challenged && name !== this.#name) {
@@ -308,8 +312,7 @@ export class Listener {
         const graceMs = mayLive ? 2 * slackMs() + (isHeard ? PROOF_MS : 0) : 0
         if (waitedMs < LIMITS.challengeMs + graceMs) continue
       }
-      const knows = Number(level) >= LEVELS.storedDefinitions ? LEVELS.storedDefinitions : undefined
-      const reply = await this.#ask('listener.hold', { ...request, knows })
+      const reply = await this.#ask('listener.hold', { ...request, knows: LISTENER_LEVEL })
       if (reply.held === true) return reply.term as number
       waitedMs ??= 0
       answeredAt = performance.now()

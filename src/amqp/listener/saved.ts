@@ -10,8 +10,8 @@ import type { Term } from './term.ts'
 /**
  * `queue` and `channel` are the native names. With `keepsChannel`, native programs had the channel first. A queue that
  * is `deleted` has left its channel behind, whose messages then ended at the position `last`. The owners of an exchange
- * are those of its alternate exchange, and the owners of a queue are those of its dead letters. Only a queue from
- * before level 17 can have `policyAccepted` (D32).
+ * are those of its alternate exchange, and the owners of a queue are those of its dead letters. `policyAccepted`
+ * closes an open choice of policy (D32).
  */
 type Route =
   | ({ kind: 'exchange'; name: string; settings: ExchangeSettings } & Owned)
@@ -36,12 +36,9 @@ export const ROOT = '/'
 export type VhostField = { vhost?: string }
 export type Saved = Route & VhostField
 
-/** Older listeners know only `/`, and ignore a kind that they do not know. So other hosts' routes are wrapped. */
+/** The routes of other virtual hosts than `/` are wrapped. */
 type Stored = StoredRoute | { kind: 'vhost'; vhost: string; route: StoredRoute }
-/**
- * `unlimited` stands for the delivery limit -1, by which an older listener would drop every message (D31). An exchange
- * has `ignored` beside its settings, because an older listener compares all of those with each declaration.
- */
+/** `unlimited` stands for the delivery limit -1. An exchange has `ignored` beside its settings. */
 type StoredRoute = Route & { unlimited?: true } & Ignored
 
 function storeRoute(route: Route): StoredRoute {

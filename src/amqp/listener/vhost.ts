@@ -12,7 +12,6 @@ import { type Declarer, ownedBy } from './access/owners.ts'
 import { sendNamesOf } from './access/rights.ts'
 import type { Common } from './common.ts'
 import { emptyVhost, type VhostDefinition } from './definitions/definitions.ts'
-import type { Open } from './definitions/open-choices.ts'
 import { alternateByPolicy, type Policy, withPolicy } from './definitions/policies.ts'
 import type { VhostRules } from './definitions/stored/in-force.ts'
 import type { LargeBodies } from './large/bodies.ts'
@@ -39,6 +38,7 @@ import { ROOT, type Saved, type SavedRoutes, type VhostField } from './saved.ts'
 import { noteWork } from './slices.ts'
 import { isRefused, type Term } from './term.ts'
 import type { Traffic } from './traffic.ts'
+import type { Open } from './upgrade/open-choices.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
 
 /** Matching a name against this many policies takes about as long as indexing one binding. */
@@ -137,7 +137,6 @@ export class Vhost {
         this.#queueChanges +
         this.exchanges.changes +
         this.copies.changes +
-        Number(term.hasFences) +
         Number(!common.awaitsClients),
     }
   }

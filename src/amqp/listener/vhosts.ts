@@ -39,10 +39,6 @@ export class Vhosts {
       change: (name, rules) => (this.byName.get(name) ?? this.#add(name)).changeRules(rules),
       delete: (name) => this.#delete(name),
     })
-    // A count ends the long poll of each queue, which has no fences and could last for many seconds.
-    term.onFences = () => {
-      for (const queue of this.queues) queue.countSoon()
-    }
   }
 
   get queues(): Queue[] {

@@ -15,10 +15,7 @@ const LOGINS: readonly Row[] = [
     'default_user_tags.$tag default_permissions.*',
     "That user's tags and permissions. To restrict `guest`, name it in `default_user`.",
   ),
-  honoured(
-    'default_users.$name.*',
-    'Further users, in the virtual hosts of the variables and the definitions file.',
-  ),
+  honoured('default_users.$name.*', 'Further users, in the virtual hosts of the variables and the definitions file.'),
   honoured('load_definitions definitions.local.path management.load_definitions', 'One definitions file.', {
     variable: 'AMQP_DEFINITIONS',
   }),

@@ -48,13 +48,11 @@ async function plan(t: TestContext, count: number, earlier: object, current: obj
   }
   install(programAt(16))
   await start()
-  const restartWith = async (program: string, changes: Record<string, string> = {}): Promise<void> => {
+  const restartWith = async (program: string): Promise<void> => {
     install(program)
-    for (const node of nodes) {
-      await node.end()
-      void node.start(changes)
-      await node.ready()
-    }
+    for (const node of nodes) await node.end()
+    for (const node of nodes) void node.start()
+    for (const node of nodes) await node.ready()
   }
   return { nodes, folder, restartWith }
 }
@@ -90,10 +88,6 @@ test('a node of 0.3.0 keeps its messages until the operator accepts the new poli
   const { nodes, folder, restartWith } = await plan(t, 1, {}, { 'max-length': 10 })
   const node = nodes[0]!
   assert.equal(await fill(node, ORDERS, 100), 100)
-  await restartWith(PROGRAM, { HOLD_RULES: '1' })
-  assert.equal(await fill(node, ORDERS), 100)
-  await restartWith(programAt(16))
-  assert.equal(await fill(node, ORDERS), 100)
   await restartWith(PROGRAM)
   assert.equal(await fill(node, ORDERS), 100)
 
@@ -125,8 +119,6 @@ test('three nodes that have passed through 0.4.0 get no limit of 0.3.0 back', { 
   for (const queue of [ORDERS, 'new orders']) assert.equal(await fill(node, queue, 20), 10)
   await restartWith(PROGRAM)
   for (const queue of [ORDERS, 'new orders']) assert.equal(await fill(node, queue), 10)
-  // A listener that has begun among servers of 0.4.0 learns the age of its queues a moment later.
-  await waitFor(async () => (await askDoctor(node)).length === 1, 'one open choice')
   await followDoctor(nodes[2]!)
   await restartWith(PROGRAM)
   assert.equal(await fill(node, ORDERS, 20), 10)

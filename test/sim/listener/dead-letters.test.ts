@@ -26,8 +26,6 @@ import {
 } from '../../support/virtual.ts'
 
 const { frameBytes, replicatedBytes } = LISTENER_LIMITS
-/** The last level without large values. */
-const OLD = { level: 13 }
 
 virtualTest('a message with a long header and the largest body becomes a dead letter', {}, async (scene) => {
   const { channel, declare, sendWith, get } = scene
@@ -76,15 +74,19 @@ virtualTest('properties that fill a frame arrive whole, also as a dead letter', 
   ])
 })
 
-virtualTest('a dead letter from memory that is too large for a job reaches a replicated queue', OLD, async (scene) => {
-  const { channel, declare, send, get, collect, vhost } = scene
-  await declare({ dead: {}, q: { ...IN_MEMORY, ...deadTo('dead') } })
-  const letters = await collect('dead')
-  await send('q', 'x'.repeat(1 << 20))
-  channel.reject(await get('q'), false)
-  await sleep(SETTLE_MS)
-  assert.deepEqual([letters.map(({ content }) => content.length), vhost().memory.used], [[1 << 20], 0])
-})
+virtualTest(
+  'a dead letter from memory that is too large for one line reaches a replicated queue',
+  {},
+  async (scene) => {
+    const { channel, declare, send, get, collect, vhost } = scene
+    await declare({ dead: {}, q: { ...IN_MEMORY, ...deadTo('dead') } })
+    const letters = await collect('dead')
+    await send('q', 'x'.repeat(1 << 20))
+    channel.reject(await get('q'), false)
+    await sleep(SETTLE_MS)
+    assert.deepEqual([letters.map(({ content }) => content.length), vhost().memory.used], [[1 << 20], 0])
+  },
+)
 
 virtualTest('with at-least-once, dead letters wait until their full queue has room', {}, async (scene) => {
   const { channel, declare, send, get, collect, depth, counts } = scene
@@ -191,7 +193,7 @@ virtualTest('the late copy of a refused dead letter from memory doubles none', {
   assert.deepEqual(await drain('dead'), ['only once'])
 })
 
-virtualTest('a large dead letter that is requeued reaches a waiting consumer', OLD, async (scene) => {
+virtualTest('a large dead letter that is requeued reaches a waiting consumer', {}, async (scene) => {
   const { channel, declare, send, get, collect } = scene
   await declare({ dead: {}, q: { ...IN_MEMORY, ...deadTo('dead') } })
   const letters = await collect('dead', false)

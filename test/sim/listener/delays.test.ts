@@ -141,7 +141,6 @@ for (const [kind, options] of KINDS) {
     for (const ms of wrong) await delay(scene, ms, { exchange: '', key: 'work' })
     await sleep(1000)
     assert.deepEqual(await scene.drain('q'), wrong)
-    assert.doesNotMatch(scene.cluster.trace.join(), /stays in memory/)
   })
 
   virtualTest(`a dead letter waits while the cluster has no room for the delay queue (${kind})`, {}, async (first) => {

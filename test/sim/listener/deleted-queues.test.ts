@@ -118,34 +118,6 @@ virtualTest('a client gets no job of a moved queue', {}, async (scene) => {
   assert.deepEqual(await jobsIn('q'), { waiting: 1, leased: 0, done: 0 })
 })
 
-virtualTest('at level 10, an acked job of a moved queue is done', { level: 10 }, async (scene) => {
-  const { channel, get, jobsIn } = await move(scene)
-  channel.ack(await get('q'))
-  await channel.close()
-  assert.deepEqual(await jobsIn('q'), { waiting: 0, leased: 0, done: 1 })
-})
-
-virtualTest('at level 10, a rejected job of a moved queue goes back', { level: 10 }, async (scene) => {
-  const { channel, get, jobsIn, open } = await move(scene)
-  channel.reject(await get('q'), false)
-  await channel.close()
-  assert.deepEqual(await jobsIn('q'), { waiting: 1, leased: 0, done: 0 })
-  const other = await open()
-  await other.declare({ q: {} })
-  assert.deepEqual(await other.drain('q'), ['job*'])
-})
-
-virtualTest('at level 10, an ack counts after a refused publish has shown the move', { level: 10 }, async (scene) => {
-  const { channel, collect, send, jobsIn } = await move(scene)
-  await channel.prefetch(1)
-  const messages = await collect('q', false)
-  await sleep(SETTLE_MS)
-  await assert.rejects(send('q', 'for the old channel'), /nack/)
-  channel.ack(messages[0]!)
-  await channel.close()
-  assert.deepEqual(await jobsIn('q'), { waiting: 0, leased: 0, done: 1 })
-})
-
 for (const by of ['count', 'publish'])
   virtualTest(`a delivery of a deleted queue does not affect a later one (noticed by a ${by})`, {}, async (scene) => {
     const { channel, client, send, get, newChannel, open } = scene
@@ -182,16 +154,11 @@ virtualTest('a new term forgets a queue that has moved to another channel', {}, 
   assert.equal(await hasBinding(scene, 'q'), false)
 })
 
-for (const level of [11, 12])
-  virtualTest(
-    `a native client cannot erase a channel that the listener has made at level ${level}`,
-    { level },
-    async (scene) => {
-      const { client } = scene
-      await scene.declare({ orders: {} })
-      await client.call('enqueue', { channel: 'orders', payload: 'kept' })
-      await client.call('queue.delete', { queue: 'orders' })
-      await assert.rejects(client.call('channel.delete', { channel: 'orders' }), { reason: 'operator_only' })
-      assert.equal((await client.call('history', { channel: 'orders' })).items.length, 1)
-    },
-  )
+virtualTest('a native client cannot erase a channel that the listener has made', {}, async (scene) => {
+  const { client } = scene
+  await scene.declare({ orders: {} })
+  await client.call('enqueue', { channel: 'orders', payload: 'kept' })
+  await client.call('queue.delete', { queue: 'orders' })
+  await assert.rejects(client.call('channel.delete', { channel: 'orders' }), { reason: 'operator_only' })
+  assert.equal((await client.call('history', { channel: 'orders' })).items.length, 1)
+})

@@ -2,12 +2,10 @@
 import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Message } from 'amqplib'
 import type { ClusterOptions } from '../../../sim/amqp/cluster/cluster.ts'
 import { askServer } from '../../../sim/amqp/cluster/compaction.ts'
 import type { Delays } from '../../../sim/amqp/cluster/direct-link.ts'
 import type { DirectRequest } from '../../../src/protocol/direct-link.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { PREFETCH_VALID_MS } from '../../../src/protocol/prefetch.ts'
 import { range, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
@@ -69,16 +67,15 @@ linkedTest('a waiting consumer causes no take, and its message is one event', {}
   assert.deepEqual(await scene.jobsIn(queue), { waiting: 0, leased: 0, done: 1 })
 })
 
-for (const level of [LEVELS.terms, LEVELS.handovers - 1, LEVELS.handovers])
-  linkedTest(`at level ${level}, messages that come together are delivered from memory`, { level }, async (scene) => {
-    const messages = await scene.consume()
-    await scene.send(queue, ...range(20))
-    await sleep(SETTLE_MS / 2)
-    assert.deepEqual(textsOf(messages), range(20))
-    assert.ok(scene.asked('queue.take').length > 0)
-    assert.ok(scene.asked('queue.take').every(({ hasMessages }) => hasMessages))
-    assert.equal(scene.vhost().term.recent.bytes, 0)
-  })
+linkedTest('messages that come together are delivered from memory', {}, async (scene) => {
+  const messages = await scene.consume()
+  await scene.send(queue, ...range(20))
+  await sleep(SETTLE_MS / 2)
+  assert.deepEqual(textsOf(messages), range(20))
+  assert.ok(scene.asked('queue.take').length > 0)
+  assert.ok(scene.asked('queue.take').every(({ hasMessages }) => hasMessages))
+  assert.equal(scene.vhost().term.recent.bytes, 0)
+})
 
 linkedTest('nothing is confirmed or delivered before it is committed', {}, async (scene) => {
   const messages = await scene.consume()
@@ -266,34 +263,3 @@ linkedTest('a listener that starts anew closes its connections, and loses nothin
   assert.deepEqual(await (await scene.open()).drain(queue), ['unacked*'])
   assert.ok(scene.vhost().term.n > n)
 })
-
-for (const servers of [1, 3])
-  linkedTest(
-    `handovers begin when the level rises under load (${servers} servers)`,
-    { servers, level: LEVELS.handovers - 1 },
-    async (scene) => {
-      const { cluster, channel } = scene
-      const messages: Message[] = []
-      await channel.consume(queue, (message) => {
-        messages.push(message!)
-        channel.ack(message!)
-      })
-      const countHandovers = (): number => scene.asked('enqueue').filter(({ data }) => data.holder).length
-      let sent = 0
-      // Three servers take some seconds to agree on the level.
-      for (; countHandovers() < 20; sent++) {
-        if (sent === 50) {
-          assert.deepEqual([scene.asked('enqueue').length > 0, countHandovers()], [true, 0])
-          cluster.rules.holds = false
-        }
-        channel.sendToQueue(queue, Buffer.from(`${sent}`))
-        await sleep(sent % 3 === 0 ? 1 : 50)
-      }
-      await channel.waitForConfirms()
-      await sleep(SETTLE_MS)
-      assert.deepEqual(
-        [textsOf(messages), await scene.jobsIn(queue)],
-        [range(sent), { waiting: 0, leased: 0, done: sent }],
-      )
-    },
-  )

@@ -52,18 +52,6 @@ virtualTest(
   },
 )
 
-virtualTest(
-  'below level 15, queues keep their long polls, and the 1,001st is refused',
-  { ...DORMANT, level: 14 },
-  async (scene) => {
-    await Promise.all(range(998).map((queue) => scene.client.call('queue.set', { queue })))
-    await (await consume(scene))('native', 30, () => scene.client.call('enqueue', { channel: 'q', payload: 'native' }))
-    await assert.rejects((await scene.newChannel()).assertQueue('more'), /406.*1000 below level 15/)
-    await scene.channel.deleteQueue('source')
-    await scene.declare({ more: {} })
-  },
-)
-
 const queues = range(300).map((name) => ({ name }))
 const bindings = range(300).map((destination) => ({ source: 'amq.fanout', destination, destination_type: 'queue' }))
 

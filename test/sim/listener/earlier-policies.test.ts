@@ -5,14 +5,13 @@ import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { acceptPolicies, listOpenChoices } from '../../../sim/amqp/inspection.ts'
 import { askManagement } from '../../../sim/amqp/management.ts'
-import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { range, type Scene, SETTLE_MS, virtualTest } from '../../support/virtual.ts'
 
 const deadTo = (queue: string) => ({ 'dead-letter-exchange': '', 'dead-letter-routing-key': queue })
 
 /** Classic queues whose names begin with `q` skip the first policy, and get the second. */
-const atLevel16 = (earlier: object, current: object, misfit: object = { 'delivery-limit': 5 }) => ({
-  level: 16,
+const withOldQueues = (earlier: object, current: object, misfit: object = { 'delivery-limit': 5 }) => ({
+  riseAt: Number.MAX_SAFE_INTEGER,
   hasManagement: true,
   definitions: {
     policies: [
@@ -22,10 +21,10 @@ const atLevel16 = (earlier: object, current: object, misfit: object = { 'deliver
   },
 })
 
-async function raiseLevel({ cluster }: Scene): Promise<void> {
-  cluster.rules.holds = false
-  while (cluster.servers.some(({ state }) => state.level < NEWEST_LEVEL)) await sleep(50)
-  await sleep(3000)
+/** The queues that are made from now on are new. */
+function raiseLevel({ cluster, restart }: Scene): ReturnType<Scene['restart']> {
+  cluster.riseAt = cluster.log.position
+  return restart()
 }
 
 const openQueues = async ({ cluster }: Scene) => (await listOpenChoices(cluster.active!)).map(({ queue }) => queue)
@@ -35,14 +34,14 @@ async function accept({ cluster }: Scene, queue = 'q'): Promise<void> {
   await sleep(SETTLE_MS)
 }
 
-const LIMITED = atLevel16(deadTo('dead'), { 'max-length': 2 })
+const LIMITED = withOldQueues(deadTo('dead'), { 'max-length': 2 })
 
 virtualTest('an old queue keeps its messages and dead letters, and a new one does not', LIMITED, async (scene) => {
   await scene.declare({ q: {}, dead: {} })
-  await raiseLevel(scene)
-  await scene.declare({ 'q new': {} })
-  for (const queue of ['q', 'q new']) await scene.send(queue, ...range(5))
-  assert.deepEqual([await scene.depth('q'), await scene.depth('q new')], [5, 2])
+  const risen = await raiseLevel(scene)
+  await risen.declare({ 'q new': {} })
+  for (const queue of ['q', 'q new']) await risen.send(queue, ...range(5))
+  assert.deepEqual([await risen.depth('q'), await risen.depth('q new')], [5, 2])
   const client = await scene.restart()
   for (const queue of ['q', 'q new']) client.channel.reject(await client.get(queue), false)
   await sleep(SETTLE_MS)
@@ -72,7 +71,7 @@ virtualTest('the acceptance applies at once, is stored, and outlasts a changed f
   )
   const routes = (await scene.client.call('routes', {})).routes as { value: unknown }[]
   assert.equal(`${JSON.stringify(routes.at(-1)!.value)}\n`, fixture)
-  scene.cluster.definitions = atLevel16(deadTo('dead'), { 'max-length': 1 }).definitions
+  scene.cluster.definitions = withOldQueues(deadTo('dead'), { 'max-length': 1 }).definitions
   const client = await scene.restart()
   assert.deepEqual([await client.drain('q'), await openQueues(scene)], [['4'], []])
 })
@@ -88,14 +87,18 @@ virtualTest('a term without the file decides nothing', LIMITED, async (scene) =>
   assert.equal(await (await scene.restart()).depth('q'), 5)
 })
 
-virtualTest('no limit applies that only the earlier choice has', atLevel16({ 'max-length': 1 }, {}), async (scene) => {
-  await scene.declare({ q: {} })
-  await scene.send('q', ...range(5))
-  await raiseLevel(scene)
-  assert.equal(await (await scene.restart()).depth('q'), 5)
-})
+virtualTest(
+  'no limit applies that only the earlier choice has',
+  withOldQueues({ 'max-length': 1 }, {}),
+  async (scene) => {
+    await scene.declare({ q: {} })
+    await scene.send('q', ...range(5))
+    await raiseLevel(scene)
+    assert.equal(await (await scene.restart()).depth('q'), 5)
+  },
+)
 
-const TIMED = atLevel16({}, { 'message-ttl': 1000, expires: 5000 })
+const TIMED = withOldQueues({}, { 'message-ttl': 1000, expires: 5000 })
 
 virtualTest('a TTL and an expiry begin only with the acceptance', TIMED, async (scene) => {
   await scene.declare({ q: {} })
@@ -108,7 +111,7 @@ virtualTest('a TTL and an expiry begin only with the acceptance', TIMED, async (
   assert.equal(await scene.jobsIn('q'), null)
 })
 
-const COUNTED = atLevel16({}, { 'delivery-limit': 1 }, { 'ha-mode': 'all' })
+const COUNTED = withOldQueues({}, { 'delivery-limit': 1 }, { 'ha-mode': 'all' })
 
 virtualTest('a delivery limit begins only with the acceptance', COUNTED, async (scene) => {
   await scene.declare({ q: { arguments: { 'x-queue-type': 'quorum' } } })
@@ -119,7 +122,7 @@ virtualTest('a delivery limit begins only with the acceptance', COUNTED, async (
   assert.equal(await scene.depth('q'), 0)
 })
 
-const TWO_ROUTES = atLevel16(deadTo('first'), deadTo('second'))
+const TWO_ROUTES = withOldQueues(deadTo('first'), deadTo('second'))
 
 virtualTest('a dead letter takes the current route if the earlier one has no queue', TWO_ROUTES, async (scene) => {
   await scene.declare({ q: {}, first: {}, second: {} })
@@ -133,7 +136,7 @@ virtualTest('a dead letter takes the current route if the earlier one has no que
   assert.deepEqual(await scene.drain('second'), ['b'])
 })
 
-const HOLDING = atLevel16({ ...deadTo('later'), 'dead-letter-strategy': 'at-least-once' }, {}, { 'ha-mode': 'all' })
+const HOLDING = withOldQueues({ ...deadTo('later'), 'dead-letter-strategy': 'at-least-once' }, {}, { 'ha-mode': 'all' })
 
 virtualTest('a letter that waits during the acceptance still arrives', HOLDING, async (scene) => {
   await scene.declare({ q: { arguments: { 'x-queue-type': 'quorum' } } })
@@ -146,25 +149,8 @@ virtualTest('a letter that waits during the acceptance still arrives', HOLDING, 
   assert.deepEqual([await scene.drain('later'), await scene.depth('q')], [['a'], 0])
 })
 
-virtualTest('while no server states when level 17 began, every stored queue counts as old', LIMITED, async (scene) => {
+virtualTest('a cluster that has never risen has no old queue', { ...LIMITED, riseAt: undefined }, async (scene) => {
   await scene.declare({ q: {} })
-  await raiseLevel(scene)
-  await scene.declare({ 'q new': {} })
-  const { services } = scene.cluster.servers[0]!
-  const service = services.get('listener:rise')
-  services.delete('listener:rise')
-  const client = await scene.restart()
-  await client.declare({ 'q newest': {} })
-  await client.send('q new', ...range(5))
-  assert.deepEqual(await openQueues(scene), ['q', 'q new'])
-  services.set('listener:rise', service)
-  await sleep(5000)
-  assert.deepEqual([await openQueues(scene), await client.depth('q new')], [['q'], 2])
-})
-
-virtualTest('a cluster that began at level 17 has no old queue', { ...LIMITED, level: 17 }, async (scene) => {
-  await scene.declare({ q: {} })
-  await raiseLevel(scene)
   const client = await scene.restart()
   await client.send('q', ...range(5))
   assert.deepEqual([await openQueues(scene), await client.depth('q')], [[], 2])

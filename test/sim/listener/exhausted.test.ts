@@ -66,12 +66,6 @@ virtualTest(
   },
 )
 
-virtualTest('at level 17, the message is deleted', { ...ON_4, level: 17 }, async (scene) => {
-  await scene.declare({ q: quorum() })
-  await exhaust(scene, 'a')
-  assert.deepEqual([await deadIn(scene), (await scene.jobsIn('q'))!.done], [[], 1])
-})
-
 virtualTest('no count, length or condition of AMQP has the dead jobs', ON_4, async (scene) => {
   await scene.declare({ q: quorum({ 'x-max-length': 2, 'x-overflow': 'reject-publish' }) })
   await exhaust(scene, 'a', 'b')

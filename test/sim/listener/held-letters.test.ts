@@ -135,18 +135,14 @@ virtualTest('letters with different ids that have waited for a route keep their 
   assert.ok(texts.join() === range(317).join(), `${texts.length} letters, and the first is ${texts[0]}`)
 })
 
-virtualTest(
-  'at level 10, at-least-once outlives a target that an operator has deleted',
-  { level: 10 },
-  async (scene) => {
-    const { channel, client, declare, send, get, depth } = scene
-    await declare({ dead: {}, q: { ...deadTo('dead'), ...AT_LEAST_ONCE } })
-    await send('q', 1)
-    const message = await get('q')
-    await client.call('queue.delete', { queue: 'dead' })
-    channel.reject(message, false)
-    await declare({ dead: {} })
-    await sleep(500)
-    assert.equal(await depth('dead'), 1)
-  },
-)
+virtualTest('at-least-once outlives a target that an operator has deleted', {}, async (scene) => {
+  const { channel, client, declare, send, get, depth } = scene
+  await declare({ dead: {}, q: { ...deadTo('dead'), ...AT_LEAST_ONCE } })
+  await send('q', 1)
+  const message = await get('q')
+  await client.call('queue.delete', { queue: 'dead' })
+  channel.reject(message, false)
+  await declare({ dead: {} })
+  await sleep(500)
+  assert.equal(await depth('dead'), 1)
+})

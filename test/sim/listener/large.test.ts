@@ -35,18 +35,6 @@ function framesOf(channel: number, body: string): [Buffer, Buffer] {
 const write = ({ connection }: Pick<Scene, 'connection'>, ...frames: Buffer[]) =>
   (connection.connection as unknown as { stream: NodeJS.WritableStream }).stream.write(Buffer.concat(frames))
 
-virtualTest('a large body is refused until the level has risen', { ...SMALL_PIECES, level: 13 }, async (scene) => {
-  const { cluster, declare, newChannel, send, drain } = scene
-  await declare({ q: {} })
-  const early = await newChannel()
-  early.sendToQueue('q', Buffer.from(LARGE))
-  assert.match(`${await once(early, 'error')}`, /406.*at most 1000; more need level 14/)
-  cluster.rules.holds = false
-  while (cluster.servers[0]!.state.level < 14) await sleep(1)
-  await send('q', LARGE)
-  assert.deepEqual(await drain('q'), [LARGE])
-})
-
 virtualTest('only the later messages of its own channel and queue wait for an upload', SMALL_PIECES, async (scene) => {
   const { cluster, channel, declare, send, open, drain } = scene
   await declare({ q: {}, other: {} })

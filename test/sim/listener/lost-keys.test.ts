@@ -56,26 +56,23 @@ async function assertErased(scene: Scene, channel: string): Promise<void> {
   assert.ok(scene.cluster.log.lines.some((line) => line.op === 'erase' && JSON.stringify(line).includes(channel)))
 }
 
-  for (const fate of ['adopt', 'remove'] as const)
-    keysTest(
-      `the live queue gets its messages, and the copies outlast a restart until: ${fate}`,
-      async (scene, keys) => {
-        const first = await lose(scene, keys)
-        const texts = [...range(3), 'large'.repeat(100_000)]
-        assert.deepEqual(await publish(first, texts, { expiration: 5000 }), texts)
-        assert.deepEqual(await first.drain('live'), texts)
-        await sleep(20_000)
-        const next = await scene.restart()
-        await publish(next, ['later'])
-        await sleep(LATER_MS)
-        assert.deepEqual([await next.drain('old'), await countCopies(scene)], [[], 5])
-        const [copies] = await copyQueuesOf(scene)
-        await keys.decide('app', fate)
-        assert.deepEqual(await next.drain('old'), fate === 'adopt' ? [...texts, 'later'] : [])
-        assert.deepEqual(await next.drain('live'), ['later'])
-        await assertErased(scene, copies!.channel)
-      },
-    )
+for (const fate of ['adopt', 'remove'] as const)
+  keysTest(`the live queue gets its messages, and the copies outlast a restart until: ${fate}`, async (scene, keys) => {
+    const first = await lose(scene, keys)
+    const texts = [...range(3), 'large'.repeat(100_000)]
+    assert.deepEqual(await publish(first, texts, { expiration: 5000 }), texts)
+    assert.deepEqual(await first.drain('live'), texts)
+    await sleep(20_000)
+    const next = await scene.restart()
+    await publish(next, ['later'])
+    await sleep(LATER_MS)
+    assert.deepEqual([await next.drain('old'), await countCopies(scene)], [[], 5])
+    const [copies] = await copyQueuesOf(scene)
+    await keys.decide('app', fate)
+    assert.deepEqual(await next.drain('old'), fate === 'adopt' ? [...texts, 'later'] : [])
+    assert.deepEqual(await next.drain('live'), ['later'])
+    await assertErased(scene, copies!.channel)
+  })
 
 keysTest(
   'at the limit, no queue gets the message, and a purge makes room',

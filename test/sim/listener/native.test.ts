@@ -118,48 +118,16 @@ virtualTest(
   },
 )
 
-const SWEEPING = { level: 16, limits: { sweepMs: 5000 } }
-
 async function declareAndDelete({ channel }: Scene, names: string[]) {
   for (const name of names) await channel.assertQueue(name).then(() => channel.deleteQueue(name))
 }
 
-virtualTest('the sweep spares a channel with a native message', SWEEPING, async (scene) => {
-  const { client } = scene
-  await declareAndDelete(scene, ['orders', 'unused'])
-  await client.call('publish', { user: 'ana', channel: 'orders', message: 'hello' })
-  await sleep(20_000)
-  assert.equal((await client.call('history', { channel: 'orders' })).items.length, 1)
-  await assert.rejects(client.call('history', { channel: 'unused' }), { code: 'unknown_channel' })
-})
-
-virtualTest(
-  'from level 17 on, deleted queues cause no erasure, and leave no route',
-  { level: 16, limits: { sweepMs: 30_000 } },
-  async (scene) => {
-    const { cluster, client } = scene
-    await declareAndDelete(scene, ['earlier'])
-    cluster.rules.holds = false
-    await sleep(40_000)
-    await declareAndDelete(scene, ['later'])
-    assert.deepEqual((await client.call('routes', {})).routes, [])
-    await sleep(40_000)
-    assert.ok(cluster.log.lines.every(({ op }) => op !== 'erase'))
-  },
-)
-
-virtualTest('the channels of deleted queues go early when there are 200', { level: 16 }, async (scene) => {
-  const { client, channel } = scene
-  const names = range(200).map((i) => `passing-${i}`)
-  const countIn = async (service: string) =>
-    new Set(JSON.stringify(await client.call(service, {})).match(/passing-\d+/g)).size
-  await declareAndDelete(scene, names.slice(1))
-  await sleep(5000)
-  assert.equal(await countIn('channels'), 199)
-  await declareAndDelete(scene, names.slice(0, 1))
-  await sleep(5000)
-  assert.deepEqual([await countIn('channels'), await countIn('routes')], [0, 0])
-  await channel.assertQueue(names[0]!)
+virtualTest('deleted queues cause no erasure, and leave no route', { limits: { sweepMs: 30_000 } }, async (scene) => {
+  const { cluster, client } = scene
+  await declareAndDelete(scene, ['later'])
+  assert.deepEqual((await client.call('routes', {})).routes, [])
+  await sleep(40_000)
+  assert.ok(cluster.log.lines.every(({ op }) => op !== 'erase'))
 })
 
 virtualTest('a queue gets a message while another one on its channel is being deleted', {}, async (scene) => {
@@ -201,17 +169,6 @@ virtualTest('a full queue on a shared channel keeps its length', {}, async ({ cl
   for (const text of range(10)) channel.publish('amq.fanout', '', Buffer.from(text))
   await channel.waitForConfirms().catch(() => {})
   assert.equal(await depth('short'), 2)
-})
-
-virtualTest('the sweep spares a native job that names an exchange', SWEEPING, async (scene) => {
-  const { client, channel } = scene
-  await channel.assertQueue('orders')
-  await channel.deleteQueue('orders')
-  await client.call('queue.set', { queue: 'orders' })
-  await client.call('enqueue', { channel: 'orders', payload: 'mine', meta: { exchange: '', routing_key: 'orders' } })
-  await client.call('queue.delete', { queue: 'orders' })
-  await sleep(20_000)
-  assert.equal((await client.call('history', { channel: 'orders' })).items.length, 1)
 })
 
 virtualTest('x-expires spares a native queue that has taken the name and the channel', {}, async (scene) => {

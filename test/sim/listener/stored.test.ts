@@ -13,7 +13,6 @@ import { loadUsers } from '../../../src/console/users/users.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { FROZEN } from '../../../src/protocol/frozen.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { AT_LEAST_ONCE, deadTo, KINDS, range, type Scene, SETTLE_MS, virtualTest } from '../../support/virtual.ts'
 
 const ALL = { configure: '.*', write: '.*', read: '.*' }
@@ -339,17 +338,7 @@ virtualTest('no line has a password or its hash (D42)', APP, async (scene) => {
   assert.doesNotMatch(lines, /secret|"pw"|password/)
 })
 
-virtualTest('below level 18 nothing is stored, until the level rises', { ...APP, level: 17 }, async (scene) => {
-  await assert.rejects(addUser(scene, 'ana'), /need level 18/)
-  assert.deepEqual(await routesOf(scene), [])
-  scene.cluster.rules.holds = false
-  await sleep(5000)
-  await restart(scene.cluster, { amqpDefaults: {} })
-  await assert.rejects(scene.open(0, 'guest:guest'), REFUSED)
-  await scene.open(0, 'app:secret')
-})
-
-virtualTest('an older listener gets a term only until something is provisioned (D44)', APP, async (scene) => {
+virtualTest('a listener without knows gets a term only until something is provisioned (D44)', APP, async (scene) => {
   const { cluster, client } = scene
   const hold = (fields: Data = {}) => client.call<string>('listener.hold', { name: 'old', ...fields })
   const stop = async () => {
@@ -363,7 +352,7 @@ virtualTest('an older listener gets a term only until something is provisioned (
   assert.equal((await hold()).held, false, 'it may still challenge, as a standby must')
   await stop()
   await assert.rejects(hold(), /upgrade it/)
-  assert.equal((await hold({ knows: LEVELS.storedDefinitions })).held, true)
+  assert.equal((await hold({ knows: 18 })).held, true)
 })
 
 virtualTest('a replaced listener admits no deleted user', { listeners: 2 }, async (scene) => {

@@ -1,4 +1,4 @@
-/** The beginning and the end of a term, and a feature level that rises during one. */
+/** The beginning and the end of a term. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -77,20 +77,19 @@ virtualTest('a replaced listener does not confirm a message that it cannot route
   assert.equal(await next.depth('q'), 0)
 })
 
-for (const level of [10, 11])
-  virtualTest(`a TTL ends on time after a takeover at level ${level}`, { listeners: 2, level }, async (scene) => {
-    const { cluster, declare, send, open } = scene
-    await declare({ due: {}, q: { messageTtl: 10_000, ...deadTo('due') } })
-    await send('q', 'delayed')
-    const almostDue = sleep(9950)
-    await sleep(3000)
-    cluster.active!.process.kill()
-    await almostDue
-    const { drain } = await open(1)
-    assert.deepEqual(await drain('due'), [])
-    await sleep(100)
-    assert.deepEqual(await drain('due'), ['delayed'])
-  })
+virtualTest('a TTL ends on time after a takeover', { listeners: 2 }, async (scene) => {
+  const { cluster, declare, send, open } = scene
+  await declare({ due: {}, q: { messageTtl: 10_000, ...deadTo('due') } })
+  await send('q', 'delayed')
+  const almostDue = sleep(9950)
+  await sleep(3000)
+  cluster.active!.process.kill()
+  await almostDue
+  const { drain } = await open(1)
+  assert.deepEqual(await drain('due'), [])
+  await sleep(100)
+  assert.deepEqual(await drain('due'), ['delayed'])
+})
 
 virtualTest('a new term checks its queues in turn, and a check that hangs stops only its own', {}, async (scene) => {
   const { cluster, client, declare, send, collect, jobsIn } = scene
@@ -129,66 +128,7 @@ virtualTest('a new term checks its queues in turn, and a check that hangs stops 
   assert.deepEqual([...checked].sort(), ['asked', 'plain', 'rejecting', 'too long', 'unacked'])
 })
 
-virtualTest('a listener works at level 10, and uses level 11 without a restart', { level: 10 }, async (scene) => {
-  const { cluster, channel, declare, send, sendWith, get, collect, open, exists, jobsIn } = scene
-  const withTrace = (bytes: number) => ({ headers: { trace: 't'.repeat(bytes) } })
-  await declare({ due: {}, q: deadTo('due'), delay: { messageTtl: 100, expires: 200, ...deadTo('due') } })
-  const due = await collect('due')
-  await send('delay', 'delayed')
-  await send('q', 'unacked')
-  const unacked = await get('q')
-  await sendWith('q', 'large letter', withTrace(13_000))
-  channel.reject(await get('q'), false)
-  const other = await open()
-  other.channel.sendToQueue('due', Buffer.from('refused'), withTrace(20_000))
-  assert.match(`${await once(other.channel, 'error')}`, /406.*level 11/)
-  await sleep(2000)
-  assert.deepEqual([textsOf(due), exists('delay')], [['delayed'], false])
-
-  cluster.rules.holds = false
-  await sleep(15_000)
-  assert.equal(cluster.servers[0]!.state.level, cluster.rules.knows)
-  await sendWith('due', 'large', withTrace(20_000))
-  assert.deepEqual(await scene.drain('q'), [])
-  channel.ack(unacked)
-  await sleep(SETTLE_MS)
-  assert.deepEqual(textsOf(due), ['delayed', 'large letter', 'large'])
-  assert.deepEqual(await jobsIn('q'), { waiting: 0, leased: 0, done: 2 })
-})
-
-virtualTest('at level 10, a queue with a TTL takes headers as long as any other', { level: 10 }, async (scene) => {
-  await scene.declare({ a: {}, b: { messageTtl: 60_000 } })
-  const longestIn = async (queue: string) => {
-    const { sendWith } = await scene.open()
-    for (let bytes = 16_250; ; bytes++)
-      if (await sendWith(queue, '', { headers: { trace: 't'.repeat(bytes) } }).then(() => null, String))
-        return bytes - 1
-  }
-  const longest = await longestIn('a')
-  assert.ok(longest > 16_250)
-  assert.equal(await longestIn('b'), longest)
-})
-
-virtualTest(
-  'a lease that a late take has left at level 10 ends at level 11',
-  { servers: 3, level: 10 },
-  async (scene) => {
-    const { cluster, channel, declare, send, get, delayRequest, drain } = scene
-    await declare({ q: {}, other: {} })
-    await send('other', 'held')
-    await get('other')
-    delayRequest('queue.take', 3000)
-    assert.equal(await channel.get('q'), false)
-    await send('q', 'wanted')
-    await sleep(6000)
-    cluster.rules.holds = false
-    await sleep(120_000)
-    assert.equal(cluster.servers[0]!.state.level, cluster.rules.knows)
-    assert.equal((await drain('q')).length, 1)
-  },
-)
-
-virtualTest('at level 10, x-expires works after a takeover', { level: 10, listeners: 2 }, async (scene) => {
+virtualTest('x-expires works after a takeover', { listeners: 2 }, async (scene) => {
   const { cluster, declare, send, collect, exists } = scene
   await declare({ q: { expires: 1000 } })
   await collect('q')
@@ -198,13 +138,12 @@ virtualTest('at level 10, x-expires works after a takeover', { level: 10, listen
   assert.equal(exists('q'), false)
 })
 
-virtualTest('x-expires deletes a queue from level 10, but not under a native worker', { level: 10 }, async (scene) => {
-  const { cluster, client, declare, exists } = scene
+virtualTest('x-expires deletes a queue, but not under a native worker', {}, async (scene) => {
+  const { client, declare, exists } = scene
   await declare({ unused: { expires: 20_000 }, used: { expires: 20_000 } })
   const poll = (): Promise<unknown> =>
     client.call('queue.take', { queue: 'used', wait_ms: 25_000 }, { deadlineMs: 40_000 }).then(poll)
   poll().catch(() => {})
-  cluster.rules.holds = false
   await sleep(100_000)
   assert.deepEqual([exists('unused'), exists('used')], [false, true])
 })
@@ -221,7 +160,7 @@ virtualTest('thousands of bindings outlive a listener, and go with their queue',
   assert.equal(((await client.call('routes', {})).routes as unknown[]).length, 0)
 })
 
-virtualTest('a count does not release a job that a consumer has again', { level: 10 }, async (scene) => {
+virtualTest('a count does not release a job that a consumer has again', {}, async (scene) => {
   const { channel, client, declare, send, collect, depth } = scene
   await declare({ dead: {}, q: { ...deadTo('dead'), arguments: { 'x-delivery-limit': 1 } } })
   await send('q', 'native')
@@ -240,33 +179,7 @@ virtualTest('a count does not release a job that a consumer has again', { level:
   assert.equal(await depth('dead'), 12)
 })
 
-virtualTest('at level 10, a takeover costs a waiting message no delivery', { level: 10 }, async (scene) => {
-  const { cluster, declare, send, restart } = scene
-  await declare({ q: { arguments: { 'x-delivery-limit': 0 } } })
-  await send('q', 'waiting')
-  const { drain } = await restart()
-  await sleep(2000)
-  // A take would count as a delivery if this listener died too.
-  assert.equal(cluster.log.lines.filter(({ op }) => op === 'take').length, 0)
-  assert.deepEqual(await drain('q'), ['waiting'])
-})
-
-virtualTest(
-  'the channel of a deleted queue stays until level 11',
-  { level: 10, limits: { sweepMs: 2000 } },
-  async ({ cluster, channel }) => {
-    const erasures = () => cluster.log.lines.filter(({ op }) => op === 'erase').length
-    await channel.assertQueue('q')
-    await channel.deleteQueue('q')
-    await sleep(10_000)
-    assert.equal(erasures(), 0)
-    Object.assign(cluster.rules, { knows: 11, holds: false })
-    await sleep(30_000)
-    assert.equal(erasures(), 1)
-  },
-)
-
-virtualTest('at level 10, a trim leaves enough beside a native worker', { level: 10, servers: 3 }, async (scene) => {
+virtualTest('a trim leaves enough beside a native worker', { servers: 3 }, async (scene) => {
   const { client, declare, send, delayRequest, jobsIn } = scene
   await declare({ q: { maxLength: 2 } })
   await send('q', 1, 2)
@@ -298,4 +211,21 @@ virtualTest('an ack states the right attempt, though its server has missed the r
   const finishes = cluster.log.lines.filter(({ op }) => op === 'finish')
   assert.notEqual(finishes[1]!.origin, finishes[0]!.origin)
   assert.deepEqual(finishes[1]!.done, [{ n: (finishes[0]!.failed as { n: number }[])[0]!.n, attempt: 2 }])
+})
+
+virtualTest('a listener takes no term from servers below its level, until they have risen', {}, async (scene) => {
+  const { cluster } = scene
+  const holds = (): number => cluster.log.lines.filter(({ op }) => op === 'hold').length
+  const before = holds()
+  cluster.listeners[0]!.stop()
+  await sleep(3000)
+  const { services } = cluster.servers[0]!
+  const service = services.get('listener')
+  services.set('listener', { ...(service as object), read: () => ({ data: { term: null, level: 17 } }) })
+  cluster.startListener(0)
+  await sleep(10_000)
+  assert.deepEqual([holds(), cluster.active], [before, undefined])
+  services.set('listener', service)
+  await sleep(5000)
+  assert.equal(holds(), before + 1)
 })

@@ -1,4 +1,4 @@
-/** Quorum queues follow the version of RabbitMQ under which they were created (D28 to D31). */
+/** Quorum queues follow the version of RabbitMQ under which they were created (D28 to D30). */
 import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -146,15 +146,6 @@ virtualTest('version 4.3 counts a closed channel, but no nack, time-out or takeo
   await (await scene.open()).get('q')
   const { properties } = await (await scene.restart()).get('q')
   assert.deepEqual(properties.headers, { 'x-acquired-count': 4, 'x-delivery-count': 1 })
-})
-
-virtualTest('at level 16, only an explicit limit applies', { ...on('4.3'), level: 16 }, async (scene) => {
-  await scene.declare({ q: quorum(), limited: quorum(2) })
-  await sendPriorities(scene, [0, undefined, 9])
-  assert.deepEqual(await scene.drain('q'), ['2', '0', '1'])
-  assert.equal(await countDeliveries(scene, 'q'), ENDLESS)
-  assert.equal(await countDeliveries(scene, 'limited'), 3)
-  assert.equal(await countDeliveries(scene, 'limited', 'nack'), ENDLESS)
 })
 
 virtualTest('the stored routes have the rules, and no negative limit', on('4.3'), async (scene) => {

@@ -191,8 +191,10 @@ virtualTest('a target without memory delays no replicated one', LITTLE_MEMORY, a
   assert.deepEqual(textsOf(screen), range(300))
 })
 
-virtualTest('without waiting queues, held letters stop publishers only', { ...FEW_HELD, level: 10 }, async (scene) => {
+virtualTest('without waiting queues, held letters stop publishers only', FEW_HELD, async (scene) => {
   await scene.declare({ q: { ...AT_LEAST_ONCE, ...deadTo('dead'), maxLength: 10 } })
+  const { queues } = await scene.client.call('queues', {})
+  scene.cluster.override(capacityOf({ level: NEWEST_LEVEL }), { queues: queues.length })
   await scene.send('q', ...range(50))
   await sleep(1000)
   await assert.rejects(scene.send('q', 'refused'), /nack/)

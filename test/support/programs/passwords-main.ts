@@ -380,7 +380,7 @@ async function older(): Promise<void> {
   writeFileSync(join(home, 'old.tar'), gunzipSync(readFileSync(join(ROOT, 'test/vectors/backup-archive-1.tar.gz'))))
   await command(`restore ${join(home, 'old.tar')} --new-secret`)
   await start(APP)
-  assert.notEqual((await rpc('users', {})).users?.length ?? 0, 0, 'the backup is restored')
+  assert.notDeepEqual((await rpc('users', {})).users, [], 'the backup is restored')
   const channel = await open('app:secret')
   await send(channel)
   await checkBroker(5555, { queues: [SECRET], publish: () => send(channel) })

@@ -68,10 +68,9 @@ test('a body is text if it is UTF-8 and fits as JSON, and a message just above a
     [Buffer.from('\ufeffé'), Buffer.of(0xe9), Buffer.alloc(most, 'a'), Buffer.alloc(most)].map(payloadOf),
     ['string', 'object', 'string', 'object'],
   )
-  assert.match(`${jobOf(messageWith({}, Buffer.alloc(most + 1)), true, false)}`, /at most 184320; more need level 14/)
+  assert.match(`${jobOf(messageWith({}, Buffer.alloc((16 << 20) + 1)))}`, /at most 16777216/)
   const large = messageWith(headers([['h', fieldOf('x'.repeat(16_384))]]), Buffer.alloc(most))
   assert.deepEqual(messageOf(jobOf(large) as Data, 'q'), large)
-  assert.match(`${jobOf(large, false)}`, /properties do not fit into 16384 bytes; more need level 11/)
 })
 
 test("a native job's meta becomes the headers, and a payload that is no text becomes JSON", () => {

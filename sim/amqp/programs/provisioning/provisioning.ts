@@ -27,7 +27,6 @@ export const provisioning: Program = async (stage) => {
 
 async function provision(operator: Operator): Promise<void> {
   const { stage, claims } = operator
-  while (stage.isUpgrading) await sleep(50)
   await operator.addVhost(OFFICE)
   await operator.write(OFFICE, 'PUT', `queues/${OFFICE}/vault`, { durable: true })
   const repeat = async (story: Story, prefix: string): Promise<void> => {

@@ -17,7 +17,7 @@ export type Policy = {
   priority: number
   arguments: QueueArguments
   alternate: string | null
-  /** For each type of queue that skips it, the arguments that version 0.3.0 gave such a queue (earlier-choice.ts). */
+  /** For each type of queue that skips it, the arguments of the earlier choice (upgrade/earlier-choice.ts). */
   skippedBy: Partial<Record<Target, QueueArguments>>
 }
 
@@ -50,7 +50,7 @@ function quorumExceptions(declared: QueueSettings, byPolicy: QueueArguments): Qu
   const followsVersion3 = modeOf(declared) === '3'
   if (followsVersion3 && byPolicy['x-expires'] !== undefined) exceptions['x-expires'] = byPolicy['x-expires']
   const overflow = byPolicy['x-overflow'] ?? declared.arguments['x-overflow']
-  // They lack this value. But queues of earlier releases honour it, and must not begin to drop messages.
+  // They lack this value. But queues in mode 3 honour it, and must not begin to drop messages.
   const isLacking = overflow === 'reject-publish-dlx' && !followsVersion3
   if (overflow !== undefined) exceptions['x-overflow'] = isLacking ? 'drop-head' : overflow
   return exceptions

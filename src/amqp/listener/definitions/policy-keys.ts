@@ -3,7 +3,8 @@
 import { quote } from '../../../protocol/errors.ts'
 import { readPattern } from '../access/patterns.ts'
 import { checkArguments, NAME } from '../arguments.ts'
-import { QUEUE_ARGUMENT_CHECKS, type QueueArguments } from '../queues/settings.ts'
+import { QUEUE_ARGUMENT_CHECKS } from '../queues/settings.ts'
+import { earlierArgumentsOf } from '../upgrade/earlier-keys.ts'
 import { refuse } from '../wire/refusal.ts'
 import type { Policy, Target } from './policies.ts'
 import type { Entry } from './schemas.ts'
@@ -34,13 +35,6 @@ const HINTS = [
   FOR_CLASSIC_QUEUES,
   QUORUM_STORAGE,
   /^(queue-version|queue-leader-locator|stream-filter-size-bytes|consumer-disconnected-timeout)$/,
-]
-
-/** The keys without an argument with which version 0.3.0 started. */
-const EARLIER_KEYS = [
-  FOR_CLASSIC_QUEUES,
-  QUORUM_STORAGE,
-  /^(queue-version|queue-leader-locator|initial-cluster-size|alternate-exchange)$/,
 ]
 
 /** A number that `version` leaves out counts as the newest. */
@@ -74,18 +68,6 @@ function addKey(policy: Policy, key: string, value: unknown): void {
   if (policy.isOperators && !OF_OPERATORS.includes(key)) reject('an operator policy cannot have this key')
   if (isAlternate) policy.alternate = NAME[1](value) ? (value as string) : reject(`must be ${NAME[0]}`)
   else Object.assign(policy.arguments, checkArguments('queue', { [`x-${key}`]: value }, QUEUE_ARGUMENT_CHECKS))
-}
-
-/** What version 0.3.0 gave a queue of this type. @returns null if it refused the policy, so that no queue has had it */
-function earlierArgumentsOf(definition: Entry<'policies'>['definition'], target: Target): QueueArguments | null {
-  const earlier: Record<string, unknown> = {}
-  for (const [key, value] of Object.entries(definition)) {
-    if (EARLIER_KEYS.some((keys) => keys.test(key))) continue
-    const name = `x-${key}` as keyof QueueArguments
-    if (!HONOURED.includes(key) || !QUEUE_ARGUMENT_CHECKS[name][1](value)) return null
-    if (target === 'quorum' || !FOR_QUORUM_QUEUES.test(key)) earlier[name] = value
-  }
-  return earlier
 }
 
 /** @throws {Refusal} */

@@ -1,8 +1,8 @@
-/** How the queues of a definitions file would run if they were created now, or before level 17, for `amqp check`. */
+/** How the queues of a definitions file would run if they were created now, or under the earlier choice (D32), for `amqp check`. */
 import type { QueueArguments, QueueSettings } from '../queues/settings.ts'
 import { describeMode, modeOfVersion, withMode } from '../queues/versions.ts'
+import { compareChoices } from '../upgrade/earlier-choice.ts'
 import type { Definitions } from './definitions.ts'
-import { compareChoices } from './earlier-choice.ts'
 import { type Policy, rankPolicies, targetOf, withPolicy } from './policies.ts'
 
 export type QueuePreview = {
@@ -15,14 +15,14 @@ export type QueuePreview = {
   ties: string[]
   /** With those of its policies. */
   arguments: QueueArguments
-  /** Only if a queue from before level 17 would differ: its earlier policy, and its arguments until the acceptance. */
+  /** Only if a queue with an open choice would differ: its earlier policy, and its arguments until the acceptance. */
   if_older?: { policy: string; arguments: QueueArguments }
 }
 
 const tiesIn = ([first, ...others]: readonly Policy[]): string[] =>
   others.filter(({ priority }) => priority === first!.priority).map(({ name }) => name)
 
-/** `skipped` names the policies that a queue from before level 17 may have had, whether or not the file lists it. */
+/** `skipped` names the policies that a queue with an open choice may have had, whether or not the file lists it. */
 export type Preview = { rules: string; queues: QueuePreview[]; skipped: { vhost: string; policy: string }[] }
 
 const withoutType = ({ arguments: { 'x-queue-type': _, ...others } }: QueueSettings): QueueArguments => others

@@ -45,7 +45,7 @@ async function move(sender: Sender, entry: Entry, { store }: Queue): Promise<boo
   const fate = await sender.forward(entry, 'released', message, [], (body) => {
     message = { ...message, body }
   })
-  if (fate === 'closed') store.putForwarded(message, () => {})
+  if (fate === 'closed') store.put(message, () => {})
   return fate !== 'refused'
 }
 

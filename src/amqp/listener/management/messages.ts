@@ -10,7 +10,7 @@ import { onAbort } from '../../../platform/base/waiting.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { Consuming, type Verdict } from '../channels/consuming.ts'
 import { hasShare, publish, readPublication } from '../channels/publishing.ts'
-import { isLargeBody, LISTENER_LIMITS } from '../limits.ts'
+import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
 import { OVERFLOW } from '../queues/store.ts'
 import { nextSlice, noteWork } from '../slices.ts'
@@ -77,7 +77,6 @@ export async function publishMessage(request: Request, vhost: string, name: stri
   const exchange = exchangeNamed(name)
   if (!vhosts.byName.has(vhost) || !viewer.findsExchange(vhost, exchange)) throw missing('exchange_not_found')
   const { routingKey, raw, body } = readMessage(request.body)
-  if (isLargeBody(body.length) && !common.term.hasUploads) await common.term.refreshLevel()
   let routed = true
   const channel = openChannel(request, vhost, () => {
     routed = false

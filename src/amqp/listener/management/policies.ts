@@ -1,8 +1,8 @@
 /** The policies that apply to a queue, as RabbitMQ shows them. */
 import type { Data } from '../../../protocol/envelope.ts'
-import { compareChoices } from '../definitions/earlier-choice.ts'
 import { rankPolicies, targetOf, withPolicy } from '../definitions/policies.ts'
 import type { Queue } from '../queues/queue.ts'
+import { compareChoices } from '../upgrade/earlier-choice.ts'
 import type { Vhost } from '../vhost.ts'
 
 /** While the choice of its policy is open, no ordinary one applies to a queue as a whole. */

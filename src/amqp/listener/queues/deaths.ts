@@ -45,7 +45,7 @@ function endingOf(settings: QueueSettings, { attempt, failures }: Entry, cause: 
 }
 
 export class Deaths {
-  /** Whether a message may be *spent*: the last delivery that the queue allows has ended with an earlier listener. */
+  /** Whether a message may be *spent*: the last delivery that the queue allows has ended in an earlier term. */
   mayHaveSpent = false
   readonly #queue: MortalQueue
 

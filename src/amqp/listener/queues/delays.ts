@@ -25,7 +25,7 @@ export const DELAY_QUEUE = '\rdelayed'
 
 export const NO_DELAY_QUEUE = 'the native queue for delayed messages is missing'
 
-/** Nobody can declare this exchange. So an older listener, which takes the queue for a plain one, drops nothing. */
+/** Nobody can declare this exchange. */
 export const DELAY_SETTINGS: QueueSettings = {
   durable: true,
   exclusive: false,

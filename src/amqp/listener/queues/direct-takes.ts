@@ -88,7 +88,7 @@ export class DirectTakes {
     const { term } = this.#queue
     const idle = this.#idle
     const sentAt = performance.now()
-    const mayHandOver = term.hasHandovers && !term.disk.isFull && this.#wasPrompt
+    const mayHandOver = !term.disk.isFull && this.#wasPrompt
     if (idle !== null && jobs.length === 1 && originals[0] !== undefined && mayHandOver)
       return [await this.#handOver(idle, jobs[0]!, bytes, originals[0])]
     const stored = this.#queue.store({ jobs }, bytes)

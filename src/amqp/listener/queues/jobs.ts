@@ -6,9 +6,8 @@ import { isUtf8 } from 'node:buffer'
 import { LargeValue } from '../../../client/large/value.ts'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { GROWTH, mostBytesOfText } from '../../../protocol/json-text.ts'
-import { checkJson, type JsonLimits } from '../../../protocol/json-values.ts'
+import { checkJson } from '../../../protocol/json-values.ts'
 import type { Large } from '../../../protocol/large.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { encodeExactly } from '../../../protocol/msgpack/codec.ts'
 import { asExact } from '../../../protocol/msgpack/payload-values.ts'
@@ -37,32 +36,23 @@ type Head = Omit<Message, 'body'>
 type WireProperties = Pick<Message, 'properties' | 'raw'>
 
 /** A message for several queues is converted once. Nobody changes the job, so they can share it. */
-let lastJob: { message: Message; job: Data; hasFences: boolean } | null = null
+let lastJob: { message: Message; job: Data } | null = null
 
-/**
- * @param hasFences whether the cluster takes a listener's larger `meta`
- * @param hasUploads whether it takes a `LargeValue` as the payload
- * @returns the job, or why there is none
- */
-export function jobOf(message: Message, hasFences = true, hasUploads = true): Data | string {
+/** @returns the job, or why there is none */
+export function jobOf(message: Message): Data | string {
   const { body, payload } = message
-  const maxBytes = hasUploads ? LISTENER_LIMITS.bodyBytes : LISTENER_LIMITS.replicatedBytes
-  if (body.length > maxBytes && payload === undefined) {
-    const hint = hasUploads ? '' : `; more need level ${LEVELS.largeValues} of the rules`
-    return `the body has ${body.length} bytes, and a replicated queue takes at most ${maxBytes}${hint}`
-  }
-  if (lastJob?.hasFences !== hasFences) lastJob = null
+  if (body.length > LISTENER_LIMITS.bodyBytes && payload === undefined)
+    return `the body has ${body.length} bytes, and a replicated queue takes at most ${LISTENER_LIMITS.bodyBytes}`
   if (lastJob?.message === message) return lastJob.job
-  const job = convert(message, hasFences ? LIMITS.listenerMeta : LIMITS.meta)
-  if (typeof job !== 'string') lastJob = { message, job, hasFences }
+  const job = convert(message)
+  if (typeof job !== 'string') lastJob = { message, job }
   return job
 }
 
-function convert(message: Message, limits: JsonLimits): Data | string {
+function convert(message: Message): Data | string {
   const { body, payload } = message
-  const meta = metaOf(message, limits)
-  if (meta === null)
-    return `the properties do not fit into ${limits.bytes} bytes; more need level ${LEVELS.fences} of the rules`
+  const meta = metaOf(message)
+  if (meta === null) return `the properties do not fit into ${LIMITS.listenerMeta.bytes} bytes`
   if (payload !== undefined) return { meta, payload }
   if (isLargeBody(body.length)) return { meta, payload: new LargeValue(isUtf8(body) ? 'text' : 'bytes', body) }
   if (!isUtf8(body)) return { meta, payload: body }
@@ -98,15 +88,15 @@ export function acceptedAtOf(job: Data): number | undefined {
 export const bytesOfPayloadIn = ({ payload }: Data): number =>
   payload instanceof Uint8Array ? Math.ceil((4 * payload.length) / 3) : bytesOfJson({ payload })
 
-function metaOf({ exchange, routingKey, properties, raw }: Head, limits: JsonLimits): Data | null {
+function metaOf({ exchange, routingKey, properties, raw }: Head): Data | null {
   const meta: Data = { exchange, routing_key: routingKey }
   const isExact = addPlainProperties(meta, properties)
   if (!isExact) meta.raw = raw.toString('base64')
-  if (checkJson('meta', meta, { ...limits, bytes: Math.min(limits.bytes, PLAIN_BYTES) }) === null) return meta
+  if (checkJson('meta', meta, { ...LIMITS.listenerMeta, bytes: PLAIN_BYTES }) === null) return meta
   // Headers that are too deep, or too large to be there twice.
   const { headers: _, ...rest } = meta
   rest.raw = raw.toString('base64')
-  return checkJson('meta', rest, limits) === null ? rest : null
+  return checkJson('meta', rest, LIMITS.listenerMeta) === null ? rest : null
 }
 
 /**

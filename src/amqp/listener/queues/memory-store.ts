@@ -84,10 +84,6 @@ export class MemoryStore implements LocalStore {
     then(null)
   }
 
-  putForwarded(message: Message, then: Stored): void {
-    this.put(message, then)
-  }
-
   async take(max: number, { leave = 0 }: TakeOptions = {}): Promise<Entry[]> {
     const entries: Entry[] = []
     while (this.length > leave && entries.length < max) {
@@ -129,10 +125,6 @@ export class MemoryStore implements LocalStore {
 
   releasePrefetched(): null {
     return null
-  }
-
-  get countsPeeks(): boolean {
-    return false
   }
 
   /** Nothing needs it, because these messages end with their listener. */

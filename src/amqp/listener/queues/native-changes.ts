@@ -11,12 +11,12 @@ import { pause } from '../../../platform/base/waiting.ts'
 import type { Overview } from '../../../services/queues/listeners/overview.ts'
 import type { Term } from '../term.ts'
 import { ClusterStore } from './cluster-store.ts'
-import { listNative, type NativeView } from './native.ts'
+import type { NativeView } from './native.ts'
 import type { Queue } from './queue.ts'
 import { hasTtlOrLength } from './settings.ts'
 
 /** The pause between two rounds grows with the number of native queues. */
-const PAUSE_MS = { least: 1000, forEach: 5, forEachInOverview: 0.3 }
+const PAUSE_MS = { least: 1000, forEach: 0.3 }
 /** A check of a head reads the servers' files, so a round begins at most this many. */
 const MAX_HEADS = 50
 
@@ -31,9 +31,8 @@ export async function watchForNativeChanges(term: Term, listQueues: () => readon
   let watched = listReplicated()
   let earlier = new Map<number, Counts>()
   while (!term.ended.aborted) {
-    if (term.hasOverview) term.dormancy.noteQueues(watched.length)
-    const eachMs = term.hasOverview ? PAUSE_MS.forEachInOverview : PAUSE_MS.forEach
-    const pauseMs = Math.max(PAUSE_MS.least, earlier.size * eachMs)
+    term.dormancy.noteQueues(watched.length)
+    const pauseMs = Math.max(PAUSE_MS.least, earlier.size * PAUSE_MS.forEach)
     // A node wakes up at each full second anyway.
     await pause(term.link.isDirect ? untilSecond(pauseMs - PAUSE_MS.least) : pauseMs, term.ended)
     watched = listReplicated()
@@ -56,7 +55,6 @@ export async function watchForNativeChanges(term: Term, listQueues: () => readon
 
 /** By the position at which each queue was made, so a later queue with the same name is another one. */
 export async function readCounts(term: Term): Promise<Map<number, Counts>> {
-  if (!term.hasOverview) return new Map((await listNative(term)).map((view) => [view.n, view]))
   const { queues, counts, changed } = (await term.readFresh('listener:queues', {})) as Overview
   term.ages.notePosition(changed)
   const all = new Map<number, Counts>()
@@ -69,6 +67,5 @@ function needsCount({ settings }: Queue, store: ClusterStore, view: Counts, befo
   const { native, length } = store
   // A lease that is unknown only once may be that of a take whose reply is on its way.
   if (native.hasUnknownLease(view) && view.lease === before?.lease) return true
-  if (before !== undefined && store.mayHaveUnknownJobs(before) && store.mayHaveUnknownJobs(view)) return true
   return hasTtlOrLength(settings) && (length !== view.ready || length > (settings.arguments['x-max-length'] ?? length))
 }

@@ -12,7 +12,7 @@ import { refuse } from '../wire/refusal.ts'
 
 export type Native = { queue: string; channel: string }
 /** What the cluster says about a queue. `n` is the position at which it was made. */
-export type NativeView = QueueView & Partial<ListenerView> & { n: number; ready: number }
+export type NativeView = QueueView & ListenerView & { n: number }
 export type NativeJob = Data & {
   n: number
   attempt: number
@@ -46,11 +46,7 @@ async function makeQueue(term: Term, queue: string, warn: ThrottledWarn): Promis
 async function readViews(term: Term, request: Data): Promise<{ views: NativeView[]; next: unknown }> {
   const { queues, next } = await term.readFresh('queues', { ...request, listener: true })
   const views = queues as NativeView[]
-  for (const view of views) {
-    // Older servers do not know `listener`.
-    view.ready ??= view.waiting
-    term.ages.notePosition(view.changed ?? 0)
-  }
+  for (const view of views) term.ages.notePosition(view.changed)
   return { views, next }
 }
 
@@ -104,7 +100,7 @@ async function tryName(term: Term, queue: string, warn: ThrottledWarn): Promise<
     const view = await findOnOwnChannel(term, queue)
     // A request for a policy succeeds on a channel for which an operator has set one.
     if ((keeps as Keeps | undefined)?.by !== 'operator') return { view, isNew: true }
-    await term.write('queue.delete', term.hasFences ? { queue, made: view.n, if_unused: true } : { queue })
+    await term.write('queue.delete', { queue, made: view.n, if_unused: true })
   } catch (error) {
     if (!isRefused(error, 'bad_request', 'already_exists')) throw error
   }

@@ -33,10 +33,10 @@ export function rankOf(message: Message, readers: Iterable<QueueSettings>): numb
   return mode === '4.3' ? priority - NORMAL : 0
 }
 
-/** The servers store a negative rank as the positive field `yields`. @param hasNegativeRanks whether they know it */
-export function withRank(job: Data, rank: number, hasNegativeRanks: boolean): Data {
+/** The servers store a negative rank as the positive field `yields`. */
+export function withRank(job: Data, rank: number): Data {
   if (rank > 0) return { priority: rank, ...job }
-  return rank < 0 && hasNegativeRanks ? { yields: -rank, ...job } : job
+  return rank < 0 ? { yields: -rank, ...job } : job
 }
 
 export const rankOfJob = ({ priority = 0, yields = 0 }: Data): number => Number(priority) - Number(yields)

@@ -31,8 +31,6 @@ export type RemovableQueue = {
   forwarder(): Forwarder | null
   unforwardedCount(): number
   isGone(): boolean
-  /** While they are, the queue keeps what is too many or too old. */
-  arePeeksCostly(): boolean
   afterPass<Result>(method: () => Promise<Result>): Promise<Result>
   deferPuts<Result>(work: () => Promise<Result>): Promise<Result>
   dropSurplus(): Promise<void>
@@ -42,8 +40,6 @@ export type RemovableQueue = {
 export class Removal {
   /** Whether the queue is finding out if it may be deleted. */
   isDeleting = false
-  /** Whether it makes the last dead letters before all its messages go. */
-  isEmptying = false
   /** Set during the part of that in which no forwarded message may enter either. It resolves afterwards. */
   deletion: Promise<unknown> | null = null
   readonly #host: RemovalHost
@@ -58,7 +54,7 @@ export class Removal {
   purge(): Promise<number> {
     const { store, trimmer, forwarder, expiry, afterPass, deferPuts } = this.#queue
     return afterPass(async () => {
-      await deferPuts(() => this.#forwardSurplus(true))
+      await deferPuts(() => this.#forwardExpired())
       const count = await store.count()
       // A purge also lets the turns of two priorities begin anew.
       if (count > 0 || this.#queue.settings.rules === '4.0') await store.purge()
@@ -73,8 +69,6 @@ export class Removal {
   /** @returns how many messages the queue had, or why it stays */
   delete(conditions: Conditions): Promise<number | 'not empty' | 'in use'> {
     const { store, unforwardedCount, consumers } = this.#queue
-    const isCertain = (): boolean => !conditions.ifEmpty && !(conditions.ifUnused && consumers.size > 0)
-    const forward = (): Promise<void> => this.#forwardSurplus(isCertain())
     return this.#whileDeleting(async () => {
       for (;;) {
         const count = await store.count()
@@ -83,7 +77,7 @@ export class Removal {
         if (await this.#destroy(conditions)) return count
         if (conditions.ifUnused || conditions.ifEmpty) return conditions.ifEmpty ? 'not empty' : 'in use'
       }
-    }, forward)
+    }, true)
   }
 
   async deleteUnused(mayGo: () => Promise<boolean>): Promise<void> {
@@ -101,12 +95,12 @@ export class Removal {
    * Runs a method when nothing is on its way into the queue or out of it, and lets nothing enter meanwhile. Its own
    * dead letters leave before it makes others wait, so two queues never wait for each other.
    */
-  #whileDeleting<Result>(method: () => Promise<Result>, forward?: () => Promise<void>): Promise<Result> {
+  #whileDeleting<Result>(method: () => Promise<Result>, forwardsExpired = false): Promise<Result> {
     const { store, forwarder, afterPass, deferPuts } = this.#queue
     const run = async (): Promise<Result> => {
       this.isDeleting = true
       try {
-        if (forward !== undefined) await forward()
+        if (forwardsExpired) await this.#forwardExpired()
         await forwarder()?.settled
         const result = Promise.resolve(store.settled).then(method)
         this.deletion = Promise.allSettled([result])
@@ -129,22 +123,7 @@ export class Removal {
     return true
   }
 
-  /**
-   * A purge or a deletion must not take the messages that would be dead letters by now, had nothing been slow.
-   * @param isCertain whether all other messages go afterwards
-   */
-  async #forwardSurplus(isCertain: boolean): Promise<void> {
-    if (!this.#queue.arePeeksCostly()) return this.#forwardExpired()
-    if (!isCertain) return
-    this.isEmptying = true
-    try {
-      await this.#queue.dropSurplus()
-      await this.#forwardExpired()
-    } finally {
-      this.isEmptying = false
-    }
-  }
-
+  /** A purge or a deletion must not take the messages that would be dead letters by now, had nothing been slow. */
   async #forwardExpired(): Promise<void> {
     const { store, forwarder, expiry, deaths, dropSurplus } = this.#queue
     const calledAt = performance.now()

@@ -2,12 +2,9 @@
  * Makes the native queues of replicated ones, and keeps their routes. The changes for one name happen one after
  * the other.
  *
- * From level 17 on, the servers end the channel of a deleted queue (services/ends.ts). Below that, the listener
- * must erase it. That closes the name until a compaction has read all files, so channels are erased later, many
- * together. A channel stays if a native program has had it first, or has written its last message.
- *
- * The listener always erases the channel of a lost key's copies, and soon, so that none outlives the erasure of its
- * target.
+ * The servers end the channel of a deleted queue (services/ends.ts). Only that of a lost key's copies is erased by the
+ * listener, and soon, so that no copy outlives the erasure of its target. It stays if a native program has written its
+ * last message.
  */
 import { pause } from '../../../platform/base/waiting.ts'
 import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
@@ -22,9 +19,7 @@ import { isFromListener } from './jobs.ts'
 import { listNative, type Native, type NativeView, openNative } from './native.ts'
 import type { QueueSettings } from './settings.ts'
 
-/** The channels of deleted queues go early when there are this many. */
-const MAX_DELETED = 200
-/** The pause after a sweep that has left as many, because one takes only a part of thousands. */
+/** The pause after a sweep that has left some channels. */
 const BEHIND_MS = 30_000
 /** A `publish` is answered before it is ordered, so the servers get this long to hear that a channel is closed. */
 const CLOSING_MS = 2000
@@ -37,9 +32,9 @@ type Deleted = Extract<Saved, { kind: 'deleted' }>
 type Last = Data | 'none' | 'no channel'
 
 /** A native job may look like a listener's, but a listener writes nothing after its queue is `deleted`. */
-function isNative(last: Last, deleted: Deleted | undefined): boolean {
+function isNative(last: Last, deleted: Deleted): boolean {
   if (typeof last === 'string') return false
-  return deleted === undefined || !isFromListener(last) || (last.n as number) > (deleted.last ?? Infinity)
+  return !isFromListener(last) || (last.n as number) > (deleted.last ?? Infinity)
 }
 
 export class ReplicatedQueues {
@@ -82,16 +77,13 @@ export class ReplicatedQueues {
     return this.#inTurn(name, async () => {
       const { view, isNew } = await openNative(this.#term, name, this.#warn, this.#hasAnonymousClients)
       const { queue, channel } = view
-      const isOwn =
-        isNew &&
-        (this.#term.endsChannels || !isNative(await this.#lastMessage(channel, view.n), this.#deleted.get(name)))
       const route: Route = {
         kind: 'queue',
         ...named,
         settings,
         queue,
         channel,
-        ...(!isOwn && { keepsChannel: true }),
+        ...(!isNew && { keepsChannel: true }),
         ...owned,
       }
       await this.#save(route)
@@ -131,17 +123,14 @@ export class ReplicatedQueues {
       const deleted: Deleted = { kind: 'deleted', name: named.name, channel, ...(vhost !== undefined && { vhost }) }
       const isOwn = !this.#routes.get(name)?.keepsChannel && channel === queue
       this.#routes.delete(name)
-      const last = isOwn && this.#mustErase(deleted) ? await this.#lastMessage(channel) : 'no channel'
+      const last = isOwn && isCopiesName(deleted.name) ? await this.#lastMessage(channel) : 'no channel'
       // The name of a channel that was erased must not be written again.
       if (last === 'no channel') return this.#saved.remove([deleted])
       deleted.last = last === 'none' ? 0 : (last.n as number)
       await this.#saved.set(deleted, channel)
-      if (this.#deleted.set(name, deleted).size >= MAX_DELETED || isCopiesName(name)) this.#sweepNow()
+      this.#deleted.set(name, deleted)
+      this.#sweepNow()
     })
-  }
-
-  #mustErase({ name }: Deleted): boolean {
-    return !this.#term.endsChannels || isCopiesName(name)
   }
 
   async #lastMessage(channel: string, before?: unknown): Promise<Last> {
@@ -166,21 +155,16 @@ export class ReplicatedQueues {
   async #sweepRegularly(): Promise<void> {
     const { ended } = this.#term
     while (!ended.aborted) {
-      const isBehind = this.#deleted.size >= MAX_DELETED || [...this.#deleted.keys()].some(isCopiesName)
-      await pause(isBehind ? BEHIND_MS : LISTENER_LIMITS.sweepMs, ended, (release) => {
+      await pause(this.#deleted.size > 0 ? BEHIND_MS : LISTENER_LIMITS.sweepMs, ended, (release) => {
         this.#sweepNow = release
       })
-      if (!this.#term.hasFences) continue
       await this.#sweep([...this.#deleted.values()].slice(0, LIMITS.leaseJobs)).catch(
         ({ message }: Error) => ended.aborted || this.#warn('cannot delete the channel of a queue', { why: message }),
       )
     }
   }
 
-  /**
-   * The channels are closed first, so that no message comes between the look at the last one and the deletion. That
-   * needs fences.
-   */
+  /** The channels are closed first, so that no message comes between the look at the last one and the deletion. */
   async #sweep(all: readonly Deleted[]): Promise<void> {
     const close = (closing: string[]): Promise<unknown> => this.#term.write('listener.hold', { closing })
     const each = (change: (deleted: Deleted) => Promise<unknown>): Promise<unknown> =>
@@ -203,7 +187,7 @@ export class ReplicatedQueues {
 
   /** @returns whether the channel is now left to the servers, or to the native program that has written to it */
   async #leaveIfUsed(deleted: Deleted): Promise<boolean> {
-    if (this.#mustErase(deleted) && !isNative(await this.#lastMessage(deleted.channel), deleted)) return false
+    if (isCopiesName(deleted.name) && !isNative(await this.#lastMessage(deleted.channel), deleted)) return false
     await this.#saved.remove([deleted])
     return this.#deleted.delete(fullName(deleted))
   }

@@ -87,9 +87,8 @@ export const hasTtlOrLength = ({ arguments: given }: QueueSettings): boolean =>
   (given['x-message-ttl'] ?? given['x-max-length']) !== undefined
 
 /** These arguments depend on which messages are ready, or on how often a message was taken. */
-export function forbidsPrefetch(settings: QueueSettings, hasDeliveryOrders: boolean): boolean {
-  const limitsTakes =
-    limitOfTakes(settings) < Number.POSITIVE_INFINITY && !(hasDeliveryOrders && settings.rules !== undefined)
+export function forbidsPrefetch(settings: QueueSettings): boolean {
+  const limitsTakes = limitOfTakes(settings) < Number.POSITIVE_INFINITY && settings.rules === undefined
   return hasTtlOrLength(settings) || 'x-max-priority' in settings.arguments || limitsTakes
 }
 

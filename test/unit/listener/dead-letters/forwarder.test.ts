@@ -186,7 +186,7 @@ test('a message from memory goes again only to the target that has refused it', 
   const { scene, source, forwarder, retry } = createForwarder(t, (scene) => scene.inMemory('source', AT_MOST_ONCE))
   const accepting = scene.inMemory('accepting')
   const refusing = scene.inMemory('refusing')
-  t.mock.method(refusing.store, 'putForwarded', (_: unknown, then: Stored) => then('refused'), { times: 1 })
+  t.mock.method(refusing.store, 'put', (_: unknown, then: Stored) => then('refused'), { times: 1 })
   scene.bind(accepting, refusing)
   source.store.put(messageWith('body'), assert.ifError)
   await forwarder.add((await source.store.take(1))[0]!, 'expired')

@@ -105,18 +105,3 @@ test('a large body is uploaded for three copies at a time, and the caller gets i
   assert.deepEqual(bodies, [LARGE_BODY])
   assert.ok(targets.every(({ native }) => native.hasLarge))
 })
-
-test('without fences, nothing is sent to a deleted queue, and early copies have requests of their own', async () => {
-  const { scene, forward, outline } = createSender('a', 'b', 'c')
-  scene.term.hasFences = false
-  scene.deleted.add('c')
-  assert.equal(await forward(jobWith('body')), 'refused')
-  assert.deepEqual(outline(), [])
-  scene.deleted.clear()
-  assert.equal(await forward(jobWith(LONG_BODY)), 'closed')
-  assert.deepEqual(
-    scene.enqueued.map(({ channel }) => channel),
-    ['a', 'b'],
-  )
-  assert.deepEqual(outline(), ['close c'])
-})

@@ -72,13 +72,11 @@ export class Scene {
   /** The `queue.finish` requests that the cluster has stored. */
   readonly requests: FinishRequest[] = []
   /** The copies that were added by requests of their own. */
-  readonly enqueued: Data[] = []
   /** The jobs that were closed without a request for copies. */
   readonly purgedJobs: number[] = []
   readonly warnings: string[] = []
-  /** The waiting queues that count as not empty, and the replicated queues that the cluster has deleted. */
+  /** The waiting queues that count as not empty. */
   readonly withBacklog = new Set<string>()
-  readonly deleted = new Set<string>()
   /** The cluster calls this before it stores a request. It may throw a refusal, or delay the answer. */
   onRequest: (request: FinishRequest) => unknown = () => {}
   /** What a request for a waiting queue gives: the queue, none, or the promise of a creation that is under way. */
@@ -88,8 +86,6 @@ export class Scene {
   isAbandoned = false
   readonly term = {
     n: TERM_BEGAN,
-    hasFences: true,
-    write: async (_: string, data: Data) => this.enqueued.push(data),
   }
   readonly host: ForwarderHost
   #routingVersion = 0
@@ -143,7 +139,7 @@ export class Scene {
     )
     const store = {
       isShared: true,
-      native: { queue: name, channel: name, made, hasLarge: false, exists: async () => !this.deleted.has(name) },
+      native: { queue: name, channel: name, made, hasLarge: false },
       jobOf(message) {
         const job = jobOf(message) as Data
         return queue.role.completeJob?.(job, message) ?? job
@@ -157,7 +153,7 @@ export class Scene {
     const queue: TestQueue<SharedStore> = this.#add(name, queueArguments, store)
     const upload = (jobs: Data[], commit: (uploaded: Data[]) => Promise<void>) =>
       commit(jobs.map(({ payload: _, ...job }) => ({ ...job, large: 'uploaded' })))
-    const options = { term: this.term as unknown as Term, bodies: { upload } as never, settings: queue.settings }
+    const options = { term: this.term as unknown as Term, bodies: { upload } as never }
     Object.assign(store, { sender: new JobSender(options, finisher, store) })
     return queue
   }

@@ -125,7 +125,7 @@ export class InForce {
   #place(item: Item, all: Map<string, Placed>): void {
     const [policy] = this.#read(item).policies
     if (policy === undefined) return void all.delete(idOf(item))
-    // D32: version 0.3.0 has only seen the policies of the file.
+    // D32: the earlier choice was made only among the policies of the file.
     if (item.source !== 'file') policy.skippedBy = {}
     all.set(idOf(item), { policy, place: item.place ?? Number.MAX_SAFE_INTEGER })
   }

@@ -8,7 +8,6 @@ import { ClusterKey } from '../../../../platform/keys/cluster-key.ts'
 import type { Data } from '../../../../protocol/envelope.ts'
 import { quote } from '../../../../protocol/errors.ts'
 import { checkJson } from '../../../../protocol/json-values.ts'
-import { LEVELS } from '../../../../protocol/levels.ts'
 import { LIMITS } from '../../../../protocol/limits.ts'
 import { bytesOfJson } from '../../../../protocol/payload/text.ts'
 import { MARKS, type Mark } from '../../../../protocol/stored-definitions.ts'
@@ -146,10 +145,8 @@ export class StoredDefinitions {
     this.#missing = merged.missing
     this.#marks = stored.marks
     this.#storeSettings = () => this.#storeMerged(stored, merged)
-    const store = (): Promise<void> => this.#inTurn(async () => {}).catch(() => {})
-    term.onStoredDefinitions = () => void store()
     // Consumers must be able to empty a full disk.
-    if (term.storesDefinitions) await term.disk.unlessFull(store())
+    await term.disk.unlessFull(this.#inTurn(async () => {}).catch(() => {}))
   }
 
   /** Goes on with the deletions of virtual hosts that an earlier term has begun. */
@@ -229,10 +226,8 @@ export class StoredDefinitions {
   }
 
   #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
-    const { term } = this.#common
     const result = this.#last.then(async () => {
-      if (!term.storesDefinitions) await term.refreshLevel()
-      if (term.storesDefinitions) await this.#storeSettings?.()
+      await this.#storeSettings?.()
       return work()
     })
     this.#last = result.catch(() => {})
@@ -250,11 +245,6 @@ export class StoredDefinitions {
     // Without a write, nothing would show that another listener has taken over, and has changed the same item.
     if (changes.length === 0 && (await term.checkCurrent()) === false) term.ended.throwIfAborted()
     if (changes.length === 0) return
-    if (!term.storesDefinitions)
-      refuse(
-        'PRECONDITION_FAILED',
-        `stored users, vhosts and policies need level ${LEVELS.storedDefinitions} of the rules; compasso status says what the upgrade waits for`,
-      )
     const guest = changes.find(({ id }) => id === userId(GUEST))
     const endsGuest = guest !== undefined && !guest.item?.isBuiltIn && this.users.get(GUEST)?.isBuiltIn === true
     const steps: { change: Change; routes: RouteChange[] }[] = []

@@ -10,7 +10,7 @@ import { counts } from '../../counts.ts'
 import { type Message, sizeOf } from '../../message.ts'
 import type { ForwardedMessage } from '../death-headers.ts'
 import { isAtLeastOnce } from '../settings.ts'
-import { isJob, type Sender } from '../store.ts'
+import type { Sender } from '../store.ts'
 import type { Router } from './router.ts'
 import type { ForwarderHost, LeavingMessage, Source, Target } from './types.ts'
 
@@ -38,7 +38,7 @@ export class Dispatcher {
     const targets = routed.filter((target) => !target.isFull() && !target.isGone)
     if (isAtLeastOnce(this.#source.settings) && targets.length < routed.length) return false
     const { store } = this.#source
-    const hasLeft = await (store.isShared && isJob(leaving.entry)
+    const hasLeft = await (store.isShared
       ? this.#sendJob(store.sender, leaving, forwarded, targets)
       : this.#sendFromMemory(leaving, forwarded, targets))
     if (hasLeft && routed.length === 0 && !leaving.reached?.length) this.#noteNoRoute(forwarded)
@@ -128,7 +128,7 @@ export class Dispatcher {
 /** @returns the targets that have refused the message */
 async function putInAll(message: Message, targets: readonly Target[]): Promise<Target[]> {
   const failures = await Promise.all(
-    targets.map(({ store }) => new Promise((onStored) => store.putForwarded(message, onStored))),
+    targets.map(({ store }) => new Promise((onStored) => store.put(message, onStored))),
   )
   return targets.filter((_, index) => failures[index] !== null)
 }

@@ -3,9 +3,6 @@
  * such a queue are jobs in the cluster. One request closes the job and adds its copies as *follow-ups*, so both happen
  * or neither does. If the copies need several requests, only the last one closes the job, and each copy has a `dedupe`
  * name, so that the cluster ignores it if this listener or the next one sends it again.
- *
- * A *term* is the period in which one listener is active. With *fences*, the servers refuse a request that is meant for
- * an earlier term or a deleted queue; a cluster at an older feature level has none.
  */
 import { CallError } from '../../../../client/error.ts'
 import { LargeValue } from '../../../../client/large/value.ts'
@@ -18,15 +15,12 @@ import type { Term } from '../../term.ts'
 import { type Finisher, type Outcome, REQUEST_BYTES } from '../finisher.ts'
 import { bytesOfPayloadIn, LINE_BYTES, REFERENCE_BYTES } from '../jobs.ts'
 import { isMissing } from '../native-queue.ts'
-import { isAtLeastOnce, type QueueSettings } from '../settings.ts'
 import type { Entry, Fate, ForwardTarget, Sender, Store } from '../store.ts'
 
 /** The copies of a large body in one request. The first upload must not time out while the others are made. */
 const MAX_UPLOADS_PER_REQUEST = 3
-/** The error for copies that were not stored, if the servers have not refused the request that closes the job. */
-const UNSENT = Symbol('unsent')
 
-type Options = { term: Term; bodies: LargeBodies; settings: QueueSettings }
+type Options = { term: Term; bodies: LargeBodies }
 
 export class JobSender implements Sender {
   readonly #options: Options
@@ -69,16 +63,10 @@ export class JobSender implements Sender {
     for (const copy of copies) setDedupe(copy, dedupe, message.waiting?.dedupe)
     if (needsParts) this.#sentInParts.add(entry)
     const notifyTargets = targets.map((target) => target.expectForwarded())
-    // Without fences, the servers would accept a copy for a queue that is deleted, and it would be lost.
-    const checksTargets = !term.hasFences && targets.length > 0 && isAtLeastOnce(this.#options.settings)
 
     let storedCopies = 0
     let error: unknown
     const send = async (): Promise<void> => {
-      if (checksTargets && (await Promise.all(targets.map(({ native }) => native.exists()))).includes(false)) {
-        error = UNSENT
-        return
-      }
       do {
         const followUps = copies.slice(storedCopies, storedCopies + copiesPerRequest)
         const isLast = storedCopies + copiesPerRequest >= copies.length
@@ -101,7 +89,7 @@ export class JobSender implements Sender {
         .catch((failure) => {
           error = failure
         })
-    await this.#inOrder(needsParts || checksTargets || needsBody, needsBody ? sendWithBody : send)
+    await this.#inOrder(needsParts || needsBody, needsBody ? sendWithBody : send)
 
     for (const [index, notify] of notifyTargets.entries())
       notify(index < storedCopies ? message : null, isRefusalOfCopies(error))
@@ -124,15 +112,9 @@ export class JobSender implements Sender {
 
   /** Sends one request. @returns the error for which it was not stored, or undefined */
   async #report(outcome: Outcome): Promise<unknown> {
-    const { term } = this.#options
     if (outcome.followUps![0]?.payload instanceof LargeValue) return this.#uploadAndReport(outcome)
-    if (outcome.ending.how !== 'leased' || term.hasFences) return this.#finisher.add(outcome).then(() => outcome.error)
-    // Servers without fences take no follow-ups for a job that stays leased, so these copies are added one by one.
-    const enqueue = ({ channel, ...job }: Data): Promise<unknown> => term.write('enqueue', { channel, jobs: [job] })
-    return Promise.all(outcome.followUps!.map(enqueue)).then(
-      () => undefined,
-      () => UNSENT,
-    )
+    await this.#finisher.add(outcome)
+    return outcome.error
   }
 
   #uploadAndReport(outcome: Outcome): Promise<unknown> {
@@ -172,4 +154,4 @@ function setDedupe(copy: Data, name: string | undefined, inherited: string | und
 
 /** Whether a request has failed because of its copies, so that the job is still leased and can be tried again. */
 export const isRefusalOfCopies = (error: unknown): boolean =>
-  error === UNSENT || (error instanceof CallError && error.code !== 'lease_lost' && !isMissing(error))
+  error instanceof CallError && error.code !== 'lease_lost' && !isMissing(error)

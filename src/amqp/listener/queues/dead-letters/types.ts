@@ -77,7 +77,7 @@ export type RouterHost = {
   targetsOf(forwarded: ForwardedMessage, source: Source): Target[]
   /** Why the source may not pass this message on now, such as a lack of rights, or null if it may. */
   whyStopped(source: Source, forwarded: ForwardedMessage): string | null
-  /** Whether clients may be about to declare again the routes that this message lost with an earlier listener. */
+  /** Whether clients may be about to declare again the routes that this message lost with an earlier term. */
   mayLackRoutes(entry: Pick<Entry, 'n'>): boolean
   /** A number that rises whenever the result of the three methods above, or what a target accepts, may have changed. */
   routingVersion(): number

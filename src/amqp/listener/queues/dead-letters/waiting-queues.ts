@@ -58,9 +58,8 @@ export class WaitingQueues implements Waiting {
     this.#host = host
   }
 
-  /** Servers without fences cannot refuse a late request, which could then delete a waiting queue with its messages. */
   get canGrow(): boolean {
-    return this.#host.term.hasFences && performance.now() - this.#refusedAt >= REFUSED_MS
+    return performance.now() - this.#refusedAt >= REFUSED_MS
   }
 
   /** Call this for each new replicated queue. */

@@ -10,6 +10,7 @@
  *   moved on now stay.
  */
 import { isDeepStrictEqual } from 'node:util'
+import { type Policy, rankPolicies, targetOf, withPolicy } from '../definitions/policies.ts'
 import {
   isAtLeastOnce,
   type QueueArguments,
@@ -18,7 +19,6 @@ import {
   rejectsOverflow,
 } from '../queues/settings.ts'
 import { deliveryLimitOf } from '../queues/versions.ts'
-import { type Policy, rankPolicies, targetOf, withPolicy } from './policies.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 
