@@ -91,13 +91,6 @@ groups:
         expr: >
           count by (job, queue, kind) (compasso_jobs_trouble)
           >= on (job) group_left count by (job) (compasso_jobs_watched) / 2
-      # Older servers report no troubles.
-      - record: queue:compasso_jobs_untaken:older_servers
-        expr: >
-          queue:compasso_job_oldest_seconds:median > 60
-          and on (job, queue) queue_state:compasso_jobs:median{state="leased"} == 0
-          unless on (job, queue) rate(compasso_jobs_total[2m]) > 0
-          unless on (job) compasso_jobs_watched
       - alert: CompassoBacklogGrows
         expr: queue_kind:compasso_jobs_trouble:majority{kind="growing_backlog"}
         for: 1m
@@ -144,9 +137,7 @@ groups:
         annotations:
           summary: A job has waited for a quarter of an hour. The queue needs more workers.
       - alert: CompassoJobsWithoutWorker
-        expr: >
-          max by (job, queue) (queue_kind:compasso_jobs_trouble:majority{kind="no_worker"})
-          or queue:compasso_jobs_untaken:older_servers
+        expr: max by (job, queue) (queue_kind:compasso_jobs_trouble:majority{kind="no_worker"})
         for: 2m
         annotations:
           summary: Jobs wait, and no worker takes any.

@@ -38,7 +38,6 @@ export const SERVED: Targets = {
           asked = route
         },
         toClient: send,
-        weakensTokens: () => true,
         stamp: (write) => write(1),
         timestamp: () => 0,
       })

@@ -68,8 +68,8 @@ const ROWS: readonly Row[] = [
     'properties must fit the meta of a native job',
     'republishing',
     `${QUEUES}/jobs.js`,
-    'LIMITS.listenerMeta',
-    'LIMITS.meta',
+    'rest, LIMITS.listenerMeta',
+    'rest, LIMITS.meta',
   ],
   [
     'a consumer that has lost a race gets no claim',
@@ -83,8 +83,8 @@ const ROWS: readonly Row[] = [
     'expiry stops at a message with a priority',
     'priorities',
     `${QUEUES}/native-queue.js`,
-    'known: this.#known, ...fences',
-    'known: this.#known, ...fences, upto: fences.peek && this.made + 30',
+    '...fences,\n',
+    '...fences, upto: fences.peek && this.made + 30,\n',
   ],
   [
     'the clock that is furthest ahead decides a TTL',
@@ -99,8 +99,8 @@ const ROWS: readonly Row[] = [
     'the headers of a dead letter count for the limit',
     'largeMessages',
     `${QUEUES}/jobs.js`,
-    'body.length > maxBytes &&',
-    'body.length + message.raw.length > maxBytes &&',
+    'body.length > LISTENER_LIMITS.bodyBytes &&',
+    'body.length + message.raw.length > LISTENER_LIMITS.bodyBytes &&',
   ],
   [
     'a busy consumer switches TTL and length off',

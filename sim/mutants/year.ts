@@ -29,9 +29,9 @@ const ROWS: readonly Row[] = [
   [
     'a deleted AMQP queue is erased',
     'defaults costs deleted-amqp-queue',
-    'amqp/listener/term.js',
-    '>= LEVELS.ageing',
-    '< 0',
+    'amqp/listener/queues/replicated.js',
+    'import { isCopiesName }',
+    'const isCopiesName = () => true; import {}',
   ],
   [
     'each compaction reads the segments of dead jobs',

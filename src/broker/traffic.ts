@@ -44,8 +44,6 @@ export type Outlet = {
   readonly waiting: number
   /** Whether a request would be sent to a worker at once. */
   readonly open: boolean
-  /** For the main back end: whether one of its servers is too old to accept weak tokens. */
-  readonly needsFullTokens?: boolean
   send(request: Request): void
 }
 
@@ -70,10 +68,6 @@ export const MAX_WAITING = 1000
 export const MAIN = 0
 const EMPTY = Buffer.alloc(0)
 const UNREADABLE = refuse('internal', "the worker's reply is not MessagePack, so it cannot be sent as JSON")
-const NO_NEW_SERVER = refuse(
-  'unavailable',
-  'the servers are too old to check the rights of a limited key; upgrade them',
-)
 const NOTHING = {
   requests: 0,
   replies: 0,
@@ -146,7 +140,6 @@ export class Traffic {
         this.outlets[MAIN]!.send(request)
       },
       toClient,
-      weakensTokens: () => this.#weakensTokens,
       stamp: (write) => this.#stamp(write),
       timestamp: this.#timestamp,
     })
@@ -175,10 +168,6 @@ export class Traffic {
 
   get clock(): number {
     return this.#clock
-  }
-
-  get #weakensTokens(): boolean {
-    return this.outlets[MAIN]!.needsFullTokens !== true
   }
 
   readings(): Readings {
@@ -247,33 +236,19 @@ export class Traffic {
     return this.#clock
   }
 
-  /** Whether only a server that checks rights may get a request. */
-  isLimited({ publicKey }: Request): boolean {
-    return this.#callers.of(publicKey)?.rights != null
-  }
-
-  /** Refuses a limited key's request, because no server checks rights. */
-  refuseLimited(request: Request, now: number): void {
-    this.#dispatch.remove(request)
-    this.#refuse(request, NO_NEW_SERVER, now)
-  }
-
-  /**
-   * Makes the frames of a request for a worker. The request is stamped, and counted as sent.
-   * @param checksCallers whether the worker is a server that does
-   */
-  toFrames(request: Request, now: number, checksCallers = false): Buffer[] {
+  /** Makes the frames of a request for a worker. The request is stamped, and counted as sent. */
+  toFrames(request: Request, now: number): Buffer[] {
     if (request.attempts === 0) request.wakesSeen = this.parking.wakes
     this.#dispatch.sent(request, now)
     this.#clock = tick(this.#clock)
-    const body = request.backEnd !== MAIN && this.#weakensTokens ? bodyWithWeakTokens(request.body) : request.body
+    const body = request.backEnd !== MAIN ? bodyWithWeakTokens(request.body) : request.body
     this.#messages?.sent(request.backEnd === MAIN ? 'broker>server' : 'broker>worker', body, this.#clock)
     // A lone server would get the request again, and decode it a second time.
     const isForLoneServer = request.backEnd === MAIN && this.outlets[MAIN]!.workers === 1
     const mayReturn = !isForLoneServer && this.#dispatch.mayReturn(request)
     const stamp = writeStamp(this.#boot, request.number, this.#clock, mayReturn)
     if (request.backEnd === MAIN) offerParking(stamp, request.mayPark)
-    const caller = checksCallers ? this.#callers.of(request.publicKey) : null
+    const caller = request.backEnd === MAIN ? this.#callers.of(request.publicKey) : null
     if (caller === null) return [...request.route, stamp, EMPTY, body]
     markCaller(stamp)
     return [...request.route, caller.frame, stamp, EMPTY, body]

@@ -15,7 +15,6 @@ import { type Peer, readPeer, showPeer } from '../platform/config/peers.ts'
 import { awaitsFounding, clusterOfFolder, clusterOfRestored } from '../platform/disk/marks.ts'
 import type { ClusterKey } from '../platform/keys/cluster-key.ts'
 import type { Logger } from '../platform/logger/logger.ts'
-import { askServerStatus } from '../platform/net/ask.ts'
 import { settleCluster } from '../platform/net/own-cluster.ts'
 import { notedPeers } from '../platform/process/peers-note.ts'
 import { KEEP_IT } from '../protocol/advice.ts'
@@ -119,13 +118,10 @@ function askPeers(node: Node, isHurried: boolean): Promise<Answer[]> {
   })
 }
 
-async function askPeer({ config, identity, clusterKey }: Node, peer: Peer): Promise<Answer> {
+async function askPeer({ config, identity }: Node, peer: Peer): Promise<Answer> {
   const its = await askNode(peer, config).catch(() => null)
   if (!isMap(its) || its.key !== identity.key) return silent(peer)
-  // In a node of an older release, only the server names its cluster.
-  const url = `tcp://${peer.host}:${config.peerPort - config.portOffset + peer.offset}`
-  const cluster =
-    its.cluster ?? (await askServerStatus({ url, port: 'peers', credentials: clusterKey.credentials }))?.cluster
+  const { cluster } = its
   return { peer, cluster: isCluster(cluster) ? cluster : NO_CLUSTER, peers: String(its.peers), access: its.access }
 }
 

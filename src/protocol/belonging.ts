@@ -1,7 +1,7 @@
 /**
  * Decides whether two processes belong together (J1 to J3 of core/ref/INVARIANTS.md). The secret cannot tell, because a
- * restored backup has that of its origin. So each process names its cluster. Users' programs and older releases name
- * none, and pass. A process that does not know its cluster yet is *undecided*, and names its ref instead.
+ * restored backup has that of its origin. So each process names its cluster. Users' programs name none, and
+ * pass. A process that does not know its cluster yet is *undecided*, and names its ref instead.
  *
  * Some mistakes look exactly like correct operation, and so pass:
  * - A process without a running server in its `DATA_DIR` hears nothing of its cluster for 3 s, while its `ref` and a
@@ -92,7 +92,7 @@ export type Clues = {
   guessed?: Cluster | undefined
 }
 
-/** @returns null if the process must stay undecided. Among older releases it names nothing, as they do. */
+/** @returns null if the process must stay undecided. Among processes that name nothing, it does the same. */
 export function clusterOfProcess(clues: Clues): Cluster | null {
   const { running, noted, folder, ref, heard } = clues
   const ifHeard = (cluster?: Cluster): Cluster | undefined => heard.find((one) => one === cluster)

@@ -7,9 +7,8 @@ import { encode, tryDecode } from './msgpack/codec.ts'
 import { ANONYMOUS_CALLER, type Caller, KEY_LIMITS, NO_RIGHTS, type Rights, readRights } from './rights.ts'
 
 /**
- * The ZMTP identity with which a server tells a broker that it enforces rights and accepts weak tokens. It is part of
- * the handshake, so the broker knows before the first request. A broker that does not look for it ignores it, as every
- * DEALER does.
+ * The ZMTP identity with which a server tells a broker that it enforces rights. Unless ACCESS is open, a broker gives
+ * no request to a server without it.
  */
 export const CHECKS_CALLERS = 'checks-callers'
 

@@ -15,7 +15,7 @@ const isChange = (value: unknown): value is FileChange =>
   typeof value.text === 'string' &&
   (value.state === 'repairing' || value.state === 'lost' || value.state === 'repaired')
 
-/** Reads the field `changes` of a status. A server of an earlier version does not send it. */
+/** Reads the field `changes` of a status. A server that is loading does not send it. */
 export const readChanges = (value: unknown): FileChange[] => (Array.isArray(value) ? value.filter(isChange) : [])
 
 export function countByState(changes: readonly FileChange[]): Record<FileChange['state'], number> {

@@ -38,7 +38,7 @@ export const diskAllows = (disk: DiskState, use: DiskUse): boolean =>
 
 export type DiskStatus = {
   diskFull: boolean
-  /** With `diskFull`: whether its reserve is used up too. An older server leaves it out, and has no reserve. */
+  /** With `diskFull`: whether its reserve is used up too. */
   diskExhausted?: boolean
   /** When the disk will be full, if that is within a week. */
   diskFullInMs?: number

@@ -49,7 +49,7 @@ type Table = typeof JOB_FIELDS
 
 export type JobField = keyof Table
 
-/** Stored data of earlier releases has exactly these columns, so this list must never change. */
+/** Stored data has exactly these columns, so this list must never change. */
 const FIXED_FIELDS = [
   'n',
   'bytes',

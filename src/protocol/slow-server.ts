@@ -1,6 +1,6 @@
 /**
  * A server tells the brokers when its disk becomes slower than the others', and when that ends. The message has the
- * form of a wake (park.ts) without a count, which an older broker ignores.
+ * form of a wake (park.ts) without a count.
  */
 import { encode } from './msgpack/codec.ts'
 import { WAKE } from './park.ts'

@@ -109,7 +109,7 @@ export function everyServer({ servers, ranks }: RefStatus): ListedServer[] {
 /** Whether a server has yet to open its files. */
 export const isStarting = (state: string): boolean => state === 'loading' || state === 'repairing'
 
-/** Both readers fill in what older versions leave out, and keep what newer ones add. Null if this is no status. */
+/** Both readers fill in what a starting process leaves out, and keep what newer ones add. Null if this is no status. */
 export function readServerStatus(data: Data): ServerReply | null {
   if (typeof data.state !== 'string' || typeof data.position !== 'number') return null
   const { origin = null, view = null, digest = null, unordered = 0, ...rest } = data as ServerReply

@@ -105,8 +105,7 @@ export type StorageReport = DiskStatus & {
   moreChannels: number
   defaultRule: RetentionPolicy | null
   fallbackRule?: RetentionPolicy
-  /** Older versions leave it out. */
-  jump?: Jump | null
+  jump: Jump | null
   /** The time of the last backup, if one is marked. */
   backupAt?: number
   /** The lines that were given up as damaged, if any were. */
@@ -175,8 +174,7 @@ export type KeepPreview = Keeping &
     defaultRule?: RetentionPolicy
   }
 
-/** Older servers leave out `bytes`. */
-export type AskedLimits = { count: number; channels: { channel: string; ms: number; bytes?: number }[] }
+export type AskedLimits = { count: number; channels: { channel: string; ms: number; bytes: number }[] }
 
 export type KeepReply = Keeping
 
@@ -207,7 +205,7 @@ export type SnapshotReply = SnapshotReport & { cluster: Cluster }
 export type StorageTools = {
   /** For a backup: `length` bytes of JSON in pages (server/storage/inventory.ts). `after` is a Lamport clock. */
   inventory: [{ after: number } | { token: string; from: number }, { token: string; length: number; bytes: Uint8Array }]
-  /** Marks the backup of an inventory that this process has given. Below level 17, it does nothing. */
+  /** Marks the backup of an inventory that this process has given. */
   backup: [{ digest: string; replaces?: string }, Record<string, never>]
   storage: [StorageRequest, StorageReport]
   keep: [KeepRequest, KeepReply]

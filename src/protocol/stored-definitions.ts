@@ -7,7 +7,7 @@
 /** All these routes begin with this. The name of any other route is a hash without a space. */
 export const DEFINITION_PREFIX = 'definition '
 
-/** The `kind` in their values. Older listeners ignore routes of a kind that they do not know. */
+/** The `kind` in their values. */
 export const DEFINITION_KIND = 'definition'
 
 export const MARKS = {
@@ -15,7 +15,7 @@ export const MARKS = {
   hadUsers: `${DEFINITION_PREFIX}mark: had users`,
   /** An operator has deleted the built-in `guest`, or has given it a password. */
   lostGuest: `${DEFINITION_PREFIX}mark: lost guest`,
-  /** Something is stored that a listener's settings do not tell it. So an older listener gets no term (D44). */
+  /** Something is stored that a listener's settings do not tell it. So one that would ignore it gets no term (D44). */
   provisioned: `${DEFINITION_PREFIX}mark: provisioned`,
 } as const
 

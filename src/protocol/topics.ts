@@ -22,7 +22,7 @@ export const namesReplicas = (prefix: string): boolean => /^replica(\/\d{0,4})?$
 /** A proxy subscribes to a topic that begins like this, and each server answers on it (proxy/roll-call.ts). */
 export const ROLL_CALL_PREFIX = 'servers/roll-call/'
 
-/** A proxy names its cluster in a roll call, which no client can make, and which older servers answer harmlessly. */
+/** A proxy names its cluster in a roll call, which no client can make. */
 const NAMING_PREFIX = `${ROLL_CALL_PREFIX}cluster/`
 
 export const namingTopic = (cluster: string, nonce: string): string => `${NAMING_PREFIX}${cluster}/${nonce}`

@@ -10,5 +10,5 @@
  */
 export const WELCOME_TOPIC = 'servers/welcome'
 
-/** To such a subscription the proxy answers at once, with `cluster`. An older one sends the usual welcome. */
+/** To such a subscription the proxy answers at once, with `cluster`. */
 export const WHICH_CLUSTER_PREFIX = `${WELCOME_TOPIC}/cluster/`

@@ -23,7 +23,7 @@ export class Naming {
     const cluster = ownCluster()
     if (cluster === clusterOfTopic(this.#topic)) return
     if (this.#topic !== '') this.#tell(this.#topic, false)
-    // A server does not hear of a topic that an earlier proxy at this address has subscribed to.
+    // A server does not hear of a topic that the previous proxy at this address has subscribed to.
     this.#topic = namingTopic(cluster, randomBytes(4).toString('hex'))
     this.#tell(this.#topic, true)
   }

@@ -1,7 +1,6 @@
 /**
  * The addresses of the clients that standbys pass on. On the connection on which it follows, a standby writes the line
  * `OWN CLIENT` for each of them, and `OWN` when that one has gone. `OWN` is the address that the active listener sees.
- * Older listeners neither write nor read these lines.
  */
 import type { Readable } from 'node:stream'
 import { LISTENER_LIMITS } from './limits.ts'

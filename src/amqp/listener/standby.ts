@@ -47,7 +47,6 @@ function connectTo(address: string): Socket {
 
 /** The active listener's side of the connection. It ends with the term. */
 export function acceptStandby(socket: Socket, term: Term, secret: Buffer, healthPort: number): void {
-  // An older standby reads only the first line.
   const proof = `${proofOf(secret, term.n)}health ${healthPort}\ncluster ${ownCluster()}\n`
   // A listener that is cut off falls silent, so that another may try.
   const beat = (): unknown => term.isCutOff || socket.writableNeedDrain || socket.write(proof)
@@ -127,7 +126,7 @@ export class Following {
 function isForeign({ term, address }: Active, said: string): boolean {
   const cluster = /\ncluster ([\w-]+)\n/.exec(said)?.[1] ?? ''
   if (isFounded(cluster)) return meet({ cluster, port: 'clients', address }) !== null
-  // An older listener names no cluster. But a term is a position, so it shows whether it came with the backup.
+  // That listener may not know its cluster. But a term is a position, so it shows whether it came with the backup.
   return term <= pastOf(ownCluster()).position
 }
 

@@ -69,8 +69,6 @@ export type ServedHost = ServedOptions & {
   /** Sends a client's body to the servers. Their reply, or the broker's refusal, must be given to `heard`. */
   toServers(route: Buffer[], body: Buffer, now: number, publicKey: Buffer | null): void
   toClient(frames: Uint8Array[]): void
-  /** Whether workers get weak tokens in place of their callers' own. */
-  weakensTokens(): boolean
   /** Counts a reply. @param write makes its body, given its Lamport clock */
   stamp(write: (clock: number) => Buffer): Buffer
   timestamp(now: number): number
@@ -292,7 +290,7 @@ export class Served {
     const request = bytes !== undefined && isMapValue(bytes) ? Buffer.from(bytes) : NO_DATA
     if (request.length > MAX_REQUEST_BYTES) return settle(refusalData(TOO_LARGE, this.#timestamp))
     if (isTooDeep(request)) return settle(refusalData(TOO_DEEP, this.#timestamp))
-    if (this.#host.weakensTokens()) weakenTokenIn(request)
+    weakenTokenIn(request)
     const owner = this.#host.callers.of(publicKey)?.key ?? ''
     // With these in the key, nobody gets the reply of another user or key by choosing the same id.
     const key = id === null ? null : `${service} ${id}\n${owner}\n${typeof data.token === 'string' ? data.token : ''}`

@@ -31,7 +31,7 @@ export async function readReport(config: Config, query: Record<string, string>):
   const token = checksLogins(config) ? monitoringToken(await findClusterKey(config)) : undefined
   const report = await readAmqp(urls, query, token).catch(asFailure)
   if (report.state === 'active') return report
-  throw new Failure(WHY_ABSENT[report.state], report.state === 'old' ? EXIT.failed : EXIT.unreachable)
+  throw new Failure(WHY_ABSENT[report.state], EXIT.unreachable)
 }
 
 export async function closeConnection(config: Config, id: string): Promise<{ closed: AmqpClient }> {

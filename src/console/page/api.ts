@@ -62,18 +62,6 @@ export async function call<Result>(method: string, params: object | string = {},
   throw new ApiError(data?.code ?? 'internal', data?.description ?? message, data?.reason)
 }
 
-/** Calls a service that the servers of earlier releases lack. */
-export const callNew = <Result>(method: string, params: object): Promise<Result> =>
-  call<Result>(method, params).catch((error: ApiError) => {
-    throw error.code === 'unknown_service' ? olderServer() : error
-  })
-
-export const olderServer = (): ApiError =>
-  new ApiError(
-    'unavailable',
-    t('a server of an earlier version has answered', 'um servidor de uma versão anterior respondeu'),
-  )
-
 /** A new request id. `crypto.randomUUID` would need HTTPS beyond this machine. */
 export const newId = (): string =>
   `page-${[...crypto.getRandomValues(new Uint32Array(3))].map((word) => word.toString(36)).join('')}`

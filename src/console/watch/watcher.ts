@@ -120,8 +120,8 @@ async function readServer(
 }
 
 /** A server that is cut off never learns that the others have left it out, so it still calls itself `installed`. */
-function liveStateOf({ state, hearsQuorum, diskFull, diskExhausted }: ServerStatus): LiveState {
-  if (diskExhausted ?? diskFull) return 'full'
+function liveStateOf({ state, hearsQuorum, diskExhausted }: ServerStatus): LiveState {
+  if (diskExhausted) return 'full'
   return state === 'installed' && hearsQuorum === false ? 'cut-off' : state
 }
 

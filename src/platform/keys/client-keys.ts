@@ -4,7 +4,7 @@
  * folders, `removed` counts first, and then `limited`.
  *
  * One flipped bit can turn the pattern `orders.` into `orders*`, so a file that grants rights has a checksum in `crc`.
- * Older releases ignore that field, and write none.
+ * A stored file may lack that field.
  */
 import { randomBytes } from 'node:crypto'
 import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
@@ -34,7 +34,7 @@ export type ClientKey = {
   http?: true
   /** It grows with each change. Missing counts as 0. */
   version?: number
-  /** Missing in a new key, and after a change by an older release. */
+  /** Missing in a key that no host has changed. */
   seen?: Seen
   /** Missing if the key has all rights. */
   rights?: Rights
@@ -129,7 +129,7 @@ export function fieldsOf(entry: Entry): Data {
   return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
 }
 
-/** `mark` changes whenever a key's files do. A key is half removed while an older release would still find it. */
+/** `mark` changes whenever a key's files do. A key is half removed while a file that admits it is left. */
 export type KeyFiles = { mark: string; isHalfRemoved: boolean }
 
 /** By public key, as hex. This costs less than reading the files. @throws if a folder exists but cannot be read */

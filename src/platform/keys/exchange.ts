@@ -8,7 +8,7 @@ import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type Entry, fieldsOf, isKeyName, isRemoved, keyOfFields } from './client-keys.ts'
 import type { KeyList } from './list.ts'
 
-/** The service, and the identity of the side that asks. Behind an older broker, nobody else can have this name. */
+/** The service, and the identity of the side that asks. */
 export const EXCHANGE_KEYS = '(keys)'
 
 /** A page ends when it has this many bytes of JSON. */
@@ -17,7 +17,7 @@ const PAGE_BYTES = 128 * 1024
 type Page = { entries: Data[]; upTo: number; hasMore: boolean }
 
 /**
- * A key without a version comes from an earlier release, which left no trace of a removal. Only a broker passes it on,
+ * A stored key without a version may have been removed without a trace. Only a broker passes it on,
  * because it admitted that key anyway. Any other folder may be an old copy.
  */
 function pageOf(list: KeyList, after: number, isBroker: boolean): Page {

@@ -8,7 +8,7 @@
  * - Y3: a change takes effect when it is known, also if it cannot be stored. The files then grant no more than it does.
  * - Y4: a key whose file is deleted or damaged stops working in this process, and is not passed on. That is no removal,
  *   because a lost folder must not destroy the keys of the cluster. The process does not take the same version again,
- *   because older releases remove a key in this way.
+ *   because an operator may have deleted the file on purpose.
  * - Y5: if neither of two changes knew of the other, the key keeps only the rights that both give. No clock decides.
  * - R6: beside its retired form, a key counts as lost. So a host that was not retired brings no key back.
  */

@@ -217,7 +217,7 @@ export const METRICS = {
     from: 'server',
     help: '1 while a job queue has this kind of trouble, and otherwise absent.',
   },
-  jobs_watched: { type: 'gauge', from: 'server', help: '1 if this server reports troubles; older ones do not.' },
+  jobs_watched: { type: 'gauge', from: 'server', help: '1 for each server that reports troubles.' },
   hidden_queues: {
     type: 'gauge',
     from: 'server',

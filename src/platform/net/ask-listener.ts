@@ -16,7 +16,6 @@ const API_LIMIT_MS = 30_000
 export const WHY_ABSENT: Readonly<Record<AmqpAbsence['state'], string>> = {
   none: 'no AMQP listener answers — start the cluster with AMQP_PORT, or add its health port to HEALTH_ADDRESSES',
   inactive: 'no active AMQP listener answers — during a takeover, try again in a moment',
-  old: 'a listener is of an older release, which does not report its clients — upgrade the listeners',
 }
 
 /** `status` is that of HTTP. */
@@ -57,8 +56,7 @@ async function find(urls: readonly string[], query: Record<string, string>, toke
   if (active !== undefined) return { url: active.url, report: active.body as AmqpReport }
   const refused = answers.find(({ status }) => status >= 400 && status !== 404 && status !== 421)
   if (refused !== undefined) throw new ListenerError(refused.status, String(refused.body.error))
-  const isOld = answers.some(({ status, body }) => status === 404 || body.state === 'old')
-  return { url: '', report: { state: urls.length === 0 ? 'none' : isOld ? 'old' : 'inactive' } }
+  return { url: '', report: { state: urls.length === 0 ? 'none' : 'inactive' } }
 }
 
 /** @param urls the health ports of listeners  @param token the one for monitoring  @throws {ListenerError} */
@@ -82,7 +80,6 @@ export async function readQueueList(
   const path = `/amqp/queues?${new URLSearchParams({ vhost, columns: columns.join() })}`
   const { status, body } = await ask(httpGet, url, path, token)
   if (status === 0) throw new ListenerError(503, WHY_ABSENT.inactive)
-  if (status === 404) throw new ListenerError(503, 'the active listener is of an older release — use compasso queues')
   if (status !== 200) throw new ListenerError(status, String(body.error))
   return body.rows as unknown[][]
 }
@@ -116,7 +113,6 @@ export async function acceptChoices(
   const token = acceptingToken(key, report.term, scope)
   const { status, body } = await ask(httpPost, url, `/amqp/policies/accept?${query}`, token)
   if (status === 0) throw new ListenerError(503, 'the listener has not answered — it is safe to try again')
-  if (status === 404) throw new ListenerError(503, 'the active listener is of an older release — upgrade the listeners')
   if (status !== 200) throw new ListenerError(status, String(body.error))
   return body as AmqpOpenChoices
 }
@@ -133,7 +129,6 @@ export async function manageAmqp(
   const send: typeof httpGet = (to, signal, token) => httpPost(to, signal, token, sealCall(seals, id, call, expires))
   const ticket = seals.tickets.close({ id, term: report.term, expires }, expires)
   const { status, body } = await ask(send, url, '/amqp/api', ticket, API_LIMIT_MS)
-  if (status === 404) throw new ListenerError(503, 'the active listener is of an older release — upgrade the listeners')
   if (status !== 0 && status !== 200) throw new ListenerError(503, String(body.error))
   const answer = seals.answers.open(String(body.sealed))
   if (answer?.id !== id)

@@ -34,12 +34,12 @@ export async function compareChecksums(all: readonly Server[], logs: readonly st
   return comparison
 }
 
-/** The compaction of a server's snapshot; 0 if it has none, or if its version knows no compactions. */
+/** The compaction of a server's snapshot; 0 if it has none. */
 const askCut = (to: AskTarget): Promise<number> =>
   ask(to, 'base').then(
     ({ cut }) => Number(cut),
     (error) => {
-      if (error instanceof AskError && ['not_found', 'unknown_service'].includes(error.code)) return 0
+      if (error instanceof AskError && error.code === 'not_found') return 0
       throw error
     },
   )

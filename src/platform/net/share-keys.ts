@@ -42,17 +42,12 @@ export function brokerExchanges(
   })
 }
 
-/** A broker of an older release passes the request on to the servers. */
-export const isFromOlderBroker = ({ code }: AskError): boolean => code === 'unknown_service'
-
 export type SharedKeys = {
   list: KeyList
   /** Writes some of what the files lack. It never throws. */
   store(): void
   /** Resolves when a broker has first given its list. */
   heard: Promise<void>
-  /** Resolves then too, or when a broker has turned out to have no list to give. */
-  answered: Promise<void>
 }
 
 type Owner = {
@@ -104,16 +99,11 @@ export async function shareKeys(
   const heard = new Promise<void>((resolve) => {
     onHeard = resolve
   })
-  let onAnswered: () => void
-  const answered = new Promise<void>((resolve) => {
-    onAnswered = resolve
-  })
   const exchange = async (broker: BrokerExchange): Promise<void> => {
     if (busy.has(broker)) return
     busy.add(broker)
     const error = await broker.exchange()
     if (error === null) onHeard()
-    if (error === null || isFromOlderBroker(error)) onAnswered()
     busy.delete(broker)
   }
   everySecond(() => {
@@ -123,5 +113,5 @@ export async function shareKeys(
   })
   const first = Promise.all(brokers.map(exchange))
   if (brokers.length > 1) await isDoneWithin(first, FIRST_EXCHANGE_MS)
-  return { list, store, heard, answered }
+  return { list, store, heard }
 }

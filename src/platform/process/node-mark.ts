@@ -2,19 +2,16 @@
  * A single node marks its DATA_DIR, so that commands advise `compasso node` for it, and the launcher adds no servers
  * unasked. A node cannot run a folder with several servers, so adding them would take the folder from it for good.
  */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { commandName } from '../base/installation.ts'
 import type { Config } from '../config/config.ts'
 import { awaitsFounding, serverFolders } from '../disk/marks.ts'
-import { clusterKeyFile } from '../keys/cluster-key.ts'
 import { notedPeers } from './peers-note.ts'
+import { hasRunAsSingleNode } from './upgrade/unmarked-node.ts'
 
 /** An empty file. Every release restores a backup beside a name with `._`, so the mark blocks no way back. */
 const markIn = (dataDir: string): string => join(dataDir, '._node')
-
-/** The launcher's servers let the system choose their peer ports, and no system chooses one below this by default. */
-const FIRST_CHOSEN_PORT = 32_768
 
 export function markSingleNode(dataDir: string, isSingleNode: boolean): void {
   try {
@@ -30,24 +27,10 @@ export const describeGrowth = (dataDir: string, replicas: number): string =>
   `${dataDir} has a single node's data, and now gets ${replicas} servers. A single node cannot run it afterwards; ` +
   `${commandName()} backup and restore lead back`
 
-/** The data counts for more than the mark, which stays when the data is deleted, or an older launcher adds servers. */
+/** The data counts for more than the mark, which stays when the data is deleted or replaced. */
 export function isSingleNodeFolder(config: Pick<Config, 'dataDir' | 'keysDir' | 'peerPort'>): boolean {
   const { dataDir } = config
   const servers = serverFolders(dataDir).length
   if (servers > 1 || (servers === 1 ? notedPeers(dataDir) !== null : !awaitsFounding(dataDir))) return false
   return existsSync(markIn(dataDir)) || hasRunAsSingleNode(config)
-}
-
-/**
- * Recognises the folder of a node of 0.4.0 or earlier, which has no mark: ref has one server with a fixed peer port.
- * Compose has such ports too, but keeps its key in a volume. A node can run every folder that this takes for its own.
- */
-function hasRunAsSingleNode({ dataDir, keysDir, peerPort }: Pick<Config, 'dataDir' | 'keysDir' | 'peerPort'>): boolean {
-  try {
-    const { ranks, view } = JSON.parse(readFileSync(join(dataDir, 'ref', 'ref_servers.json'), 'utf8'))
-    const port = Number(new URL(view.members[0].endpoint.peer).port)
-    return ranks.length === 1 && (port === peerPort || port < FIRST_CHOSEN_PORT) && existsSync(clusterKeyFile(keysDir))
-  } catch {
-    return false
-  }
 }

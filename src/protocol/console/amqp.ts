@@ -107,10 +107,10 @@ export type AmqpReport = {
   open_choices?: AmqpOpenChoices
 } & { [Name in AmqpListName]?: AmqpList<AmqpRows[Name]> }
 
-/** No listener is found, none of them is active, or one is of a release that makes no report. */
-export type AmqpAbsence = { state: 'none' | 'inactive' | 'old' }
+/** No listener is found, or none of them is active. */
+export type AmqpAbsence = { state: 'none' | 'inactive' }
 
-/** A queue from before level 17 whose current `policy` the operator has not accepted. `arguments` are in force. */
+/** A queue whose current `policy` the operator has not accepted. `arguments` are in force. */
 export type AmqpOpenChoice = {
   vhost: string
   queue: string

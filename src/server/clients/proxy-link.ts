@@ -35,8 +35,6 @@ type Events = {
   /** As for `mayPublish`. */
   atOwnRef(): string | null
   onSignal(topic: string): void
-  /** The link must be replaced: it keeps the foreign name, and an older proxy at this address would give none. */
-  onForeignProxyGone(): void
 }
 
 export function connectProxy({ warn, clusterKey }: ServerContext, url: string, events: Events): ProxyLink {
@@ -65,12 +63,9 @@ export function connectProxy({ warn, clusterKey }: ServerContext, url: string, e
     naming = { topic, cluster }
     compare()
   }, events.onSignal)
-  const onProxies = (count: number): void => {
-    if (count === 0 && isForeign()) events.onForeignProxyGone()
-  }
   // The pauses between attempts do not grow, so a proxy that starts has its servers before it confirms subscriptions.
   socket.reconnectMaxInterval = 0
-  keepConnected(socket, clusterKey.credentials, () => warn(REFUSED, { url }), onProxies)([url])
+  keepConnected(socket, clusterKey.credentials, () => warn(REFUSED, { url }))([url])
   void readLoop(socket, (frames) => take(frames[0]!))
   const stopComparing = everySecond(compare)
   return {

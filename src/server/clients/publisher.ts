@@ -65,15 +65,7 @@ export function createPublisher(
   const links = new Map<string, ProxyLink>()
   let onSignal = (_topic: string): void => {}
   const connect = (url: string): void => {
-    links.get(url)?.close()
-    links.set(
-      url,
-      connectProxy(context, url, {
-        atOwnRef,
-        onSignal: (topic) => onSignal(topic),
-        onForeignProxyGone: () => connect(url),
-      }),
-    )
+    links.set(url, connectProxy(context, url, { atOwnRef, onSignal: (topic) => onSignal(topic) }))
   }
   let isClosed = false
   const use = (urls: readonly string[]): void => {

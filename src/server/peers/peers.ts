@@ -68,7 +68,7 @@ export type Peers = {
 
 /**
  * A server's first message to another: an empty frame, which asks for the other's broadcasts. Each further one is a
- * ping, and is answered with the same. Older servers neither send nor answer pings.
+ * ping, and is answered with the same.
  */
 const LISTENING = [Buffer.alloc(0)]
 

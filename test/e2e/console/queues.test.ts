@@ -517,19 +517,6 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       await page.locator('.notice', { hasText: 'Nobody' }).waitFor({ state: 'detached' })
     })
 
-    test('the open jobs that an earlier server lists are not shown as finished', async (t) => {
-      const page = await openConsole(t, browser, cluster, 'queues/w-rate')
-      await page.route('**/rpc', (route) => {
-        const request = route.request().postDataJSON()
-        const { finished: _, ...params } = request.params
-        return route.continue({ postData: JSON.stringify({ ...request, params }) })
-      })
-      await press(page, /finished/)
-      await shows(page, '.queue-jobs .notice', 'earlier version')
-      await page.unrouteAll({ behavior: 'ignoreErrors' })
-      await shows(page, '.queue-jobs tr', 'done')
-    })
-
     test('the page works with all limits reached', async (t) => {
       const inTurns = async (count: number, atOnce: number, call: (index: number) => Promise<unknown>) => {
         for (let first = 0; first < count; first += atOnce)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { ENGINES } from '../../support/cluster/engines.ts'
 import { runOnHosts } from '../../support/cluster/hosts.ts'
 import { lacksCommit } from '../../support/fixtures/old-build.ts'
-import { releaseAt } from '../../support/fixtures/releases.ts'
+import { NEWEST_RELEASE } from '../../support/fixtures/releases.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 
 for (const { name, isMissing: lacksEngine } of ENGINES) {
@@ -13,9 +13,8 @@ for (const { name, isMissing: lacksEngine } of ENGINES) {
   )
 }
 
-/** The last release without nodes. */
-const { commit } = releaseAt(10)
+const { commit } = NEWEST_RELEASE
 const skip = isMissing('namespaces', 'disks') || lacksCommit(commit)
-test('separate processes of an older release become nodes, one host at a time', { skip }, (t) =>
+test('separate processes of the last release become nodes, one host at a time', { skip }, (t) =>
   runOnHosts(t, 'node-hosts-main.js', 'built-in', commit),
 )

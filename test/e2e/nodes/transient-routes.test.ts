@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { type ConfirmChannel, connect } from 'amqplib'
 import { PROGRAM, planNodes, type TestNode } from '../../support/cluster/nodes.ts'
 import { buildCommit, lacksCommit } from '../../support/fixtures/old-build.ts'
-import { releaseAt } from '../../support/fixtures/releases.ts'
+import { NEWEST_RELEASE } from '../../support/fixtures/releases.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 import { waitFor } from '../../support/wait.ts'
 
@@ -49,9 +49,11 @@ test('a single node keeps the binding after a stop and after a kill', async (t) 
   assert.equal(await publish(node), 2)
 })
 
-const { commit } = releaseAt(17)
+const { commit } = NEWEST_RELEASE
 
-test('three nodes keep it in rolling restarts, also to 0.4.0 and back', { skip: lacksCommit(commit) }, async (t) => {
+test('three nodes keep it in rolling restarts, also to the last release and back', {
+  skip: lacksCommit(commit),
+}, async (t) => {
   const folder = temporaryFolder(t)
   const link = join(folder, 'compasso.js')
   await buildCommit(commit, folder)
@@ -60,7 +62,7 @@ test('three nodes keep it in rolling restarts, also to 0.4.0 and back', { skip: 
   const old = join(folder, 'dist/src/cli/main.js')
   symlinkSync(old, link)
   await start()
-  // The level of 0.4.0 must stay in force, or that release could not come back.
+  // Its level must stay in force, or that release could not come back.
   for (const { env } of nodes) env.HOLD_RULES = '1'
   const restartAll = async (program: string, then: (node: TestNode) => Promise<unknown>): Promise<void> => {
     rmSync(link)

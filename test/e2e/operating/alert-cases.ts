@@ -161,20 +161,6 @@ export const CASES: Readonly<Record<string, readonly Case[]>> = {
   CompassoJobsWithoutWorker: [
     ...troubleCases('no_worker', 3),
     { when: 'the servers know that the jobs are meant to wait', series: { ...UNATTENDED, ...WATCHED } },
-    { when: 'nobody takes jobs', series: UNATTENDED, firesAt: 4 },
-    {
-      when: 'only another queue has workers',
-      series: {
-        ...UNATTENDED,
-        ...all(jobs('leased', 'orders'), '1x30'),
-        ...all('jobs_total{queue="orders",outcome="done"}', '0+9x30'),
-      },
-      firesAt: 4,
-    },
-    { when: 'a worker has a long job', series: { ...UNATTENDED, ...all(jobs('leased'), '1x30') } },
-    { when: 'jobs are done between the scrapes', series: { ...UNATTENDED, ...all(DONE, '0+9x30') } },
-    { when: 'the queue is paused', series: { ...UNATTENDED, ...PAUSED } },
-    { when: 'the queue is empty', series: { ...UNATTENDED, ...all(OLDEST, '0x30') } },
   ],
   CompassoQueueNearLimit: [
     { when: 'its jobs add up to 81 %', series: { ...LIMITED, ...all(jobs('delayed'), '30 31x8') }, firesAt: 2 },

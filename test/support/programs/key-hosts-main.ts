@@ -1,5 +1,5 @@
 /**
- * Changes keys on three hosts, of which the third begins with the previous release. It prints how long each change
+ * Changes keys on three hosts. It prints how long each change
  * takes from the start of its command. Run it as root: unshare --net node dist/test/support/programs/key-hosts-main.js
  */
 import assert from 'node:assert/strict'
@@ -30,8 +30,8 @@ const closing: (() => unknown)[] = []
 const dataOf = (host: Host): string => join(host.home, 'data')
 const keysOf = (host: Host): string => join(dataOf(host), 'keys')
 const namesOn = (host: Host): string[] => new KeyList(keysOf(host)).keys.map(({ name }) => name)
-const start = (host: Host, role: string, root = join(DEPLOY, '..')): unknown =>
-  host.start(role, [process.execPath, join(root, 'dist/src', role, 'main.js')], {
+const start = (host: Host, role: string): unknown =>
+  host.start(role, [process.execPath, join(DEPLOY, '../dist/src', role, 'main.js')], {
     DATA_DIR: dataOf(host),
     HEALTH_PORT: '0',
   })
@@ -75,11 +75,8 @@ async function timed(what: string, ...steps: Promise<unknown>[]): Promise<void> 
   console.log(`${what}: ${((performance.now() - from) / 1000).toFixed(1)} s`)
 }
 
-/** Each host begins with a key that no other has, in the form of earlier releases. */
-async function deploy(): Promise<string[]> {
-  const old = join(third.home, 'old')
-  mkdirSync(old)
-  await buildCommit(releaseAt(6).commit, old)
+/** Each host begins with a key that no other has, and that has no version. */
+function deploy(): string[] {
   const files = hosts.map((host) => {
     host.write('.env', host.deployed('compasso.env'))
     plantKey(keysOf(host))
@@ -87,38 +84,8 @@ async function deploy(): Promise<string[]> {
     return makeKey({ keysDir: keysOf(host), brokerUrls: nowhere, proxyOutUrls: nowhere }, `old-${host.number}`, null)
   })
   for (const role of ['ref', 'console']) start(first, role)
-  for (const host of hosts) for (const role of ROLES) start(host, role, host === third ? old : undefined)
+  for (const host of hosts) for (const role of ROLES) start(host, role)
   return files
-}
-
-async function whileMixed(operator: Client): Promise<void> {
-  const file = await add(first, 'shop', '--send', 'orders')
-  const leaked = connectTo(third, await add(first, 'leaked'))
-  cpSync(join(keysOf(first), 'clients'), join(keysOf(third), 'clients'), { recursive: true })
-  await untilAll([leaked], 'orders', 'OK')
-  await assert.rejects(keys(first, 'set', 'leaked', '--send', 'orders'), /would still grant all rights/)
-  assert.match((await keys(first, 'remove', 'leaked')).errors, /10\.0\.0\.3:5555 is of an older release/)
-  const [atNew, atOld] = [connectTo(second, file), connectTo(third, file)]
-  await untilAll([atNew], 'orders', 'OK')
-  // The broker would give a third of these to the old server.
-  for (let i = 0; i < 12; i++) assert.notEqual(await send(atNew, 'payroll'), 'OK')
-
-  // The new server of the third host writes the folder that its old broker reads.
-  await third.kill('server')
-  start(third, 'server')
-  await waitFor(
-    () => new KeyList(keysOf(third)).keys.some(({ rights }) => rights),
-    'the limited key on the third host',
-    LIMIT_MS,
-  )
-  await untilAll([atOld], 'payroll', 'key_refused')
-  await untilAll([leaked], 'orders', 'key_refused')
-  assert.deepEqual((await operator.call('history', { channel: 'payroll' }, { deadlineMs: LIMIT_MS })).items, [])
-  for (const role of ['broker', 'proxy']) {
-    await third.kill(role)
-    start(third, role)
-  }
-  await untilAll([atOld], 'payroll', 'no_right')
 }
 
 async function whileConnected(operator: Client): Promise<void> {
@@ -187,10 +154,10 @@ async function whileAway(): Promise<void> {
 }
 
 try {
-  const files = await deploy()
+  const files = deploy()
   const operator = connectTo(first, files[0]!)
   for (const channel of ['orders', 'payroll']) await operator.call('channel', { channel }, { deadlineMs: LIMIT_MS })
-  await whileMixed(operator)
+  await add(first, 'shop', '--send', 'orders')
   await untilAll(
     hosts.flatMap((host) => files.map((file) => connectTo(host, file))),
     'orders',

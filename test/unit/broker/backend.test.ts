@@ -11,7 +11,7 @@ import { freePorts } from '../../e2e/processes/broker-harness.ts'
 import { openPeer } from '../../support/clients/zmtp.ts'
 import { waitFor } from '../../support/wait.ts'
 
-async function setUp(t: TestContext) {
+async function setUp(t: TestContext, requiredIdentity?: string) {
   const port = (await freePorts(1))[0]!
   const url = `tcp://127.0.0.1:${port}`
   const table = new Dispatch({ redispatchMs: 500, maxRequests: 1000, maxBytes: 1 << 20 })
@@ -21,10 +21,7 @@ async function setUp(t: TestContext) {
     name: 'servers',
     url,
     toFrames: ({ body }) => [body],
-    oldServers: {
-      mustAvoid: ({ body }) => String(body) === 'limited',
-      refuse: ({ body }) => replies.push(`refused ${body}`),
-    },
+    requiredIdentity,
     onReply: (frames) => replies.push(String(frames[0])),
     onClosed: (worker) => closed.push(worker),
     onWorkers() {},
@@ -138,35 +135,16 @@ test('only the worker that owes a reply while another one answers has stalled', 
   assert.deepEqual(findStalled(), [])
 })
 
-test('full tokens are needed from when an old server connects until there are only new ones', async (t) => {
-  const { backEnd, work } = await setUp(t)
-  const needsWith = async (servers: number) => {
-    await waitFor(() => backEnd.workers === servers, `${servers} servers`)
-    return backEnd.needsFullTokens
-  }
-  assert.equal(await needsWith(0), false)
-  const replaced = await work()
-  replaced.close()
-  assert.equal(await needsWith(0), true)
-  await work(CHECKS_CALLERS)
-  assert.equal(await needsWith(1), false)
-  const old = await work()
-  assert.equal(await needsWith(2), true)
-  old.close()
-  assert.equal(await needsWith(1), false)
-})
-
-test("a limited key's request never goes to an old server, also after it has waited", async (t) => {
-  const { replies, send, work } = await setUp(t)
-  send('limited')
-  send('full')
-  const old = await work()
-  await waitFor(() => old.got.length > 0, 'the request of the full key')
-  assert.deepEqual([old.got, replies], [['full'], ['refused limited']])
-  const fresh = await work(CHECKS_CALLERS)
+test('a server that does not enforce rights gets no request', async (t) => {
+  const { backEnd, send, work } = await setUp(t, CHECKS_CALLERS)
+  const got: Buffer[][] = []
+  const unchecking = dial(backEnd.endpoint, { heartbeats: false, onMessage: (frames) => got.push(frames), onRoom() {} })
+  t.after(() => unchecking.close())
+  await waitFor(() => unchecking.isOpen, 'its connection')
   for (let i = 0; i < 4; i++) send('limited')
-  await waitFor(() => fresh.got.length === 4, 'all requests at the new server')
-  assert.deepEqual(old.got, ['full'])
+  const checking = await work(CHECKS_CALLERS)
+  await waitFor(() => checking.got.length === 4, 'all requests at the other server')
+  assert.deepEqual([got, backEnd.workers], [[], 1])
 })
 
 test('servers with slow disks get no requests while they are a minority', async (t) => {
@@ -181,5 +159,5 @@ test('servers with slow disks get no requests while they are a minority', async 
   assert.deepEqual(takers(), [1, 3])
   servers[0]!.close()
   assert.deepEqual(takers(), [2, 3])
-  assert.equal(readWakes(writePace(true)[1]!).size, 0, 'an older broker wakes nobody')
+  assert.equal(readWakes(writePace(true)[1]!).size, 0, 'it wakes nobody')
 })

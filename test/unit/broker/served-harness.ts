@@ -33,7 +33,6 @@ export function createBroker(whyNot: ServedOptions['whyNot'] = () => null) {
       onBusy() {},
       toServers: (route, body) => toServers.push({ route, body }),
       toClient: ([identity, ...frames]) => peers[Number(identity!.toString())]!.send(frames),
-      weakensTokens: () => true,
       stamp: (write) => write(++clock),
       timestamp: () => 1234,
     }),

@@ -17,7 +17,7 @@ const weak = weaken(full)
 const call = (token: unknown, service = 'resize') => ({ service, data: { user: 'josé', token } })
 
 /** The body that a back end gets, if `resize` is in BROKER_ROUTES. */
-function passOn(body: Buffer, needsFullTokens = false): Buffer {
+function passOn(body: Buffer): Buffer {
   const limits = { redispatchMs: 500, maxRequests: 10, maxBytes: 1 << 20 }
   const traffic = new Traffic({
     boot: Buffer.alloc(8),
@@ -28,10 +28,7 @@ function passOn(body: Buffer, needsFullTokens = false): Buffer {
   const frames: Buffer[] = []
   const send = (request: Request) => frames.push(...traffic.toFrames(request, 0))
   const outlet = { workers: 1, waiting: 0, open: true, send }
-  traffic.outlets.push(
-    { ...outlet, name: 'servers', needsFullTokens },
-    { ...outlet, name: 'resize', needsFullTokens: true },
-  )
+  traffic.outlets.push({ ...outlet, name: 'servers' }, { ...outlet, name: 'resize' })
   traffic.routes.set('resize', 1)
   traffic.request([Buffer.from('client'), Buffer.alloc(0), body], 0)
   // The decoder adds a property to a buffer that it reads. A copy has only the bytes.
@@ -62,7 +59,7 @@ const FORMS: Record<string, (token: string) => Buffer> = {
 
 for (const [form, write] of Object.entries(FORMS))
   test(`both kinds of workers get the weak token for one that is sent ${form}`, () => {
-    assert.deepEqual(passOn(write(full)), passOn(write(weak), true))
+    assert.deepEqual(passOn(write(full)), passOn(write(weak)))
     const broker = createBroker()
     const worker = broker.worker()
     broker.connect().say(write(full))
@@ -84,8 +81,4 @@ test('servers get the full token, also from a batch with a call for a worker', (
   broker.worker()
   broker.connect().say([call(full), erase])
   assert.deepEqual(broker.toServers[0]!.body, encode([erase]))
-})
-
-test('a worker gets the full token while a server would refuse the weak one', () => {
-  assert.deepEqual(passOn(encode(call(full)), true), encode(call(full)))
 })

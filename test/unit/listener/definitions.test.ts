@@ -178,7 +178,10 @@ test('amqp check says what differs for a queue from before level 17', async (t) 
   writeFileSync(path, JSON.stringify({ ...queue({}), ...policy({ 'delivery-limit': 3, 'dead-letter-exchange': 'x' }) }))
   const { out } = await compasso(['amqp', 'check', path])
   assert.match(out, /\nqueue +"q" in "\/" \(classic\): no policy\n/)
-  assert.match(out, /\nolder +"q" in "\/" had policy "p" .* it has x-dead-letter-exchange="x" until you accept/)
+  assert.match(
+    out,
+    /\nolder +"q" in "\/" may have had policy "p"; .* it has x-dead-letter-exchange="x" until you accept/,
+  )
   assert.match(out, /\nolder .* may have had "p" in "\/"; .*amqp policies/)
 })
 

@@ -162,13 +162,6 @@ test('our processes agree on X-Pack, and then put several messages into one box'
   }
 })
 
-test('a side that offers X-Bulk counts as one of ours, but is not offered the same and gets standard boxes', () => {
-  const ours = writeProperties('DEALER', '', true).toString('latin1')
-  assert.doesNotMatch(ours, /X-Bulk/i)
-  const { isOurs, packs } = readProperties(Buffer.from(ours.replace('X-Pack', 'X-Bulk'), 'latin1'))
-  assert.deepEqual({ isOurs, packs }, { isOurs: true, packs: false })
-})
-
 test('a packed box of any size is what test/vectors/internal-protocol.md describes', () => {
   const key = randomBytes(32)
   const [sending, receiving] = [new Direction('C', 2), new Direction('S', 1)]

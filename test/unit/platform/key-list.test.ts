@@ -166,7 +166,6 @@ test('an old copy of the folder brings back neither a removed key nor old rights
     cpSync(backup, host.folder, { recursive: true })
     host.settle()
     assert.deepEqual([host.list.keys, new KeyList(host.folder).keys], [[limited], [limited]])
-    // An older release reads only this folder.
     assert.ok(!existsSync(pathOf(host.folder, 'clients', keyOf(1))))
   }
 })

@@ -23,10 +23,10 @@ export class Owners {
   readonly #keys = new Map<string, ClientKey>()
   /** With the removed keys. */
   readonly #known = new Map<string, Entry>()
-  readonly #answered: Promise<void>
+  readonly #heard: Promise<void>
 
-  constructor({ list, answered }: SharedKeys) {
-    this.#answered = answered
+  constructor({ list, heard }: SharedKeys) {
+    this.#heard = heard
     for (const { entry } of list.after(0)) this.#note(entry)
     // A binding serves the whole cluster, and would drop messages if it stopped for a file that this host has lost.
     list.onEntry((entry) => {
@@ -53,7 +53,7 @@ export class Owners {
 
   /** This host's folder may lack a new key, whose bindings would then miss messages. So that wait has no limit. */
   async untilKnown(owners: readonly string[], ended: AbortSignal): Promise<void> {
-    while (!(await isDoneWithin(this.#answered, FIRST_LIST_MS)))
+    while (!(await isDoneWithin(this.#heard, FIRST_LIST_MS)))
       if (ended.aborted || owners.every((owner) => this.#known.has(owner))) return
   }
 

@@ -44,9 +44,8 @@ async function report(listener: Listener, given: Record<string, string>): Promis
   if (standing.is === 'waiting') return [200, { state: 'inactive' }]
   if (standing.is === 'standby') {
     const { health } = standing.active
-    if (health === undefined) return [200, { state: 'old' }]
     // With HEALTH_PORT=0, the port is not known.
-    return [200, { state: 'inactive', ...(!health.endsWith(':0') && { active: health }) }]
+    return [200, { state: 'inactive', ...(health?.endsWith(':0') === false && { active: health }) }]
   }
   const { vhost } = query.data
   if (vhost !== undefined && !standing.vhosts.byName.has(vhost))

@@ -18,10 +18,7 @@ import { isFromOtherSite, OTHER_SITE } from './other-sites.ts'
 import { type SessionOptions, Sessions } from './sessions.ts'
 
 const RELAYED_HEADERS = ['accept', 'content-type', 'idempotency-key', 'last-event-id', 'prefer']
-/**
- * An older console would ignore the pass, but it refuses this host name. With `via`, no request counts as one from the
- * console's own machine.
- */
+/** Without its pass, the console refuses this host name. With `via`, no request counts as one from its own machine. */
 const OWN_HEADERS = { host: 'management.invalid', via: '1.1 compasso' }
 /** It allows for clocks that differ between hosts. */
 const PASS_MS = 600_000

@@ -12,7 +12,7 @@ import { describeArguments, describePolicy } from './policies.ts'
 const HELP = `
 It needs no cluster. A problem keeps the listener from starting, and makes the exit code 1. A note names a part that has
 no effect and does no harm, such as RabbitMQ's settings for mirroring. Each queue of the file is listed with its
-policy, and with the arguments that result. A line "older" says what differs for a queue from before level 17.
+policy, and with the arguments that result. A line "older" says what differs for a queue whose choice of policy is open.
 
 Examples:
   rabbitmqctl export_definitions definitions.json
@@ -72,13 +72,13 @@ function describeOlder(queues: readonly QueuePreview[], skipped: Preview['skippe
   const lines = queues.flatMap(({ vhost, name, if_older: older }) =>
     older === undefined
       ? []
-      : `"${name}" in "${vhost}" had ${describePolicy(older.policy)} in 0.3.0; if it is from before level 17, it has ${describeArguments(older.arguments)} until you accept the change`,
+      : `"${name}" in "${vhost}" may have had ${describePolicy(older.policy)}; if its choice is open, it has ${describeArguments(older.arguments)} until you accept the change`,
   )
   if (skipped.length === 0) return lines
   const names = skipped.map(({ vhost, policy }) => `"${policy}" in "${vhost}"`).join(', ')
   return [
     ...lines,
-    `a queue from before level 17 may have had ${names}; ${commandName()} amqp policies lists such queues`,
+    `a queue whose choice is open may have had ${names}; ${commandName()} amqp policies lists such queues`,
   ]
 }
 

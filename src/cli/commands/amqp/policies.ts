@@ -9,10 +9,9 @@ import { shellWord } from '../../../protocol/shell.ts'
 import { print, printJson } from '../../terminal/output.ts'
 
 const HELP = `
-A queue skips a policy that has a key for another type of queue, but version 0.3.0 applied such a policy. So a queue
-from before level 17 keeps its dead-letter settings, and has only the limits of both choices, until you accept the
-current one. Accepting takes effect at once, may delete stored messages, and cannot be undone. It needs the cluster's
-key.
+A queue skips a policy that has a key for another type of queue. One that may have run under such a policy before an
+upgrade keeps its dead-letter settings, and has only the limits of both choices, until you accept the current one.
+Accepting takes effect at once, may delete stored messages, and cannot be undone. It needs the cluster's key.
 
 Examples:
   ./compasso amqp policies
@@ -59,7 +58,7 @@ export const acceptCommandOf = ({ vhost, queue }: AmqpOpenChoice): string =>
 
 const describeOpen = (choice: AmqpOpenChoice): string[] => [
   `"${choice.queue}" in "${choice.vhost}" skips ${describePolicy(choice.earlier_policy)}, and gets ${describePolicy(choice.policy)}`,
-  `  in 0.3.0     ${describeArguments(choice.earlier_arguments)}`,
+  `  earlier      ${describeArguments(choice.earlier_arguments)}`,
   `  in force     ${describeArguments(choice.arguments)}`,
   `  if accepted  ${describeArguments(choice.arguments_if_accepted)}`,
   `  to accept    ${acceptCommandOf(choice)}`,

@@ -19,7 +19,7 @@ export function judgeChoices({ total, items }: AmqpOpenChoices): Finding[] {
 function judgeChoice(choice: AmqpOpenChoice): Finding {
   const { queue, vhost, earlier_policy: earlier, policy } = choice
   const found = [
-    `"${queue}" in "${vhost}" is from before level 17, and now skips ${describePolicy(earlier)}.`,
+    `"${queue}" in "${vhost}" may have run under a policy that it now skips, ${describePolicy(earlier)}.`,
     `Under that policy, it had ${describeArguments(choice.earlier_arguments)}.`,
     `It runs with ${describeArguments(choice.arguments)}.`,
     ...describeStop(choice),

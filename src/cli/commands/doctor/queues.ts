@@ -23,11 +23,11 @@ export async function checkQueues(client: Client): Promise<Finding[]> {
   })
   const untaken = (list?.queues ?? []).flatMap(({ queue, workflow, untaken_large: n }) => {
     if (n === undefined) return []
-    const found = `no worker takes large job ${n} of queue ${shownName(queue)}; older workers and listeners cannot pass it`
+    const found = `no worker takes large job ${n} of queue ${shownName(queue)}; a take without large cannot pass it`
     return warning(
       'queues',
       found,
-      `start an up-to-date one, or ${commandName()} queue drop ${typedName(queue)} ${byNumber(n, workflow)}`,
+      `start a worker of the library, or ${commandName()} queue drop ${typedName(queue)} ${byNumber(n, workflow)}`,
     )
   })
   const troubled = (list?.queues ?? []).sort(byNeed).flatMap(({ queue, workflow, troubles, waiting, leased, dead }) => {

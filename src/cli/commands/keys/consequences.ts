@@ -42,7 +42,7 @@ function aboutSchedules(schedules: readonly Schedule[], changed: readonly Entry[
   return [...lines, ...aboutUnowned(unowned.length, 'schedules')]
 }
 
-/** The key may have set these up under an older release. */
+/** Stored schedules and routes may lack their owners, so the key may have set these up. */
 const aboutUnowned = (count: number, what: string): string[] =>
   count === 0 ? [] : [`kept, because no key is recorded for them: ${count} of the ${what}`]
 

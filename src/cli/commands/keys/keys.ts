@@ -72,9 +72,7 @@ async function set(name: string, options: SetOptions): Promise<void> {
   if ((rights === undefined) !== (options.all === true))
     throw misuse('give either --all, or the rights with --send, --work, --read and --manage')
   const shared = await openList()
-  const { config, keysOf, olderBrokers, change } = shared
-  if (rights !== undefined && olderBrokers.length > 0 && keysOf(name).some((key) => key.rights === undefined))
-    throw new Failure(`${olderBrokers[0]} is of an older release, and would still grant all rights — upgrade it first`)
+  const { config, keysOf, change } = shared
   const changed = keysOf(name).map(({ rights: _, ...key }) => withRights(nextChange(key, config), rights))
   warnOfTwins(keysOf(name))
   await change(changed)

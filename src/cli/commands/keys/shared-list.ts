@@ -48,8 +48,6 @@ export type SharedList = {
   keys: ClientKey[]
   /** All keys by `ownerOf`, with the removed ones. */
   owners: ReadonlySet<string>
-  /** The brokers of an older release that may have another folder. */
-  olderBrokers: string[]
   /** A name has several if hosts add it at once, or if some are retired. Those come last. @throws {Failure} if none */
   keysOf(name: string): ClientKey[]
   /** The brokers that have answered each time. */
@@ -65,7 +63,7 @@ export type SharedList = {
 
 /** Reads the cluster's key too, so that a wrong DATA_DIR is an error and not an empty list. */
 export async function openList(): Promise<SharedList> {
-  const { brokerExchanges, isFromOlderBroker, readList } = await import('../../../platform/net/share-keys.ts')
+  const { brokerExchanges, readList } = await import('../../../platform/net/share-keys.ts')
   const config = loadConfig()
   const clusterKey = readClusterKey(config.keysDir)
   const hasFiles = config.secret === null || existsSync(clusterKeyFile(config.keysDir))
@@ -91,7 +89,6 @@ export async function openList(): Promise<SharedList> {
     keys,
     owners: new Set([...list.after(0)].map(({ entry }) => ownerOf(entry.publicKey))),
     reached,
-    olderBrokers: [...failures].flatMap(([url, error]) => (isFromOlderBroker(error) && !isLocal(url) ? url : [])),
     keysOf(name) {
       const found = keys.filter((key) => key.name === name)
       if (found.length > 0) return found.sort((a, b) => Number(isRetired(a)) - Number(isRetired(b)))
@@ -116,13 +113,8 @@ export async function openList(): Promise<SharedList> {
       if (unstored !== null) withdrawOldRights(config.keysDir, entries)
       const until = isAlone() ? 'a process of this host runs and reaches it' : `it reaches ${reached().join(' or ')}`
       for (const [url, error] of failures)
-        say(
-          isFromOlderBroker(error)
-            ? `${url} is of an older release: if it is on another host, copy ${config.keysDir} there with rsync -a --delete`
-            : `${url} has not taken the change yet (${error.description}); it follows its host's list until ${until}`,
-        )
-      const hasSilent = [...failures.values()].some((error) => !isFromOlderBroker(error))
-      if (isAlone() && hasSilent && !isOnlyHost(config) && entries.some(restricts)) throw new Failure(ONLY_HERE)
+        say(`${url} has not taken the change yet (${error.description}); it follows its host's list until ${until}`)
+      if (isAlone() && failures.size > 0 && !isOnlyHost(config) && entries.some(restricts)) throw new Failure(ONLY_HERE)
       for (const entry of entries) {
         const merged = list.find(entry.publicKey)
         if (isRemoved(entry) || (merged !== null && isDeepStrictEqual(merged.rights, entry.rights))) continue

@@ -12,7 +12,6 @@ import { confirm } from '../../terminal/question.ts'
 import { quotedName, typedName } from '../../terminal/queue-names.ts'
 import { describeJob, nameOf } from './ids.ts'
 import { readQueue } from './list.ts'
-import { explainOlderServer } from './search.ts'
 
 /** The jobs of one `queue.retry` or `queue.drop`. */
 export type Part = { jobs: number[]; dead_since?: number }
@@ -70,7 +69,7 @@ async function examplesOf(client: Client, queue: string, groups: Group[]): Promi
 async function readGroups(client: Client, queue: string): Promise<Group[]> {
   const groups = new Map<string, Group>()
   for (let after: number | null = 0; after !== null;) {
-    const page: DeadPage = await client.call('queue:dead', { queue, after }).catch(explainOlderServer)
+    const page: DeadPage = await client.call('queue:dead', { queue, after })
     for (const { jobs, ...named } of page.groups) {
       const group = groups.get(named.group) ?? { ...named, jobs: [], parts: [] }
       group.jobs.push(...jobs)
@@ -83,19 +82,17 @@ async function readGroups(client: Client, queue: string): Promise<Group[]> {
 }
 
 /**
- * Leaves out the jobs that somebody has retried or dropped since they were listed. Older servers cannot tell.
+ * Leaves out the jobs that somebody has retried or dropped since they were listed.
  * @param listed in the order of their numbers
  */
 export async function* stillDead(client: Client, queue: string, listed: Part[]): AsyncGenerator<Part> {
   for (let { jobs: rest } of listed)
     while (rest.length > 0) {
-      const page: DeadPage | null = await client
-        .call('queue:dead', { queue, after: rest[0]! - 1 })
-        .catch((error: CallError) => (error.code === 'unknown_service' ? null : Promise.reject(error)))
-      const dead = new Set(page?.groups.flatMap(({ jobs }) => jobs) ?? rest)
+      const page: DeadPage = await client.call('queue:dead', { queue, after: rest[0]! - 1 })
+      const dead = new Set(page.groups.flatMap(({ jobs }) => jobs))
       const jobs = rest.filter((n) => dead.has(n))
-      if (jobs.length > 0) yield { jobs, ...(page && { dead_since: page.dead_since }) }
-      rest = rest.filter((n) => n > (page?.next ?? Number.POSITIVE_INFINITY))
+      if (jobs.length > 0) yield { jobs, dead_since: page.dead_since }
+      rest = rest.filter((n) => n > (page.next ?? Number.POSITIVE_INFINITY))
     }
 }
 

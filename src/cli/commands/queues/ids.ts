@@ -44,7 +44,7 @@ export async function withNamedJobs<Reply>(
       if (!(error instanceof CallError)) throw error
       if (kind === 'workflow' && error.code === 'not_found' && words.every(isJobNumber))
         say("this queue has workflows, which are named by their ids — for a job's number, add --number")
-      if (kind === 'workflow' || !refusesIds(error)) throw error
+      if (kind === 'workflow' || error.reason !== 'wrong_kind') throw error
     }
   return send(words.map(numbered))
 }
@@ -55,10 +55,6 @@ async function kindOf(client: Client, queue: string): Promise<'plain' | 'workflo
   if (queues.length === 0) return 'unknown'
   return queues[0]!.workflow === true ? 'workflow' : 'plain'
 }
-
-/** Whether the queue is plain, or the server is too old for workflows. */
-const refusesIds = ({ reason, description }: CallError): boolean =>
-  reason === 'wrong_kind' || /unknown field "ids?"|^(n|jobs): /.test(description)
 
 function numbered(word: string): NamedJob {
   if (isJobNumber(word)) return { n: Number(word) }

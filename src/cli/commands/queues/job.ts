@@ -58,9 +58,7 @@ export function addJob(program: Command): void {
             ? read([])
             : withNamedJobs(client, { queue, words: [word], number }, read))
           const { item: content, ...job } = reply
-          // The client fetches the pieces of a large payload for `history`, but not for `queue.job`.
-          const lacksPayload = content === undefined || (json === true && content.large !== undefined)
-          const item = lacksPayload ? await readFromHistory(client, queue, job) : content
+          const item = json === true && content?.large !== undefined ? await readFromHistory(client, job) : content
           if (json === true) return printJson({ ...job, key: item?.key, meta: item?.meta, payload: item?.payload })
           const id = job.workflow === true ? (givenId ?? (item?.dedupe as string | undefined)) : undefined
           printHistory(
@@ -78,11 +76,11 @@ export function addJob(program: Command): void {
     })
 }
 
-/** Older servers ignore `content`. They give a job's message in `history`, or as `item` while the job is open. */
-async function readFromHistory(client: Client, queue: string, { n, channel }: JobHistory): Promise<Data | undefined> {
+/** The client fetches the pieces of a large payload for `history`, but not for `queue.job`. */
+async function readFromHistory(client: Client, { n, channel }: JobHistory): Promise<Data | undefined> {
   if (!mayRead(await ownRights(client), channel)) return undefined
   const { items } = await client.call('history', { channel, before: n + 1, limit: 1 })
-  return items.find((item) => item.n === n) ?? (await client.call('queue.job', { queue, n, item: true })).item
+  return items.find((item) => item.n === n)
 }
 
 function describeState(

@@ -36,8 +36,7 @@ export async function readJobs(
       limit,
       after,
     })
-    // An older server ignores `parked` and `diverged`.
-    jobs.push(...page.jobs.filter((job) => !isDetail || job[state] !== undefined))
+    jobs.push(...page.jobs)
     isStale ||= page.stale === true
     if (page.next === null || jobs.length >= wanted.limit)
       return { jobs, next: page.next, ...(isStale && { stale: true as const }) }

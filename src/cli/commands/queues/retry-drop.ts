@@ -134,16 +134,11 @@ async function sendAll(
   }
 }
 
-/** Only the requests of `--dead` and `--group` have `dead_since`. An older server cannot skip, and retries all. */
-async function sendOne(client: Client, verb: Verb, queue: string, request: Request): Promise<Reply> {
-  if (verb === 'retry' && 'dead_since' in request)
-    try {
-      return await client.call('queue.retry', { queue, ...request, skip_final: true })
-    } catch (error) {
-      if (!(error instanceof CallError && error.description.includes('unknown field "skip_final"'))) throw error
-    }
-  return client.call(`queue.${verb}`, { queue, ...request })
-}
+/** Only the requests of `--dead` and `--group` have `dead_since`. */
+const sendOne = (client: Client, verb: Verb, queue: string, request: Request): Promise<Reply> =>
+  verb === 'retry' && 'dead_since' in request
+    ? client.call('queue.retry', { queue, ...request, skip_final: true })
+    : client.call(`queue.${verb}`, { queue, ...request })
 
 function sayWhySkipped(skipped: number[]): void {
   const more = skipped.length > MAX_NAMED ? ` and ${skipped.length - MAX_NAMED} more` : ''

@@ -136,10 +136,9 @@ async function set(
   })
   if (json === true) return printJson(reply)
   print(`schedule ${escapeControls(schedule)} is set`)
-  // Servers of older releases name no times.
-  if ((reply.times as number[] | undefined)?.length === 0)
-    print('  it has no next time: it is paused, or its last time has passed')
-  for (const time of (reply.times ?? []) as number[]) print(`  ${showTime(time, options.timezone ?? 'UTC')}`)
+  const times = reply.times as number[]
+  if (times.length === 0) print('  it has no next time: it is paused, or its last time has passed')
+  for (const time of times) print(`  ${showTime(time, options.timezone ?? 'UTC')}`)
   const problem = reply.problem as ScheduleView['problem']
   if (problem !== undefined)
     say(`the schedule is ambiguous, so check its times: ${escapeControls(problem.description)}`)

@@ -38,11 +38,6 @@ export function addSearch(queue: Command): void {
     .action((name: string, text: string, options: Options) => withClient((client) => run(client, name, text, options)))
 }
 
-export function explainOlderServer(error: CallError): never {
-  if (error.code !== 'unknown_service') throw error
-  throw new Failure('a server of an earlier version has answered — this command works once all servers are upgraded')
-}
-
 async function run(client: Client, queue: string, text: string, { limit, json }: Options): Promise<void> {
   const progress = createProgress('searching', 1)
   const printed = new Set<number>()
@@ -51,7 +46,7 @@ async function run(client: Client, queue: string, text: string, { limit, json }:
   try {
     do {
       const { next: before, searched } = page
-      page = await client.call('queue:search', { queue, text, before }).catch(explainOlderServer)
+      page = await client.call('queue:search', { queue, text, before })
       const jobs = page.jobs.filter(({ n }) => !printed.has(n))
       isCut = printed.size + jobs.length > limit
       for (const job of jobs.slice(0, limit - printed.size)) {

@@ -11,7 +11,6 @@ import { misuse } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
 import { onlyPayloadOfInput, readPayload } from '../../terminal/payloads.ts'
 import { describeJob, type NamedJob, NUMBER_OPTION, withNamedJobs } from './ids.ts'
-import { explainOlderServer } from './search.ts'
 
 const HELP = `
 The value is JSON of up to ${LIMITS.waits.valueBytes / 1024} KiB, so a text needs its own quotes.
@@ -73,7 +72,7 @@ async function send(
   const [job, reply] = await Promise.all([
     // Only for a note. A key may have the right to signal a job, but not to read it.
     client.call('queue.job', { queue: fields.queue, n: target.n, dedupe: target.id }).catch(() => null),
-    client.call('queue:signal', { ...fields, ...target }).catch(explainOlderServer),
+    client.call('queue:signal', { ...fields, ...target }),
   ])
   return { target, job, reply }
 }

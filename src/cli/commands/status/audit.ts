@@ -33,8 +33,7 @@ export type AuditCounts = Record<AuditEvent, number>
 export async function readAudit(config: Config): Promise<AuditCounts | null> {
   const token = config.access === 'keys' ? findMonitoringToken(config) : undefined
   const counts = await getJson(`${gatewayUrl(config)}/audit`, LIMIT_MS, token).catch(() => null)
-  // The console of an older release lacks some events.
-  return isMap(counts) && EVENTS.some((event) => typeof counts[event] === 'number') ? (counts as AuditCounts) : null
+  return isMap(counts) && EVENTS.every((event) => typeof counts[event] === 'number') ? (counts as AuditCounts) : null
 }
 
 /** The count of `jobs_dropped` is one of requests, each of which may drop many jobs. */

@@ -1,7 +1,7 @@
 /** The dead jobs of a queue, grouped by their errors. An action names exactly the jobs that its question counts. */
 import { useRef } from 'preact/hooks'
 import type { DeadGroup, DeadPage } from '../../../services/queues/view.ts'
-import { callNew } from '../api.ts'
+import { call } from '../api.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
 import { linkWithin } from '../route.ts'
 import { number, t } from '../words.ts'
@@ -21,7 +21,7 @@ async function readGroups(queue: string): Promise<Groups> {
   let after: number | null = 0
   let stale = false
   for (let pages = 0; after !== null && pages < MOST_PAGES; pages++) {
-    const page: Answer & DeadPage = await callNew('queue:dead', { queue, after })
+    const page: Answer & DeadPage = await call('queue:dead', { queue, after })
     for (const { jobs, ...named } of page.groups) {
       const group = groups.get(named.group) ?? { ...named, count: 0, parts: [] }
       group.count += jobs.length

@@ -99,9 +99,9 @@ function actionsOf(queue: string, job: ShownJob): Action[] {
 
 type SentPage = Answer & { items: Item[]; floor?: number }
 
-/** Older servers ignore `content`. They give a job's message as `item` while the job is open, and in `history`. */
+/** If the job has no message any more, `history` says whether that has expired. */
 async function readSent(queue: string, channel: string, n: number): Promise<SentPage> {
-  const request = { queue, n, content: true, item: true }
+  const request = { queue, n, content: true }
   const job = await call<Answer & { item?: Item }>('queue.job', request).catch(() => null)
   if (job?.item !== undefined) return { ...job, items: [job.item] }
   return call<SentPage>('history', { channel, before: n + 1, limit: 1 })
@@ -160,7 +160,7 @@ export function Job({ queue: { queue, channel, workflow }, n }: { queue: QueueVi
   )
 }
 
-/** A step that was added below feature level 12 does not name its parent, so only its `dedupe` suggests one. */
+/** A stored step may not name its parent. Then only its `dedupe` suggests one. */
 function guessParent(dedupe: string): [n: number, queue: string] | [] {
   const [, n, encoded = ''] = STEP.exec(dedupe) ?? []
   const queue = new URLSearchParams(`queue=${encoded}`).get('queue')!

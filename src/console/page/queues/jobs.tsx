@@ -2,7 +2,7 @@
 import { useRef, useState } from 'preact/hooks'
 import type { JobPage } from '../../../services/queues/reads/reads.ts'
 import type { OpenState } from '../../../services/queues/view.ts'
-import { type ApiError, call, olderServer } from '../api.ts'
+import { type ApiError, call } from '../api.ts'
 import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
 import { linkWithin, param } from '../route.ts'
 import { capitalised, t } from '../words.ts'
@@ -37,8 +37,6 @@ function useRows(queue: SeenQueue, shown: Shown, cursor: Cursor | undefined): Re
       previews,
       bodies: true,
     })
-    // Such a server ignores the option, and lists the open jobs.
-    if (shown === 'finished' && page.finished === undefined) throw olderServer()
     return { stale: page.stale === true, rows: page.finished ?? page.jobs, next: page.older ?? page.next }
   }
   const refresh = async (known: Rows): Promise<Rows> => {

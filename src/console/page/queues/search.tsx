@@ -1,7 +1,7 @@
 /** Finds a queue's jobs by a text. The address has the text, so a reload searches again. */
 import { useEffect, useState } from 'preact/hooks'
 import type { FoundPage } from '../../../services/queues/view.ts'
-import { type ApiError, callNew } from '../api.ts'
+import { type ApiError, call } from '../api.ts'
 import { param, setParams } from '../route.ts'
 import { capitalised, number, t } from '../words.ts'
 import { JobTable } from './job-table.tsx'
@@ -49,7 +49,7 @@ export function Found({ queue, text, chosen }: { queue: string; text: string; ch
     if (!isRunning) return
     let isCurrent = true
     const known = new Set(jobs.map(({ n }) => n))
-    callNew<FoundPage>('queue:search', { queue, text, before: next }).then(
+    call<FoundPage>('queue:search', { queue, text, before: next }).then(
       (page) => isCurrent && setFound({ ...page, jobs: [...jobs, ...page.jobs.filter(({ n }) => !known.has(n))] }),
       (error: ApiError) => isCurrent && setProblem(error),
     )

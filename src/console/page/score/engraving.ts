@@ -172,7 +172,7 @@ function linesOf({ notes, processes = [], event }: Manuscript, top: number): Map
 
 /**
  * A bar line stands where the last server wrote a position, and has a gap at each server that has not written it.
- * Each earlier server has a short bar of its own.
+ * Each server that wrote it sooner has a short bar of its own.
  */
 function barsOf({ event }: Manuscript, points: Engraving['points'], lines: Engraving['lines']) {
   const writes = new Map<number, Point[]>()

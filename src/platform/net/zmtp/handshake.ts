@@ -16,7 +16,7 @@
  * - The optional property `X-Port` names the kind of port: `clients`, `servers`, `workers`, `ref` or `peers`. If both
  *   sides send it, the values must match. Compasso's own processes also send `X-Cluster`, which clients ignore.
  * - ERROR has the reason `400` for a refused key or the wrong kind of port. Other errors get an explanation in words,
- *   as do clients that send `X-Pack` or `X-Bulk`.
+ *   as do clients that send `X-Pack`.
  * - With NULL, READY is sent without waiting for the client's, so it precedes the ERROR for a wrong socket type.
  * - A PING is answered, but its time to live (RFC 37) is ignored, because an overloaded broker pauses its reading.
  */
@@ -244,12 +244,12 @@ function* asServer(transport: Transport, { kind, identity, cluster }: Side, gate
   const theirs = readProperties(properties)
   const vouched = tryOpen('VOUCH---', vouch, sharedKey(publicKey, own.secretKey))
   if (!vouched?.equals(Buffer.concat([theirKey, gate.pair.publicKey])))
-    refuse('the secret key does not fit the public key', theirs.isOurs)
+    refuse('the secret key does not fit the public key', theirs.packs)
   const why = gate.check(publicKey)
   const mismatch = mismatchOf(portMeantBy(theirs), gate.port)
   // At the wrong port, a good key may be refused too. The other side learns the cause, and the audit log both reasons.
-  if (mismatch !== null) refuse(why === null ? mismatch : `${mismatch}; ${why}`, theirs.isOurs, mismatch)
-  if (why !== null) refuse(why, theirs.isOurs)
+  if (mismatch !== null) refuse(why === null ? mismatch : `${mismatch}; ${why}`, theirs.packs, mismatch)
+  if (why !== null) refuse(why, theirs.packs)
   requireFit(transport, theirs, kind)
   send(
     transport,

@@ -72,15 +72,13 @@ export type Properties = {
   type: string | null
   identity: Buffer
   packs: boolean
-  /** Whether it is a process of Compasso. Earlier versions send `X-Bulk`, and get standard CURVE. */
-  isOurs: boolean
   port: string | null
   cluster?: string
 }
 
 /** Reads the other side's properties. @throws if they are malformed */
 export function readProperties(body: Buffer): Properties {
-  const found: Properties = { type: null, identity: EMPTY, packs: false, isOurs: false, port: null }
+  const found: Properties = { type: null, identity: EMPTY, packs: false, port: null }
   for (let at = 0; at < body.length;) {
     const name = at + 1
     const value = name + body[at]! + 4
@@ -88,8 +86,7 @@ export function readProperties(body: Buffer): Properties {
     if (at > body.length) throw new Error('a property in its handshake ends too early')
     const property = body.toString('latin1', name, value - 4).toLowerCase()
     if (property === 'socket-type') found.type = body.toString('latin1', value, at)
-    else if (property === 'x-pack') found.packs = found.isOurs = true
-    else if (property === 'x-bulk') found.isOurs = true
+    else if (property === 'x-pack') found.packs = true
     else if (property === 'x-port') found.port = body.toString('latin1', value, at)
     else if (property === 'x-cluster') found.cluster = readClusterName(body.toString('latin1', value, at))
     // An identity that is too long counts as none, so that it does not travel with every request.

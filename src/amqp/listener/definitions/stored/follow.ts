@@ -64,17 +64,18 @@ export function followUsers(client: Client, settings: Settings, seals: HashSeals
     known = usersOf(stored, isStale ? Number.NEGATIVE_INFINITY : askedAt)
     freshUntil = performance.now() + FRESH_MS_PER_ITEM * stored.items.size
   }
-  const noteFailure = (error: unknown): void => {
-    // Such servers have no routes, and so no stored users.
-    if (error instanceof CallError && error.code === 'unknown_service') known = usersOf(readStored([], seals))
-  }
   const endReading = (): void => {
     reading = null
   }
 
   const current = async (): Promise<KnownUsers> => {
     if (performance.now() >= freshUntil) {
-      reading ??= { done: read().catch(noteFailure).then(endReading), waitsUntil: performance.now() + WAIT_MS }
+      reading ??= {
+        done: read()
+          .catch(() => {})
+          .then(endReading),
+        waitsUntil: performance.now() + WAIT_MS,
+      }
       await isDoneWithin(reading.done, Math.max(0, reading.waitsUntil - performance.now()))
     }
     // D45: until the cluster has answered, it may have users, so nobody has the password `guest` by default.

@@ -13,7 +13,7 @@ import { FORWARDING_CONSUMER, type Role } from '../role.ts'
 
 /** No client can give a queue a name with this character. */
 const SEPARATOR = '\r'
-/** No listener applies a policy to a name that begins so, not even an older one that takes it for a plain queue. */
+/** No policy applies to a name that begins so. */
 const PREFIX = `amq.rabbitmq.waiting${SEPARATOR}`
 
 export const waitingNameOf = (source: string, target: string): string => `${PREFIX}${source}${SEPARATOR}${target}`

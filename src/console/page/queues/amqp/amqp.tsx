@@ -68,10 +68,6 @@ const whyAbsent = ({ state }: AmqpAbsence): string =>
       'No active listener answers. The page Servers shows their state.',
       'Nenhum listener em serviço responde. A página Servidores mostra o estado deles.',
     ),
-    old: t(
-      'A listener is of an older release, which does not report its clients. Upgrade the listeners.',
-      'Um listener é de uma versão antiga, que não informa seus clientes. Atualize os listeners.',
-    ),
   })[state]
 
 function Dropped({ report: { dropped, listener } }: { report: AmqpReport }): VNode {
