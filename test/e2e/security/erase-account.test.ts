@@ -1,6 +1,5 @@
 /** A user erases that user, on a cluster that logs no texts. */
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
@@ -8,6 +7,8 @@ import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { tracesIn } from '../../support/clients/storage.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { textIn } from '../../support/files.ts'
+import { compileCommit, lacksCommit } from '../../support/fixtures/old-build.ts'
+import { releaseAt } from '../../support/fixtures/releases.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const password = 'hush-hush one'
@@ -103,16 +104,19 @@ test('what others have written stays, but neither the next owner of the name nor
   assert.deepEqual(await canRead({ user, token: await logIn(user) }), [false, false])
 })
 
-test('a password of the first level of rules also erases only what was written with it', async (t) => {
+const { commit } = releaseAt(6)
+const skip = lacksCommit(commit)
+
+test('a password of the first level of rules also erases only what was written with it', { skip }, async (t) => {
+  const root = temporaryFolder(t)
+  await compileCommit(commit, root, ['src', 'package.json', 'tsconfig.json'])
   const dataDir = temporaryFolder(t)
   const tokens = new Map<string, string>()
-  const run = async (env: Record<string, string>, work: (own: Client) => Promise<void>) => {
-    const alone = await startCluster({ servers: 1, bots: 0, dataDir, env })
+  const run = async (build: { root?: string }, work: (own: Client) => Promise<void>) => {
+    const alone = await startCluster({ servers: 1, bots: 0, dataDir, ...build })
     const own = connect({ broker: alone.config.brokerUrls, tokens })
     try {
       await alone.ready
-      if (env.HOLD_RULES === undefined)
-        await waitFor(() => existsSync(join(dataDir, 'server-1/_rules.jsonl')), 'the rise')
       await work(own)
     } finally {
       await own.close(0)
@@ -120,7 +124,7 @@ test('a password of the first level of rules also erases only what was written w
     }
   }
   const users = ['shop', 'quokka']
-  await run({ HOLD_RULES: '1' }, async (own) => {
+  await run({ root }, async (own) => {
     await own.call('channel', { channel: 'orders' }, patient)
     await own.call('login', { user: 'shop' }, patient)
     await own.call('publish', { user: 'shop', channel: 'orders', message: 'invoice' }, patient)

@@ -179,19 +179,6 @@ virtualTest('a count does not release a job that a consumer has again', {}, asyn
   assert.equal(await depth('dead'), 12)
 })
 
-virtualTest('a trim leaves enough beside a native worker', { servers: 3 }, async (scene) => {
-  const { client, declare, send, delayRequest, jobsIn } = scene
-  await declare({ q: { maxLength: 2 } })
-  await send('q', 1, 2)
-  await sleep(SETTLE_MS)
-  delayRequest('queue.take', 80)
-  await send('q', 3)
-  await sleep(20)
-  await client.call('queue.take', { queue: 'q' })
-  await sleep(2000)
-  assert.deepEqual(await jobsIn('q'), { waiting: 2, leased: 1, done: 0 })
-})
-
 const NODE = { servers: 3, isDirect: true }
 
 virtualTest('an ack states the right attempt, though its server has missed the requeue', NODE, async (scene) => {

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { cpSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { type Client, connect } from '../../../src/client/client.ts'
@@ -15,8 +14,6 @@ import { readEvents } from '../clients/events.ts'
 import { createSite, DEPLOY, type Host } from '../cluster/hosts.ts'
 import { plantKey } from '../cluster/keys.ts'
 import { makeKey } from '../cluster/limited.ts'
-import { buildCommit } from '../fixtures/old-build.ts'
-import { releaseAt } from '../fixtures/releases.ts'
 import { waitFor } from '../wait.ts'
 
 const LIMIT_MS = 120_000

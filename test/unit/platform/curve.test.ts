@@ -16,7 +16,7 @@ import { createExchanges, exchange } from '../../../src/platform/net/zmtp/exchan
 import { createFront } from '../../../src/platform/net/zmtp/front.ts'
 import { type Side, shakeHands } from '../../../src/platform/net/zmtp/handshake.ts'
 import { Inlet } from '../../../src/platform/net/zmtp/inlet.ts'
-import { pack, readProperties, sizeOf, writeProperties } from '../../../src/platform/net/zmtp/wire.ts'
+import { pack, sizeOf, writeProperties } from '../../../src/platform/net/zmtp/wire.ts'
 import { dial, listen, type Reading } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { knock } from '../../support/clients/knock.ts'
 import { createRouter } from '../../support/router.ts'

@@ -6,7 +6,7 @@ import { type ClientKey, isKeyName, type RemovedKey } from '../../../platform/ke
 import { fingerprint } from '../../../platform/keys/pair.ts'
 import { isRetired } from '../../../platform/keys/retired.ts'
 import { showRights } from '../../../platform/keys/show-rights.ts'
-import { Failure, misuse } from '../../failure.ts'
+import { misuse } from '../../failure.ts'
 import { print, printJson, say, tableOf } from '../../terminal/output.ts'
 import { defineAdd } from './add.ts'
 import { tellConsequences } from './consequences.ts'

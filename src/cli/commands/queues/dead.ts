@@ -1,6 +1,6 @@
 /** `compasso queue dead`: the dead jobs, grouped by their errors. */
 import type { Command } from 'commander'
-import type { CallError, Client } from '../../../client/client.ts'
+import type { Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { DAMAGED_GROUP } from '../../../protocol/losses.ts'

@@ -1,12 +1,11 @@
 /** `compasso queue search`: finds jobs by a text. It prints each as it is found, so Ctrl-C loses none. */
 import type { Command } from 'commander'
-import type { CallError, Client } from '../../../client/client.ts'
+import type { Client } from '../../../client/client.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { quote } from '../../../protocol/errors.ts'
 import type { FoundJob, FoundPage } from '../../../services/queues/view.ts'
 import { wholeBetween } from '../../arguments/numbers.ts'
 import { withClient } from '../../cluster/session.ts'
-import { Failure } from '../../failure.ts'
 import { print, printJsonLine, say, untilPrinted } from '../../terminal/output.ts'
 import { createProgress } from '../../terminal/progress.ts'
 import { quotedName } from '../../terminal/queue-names.ts'

@@ -1,5 +1,5 @@
 /** The users for a process without a term: the console, and a listener that is not active. It only reads. */
-import { CallError, type Client } from '../../../../client/client.ts'
+import type { Client } from '../../../../client/client.ts'
 import { isDoneWithin } from '../../../../platform/base/done-within.ts'
 import { DEFINITION_PREFIX, MARKS } from '../../../../protocol/stored-definitions.ts'
 import type { User } from '../../access/users.ts'
