@@ -1,8 +1,8 @@
 /** One seed: programs work under faults, then in calm, and at last all queues are drained. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { SLICE } from '../../src/amqp/listener/slices.ts'
-import { LISTENER_LEVEL } from '../../src/amqp/listener/upgrade/level.ts'
 import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
+import { SERVED_LEVEL } from '../../src/upgrade/levels.ts'
 import { Violation } from '../checks/violation.ts'
 import type { Random } from '../random.ts'
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts'
@@ -96,7 +96,7 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs?: numbe
   const isLinked = profile === 'amqp' ? seed % LINKED_EVERY.seeds >= LINKED_EVERY.from : profile.includes(LINKED)
   const options = {
     ...drawCluster(stage.random),
-    ...(isMixed && { level: LISTENER_LEVEL }),
+    ...(isMixed && { level: SERVED_LEVEL }),
     ...(hasNodes && { brokers: 3, listeners: 3 }),
     ...(hasPieces && SMALL_PIECES),
     limits: {

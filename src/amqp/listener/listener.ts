@@ -9,6 +9,7 @@ import { slackMs } from '../../platform/base/own-slack.ts'
 import { aborted, endedBy, pause } from '../../platform/base/waiting.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { SERVED_LEVEL } from '../../upgrade/levels.ts'
 import type { Admit } from './access/logins.ts'
 import type { TermOptions } from './common.ts'
 import { Connection } from './connection.ts'
@@ -19,7 +20,6 @@ import { addressOf, Origins } from './origins.ts'
 import { nextSlice, noteWork } from './slices.ts'
 import { type Active, acceptStandby, Following, Relays } from './standby.ts'
 import { CUT_OFF, Term } from './term.ts'
-import { LISTENER_LEVEL } from './upgrade/level.ts'
 import { Vhosts } from './vhosts.ts'
 import { Refusal } from './wire/refusal.ts'
 
@@ -298,7 +298,8 @@ export class Listener {
       const isHeard = following?.heardAt !== heardAt
       if (isHeard && !this.#mayBeCopy) return 'answered'
       if (stale === true) continue
-      if (Number(level) < LISTENER_LEVEL) {
+      // A server without the gate would give a term, and then refuse some requests and carry out others.
+      if (Number(level) < SERVED_LEVEL) {
         this.#options.warn('the listener waits until the servers are upgraded; see compasso status', { level })
         continue
       }
@@ -312,7 +313,7 @@ export class Listener {
         const graceMs = mayLive ? 2 * slackMs() + (isHeard ? PROOF_MS : 0) : 0
         if (waitedMs < LIMITS.challengeMs + graceMs) continue
       }
-      const reply = await this.#ask('listener.hold', { ...request, knows: LISTENER_LEVEL })
+      const reply = await this.#ask('listener.hold', { ...request, knows: SERVED_LEVEL })
       if (reply.held === true) return reply.term as number
       waitedMs ??= 0
       answeredAt = performance.now()
