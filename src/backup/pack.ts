@@ -1,16 +1,16 @@
 /**
- * Makes a backup as one tar archive, straight from a server: it needs no disk, and holds one chunk at a time. Every
+ * Makes a backup as one tar archive, straight from a server: it needs no disk, and holds about 8 MiB of it. Every
  * block is checked before it goes out, and `backup.json` comes last (E10).
  *
  * A stream cannot take anything back. If a compaction replaces a file during its copy, zeros complete that entry, and
  * the files that the new inventory needs follow. Readers ignore what `backup.json` does not name.
  */
+import { createTarPacker, type TarPackController } from 'modern-tar'
 import { BLOCK_BYTES, BlockSums, wrongBlocks } from '../core/records/sums.ts'
 import { CHUNK_BYTES } from '../store/files/source.ts'
 import { type Attempts, beginAttempts, type CopyOptions, copyFromAny, leaveMark, planBackup } from './attempts.ts'
 import { type Backup, type BackupFile, FILES, HEAD_FILE, showHead, sizeOf } from './format.ts'
 import type { Source } from './source.ts'
-import { END_OF_ARCHIVE, headerFor, paddingFor } from './tar.ts'
 
 export type Destination = {
   /** What messages call it. */
@@ -28,36 +28,48 @@ export async function packBackup(
   destination: Destination,
 ): Promise<{ backup: Backup; fetched: number }> {
   const run = beginAttempts(options, destination.name, destination.old)
-  const packer = new Packer(run, destination)
+  const { readable, controller } = createTarPacker()
+  const sent = readable.pipeTo(new WritableStream({ write: destination.write }))
+  const packed = pack(run, new Packer(run, controller))
+  packed.catch(controller.error)
+  // Both must have ended, because the caller then closes the destination and the sources.
+  await Promise.allSettled([packed, sent])
+  const { backup, source } = await packed
+  await sent
+  await destination.commit(backup)
+  await leaveMark(run, source, backup)
+  return { backup: { ...backup, isArchive: true }, fetched: run.fetched }
+}
+
+async function pack(run: Attempts, packer: Packer): Promise<{ backup: Backup; source: Source }> {
   let planned: Backup | null = null
-  const { backup, source } = await copyFromAny(run, async (source, inventory) => {
+  const copied = await copyFromAny(run, async (source, inventory) => {
     // Between two compactions the files only grow, so any server can complete the inventory that was begun.
     if (planned === null || planned.head.base?.cut !== inventory.base?.cut)
       planned = await planBackup(run, source, inventory)
     return planned !== null && (await packer.add(planned.files, source)) ? { backup: planned, source } : null
   })
-  await packer.end(Buffer.from(showHead(backup.head)))
-  await destination.commit(backup)
-  await leaveMark(run, source, backup)
-  return { backup: { ...backup, isArchive: true }, fetched: run.fetched }
+  await packer.end(Buffer.from(showHead(copied.backup.head)))
+  return copied
 }
 
 const isSame = (one: BackupFile | undefined, other: BackupFile): boolean =>
   one?.name === other.name && one.stated.bytes === other.stated.bytes && one.stated.sums === other.stated.sums
 
 /** An entry that has its header, and this many of its bytes. */
-type OpenEntry = { file: BackupFile; bytes: number }
+type OpenEntry = { file: BackupFile; bytes: number; body: Body }
+type Body = WritableStreamDefaultWriter<Uint8Array>
 
 class Packer {
   readonly #run: Attempts
-  readonly #write: Destination['write']
+  readonly #tar: TarPackController
   /** The files whose last entry is whole, by name. */
   readonly #complete = new Map<string, BackupFile>()
   #open: OpenEntry | null = null
 
-  constructor(run: Attempts, { write }: Destination) {
+  constructor(run: Attempts, tar: TarPackController) {
     this.#run = run
-    this.#write = write
+    this.#tar = tar
   }
 
   /** Writes what the archive lacks of these files. @returns false if the source does not give some bytes now */
@@ -69,9 +81,10 @@ class Packer {
     const due = [...resumed, ...lacking]
     const advance = this.#run.stage('copying', sizeOf(due) - (this.#open?.bytes ?? 0))
     for (const file of due) {
-      this.#open ??= await this.#begin(file)
+      this.#complete.delete(file.name)
+      this.#open ??= { file, bytes: 0, body: this.#begin(`${FILES}/${file.name}`, file.stated.bytes) }
       if (!(await this.#fill(this.#open, source, advance))) return false
-      await this.#write(paddingFor(file.stated.bytes))
+      await this.#open.body.close()
       this.#complete.set(file.name, file)
       this.#open = null
     }
@@ -79,14 +92,14 @@ class Packer {
   }
 
   async end(head: Buffer): Promise<void> {
-    const header = headerFor(HEAD_FILE, head.length, new Date(this.#run.time))
-    await this.#write(Buffer.concat([header, head, paddingFor(head.length), END_OF_ARCHIVE]))
+    const body = this.#begin(HEAD_FILE, head.length)
+    await body.write(head)
+    await body.close()
+    this.#tar.finalize()
   }
 
-  async #begin(file: BackupFile): Promise<OpenEntry> {
-    this.#complete.delete(file.name)
-    await this.#write(headerFor(`${FILES}/${file.name}`, file.stated.bytes, new Date(this.#run.time)))
-    return { file, bytes: 0 }
+  #begin(name: string, size: number): Body {
+    return this.#tar.add({ name, size, mode: 0o600, mtime: new Date(this.#run.time) }).getWriter()
   }
 
   async #fill(entry: OpenEntry, source: Source, advance: (bytes: number) => void): Promise<boolean> {
@@ -99,7 +112,7 @@ class Packer {
       // A block that has arrived in part is wrong too, so the entry always goes on at the beginning of one.
       const good = (wrongBlocks(sums, received, from)[0] ?? from + received.length) - from
       if (good < Math.min(BLOCK_BYTES, stated.bytes - from)) return false
-      await this.#write(received.subarray(0, good))
+      await entry.body.write(received.subarray(0, good))
       entry.bytes += good
       this.#run.fetched += good
       this.#run.stalledAt = null
@@ -112,8 +125,9 @@ class Packer {
     if (this.#open === null) return
     const { bytes } = this.#open.file.stated
     const zeros = Buffer.alloc(CHUNK_BYTES)
-    for (let at = this.#open.bytes; at < bytes; at += zeros.length) await this.#write(zeros.subarray(0, bytes - at))
-    await this.#write(paddingFor(bytes))
+    for (let at = this.#open.bytes; at < bytes; at += zeros.length)
+      await this.#open.body.write(zeros.subarray(0, bytes - at))
+    await this.#open.body.close()
     this.#open = null
   }
 }

@@ -4,6 +4,7 @@
  */
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { ParsedTarEntry, TarHeader } from 'modern-tar'
 import { BlockSums, type Checksummed } from '../core/records/sums.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { readSpace } from '../platform/disk/space.ts'
@@ -11,9 +12,8 @@ import { megabytes } from '../platform/logger/phrases.ts'
 import { quote } from '../protocol/errors.ts'
 import type { Stage } from './check.ts'
 import { isEarlier } from './earlier.ts'
-import { isContent } from './folder.ts'
 import { type Backup, backupOf, damaged, FILES, HEAD_FILE, isFileName, parseHead } from './format.ts'
-import { type Entry, readEntries, TarError } from './tar.ts'
+import { EmptyArchive, readEntries } from './tar.ts'
 
 /** `backup.json` and the manifests are held in memory. They have about 6 bytes for each 16 KiB of data. */
 const MAX_HELD_BYTES = 128 << 20
@@ -34,19 +34,24 @@ export async function readArchive({ name, bytes }: Archive, stage: Stage, target
   const found = new Map<string, Checksummed>()
   const held = new Map<string, Buffer>()
   let heldBytes = 0
+  let hasBegun = false
   const placeOf = createPlaces(name)
   try {
     for await (const entry of readEntries(bytes)) {
-      const file = placeOf(entry)
-      if (file === null) continue
+      hasBegun = true
+      const { name: path, size } = entry.header
+      const file = placeOf(entry.header)
+      if (file === null) {
+        for await (const _unused of entry.body);
+        continue
+      }
       const isHeld = file.endsWith('.json')
-      if (isHeld) heldBytes += entry.size
-      if (heldBytes > MAX_HELD_BYTES)
-        throw damaged(name, `${entry.path} has ${megabytes(entry.size)}, which is too much`)
-      const advance = stage(`${target === undefined ? 'checking' : 'restoring'} ${file}:`, entry.size)
-      const [sums, parts] = [new BlockSums(), [] as Buffer[]]
+      if (isHeld) heldBytes += size
+      if (heldBytes > MAX_HELD_BYTES) throw damaged(name, `${path} has ${megabytes(size)}, which is too much`)
+      const advance = stage(`${target === undefined ? 'checking' : 'restoring'} ${file}:`, size)
+      const [sums, parts] = [new BlockSums(), [] as Uint8Array[]]
       const isWritten = target !== undefined && file !== HEAD_FILE
-      for await (const part of isWritten ? writing(entry, target, file) : entry.content) {
+      for await (const part of isWritten ? writing(entry, target, file) : entry.body) {
         sums.update(part)
         if (isHeld) parts.push(part)
         advance(part.length)
@@ -55,9 +60,10 @@ export async function readArchive({ name, bytes }: Archive, stage: Stage, target
       if (isHeld) held.set(file, Buffer.concat(parts))
     }
   } catch (error) {
-    throw error instanceof TarError ? explain(name, error) : error
+    throw explain(name, error as Error, hasBegun)
   }
   const text = held.get(HEAD_FILE)?.toString()
+  if (found.size === 0) throw new StartError(`${name} is not a backup: it has no ${HEAD_FILE}`)
   if (text === undefined) throw new StartError(`the backup in ${name} is incomplete: it has no ${HEAD_FILE}`)
   const backup = await backupOf(name, parseHead(name, text), async (file) => held.get(file) ?? null)
   for (const { name: file, stated } of backup.files) {
@@ -71,35 +77,38 @@ export async function readArchive({ name, bytes }: Archive, stage: Stage, target
 }
 
 /**
- * The backup may lie in one folder of the archive.
+ * The backup may lie in any one folder of the archive, and other files may lie beside it.
  * @returns a function that gives `backup.json` or the name in `files` for an entry, or null if it does not count
  */
-function createPlaces(archive: string): (entry: Entry) => string | null {
+function createPlaces(archive: string): (header: TarHeader) => string | null {
   let top: string | undefined
-  return ({ path, kind }) => {
+  return ({ name: path, type }) => {
     const refusal = (what: string): StartError => new StartError(`${archive} is not a backup: ${quote(path)} ${what}`)
     const steps = path.split('/').filter((step) => step !== '.' && step !== '')
     if (path.startsWith('/') || steps.includes('..')) throw refusal('leads out of its folder')
-    if (kind === 'folder' || steps.some(isEarlier)) return null
-    if (kind === 'other') throw refusal('is a link or a special file')
+    if (type === 'directory' || steps.some(isEarlier)) return null
     const name = steps.pop() ?? ''
-    if (!isContent(name)) return null
-    const isKnown = name === HEAD_FILE || (isFileName(name) && steps.pop() === FILES)
-    top ??= steps.join('/')
-    if (!isKnown || steps.length > 1 || steps.join('/') !== top) throw refusal('is no file of one')
-    return name
+    if (name !== HEAD_FILE && !(isFileName(name) && steps.pop() === FILES)) return null
+    if (type !== 'file') throw refusal('is a link or a special file')
+    const folder = steps.join('/') || '.'
+    top ??= folder
+    if (folder === top) return name
+    throw new StartError(
+      `${archive} has several backups, in ${quote(top)} and ${quote(folder)} — pack only one of them`,
+    )
   }
 }
 
 /** Passes on the parts of an entry while it writes them. A size that cannot fit fills no disk. */
-async function* writing({ path, size, content }: Entry, folder: string, name: string): AsyncGenerator<Buffer> {
+async function* writing({ header, body }: ParsedTarEntry, folder: string, name: string): AsyncGenerator<Uint8Array> {
+  const { name: path, size } = header
   const file = await open(join(folder, name), 'w')
   try {
     const { free, total } = await readSpace(folder)
     // Some file systems state no size at all.
     if (total > 0 && size > free)
       throw new StartError(`${path} takes ${megabytes(size)}, and the data's disk has ${megabytes(free)} free`)
-    for await (const part of content) {
+    for await (const part of body) {
       await file.appendFile(part)
       yield part
     }
@@ -109,12 +118,14 @@ async function* writing({ path, size, content }: Entry, folder: string, name: st
   }
 }
 
-function explain(name: string, { kind, message, start }: TarError): StartError {
-  if (kind === 'empty') return new StartError(`${name} is empty — docker and kubectl pass on their input only with -i`)
-  if (kind === 'truncated') return new StartError(`the backup in ${name} is incomplete: ${message}`)
-  if (kind === 'changed') return damaged(name, `${message} — ${BINARY_ADVICE}`)
-  const signature = start!.toString('hex', 0, 3)
-  if (signature.startsWith('1f8b')) return new StartError(`${name} is compressed — pipe it through gzip -dc`)
-  if (/^(fffe|feff|efbbbf)/.test(signature)) return damaged(name, `it was saved as text — ${BINARY_ADVICE}`)
-  return new StartError(`${name} is not a backup: ${message}`)
+/** The errors of tar and gzip have no class of their own. */
+function explain(name: string, error: NodeJS.ErrnoException, hasBegun: boolean): Error {
+  if (error instanceof EmptyArchive)
+    return new StartError(`${name} is empty — docker and kubectl pass on their input only with -i`)
+  if (error.constructor !== Error || error.syscall !== undefined) return error
+  if (!hasBegun)
+    return new StartError(`${name} is not a backup: it does not begin as a tar file does — ${BINARY_ADVICE}`)
+  if (/truncated|unexpected end/.test(error.message))
+    return new StartError(`the backup in ${name} is incomplete: it ends too early`)
+  return damaged(name, `it was changed (${error.message.replace(/\.$/, '')}) — ${BINARY_ADVICE}`)
 }

@@ -72,6 +72,8 @@ test('a backup as one file', async (t) => {
     const servers = async () => [
       { url, status: (await askServerStatus({ url, port: 'peers', credentials: key.credentials }))! },
     ]
+    // The file must be longer than what the packer reads ahead.
+    for (let n = 0; n < 5; n++) await Promise.all(Array.from({ length: 40 }, () => say('ana', 'x'.repeat(50_000))))
     const parts: Buffer[] = []
     let hasErased = false
     const write = async (bytes: Uint8Array): Promise<void> => {
@@ -87,7 +89,10 @@ test('a backup as one file', async (t) => {
     const { head, files } = await readArchive({ name: '-', bytes: Readable.from(parts) }, () => () => {})
     assert.ok(head.base !== undefined)
     const paths: string[] = []
-    for await (const { path } of readEntries(Readable.from(parts))) paths.push(path)
+    for await (const { header, body } of readEntries(Readable.from(parts))) {
+      paths.push(header.name)
+      for await (const _unused of body);
+    }
     assert.ok(paths.length > files.length + 1, paths.join())
   })
 

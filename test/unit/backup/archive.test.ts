@@ -6,12 +6,14 @@ import fs from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { gunzipSync, gzipSync } from 'node:zlib'
+import { createTarPacker, packTar, type TarHeader, unpackTar } from 'modern-tar'
 import { openArchiveFile } from '../../../src/backup/archive-file.ts'
 import type { Stage } from '../../../src/backup/check.ts'
 import { openBackup } from '../../../src/backup/format.ts'
 import { restoreArchive, restoreBackup } from '../../../src/backup/restore.ts'
-import { END_OF_ARCHIVE, headerFor, paddingFor, readEntries } from '../../../src/backup/tar.ts'
+import { readEntries } from '../../../src/backup/tar.ts'
 import { type Archive, readArchive } from '../../../src/backup/unpack.ts'
 import { StartError } from '../../../src/platform/base/start-error.ts'
 import { unpackBackup } from '../../support/backup.ts'
@@ -21,7 +23,7 @@ import { temporaryFolder } from '../../support/temporary.ts'
 const SILENT: Stage = () => () => {}
 const VECTORS = join(import.meta.dirname, '..', '..', '..', '..', 'test', 'vectors')
 const FIXTURE = gunzipSync(fs.readFileSync(join(VECTORS, 'backup-archive-1.tar.gz')))
-const TIME = new Date(0)
+const END_OF_ARCHIVE = Buffer.alloc(1024)
 const LIVE_FILE = 'files/publications.after-0.jsonl'
 
 /** The chunks end inside headers and blocks. */
@@ -33,8 +35,22 @@ function archiveOf(...parts: Buffer[]): Archive {
   return { name: 'the input', bytes: Readable.from(chunks) }
 }
 
-const entry = (path: string, text: string, type?: string): Buffer =>
-  Buffer.concat([headerFor(path, text.length, TIME, type), Buffer.from(text), paddingFor(text.length)])
+async function entry(name: string, body: string, type: TarHeader['type'] = 'file'): Promise<Buffer> {
+  const archive = await packTar([{ header: { name, size: body.length, type }, body }])
+  return Buffer.from(archive.subarray(0, -END_OF_ARCHIVE.length))
+}
+
+/** What precedes the content of a file. */
+async function headerFor(name: string, size: number): Promise<Buffer> {
+  const { readable, controller } = createTarPacker()
+  void controller.add({ name, size }).getWriter().write(Buffer.of(1))
+  const parts: Uint8Array[] = []
+  for await (const part of readable) {
+    if (part.length === 1) break
+    parts.push(part)
+  }
+  return Buffer.concat(parts)
+}
 
 function optionsFor(t: TestContext) {
   const dataDir = temporaryFolder(t)
@@ -42,44 +58,93 @@ function optionsFor(t: TestContext) {
   return { dataDir, keysDir: join(dataDir, 'keys'), log: null, stage: SILENT, asOwnerOfKeys }
 }
 
-test('the fixture restores the same files and keys as the folder that tar makes of it', async (t) => {
-  const [folder, fromFolder, fromArchive] = [temporaryFolder(t), optionsFor(t), optionsFor(t)]
-  execFileSync('tar', ['-x', '-C', folder], { input: FIXTURE })
-  await restoreBackup(await openBackup(folder), fromFolder)
-  const { backup } = await restoreArchive(archiveOf(FIXTURE), fromArchive)
-  assert.ok(backup.head.base !== undefined && backup.head.position > 0)
-  assert.deepEqual(contentsIn(fromArchive.dataDir), contentsIn(fromFolder.dataDir))
-})
+for (const name of ['backup-archive-1.tar.gz', 'backup-archive-2.tar.gz'])
+  test(`${name} restores the same files and keys as the folder that tar makes of it`, async (t) => {
+    const [folder, fromFolder, fromArchive] = [temporaryFolder(t), optionsFor(t), optionsFor(t)]
+    const bytes = gunzipSync(fs.readFileSync(join(VECTORS, name)))
+    execFileSync('tar', ['-x', '-C', folder], { input: bytes })
+    await restoreBackup(await openBackup(folder), fromFolder)
+    const { backup } = await restoreArchive(archiveOf(bytes), fromArchive)
+    assert.ok(backup.head.base !== undefined && backup.head.position > 0)
+    assert.deepEqual(contentsIn(fromArchive.dataDir), contentsIn(fromFolder.dataDir))
+  })
 
-test("a backup's folder that tar has packed is restored, without its earlier backups", async (t) => {
+test("a backup's folder that tar has packed is restored from any depth, and nothing beside it", async (t) => {
   const parent = temporaryFolder(t)
-  const earlier = join(parent, 'last', `earlier-7-${'a'.repeat(16)}`)
+  // A path of more than 100 bytes is stored differently in each format.
+  const long = `backups/${'cópia-'.repeat(12)}`
+  const earlier = join(parent, long, `earlier-7-${'a'.repeat(16)}`)
   fs.mkdirSync(earlier, { recursive: true })
   fs.writeFileSync(join(earlier, 'backup.json'), 'not this one')
   const expected = optionsFor(t)
-  await restoreBackup(await openBackup(unpackBackup(1, join(parent, 'last'))), expected)
-  for (const format of ['gnu', 'pax', 'ustar']) {
+  await restoreBackup(await openBackup(unpackBackup(1, join(parent, long))), expected)
+  for (const name of ['backups/.env', `${long}/._backup.json`, `${long}/files/.DS_Store`])
+    fs.writeFileSync(join(parent, name), 'x')
+  fs.symlinkSync('elsewhere', join(parent, 'backups/last'))
+  const ways = [
+    ['--format=gnu', 'backups'],
+    ['--format=pax', 'backups'],
+    ['--format=ustar', long],
+    ['-z', long],
+    ['-C', long, '.'],
+  ]
+  for (const words of ways) {
     const options = optionsFor(t)
-    await restoreArchive(archiveOf(execFileSync('tar', ['-c', `--format=${format}`, '-C', parent, 'last'])), options)
-    assert.deepEqual(contentsIn(options.dataDir), contentsIn(expected.dataDir), format)
+    await restoreArchive(archiveOf(execFileSync('tar', ['-c', ...words], { cwd: parent })), options)
+    assert.deepEqual(contentsIn(options.dataDir), contentsIn(expected.dataDir), words[0])
   }
 })
 
 test('entries that a compaction has made needless are not restored', async (t) => {
   const [plain, options] = [optionsFor(t), optionsFor(t)]
   const { backup } = await restoreArchive(archiveOf(FIXTURE), plain)
-  const needless = [entry(`files/${backup.files[1]!.name}`, '\0\0\0'), entry('files/gone.after-0.jsonl', 'erased')]
+  const needless = [
+    await entry(`files/${backup.files[1]!.name}`, '\0\0\0'),
+    await entry('files/gone.after-0.jsonl', 'erased'),
+  ]
   await restoreArchive(archiveOf(...needless, FIXTURE), options)
   assert.deepEqual(contentsIn(options.dataDir), contentsIn(plain.dataDir))
 })
 
-test('an archive that is cut short or has a changed bit is refused, wherever that is', async () => {
+test('an archive that is cut short is refused, and so is a changed bit in any header or content', async () => {
+  // The zeros that fill the last record of an entry mean nothing.
+  const fillers: [from: number, to: number][] = []
+  for (const { header } of await unpackTar(FIXTURE)) {
+    const end = (fillers.at(-1)?.[1] ?? 0) + 512 + header.size
+    fillers.push([end, Math.ceil(end / 512) * 512])
+  }
+  assert.equal(fillers.at(-1)![1], FIXTURE.length - END_OF_ARCHIVE.length)
+  const whole = await readArchive(archiveOf(FIXTURE), SILENT)
   const places = Array.from({ length: 150 }, (_, n) => Math.floor((n * FIXTURE.length) / 150))
-  for (const at of [...places, ...places.map((place) => place - (place % 512)), FIXTURE.length - 1]) {
+  const borders = fillers.flatMap(([from, to]) => [from - 1, from, to, to + 130])
+  for (const at of [...places, ...places.map((place) => place - (place % 512)), ...borders, FIXTURE.length - 1]) {
     await assert.rejects(readArchive(archiveOf(FIXTURE.subarray(0, at)), SILENT), StartError, `cut at ${at}`)
     const changed = Buffer.from(FIXTURE)
     changed[at]! ^= 4
-    await assert.rejects(readArchive(archiveOf(changed), SILENT), StartError, `changed at ${at}`)
+    const read = readArchive(archiveOf(changed), SILENT)
+    if (fillers.some(([from, to]) => from <= at && at < to)) assert.deepEqual(await read, whole)
+    else await assert.rejects(read, StartError, `changed at ${at}`)
+  }
+})
+
+test('a large entry is read no faster than it is used, also through gzip', async () => {
+  const MIB = 1 << 20
+  for (const encode of [(bytes: Buffer) => bytes, (bytes: Buffer) => gzipSync(bytes, { level: 0 })]) {
+    const [header, chunk] = [encode(await headerFor(LIVE_FILE, 2 ** 34)), encode(Buffer.alloc(MIB))]
+    let [given, used] = [0, 0]
+    async function* bytes(): AsyncGenerator<Buffer> {
+      for (yield header; given - used < 16 * MIB; given += MIB) yield chunk
+      assert.fail('the reader is 16 MiB ahead')
+    }
+    for await (const { body } of readEntries(bytes())) {
+      for await (const part of body) {
+        used += part.length
+        if (used >= 32 * MIB) break
+        await setImmediate()
+      }
+      break
+    }
+    assert.ok(used >= 32 * MIB)
   }
 })
 
@@ -88,21 +153,21 @@ test('each kind of wrong input is named, and restores nothing', async (t) => {
   const cases: [Buffer[], RegExp][] = [
     [[], /is empty .* only with -i/],
     [[FIXTURE.subarray(0, -1024)], /is incomplete: it ends too early/],
-    [[entry(LIVE_FILE, 'x'), END_OF_ARCHIVE], /is incomplete: it has no backup\.json/],
+    [[await entry(LIVE_FILE, 'x'), END_OF_ARCHIVE], /is incomplete: it has no backup\.json/],
     [[Buffer.from(asText.replaceAll('\n', '\r\n'), 'latin1')], /is damaged.*docker exec -t/],
-    [[Buffer.from(`\ufeff${asText}`, 'utf16le')], /saved as text.*PowerShell/],
-    [[gzipSync(FIXTURE)], /is compressed/],
+    [[Buffer.from(`\ufeff${asText}`, 'utf16le')], /does not begin as a tar file does.*PowerShell/],
+    [[gzipSync(FIXTURE).subarray(0, -4)], /is incomplete: it ends too early/],
+    [[gzipSync(FIXTURE).fill(0, gzipSync(FIXTURE).length - 8)], /is damaged.*incorrect data check/],
     [[Buffer.from('Error: No such container')], /is not a backup/],
-    [[FIXTURE, FIXTURE], /other data follows its end/],
-    [[entry('../../../outside', 'x'), FIXTURE], /leads out of its folder/],
-    [[entry('/files/a.after-0.jsonl', 'x'), FIXTURE], /leads out of its folder/],
-    [[entry(LIVE_FILE, '', '2'), FIXTURE], /is a link or a special file/],
-    [[entry(LIVE_FILE, '', '1'), FIXTURE], /is a link or a special file/],
-    [[entry('keys/cluster.json', 'x'), FIXTURE], /is no file of one/],
-    [[entry(`other/${LIVE_FILE}`, 'x'), FIXTURE], /is no file of one/],
-    [[headerFor(LIVE_FILE, 2 ** 52, TIME), FIXTURE], /takes .* and the data's disk has/],
-    [[headerFor('backup.json', 2 ** 30, TIME), FIXTURE], /which is too much/],
-    [[headerFor('././@LongLink', 2 ** 30, TIME, 'L'), FIXTURE], /is damaged/],
+    [[FIXTURE, FIXTURE], /is damaged/],
+    [[await entry('../../../outside', 'x'), FIXTURE], /leads out of its folder/],
+    [[await entry('/files/a.after-0.jsonl', 'x'), FIXTURE], /leads out of its folder/],
+    [[await entry(LIVE_FILE, '', 'symlink'), FIXTURE], /is a link or a special file/],
+    [[await entry(LIVE_FILE, '', 'link'), FIXTURE], /is a link or a special file/],
+    [[await entry('keys/cluster.json', 'x'), END_OF_ARCHIVE], /is not a backup: it has no backup\.json/],
+    [[await entry(`other/${LIVE_FILE}`, 'x'), FIXTURE], /has several backups, in .other. and .\../],
+    [[await headerFor(LIVE_FILE, 2 ** 52), FIXTURE], /takes .* and the data's disk has/],
+    [[await headerFor('backup.json', 2 ** 30), FIXTURE], /which is too much/],
   ]
   const options = optionsFor(t)
   for (const [parts, why] of cases) {
@@ -116,11 +181,11 @@ test('each kind of wrong input is named, and restores nothing', async (t) => {
 
 test('tar and the reader both understand a long name, and a size above 8 GiB', async () => {
   const [path, size] = [`files/${'a'.repeat(64)}.${'1'.repeat(15)}-${'2'.repeat(15)}.c3.jsonl`, 2 ** 34 + 5]
-  const header = headerFor(path, size, TIME)
+  const header = await headerFor(path, size)
   const listed = execFileSync('sh', ['-c', 'tar -tv 2>&1; true'], { input: header, encoding: 'utf8' })
   assert.ok(listed.includes(` ${size} `) && listed.includes(path), listed)
-  const { value } = await readEntries(archiveOf(header).bytes).next()
-  assert.deepEqual([value.path, value.size], [path, size])
+  const { value } = await readEntries(archiveOf(header).bytes)[Symbol.asyncIterator]().next()
+  assert.deepEqual([value.header.name, value.header.size], [path, size])
 })
 
 test('a file with lines that the cluster has lost since is kept beside the new one', async (t) => {
