@@ -1,6 +1,7 @@
 /** Reads a definitions file, from disk or from a request. Its errors quote none of the text, which has passwords. */
 import { closeSync, openSync, readSync } from 'node:fs'
-import { parse } from 'lossless-json'
+import { isDeepStrictEqual } from 'node:util'
+import { type JSONVisitor, printParseErrorCode, visit } from 'jsonc-parser'
 import { decodeText, TextError } from '../../../platform/text/decode.ts'
 import { type Data, isDeeper, isMap } from '../../../protocol/envelope.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
@@ -12,15 +13,6 @@ const CAUSES: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file',
   EISDIR: 'it is a folder; Docker mounts one in place of a file that is missing',
 }
-
-/** Only people write comments, and removing them takes up to 100 times the text's size in memory. */
-const LENIENT_LENGTH = 1 << 20
-/** Each captures what is to be removed. It also matches strings, and a comment without an end, to skip them. */
-const COMMENT = /"[^"\\]*(?:\\.[^"\\]*)*"?|(\/\/[^\r\n]*|\/\*.*?\*\/)|\/\*.*/gs
-const TRAILING_COMMA = /"[^"\\]*(?:\\.[^"\\]*)*"?|(,)(?=\s*[\]}])/gs
-
-/** A string, with its colon if it is a key. */
-const STRING = /"[^"\\]*(?:\\.[^"\\]*)*"\s*(:)?/g
 
 /** @throws {DefinitionsError} */
 export const readDefinitionsFile = (path: string): Data =>
@@ -43,11 +35,10 @@ const tooLarge = (most: number): string => `it is larger than the limit of ${mos
 
 /** @param path names the bytes in errors  @throws {DefinitionsError} */
 export function readDefinitions(path: string, readBytes: () => Buffer): Data {
-  let text = ''
   try {
-    text = decodeText(readBytes(), path)
+    const text = decodeText(readBytes(), path)
     if (text.trim() === '') throw new Error('it is empty')
-    const file = parsePlainly(text) ?? parseLeniently(text)
+    const file = parse(text, path)
     if (!isMap(file)) throw new Error('it must be a JSON object, as rabbitmqctl export_definitions writes it')
     if (isDeeper(file, LISTENER_LIMITS.tableDepth)) throw new RangeError()
     return file
@@ -57,46 +48,42 @@ export function readDefinitions(path: string, readBytes: () => Buffer): Data {
     if (code === 'EACCES')
       throw new DefinitionsError(`${path}: the user with uid ${process.geteuid?.()} may not read it`)
     if (error instanceof RangeError) throw new DefinitionsError(`${path}: it is nested too deep`)
-    const [, cause, position] = (error instanceof SyntaxError && /^(.*) at position (\d+)$/s.exec(message)) || []
-    if (cause === undefined) throw new DefinitionsError(`${path}: ${CAUSES[code] ?? message}`)
-    const line = text.slice(0, Number(position)).split('\n').length
-    const why = text[Number(position)] === '#' ? 'remove the comment' : cause
-    throw new DefinitionsError(`${path}, line ${line}: it is not valid JSON: ${why}`)
+    throw new DefinitionsError(`${path}: ${CAUSES[code] ?? message}`)
   }
 }
 
-/**
- * `lossless-json` takes 20 times a text's size in memory, so it gets only the texts that need it.
- * @returns undefined if `JSON.parse` fails, or loses a repeated key or some digits
- */
-function parsePlainly(text: string): unknown {
-  let keys = 0
-  const isExact = (value: unknown): boolean => {
-    if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER
-    if (Array.isArray(value)) return value.every(isExact)
-    const values = isMap(value) ? Object.values(value) : []
-    keys += values.length
-    return values.every(isExact)
+/** RabbitMQ 3.10 takes comments and trailing commas. A repeated key or a huge number would lose something in silence. */
+function parse(text: string, path: string): unknown {
+  const top: unknown[] = []
+  /** The lists and objects that have begun, each with its latest key. */
+  const open: { items: unknown[] | Map<string, unknown>; key?: string }[] = [{ items: top }]
+  const refuse = (line: number, cause: string): never => {
+    throw new TextError(path, line + 1, cause)
   }
-  try {
-    const value: unknown = JSON.parse(text)
-    for (const [, colon] of text.matchAll(STRING)) if (colon !== undefined) keys--
-    return isExact(value) && keys === 0 ? value : undefined
-  } catch {
-    return undefined
+  const add = (value: unknown, line: number): void => {
+    const { items, key = '' } = open.at(-1)!
+    if (Array.isArray(items)) items.push(value)
+    else if (!items.has(key) || isDeepStrictEqual(items.get(key), value)) items.set(key, value)
+    else refuse(line, `it is not valid JSON: Duplicate key '${key}'`)
   }
-}
-
-/** RabbitMQ 3.10 takes comments and trailing commas. They become spaces, so that an error keeps its position. */
-function parseLeniently(text: string): unknown {
-  const blank = (all: string, found?: string): string => (found === undefined ? all : ' '.repeat(all.length))
-  try {
-    // Unlike `JSON.parse`, it refuses a repeated key instead of dropping the first value.
-    return parse(text, null, readNumber)
-  } catch (error) {
-    if (!(error instanceof SyntaxError) || text.length > LENIENT_LENGTH) throw error
-    return parse(text.replace(COMMENT, blank).replace(TRAILING_COMMA, blank), null, readNumber)
+  const visitor: JSONVisitor = {
+    onArrayBegin: () => void open.push({ items: [] }),
+    onArrayEnd: (_offset, _length, line) => add(open.pop()!.items, line),
+    onObjectBegin: () => void open.push({ items: new Map() }),
+    onObjectProperty: (key) => void Object.assign(open.at(-1)!, { key }),
+    onObjectEnd: (_offset, _length, line) => add(Object.fromEntries(open.pop()!.items as Map<string, unknown>), line),
+    onLiteralValue(value, offset, length, line) {
+      if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER)
+        refuse(line, `the number ${text.substr(offset, Math.min(length, 30))} is beyond 2^53, and would be rounded`)
+      add(value, line)
+    },
+    onError(code, offset, _length, line) {
+      const words = printParseErrorCode(code).replace(/\B[A-Z]/g, ' $&')
+      refuse(line, `it is not valid JSON: ${text[offset] === '#' ? 'remove the comment' : words.toLowerCase()}`)
+    },
   }
+  visit(text, visitor, { allowTrailingComma: true })
+  return top[0]
 }
 
 /** A pipe has no size, so only reading tells. */
@@ -112,9 +99,4 @@ function readUpTo(path: string, most: number): Buffer {
   } finally {
     closeSync(file)
   }
-}
-
-function readNumber(text: string): number {
-  if (Math.abs(Number(text)) <= Number.MAX_SAFE_INTEGER) return Number(text)
-  throw new Error(`the number ${text.slice(0, 30)} is beyond 2^53, and would be rounded`)
 }
