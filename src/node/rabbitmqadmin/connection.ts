@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import * as http from 'node:http'
 import * as https from 'node:https'
 import { join } from 'node:path'
-import { readText } from '../../platform/text/decode.ts'
+import { readSection } from './config-file.ts'
 import { AdminError, misuse, type Values } from './words.ts'
 
 /** Each name follows `RABBITMQADMIN_`. */
@@ -28,15 +28,6 @@ export function completeOptions(given: Values, env: NodeJS.ProcessEnv): Values {
   const usual = join(env.HOME ?? '/', '.rabbitmqadmin.conf')
   const file = options.config ?? (existsSync(usual) ? usual : undefined)
   return file === undefined ? options : { ...readSection(file, options.node), ...options }
-}
-
-/** The INI of version 1 and the TOML of version 2 differ only in their quotation marks. */
-function readSection(file: string, name: string | undefined): Values {
-  const sections = readText(file).split(/^\s*\[(.*)\]\s*$/m)
-  const at = sections.findIndex((one, index) => index % 2 === 1 && one === (name ?? 'default'))
-  if (at === -1 && name !== undefined) throw misuse(`${file} has no section [${name}]`)
-  const pairs = at === -1 ? [] : sections[at + 1]!.matchAll(/^[ \t]*(\w+)[ \t]*=[ \t]*(["']?)(.*?)\2[ \t]*$/gm)
-  return Object.fromEntries([...pairs].map(([, key, , value]) => [key === 'tls' ? 'ssl' : key, value]))
 }
 
 function baseOf({ base_uri: uri, ssl, hostname = 'localhost', port }: Values): URL {
