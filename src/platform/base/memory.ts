@@ -1,6 +1,5 @@
 /** Fits budgets of memory to the container's limit. Servers may differ in it, so no event may depend on this. */
-import { parse } from 'dotenv'
-import { readText } from '../text/decode.ts'
+import { readStatements, type Statement } from '../text/env-syntax.ts'
 
 const MIB = 1 << 20
 /** All budgets are chosen for a container of this size. */
@@ -22,9 +21,8 @@ export function readMemoryLimit(text: string): number | null {
 /** Budgets are constants, which exist before the configuration. That reports an invalid value or `.env` afterwards. */
 function readStatedBytes(): number | null {
   try {
-    return readMemoryLimit(
-      process.env.MEMORY_LIMIT ?? parse(readText('.env', { isHarmlessAfter: () => true })).MEMORY_LIMIT ?? '',
-    )
+    const isLimit = ({ name }: Statement): boolean => name === 'MEMORY_LIMIT'
+    return readMemoryLimit(process.env.MEMORY_LIMIT ?? readStatements('.env').findLast(isLimit)?.value ?? '')
   } catch {
     return null
   }

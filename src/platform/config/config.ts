@@ -16,7 +16,7 @@ import { fitMemory, readMemoryLimit } from '../base/memory.ts'
 import { readKeyFile } from '../keys/key-file.ts'
 import { TextError } from '../text/decode.ts'
 import { hasReplacedBytes, NOT_UTF8 } from '../text/replaced.ts'
-import { type EnvFile, type Names, readEnvFile } from './env-file.ts'
+import { type EnvFile, readEnvFile } from './env-file.ts'
 import { type LogAddress, readLogUrl } from './log-url.ts'
 import { healthOfPeers, isOnLoopback, MAX_OFFSET, type Peer, readPeers, urlsOfPeers } from './peers.ts'
 import { type PerRank, perRank } from './per-rank.ts'
@@ -192,7 +192,7 @@ function withDefaultsOfNodes(values: Given, isSet: (name: keyof Given) => boolea
 function shown(name: string, value: string): string {
   if (name.endsWith('_PORT') && /^tcp:\/\/[\d.]+:\d+$/.test(value))
     return `, got ${quote(value)}; if Kubernetes has set it for a service, give the pod enableServiceLinks: false`
-  if (!NAMES.secrets.includes(name)) return `, got ${quote(withoutPassword(value))}`
+  if (!SECRETS.includes(name)) return `, got ${quote(withoutPassword(value))}`
   return '; in a password, write # as %23, / as %2F, ? as %3F and @ as %40'
 }
 
@@ -215,7 +215,7 @@ export function envWarnings(): string[] {
 function envFile(): EnvFile {
   const path = resolve('.env')
   try {
-    return readEnvFile(path, NAMES, process.env)
+    return readEnvFile(path, VARIABLE_NAMES, process.env)
   } catch (error) {
     if (error instanceof TextError) throw new ConfigError(error.message)
     const code = (error as NodeJS.ErrnoException).code
@@ -451,11 +451,8 @@ type Given = { [Name in keyof typeof VARIABLES]: ReturnType<(typeof VARIABLES)[N
 /** The names of all variables. */
 export const VARIABLE_NAMES: readonly string[] = Object.keys(VARIABLES)
 
-const NAMES: Names = {
-  own: VARIABLE_NAMES,
-  paths: VARIABLE_NAMES.filter((name) => /_(DIR|FILE|DEFINITIONS)$/.test(name)),
-  secrets: ['AMQP_URL', 'LOG_URL', 'CLUSTER_SECRET', 'RABBITMQ_DEFAULT_PASS'],
-}
+/** The variables whose value may contain a password. */
+const SECRETS = ['AMQP_URL', 'LOG_URL', 'CLUSTER_SECRET', 'RABBITMQ_DEFAULT_PASS']
 
 function assemble(given: Given): Config {
   const at = (name: Exclude<keyof Given, `AMQP_${string}`> & `${string}_PORT`): number =>

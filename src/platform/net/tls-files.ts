@@ -73,7 +73,7 @@ function readPem(variable: string, path: string): PemFile {
   }
   let text: string
   try {
-    text = readText(path, { isHarmlessAfter: () => true })
+    text = readText(path, { isLenient: true })
   } catch (error) {
     if (error instanceof TextError) throw new TlsFileError(`${variable}: ${error.message}`)
     const { code = '' } = error as NodeJS.ErrnoException

@@ -7,7 +7,6 @@ import { decodeText, encodingOf, TextError } from '../text/decode.ts'
 
 const RELATIVE_IMPORT =
   /^(?!\s*(?:\/\/|\/?\*)).*?\b(?:from|import|require)\s*\(?\s*['"](\.\.?\/[^'"]+\.(?:[cm]?[jt]s|json))['"]/gm
-const STRING = /'[^']*'|"[^"]*"|`[^`]*`/g
 const CHECK_LIMIT_MS = 10_000
 
 const isOwnCode = (name: string): boolean => !name.startsWith('.') && !/\.d\.[cm]?ts$/.test(name)
@@ -35,7 +34,7 @@ export function checkSources(path: string): string[] {
   const paths = new Set([path])
   for (const one of paths) {
     const bytes = readFileSync(one)
-    const text = decodeText(bytes, one, { isHarmlessAfter: isInComment })
+    const text = decodeText(bytes, one)
     if (encodingOf(bytes) !== 'UTF-8') throw new TextError(one, 1, 'Node cannot run UTF-16; save the file as UTF-8')
     for (const [, relative] of text.matchAll(RELATIVE_IMPORT)) {
       const imported = join(dirname(one), relative!)
@@ -44,9 +43,6 @@ export function checkSources(path: string): string[] {
   }
   return [...paths]
 }
-
-const isInComment = (beginning: string): boolean =>
-  /^\s*\*|^(?:[^'"`]*[\s;,])?\/[/*]/.test(beginning.replace(STRING, ''))
 
 /** Where a mistake in the code is, as `line 3` or `line 3 of FILE`; null if that is not known. @param paths from `checkSources` */
 export function placeOf(error: Error, paths: readonly string[]): string | null {

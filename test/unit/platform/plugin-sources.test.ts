@@ -24,9 +24,8 @@ const textsOf = (files: Files): Promise<unknown[]> =>
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1')
 const IMPORTS = "export { text } from './lib/h.mjs'"
 
-test('a plug-in may have a byte order mark, or Latin-1 in its comments', async () => {
-  const commented = latin1("/**\n * ação\n */\n// é\nexport const text = 'hi' // olá")
-  assert.deepEqual(await textsOf({ 'a.mjs': "\ufeffexport const text = 'olá'", 'b.mjs': commented }), ['olá', 'hi'])
+test('a plug-in may have a byte order mark', async () => {
+  assert.deepEqual(await textsOf({ 'a.mjs': "\ufeffexport const text = 'olá'" }), ['olá'])
 })
 
 const REFUSED: [what: string, files: Files, message: RegExp][] = [

@@ -1,6 +1,7 @@
 /** Settings as people write them, in `.env` and in the environment. */
 
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -43,7 +44,8 @@ test('a .env from PowerShell or Notepad is read', () => {
 test('Latin-1 is refused in a value, and does no harm in a comment', () => {
   assert.equal(configOf(Buffer.from('# configuração\nBOTS=0 # não\n', 'latin1')).bots, 0)
   assert.throws(() => configOf(Buffer.from('\nDATA_DIR=./ação', 'latin1')), /\.env, line 2: it is not UTF-8/)
-  assert.throws(() => configOf(Buffer.from('DATA_DIR="a #ç"', 'latin1')), /DATA_DIR has bytes that are not UTF-8/)
+  assert.throws(() => configOf(Buffer.from('DATA_DIR="a #ç"', 'latin1')), /line 1: it is not UTF-8/)
+  assert.throws(() => configOf(Buffer.from('# a\r\nACCESS=keys\r\n', 'utf16le')), /it is not UTF-8/)
 })
 
 const NO_FORM = 'it sets nothing, because it does not have the form NAME=value'
@@ -59,7 +61,10 @@ const WARNED: [line: string, warning: string][] = [
   ['AMQP_URL amqp://ana:secret@host', `${NO_FORM}; did you mean AMQP_URL=…?`],
   ['; a remark', `${NO_FORM}; a comment begins with #`],
   ['ACCESS=keys\nACCESS=open', 'it has no effect, because line 3 sets ACCESS again'],
-  ['BOTS=0#none', 'the # in BOTS is taken as a comment, but Docker Compose needs a space before it'],
+  [
+    'COLOUR=a#b',
+    `COLOUR is not a variable of Compasso; ${packageFile('.env.example')} lists them all; its value ends before the #`,
+  ],
 ]
 for (const [line, warning] of WARNED)
   test(`the line ${JSON.stringify(line)} gets one warning`, () => {
@@ -84,12 +89,11 @@ test('.env.example and the variables of Compose get no warning', () => {
 
 const PATHS: [lines: string, path: string][] = [
   ['DATA_DIR=~/compasso', `${home}/compasso`],
-  ['DATA_DIR=$HOME/x', `${home}/x`],
-  [`DATA_DIR="\${HOME}/a b" # mine`, `${home}/a b`],
-  [`export DATA_DIR = \${NOT_SET:-\${HOME}}/x\${NOT_SET:+y}`, `${home}/x`],
-  ['BASE=$HOME/base\nDATA_DIR: $BASE/x', `${home}/base/x`],
+  ['DATA_DIR="~/a b" # $mine', `${home}/a b`],
+  ['export DATA_DIR = x', 'x'],
+  ['DATA_DIR: x', 'x'],
   ["DATA_DIR='$HOME/x'", '$HOME/x'],
-  ['DATA_DIR=a$$b$', 'a$b$'],
+  ['NODE_NOTE="open\nDATA_DIR="x"', 'x'],
   ['DATA_DIR="./turma#2"', 'turma#2'],
   ['DATA_DIR=./turma #2', 'turma'],
   ['DATA_DIR=./~/x', '~/x'],
@@ -103,28 +107,27 @@ for (const [lines, path] of PATHS)
 
 const REFUSED: [line: string, message: RegExp][] = [
   ['DATA_DIR=./turma#2', /line 1: the # in DATA_DIR is ambiguous/],
-  ['KEYS_DIR=$NOT_SET/x', /line 1: a \$ in KEYS_DIR names no variable that is set/],
-  ['DATA_DIR=${HOME/x', /line 1: a \$ in DATA_DIR/],
-  ['DATA_DIR="./x', /line 1: the value of DATA_DIR begins with a quote/],
-  ['DATA_DIR=“./x”', /line 1: the value of DATA_DIR has curly quotes/],
+  ['KEYS_DIR=$HOME/x', /line 1: the \$ in KEYS_DIR is not replaced; write the value in full/],
+  [`MEMORY_LIMIT="\${LIMIT:-256M}"`, /line 1: the \$ in MEMORY_LIMIT/],
+  ['DATA_DIR="./x', /line 1: the quotes or backslashes of DATA_DIR/],
+  ['DATA_DIR="C:\\new"', /line 1: the quotes or backslashes of DATA_DIR/],
+  ['DATA_DIR=“./x”', /line 1: the quotes .* straight single quotes/],
   ['SERVICES_DIR=~ana/x', /SERVICES_DIR must be a path that begins with ~\//],
 ]
 for (const [line, message] of REFUSED) test(`${line} is refused`, () => assert.throws(() => configOf(line), message))
 
-test('data in a folder that is literally named ~ or $HOME is not silently abandoned', () => {
-  for (const path of ['~/x', '$HOME/x']) {
-    enter(`DATA_DIR=${path}`)
-    mkdirSync(path, { recursive: true })
-    assert.throws(() => loadConfig(), /DATA_DIR.* too/)
-  }
+test('data in a folder that is literally named ~ is not silently abandoned', () => {
+  enter('DATA_DIR=~/x')
+  mkdirSync('~/x', { recursive: true })
+  assert.throws(() => loadConfig(), /DATA_DIR.* too/)
 })
 
 test('a path does not silently include another variable, a comment or Windows syntax', () => {
   assert.throws(() => configOf('DATA_DIR=./dados ACCESS=keys'), /DATA_DIR and ACCESS are on one line/)
   const warned = [
     ['./dados // minha pasta', /a comment begins with #/],
-    ['%USERPROFILE%\\dados', /a path of Windows/],
-    ['C:/Users/ana', /a path of Windows/],
+    ['%USERPROFILE%\\dados', /of Windows/],
+    ['C:/Users/ana', /of Windows/],
   ] as const
   for (const [path, warning] of warned) {
     configOf(`DATA_DIR=${path}`)
@@ -138,13 +141,39 @@ test('the variable of a plug-in is passed on as it is written', () => {
   assert.equal(readEnvironment().MY_SECRET, 'a$$b$c')
 })
 
-test('a password keeps its # and its $, or the URL is refused without showing any of it', () => {
-  assert.equal(configOf('LOG_URL=amqp://ana:12#ss@host').logAddress?.password, '12#ss')
-  assert.equal(configOf('LOG_URL=amqp://ana:pa$word@host').logAddress?.password, 'pa$word')
-  assert.match(envWarnings().join(), /^\.env, line 1: the \$ in LOG_URL is taken as it is/)
-  assert.equal(configOf(`PASS=word\nLOG_URL=amqp://ana:\${PASS}@host`).logAddress?.password, 'word')
-  for (const line of ['AMQP_URL=amqp://ana:12#ss@host', 'AMQP_URL=amqp://ana:12x#ss@host', 'LOG_URL=amqp://ana:12x'])
+test('a password is read exactly, or is refused without showing any of it', () => {
+  const read = (written: string): string | undefined => {
+    enter(`RABBITMQ_DEFAULT_PASS=${written}\n`)
+    return readEnvironment().RABBITMQ_DEFAULT_PASS
+  }
+  for (const password of ['hush#1', '#hush', 'hush$1', 'hush $a #b', 'hush"', 'hush\\n', ' hush '])
+    for (const comment of ['', " # it's mine"]) assert.equal(read(`'${password}'${comment}`), password)
+  for (const password of ["hush'1", 'hush"', 'hush=', 'hush\\n', 'hush 1']) assert.equal(read(password), password)
+  for (const written of [
+    'hush#1',
+    '#hush',
+    "hush'#1",
+    'hush$1',
+    '"hush$1"',
+    '"hush\\n"',
+    "'hush'1'",
+    '`hush`',
+    '"hush" 1',
+  ])
+    assert.throws(() => read(written), { message: /line 1: (?!.*hush).*single quotes/ }, written)
+  for (const line of [
+    "AMQP_URL='amqp://ana:12#ss@host'",
+    "AMQP_URL='amqp://ana:12x#ss@host'",
+    'LOG_URL=amqp://ana:12x',
+  ])
     assert.throws(() => configOf(line), { message: /^\w+_URL must be (?!.*(ana|12)).*write # as %23/ }, line)
+})
+
+test('the budgets of memory follow the MEMORY_LIMIT that the configuration reads', () => {
+  enter(Buffer.from("\ufeffMEMORY_LIMIT=1G\r\nexport MEMORY_LIMIT='256M' # small\r\n", 'utf16le'))
+  const code = `console.log((await import('${import.meta.resolve('../../../src/platform/base/memory.js')}')).STATED_BYTES)`
+  assert.equal(readEnvironment().MEMORY_LIMIT, '256M')
+  assert.equal(Number(execFileSync(process.execPath, ['-e', code])), 256 << 20)
 })
 
 const SPELLINGS: [name: string, written: string, plain: string][] = [

@@ -62,8 +62,8 @@ export function addLamport(program: Command): void {
 /** A line of `docker compose logs`: the container's name, then the record. The colour codes have been removed before. */
 const COMPOSE_LINE = /^(\S+)\s+\| (\{.*)$/
 
-/** Other programs write into the same log. Only the lines that may be records must be proper text. */
-const LOG_TEXT: DecodeOptions = { maxBytes: 16 << 20, isHarmlessAfter: (beginning) => !beginning.includes('{') }
+/** Other programs write into the same log. Their lines need not be proper text. */
+const LOG_TEXT: DecodeOptions = { maxBytes: 16 << 20, isLenient: true }
 
 /** Passes every record of a log to the checker. @param name names the log in errors @returns the number of records */
 export async function readLog(
