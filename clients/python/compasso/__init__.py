@@ -4,11 +4,11 @@ from ._client import Client
 from ._codec import Data
 from ._errors import CallError, JobError, Postponed, RunError
 from ._handle import NewJob
-from ._job import Job
 from ._queue import AddedJob, Queue
 from ._serving import Serving
 from ._subscription import Subscription
-from ._views import Counts, Dropped, JobStatus, SentSignal, Signalled
+from ._thread_job import Job
+from ._views import Counts, Dropped, JobStatus, SentSignal
 from ._worker import Worker
 from ._workflow import StartedWorkflow, Workflow
 from ._workflows.runs import RunContext
@@ -31,7 +31,6 @@ __all__ = [
     "RunError",
     "SentSignal",
     "Serving",
-    "Signalled",
     "StartedWorkflow",
     "Subscription",
     "Worker",

@@ -4,7 +4,6 @@ A reader never joins a poll that is under way, because its answer may be older t
 of. A job with two readers is named twice, so each gets a value of its own. Only the loop uses this.
 """
 
-import math
 import time
 from collections import deque
 from collections.abc import Callable
@@ -20,10 +19,6 @@ from ._wire import WAIT_MS
 MOST_JOBS = 100
 # While polls are under way, other threads and tasks get this long to add their jobs to the next one.
 GATHER_SECONDS = 0.001
-# A cluster without `queue:results` is asked again after this time, because it may have been upgraded.
-ASK_AGAIN_SECONDS = 60
-# The wait of a poll while others wait for their turn.
-SHORT_POLL_MS = 1000
 
 
 def has_ended(job: Data) -> bool:
@@ -56,20 +51,16 @@ class Reader:
 
 
 class AwaitedJobs:
-    """`ask` repeats a request until it is answered. Polls beyond `most_polls` take turns."""
+    """`ask` repeats a request until it is answered."""
 
-    def __init__(
-        self, loop: Loop, ask: Callable[[str, Fields, OnReply], Call | None], most_polls: float = math.inf
-    ) -> None:
+    def __init__(self, loop: Loop, ask: Callable[[str, Fields, OnReply], Call | None]) -> None:
         self._loop = loop
         self._ask = ask
-        self._most_polls = most_polls
         # The readers of each poll that is not sent yet, and by queue those that others may still join.
         self._unsent: deque[list[Reader]] = deque()
         self._gathering: dict[str, list[Reader]] = {}
         self._polls = 0
         self._is_scheduled = False
-        self._alone_until = -math.inf
 
     def add(self, readers: list[Reader]) -> None:
         for reader in readers:
@@ -80,7 +71,6 @@ class AwaitedJobs:
             self._loop.after(GATHER_SECONDS if self._polls else 0, self._send)
 
     def _gather(self, reader: Reader) -> None:
-        reader.is_alone |= time.monotonic() < self._alone_until
         others = None if reader.is_alone else self._gathering.get(reader.queue)
         if others is not None and len(others) < MOST_JOBS:
             others.append(reader)
@@ -92,15 +82,14 @@ class AwaitedJobs:
     def _send(self) -> None:
         self._is_scheduled = False
         self._gathering.clear()
-        wait_ms = SHORT_POLL_MS if self._polls + len(self._unsent) >= self._most_polls else WAIT_MS
-        while self._unsent and self._polls < self._most_polls:
+        while self._unsent:
             if readers := [reader for reader in self._unsent.popleft() if reader.on_end is not None]:
-                self._request(readers, wait_ms)
+                self._request(readers)
 
-    def _request(self, readers: list[Reader], wait_ms: int) -> None:
+    def _request(self, readers: list[Reader]) -> None:
         first = readers[0]
         jobs: Data = {"n": first.n} if first.is_alone else {"jobs": [reader.n for reader in readers]}
-        fields = encode_fields({"queue": first.queue, **jobs, "wait_ms": wait_ms})
+        fields = encode_fields({"queue": first.queue, **jobs, "wait_ms": WAIT_MS})
         service = "queue.job" if first.is_alone else "queue:results"
         self._polls += 1
         if (call := self._ask(service, fields, partial(self._hear, readers, time.monotonic()))) is not None:
@@ -112,7 +101,9 @@ class AwaitedJobs:
         for reader in readers:
             reader.poll = None
         if isinstance(reply, CallError):
-            self._fail(readers, reply)
+            for reader in readers:
+                # A copy, because each thread adds its own traceback.
+                reader.end(CallError(reply.code, reply.description, reply.retriable, reply.reason))
         elif first.is_alone and has_ended(reply):
             first.end(reply)
         elif reply.get("ended"):
@@ -126,14 +117,6 @@ class AwaitedJobs:
     def _end_poll(self, readers: list[Reader]) -> None:
         self._polls -= 1
         self.add(readers)
-
-    def _fail(self, readers: list[Reader], error: CallError) -> None:
-        if error.code == "unknown_service" and not readers[0].is_alone:
-            self._alone_until = time.monotonic() + ASK_AGAIN_SECONDS
-            return
-        for reader in readers:
-            # A copy, because each thread adds its own traceback.
-            reader.end(CallError(error.code, error.description, error.retriable, error.reason))
 
 
 def _give(ended: list[Data], readers: list[Reader]) -> None:

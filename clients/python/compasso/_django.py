@@ -10,8 +10,7 @@ def close_old_connections() -> None:
     connections = getattr(sys.modules.get("django.db"), "connections", None)
     if connections is None or not sys.modules["django.conf"].settings.configured:
         return
-    can_skip_unused = sys.modules["django"].VERSION >= (4, 1)
-    for connection in connections.all(initialized_only=True) if can_skip_unused else connections.all():
+    for connection in connections.all(initialized_only=True):
         if _must_close(connection):
             connection.close()
 

@@ -39,12 +39,7 @@ class CallError(Exception):
 
 
 class FinalStepError(CallError):
-    """Another attempt would get this error again, so the parent is dead at once if its handler ends with it."""
-
-
-class WaitTimeoutError(FinalStepError):
-    end = 0
-    """Its position among the job's ends. If the job dies of it, a retry waits anew."""
+    """Another attempt would get this error again, so the workflow is dead at once if its handler ends with it."""
 
 
 class RunError(FinalStepError):
@@ -110,10 +105,8 @@ def ungrouped(error: BaseException) -> list[BaseException]:
     return found
 
 
-def _members(error: BaseException) -> list[BaseException]:
-    # Python 3.10 has groups only from other packages, so they have no common class.
-    members = getattr(error, "exceptions", None)
-    return [one for one in members if isinstance(one, BaseException)] if isinstance(members, list | tuple) else []
+def _members(error: BaseException) -> Sequence[BaseException]:
+    return error.exceptions if isinstance(error, BaseExceptionGroup) else ()
 
 
 def _parts(error: object, lead: str, seen: set[int]) -> Iterator[str]:

@@ -6,7 +6,7 @@ A `queue.finish` is all or nothing, so a refused one is halved until the jobs at
 from collections.abc import Generator
 from itertools import groupby
 
-from ._codec import Fields, encode, join_list, split_map
+from ._codec import Fields, join_list, split_map
 from ._errors import CallError
 from ._job import BaseJob, Outcome, released, unstorable
 from ._large.call import UPLOAD_CUT
@@ -17,8 +17,6 @@ Refusals = list[tuple[CallError, BaseJob]]
 
 # These refusals are not about any one job.
 OF_ALL = ("not_found", "key_refused", "unauthorised", "closed")
-# The limit of the servers for one request. Further steps stay dead.
-MOST_RECEIVED = 20_000
 LISTS = ("done", "failed", "released", "parked", "postponed", "diverged", "send")
 
 
@@ -106,9 +104,4 @@ def _fields(outcomes: list[Outcome]) -> Fields:
     for outcome in outcomes:
         lists[outcome.kind].append(outcome.entry)
         lists["send"] += outcome.send
-    fields = {name: join_list(entries) for name, entries in lists.items() if entries}
-    origin = outcomes[0].job._origin
-    # Even an empty list counts: without one, the cluster drops all dead steps.
-    if lists["done"] and origin is not None and origin.knows_received:
-        fields["received"] = encode([n for outcome in outcomes for n in outcome.received][:MOST_RECEIVED])
-    return fields
+    return {name: join_list(entries) for name, entries in lists.items() if entries}

@@ -1,10 +1,9 @@
 """What the handles of a queue for threads and for asyncio share. A handle only makes calls."""
 
 import re
-import unicodedata
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from datetime import UTC, datetime
+from typing import Any, Generic, TypeVar, Unpack, cast
 
 from ._calls import DEADLINE_MS, Brokers
 from ._codec import Data, Fields, encode, encode_fields, join_list
@@ -13,14 +12,10 @@ from ._generics import Payload, Result
 from ._large.call import WholeCall
 from ._large.read import fetch_message, is_large
 from ._large.transfer import Transfer
-from ._level import has_feature
 from ._options import JobOptions, ScheduleOptions, Settings, job_fields, schedule_fields, setting_fields
 from ._plans import Ask, Plan
 from ._tracing import Span, start_send
-from ._views import Counts, Dropped, JobStatus, Signalled
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
+from ._views import Counts, Dropped, JobStatus
 
 Added = TypeVar("Added")
 
@@ -38,7 +33,7 @@ CONTENT = ("payload", "message", "key", "meta")
 class NewJob(Generic[Payload]):
     """A job for `add_many`, with the arguments of `add`."""
 
-    def __init__(self, payload: Payload, **options: "Unpack[JobOptions]") -> None:
+    def __init__(self, payload: Payload, **options: Unpack[JobOptions]) -> None:
         self._fields = job_fields(payload, options)
 
 
@@ -69,8 +64,7 @@ class BaseQueue(Generic[Payload, Result]):
         if (span := start_send(self.name)) is None:
             return (yield from self._send(job))
         with span:
-            takes_meta = yield from has_feature(self._brokers(), "job_fields")
-            n, existed = yield from self._send(span.carry(job) if takes_meta else job)
+            n, existed = yield from self._send(span.carry(job))
             span.note("messaging.message.id", str(n))
             return n, existed
 
@@ -85,7 +79,6 @@ class BaseQueue(Generic[Payload, Result]):
         fields = (_fields_of(job, index) for index, job in enumerate(jobs))
         if (span := start_send(self.name)) is None:
             return (yield from self._send_many(fields, make))
-        # Every cluster that takes a list of jobs takes `meta` too.
         with span:
             added = yield from self._send_many(fields, make, span)
             span.note("messaging.batch.message_count", len(added))
@@ -138,8 +131,7 @@ class BaseQueue(Generic[Payload, Result]):
     def _schedule(self, name: str, payload: Payload, options: ScheduleOptions) -> Plan[list[datetime]]:
         fields = {"schedule": name, "channel": self.name, **schedule_fields(options), "payload": payload}
         reply = yield from self._call("schedule.set", fields)
-        # Servers of older releases name no times.
-        times = [datetime.fromtimestamp(time / 1000, timezone.utc) for time in reply.get("times", [])]
+        times = [datetime.fromtimestamp(time / 1000, UTC) for time in reply["times"]]
         if problem := reply.get("problem"):
             shown = " ".join(time.isoformat() for time in times)
             log.warning("schedule %r is ambiguous, so check its times (%s): %s", name, shown, problem["description"])
@@ -180,23 +172,9 @@ class BaseQueue(Generic[Payload, Result]):
             item.pop("message", None)
         return {name: item[name] for name in CONTENT if name in item}
 
-    def _signal(self, n: int, name: str, value: Any) -> Plan[Signalled]:
-        if hasattr(n, "n"):
-            raise TypeError("signal needs the number of a job, job.n, and not the job itself")
-        reply = yield from self._call("queue:signal", {"queue": self.name, "n": n, "name": name, "value": value})
-        return {"duplicate": reply.get("duplicate") is True}
-
     def _counts(self) -> Plan[Counts]:
-        request = {"queue": self.name}
-        # Older servers ignore `queue`, and list all.
-        while True:
-            page = yield from self._call("queues", request)
-            views = {view["queue"]: view for view in page["queues"]}
-            if view := views.get(self.name) or views.get(unicodedata.normalize("NFC", self.name)):
-                return cast(Counts, {name: view[name] for name in Counts.__annotations__ if name in view})
-            if page["next"] is None:
-                break
-            request["after"] = page["next"]
+        if views := (yield from self._call("queues", {"queue": self.name}))["queues"]:
+            return cast(Counts, {name: views[0][name] for name in Counts.__annotations__ if name in views[0]})
         # This refusal says whether the queue or the right is missing.
         yield from self._call("queue.jobs", {"queue": self.name, "limit": 1})
         raise CallError("not_found", f"there is no queue {self.name!r}", False, "unknown_queue")

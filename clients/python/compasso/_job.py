@@ -4,40 +4,26 @@ import inspect
 import math
 import os
 import threading
-import unicodedata
+import weakref
 from collections.abc import Callable, Sequence
-from contextvars import Context, copy_context
-from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, NoReturn, cast
+from contextvars import Context, ContextVar, copy_context
+from functools import partial
+from typing import Any, Generic, Literal, NamedTuple, NoReturn, Unpack, cast
 
 from ._calls import Brokers
 from ._codec import Data, encode, join_map, split_map
-from ._errors import CallError, FinalStepError, JobError, Postponed, WaitTimeoutError, forked, log, text_of, ungrouped
-from ._features import FEATURES
+from ._errors import CallError, FinalStepError, JobError, Postponed, forked, text_of, ungrouped
 from ._flag import Flag
-from ._generics import Next, NextResult, Payload, PayloadOf
+from ._generics import Next, Payload, PayloadOf
 from ._handle import BaseQueue
 from ._interruption import Interrupted, Interruption
-from ._options import LONGEST_DELAY_MS, Duration, JobOptions, StepOptions, job_fields, whole_ms
-from ._plans import Invoke, Plan, Until, block
+from ._options import LONGEST_DELAY_MS, Duration, JobOptions, job_fields, whole_ms
+from ._plans import Invoke, Plan
 from ._progress import Progress, plain_progress
-from ._stacks import with_stack
-from ._steps.step import Activity, Host, Parent, Step, dedupe_of
-from ._steps.steps import Steps
-from ._steps.threads import ThreadActivity
-from ._threads import Task
+from ._stacks import with_frames
 from ._tracing import Span, start_attempt
 
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
-WAIT_NAME_LENGTH = 128
-NEEDS_WAITS = f"needs level {FEATURES['waits'].level} of the rules; compasso status says whether a server is too old"
-# When a job tries again after it has begun a wait on a cluster that is not upgraded yet.
-UPGRADE_MS = 60_000
-# A released job comes back at once, so one that awaits an upgrade keeps its slot for so long.
-UPGRADE_PAUSE_SECONDS = 3
-INHERITED = ("user", "schedule", "lineage")
+_running: "ContextVar[weakref.ref[BaseJob]]" = ContextVar("compasso_job")
 
 
 class Origin(NamedTuple):
@@ -46,35 +32,30 @@ class Origin(NamedTuple):
     brokers: Brokers
     queue: str
     progress: Progress
-    is_linked: bool
-    """Whether the cluster links steps to their parents."""
-    is_last: bool | None
-    """None if the cluster does not say whether this is the last attempt."""
-    warn_of_last: Task
-    host: Host
+    is_last: bool
     on_hold: Callable[[str, int], None]
     """A job has postponed this key by so many milliseconds. Only the loop calls it."""
     interruption: Interruption
     stopping: Flag
     """Set when the worker stops, or the lease ends."""
-    on_deferral: "Callable[[Deferral], None]"
+    on_deferral: "Callable[[BaseJob, Deferral], None]"
     """Ends the running attempt with this outcome, and abandons its handler. Only the loop calls it."""
+    on_loss: Callable[[CallError], None]
+    """The running job has left its lease. Only the loop calls it."""
     fresh: Sequence[int]
     """The workflows that have no record yet."""
-    resumed: Sequence[int]
-    """The jobs of a plain queue that have stored steps or waits in earlier attempts."""
-    knows_received: bool = False
-    """Whether the cluster knows that field of `queue.finish`."""
+    linger_seconds: float
+    """How long a workflow keeps its slot for a step that may be quick."""
 
 
 class Deferral(NamedTuple):
-    """The outcome of a job that parks or is postponed, whatever its handler does afterwards."""
+    """An outcome that counts whatever the handler does afterwards, such as that of a postponed job."""
 
     kind: Literal["parked", "postponed", "failed", "released", "diverged", "again"]
     entry: bytes
     holds_key: bool = False
     error: BaseException | None = None
-    """What is reported, as on a cluster that can neither park nor postpone."""
+    """For `failed`: what `on_error` gets."""
 
 
 class BaseJob(Generic[Payload]):
@@ -82,17 +63,13 @@ class BaseJob(Generic[Payload]):
 
     _has_own_task = False
     _span: Span | None = None
-    """The span of the attempt, if its steps and follow-ups can carry a trace."""
+    """The span of the attempt, which its steps and follow-ups carry on."""
     _is_done = False
     """Whether the cluster has accepted its result."""
     _is_closed = False
     """Whether the cluster has said that nobody will run it again, as after a drop."""
     _deferral: Deferral | None = None
     _time_limit_error: CallError | None = None
-    _progress: tuple[Any] | None = None
-    """The newest progress."""
-    _holds_progress = False
-    """A replay reports old progress again, so none is sent until it has caught up."""
     _context: Context | None = None
     """The variables of a handler in a thread, which its hooks see too."""
 
@@ -115,30 +92,20 @@ class BaseJob(Generic[Payload]):
         self.payload: Payload = cast(Any, item.get("payload"))
         self.message: str = item.get("message", "")
         self.user: str = item.get("user", "")
+        self.is_last: bool = origin is not None and origin.is_last
+        """Whether a failure of this attempt makes the job dead."""
         self._item = item
         self._origin = origin
         self._over = Flag()
         """Set when the attempt ends or is aborted."""
-        self._steps: Steps | None = None
-        self._wait_counts: dict[tuple[str, str], int] = {}
-        self._lock = threading.Lock()
         self._send: list[bytes] = []
         self._given_metas: dict[bytes, bytes | None] = {}
         """For each `meta` of a follow-up that has got a trace: what the handler has given."""
         self._unsendable: CallError | None = None
         self._has_ended = False
-        if origin is not None and self.n in origin.resumed:
-            self._holds_progress = True
         self._pid = os.getpid()
 
-    @cached_property
-    def is_last(self) -> bool:
-        """Whether a failure of this attempt makes the job dead."""
-        if self._origin is not None and self._origin.is_last is None:
-            self._origin.warn_of_last()
-        return self._origin is not None and self._origin.is_last is True
-
-    def send(self, channel: str, payload: Any, **options: "Unpack[JobOptions]") -> None:
+    def send(self, channel: str, payload: Any, **options: Unpack[JobOptions]) -> None:
         """Adds a follow-up, with the options of `Queue.add`.
 
         It is sent with the result, exactly once, and only if this attempt is the one that counts.
@@ -153,7 +120,7 @@ class BaseJob(Generic[Payload]):
         except CallError as error:
             self._unsendable = self._unsendable or error
 
-    def send_to(self, queue: BaseQueue[Next, Any], payload: PayloadOf[Next], **options: "Unpack[JobOptions]") -> None:
+    def send_to(self, queue: BaseQueue[Next, Any], payload: PayloadOf[Next], **options: Unpack[JobOptions]) -> None:
         """Like `send`, to a queue whose type checks the payload."""
         if not isinstance(queue, BaseQueue):
             raise TypeError(f'send_to needs a queue such as client.queue("bills"), got {queue!r}')
@@ -166,25 +133,11 @@ class BaseJob(Generic[Payload]):
         """
         self._check_process()
         if not self._over.is_set:
-            self._progress = progress = (plain_progress(value),)
-            if self._origin is not None and not self._holds_progress:
-                self._origin.progress.report(self.n, *progress)
+            self._report_progress(plain_progress(value))
 
-    def _forget_held_progress(self) -> None:
-        """The cluster may have a newer value, which a replay does not report."""
-        if self._holds_progress:
-            self._progress = None
-
-    def _release_progress(self) -> None:
-        was_held, self._holds_progress = self._holds_progress, False
-        if was_held and self._origin is not None and (progress := self._progress) is not None:
-            self._origin.progress.report(self.n, *progress)
-
-    def _parking(self, after: int) -> Deferral:
-        entry: Data = {"n": self.n, "after": after}
-        if self._progress is not None and self._origin is not None and self._origin.host.has_records:
-            entry["progress"] = self._progress[0]
-        return Deferral("parked", encode(entry))
+    def _report_progress(self, plain: Any) -> None:
+        if self._origin is not None:
+            self._origin.progress.report(self.n, plain)
 
     def postpone(self, ms: Duration, *, whole_key: bool = False) -> NoReturn:
         """Gives the job back for so long, without using an attempt. With `whole_key`, all jobs of its key wait too.
@@ -195,55 +148,26 @@ class BaseJob(Generic[Payload]):
         if not isinstance(whole_key, bool):
             raise TypeError(f"whole_key must be True or False, got {whole_key!r}")
         self._check_running("be postponed")
-        self._postpone("postpone", delay_ms, whole_key)
-
-    def _postpone(self, what: str, delay_ms: int, whole_key: bool) -> NoReturn:
-        """On an older cluster, the attempt fails with that delay. If that might kill the job, it is released."""
-        origin = self._origin
-        deferral = postponement(self, delay_ms, whole_key)
-        if origin is not None and not origin.host.has_waits:
-            error = JobError(f"{what} {NEEDS_WAITS}", delay_ms=delay_ms)
-            if origin.is_last is False:
-                deferral = Deferral("failed", failed(self, error).entry, error=error)
-            else:
-                deferral = Deferral("released", released(self).entry, error=error)
-        if origin is not None and self._defer(deferral):
-            if deferral.holds_key and self.key is not None and not self._over.is_set:
-                origin.brokers.loop.soon(partial(origin.on_hold, self.key, delay_ms))
-            if self._steps is not None:
-                self._steps.give_up()
+        origin, deferral = self._origin, postponement(self, delay_ms, whole_key)
+        is_first = self._defer(deferral)
+        if origin is not None and is_first and deferral.holds_key and self.key is not None and not self._over.is_set:
+            origin.brokers.loop.soon(partial(origin.on_hold, self.key, delay_ms))
         raise Postponed(delay_ms, whole_key)
+
+    def _end_at_once(self, error: JobError) -> bool:
+        """Fails the attempt, and abandons its handler. Returns False if no worker is running this job here."""
+        if (origin := self._origin) is None or self._has_ended or self._pid != os.getpid():
+            return False
+        deferral = Deferral("failed", failed(self, error).entry, error=error)
+        if self._defer(deferral):
+            origin.brokers.loop.soon(partial(origin.on_deferral, self, deferral))
+            # A task is cancelled before it can read the error as a value of `gather`.
+            self._over.set("closed", f"the attempt at job {self.n} has ended")
+        return True
 
     def _defer(self, deferral: Deferral) -> bool:
         """Returns whether it is the first, which alone counts. One operation, because the loop calls this too."""
         return vars(self).setdefault("_deferral", deferral) is deferral
-
-    def _note_root(self) -> None:
-        """The handler's thread or task calls this first."""
-        raise NotImplementedError
-
-    def _watch_handler(self) -> Activity:
-        raise NotImplementedError
-
-    def _make_sleep(self, name: str, ms: Duration) -> Step:
-        return self._make_wait("sleep", name, whole_ms(ms, "sleep"))
-
-    def _make_wait_for(self, name: str, timeout_ms: Duration | None) -> Step:
-        if self._origin is None:
-            raise RuntimeError(f"job {self.n} cannot wait for a signal, because no worker has taken it")
-        if timeout_ms is None or timeout_ms == math.inf:
-            return self._make_wait("signal", name, None)
-        return self._make_wait("signal", name, whole_ms(timeout_ms, "timeout_ms"))
-
-    def _make_wait(self, kind: str, name: str, ms: int | None) -> Step:
-        check_name(name, "a wait", 'job.sleep("a minute", 60_000)')
-        self._check_running("wait")
-        if self._origin is not None and not self._origin.host.has_waits:
-            self._postpone(f"the wait {name!r}", UPGRADE_MS, False)
-        with self._lock:
-            index = self._wait_counts.get((kind, name), 0)
-            self._wait_counts[kind, name] = index + 1
-        return Step(name, _given(kind=kind, name=name, index=index, ms=ms))
 
     def _with_trace(self, job: Data) -> Data:
         return job if self._span is None else self._span.innermost().carry(job)
@@ -254,54 +178,8 @@ class BaseJob(Generic[Payload]):
             fields["meta"] = given
         return join_map(fields)
 
-    def _origin_of_steps(self) -> Origin:
-        if self._origin is None:
-            raise RuntimeError(f"job {self.n} cannot begin a step, because no worker has taken it")
-        return self._origin
-
-    def _prepare(self, step: Step, queue: BaseQueue[Any, Any], payload: Any, options: StepOptions) -> None:
-        name, own_queue = step.name, self._origin_of_steps().queue
-        if not (isinstance(name, str) and isinstance(queue, BaseQueue)):
-            raise TypeError('step needs a name and a queue, as in job.step("resize", client.queue("photos"), payload)')
-        own = [unicodedata.normalize("NFC", one) for one in (own_queue, self.channel)]
-        if unicodedata.normalize("NFC", queue.name) in own:
-            raise ValueError(f"step {name!r} needs another queue: parents that wait could take all places of their own")
-        job = {"dedupe": dedupe_of(self.n, own_queue, name), **job_fields(payload, options, StepOptions)}
-        # A step without a priority inherits its parent's.
-        if options.get("priority") == 0 and self.priority > 0:
-            job["priority"] = 0
-        encode(queue.name, f"the queue of step {name!r}")
-        # A replay compares only queue and payload, so each attempt may have another trace.
-        step.queue, step.encoded = queue.name, encode(self._with_trace(job), f"step {name!r}")
-
-    def _open_steps(self) -> Steps:
-        origin = self._origin_of_steps()
-        # The error may end in a thread or task that nobody looks at.
-        if self._has_ended:
-            log.warning("job %d of queue %r: a step was not added, because its handler had ended", self.n, origin.queue)
-        with self._lock:
-            self._check_running("begin a step")
-            if self._steps is None:
-                on_caught_up = self._release_progress if self.n in origin.resumed else None
-                self._steps = Steps(self._make_parent(origin.host), self._over, self._watch_handler(), on_caught_up)
-            if self._deferral is not None:
-                self._steps.give_up()
-            self._steps.is_withholding = origin.interruption.is_noticed
-            return self._steps
-
-    def _make_parent(self, host: Host) -> Parent:
-        origin = self._origin_of_steps()
-        inherit = _given(**{name: self._item.get(name) for name in INHERITED}) if origin.is_linked else None
-        return Parent(origin.brokers, origin.queue, self.n, self.lease, inherit, Flag(), host)
-
     def _attempt(self, handler: Callable[[Any], Any], following: int) -> "Attempting":
         return _attempt(handler, self, following)
-
-    def _end_handler(self, raised: BaseException | None) -> Plan[BaseException | None]:
-        """Waits until the steps that have begun are stored. Returns why the attempt has failed, or None."""
-        with self._lock:
-            self._has_ended = True
-        return raised if self._steps is None else (yield from self._steps.close(raised))
 
     def _check_running(self, action: str) -> None:
         if self._has_ended:
@@ -313,81 +191,12 @@ class BaseJob(Generic[Payload]):
             raise forked(f"job {self.n}")
 
 
-def check_name(name: object, of: str, example: str) -> None:
-    if not isinstance(name, str):
-        raise TypeError(f"{of} needs a name, as in {example}, got {name!r}")
-    if not 1 <= len(name) <= WAIT_NAME_LENGTH:
-        raise ValueError(f"the name of {of} must have 1 to {WAIT_NAME_LENGTH} characters, got {len(name)}")
-    encode(name, f"the name of {of}")
-
-
-class Job(BaseJob[Payload]):
-    """A message of the queue's channel, for one attempt."""
-
-    _thread: threading.Thread
-    _activity: ThreadActivity
-
-    def __init__(self, item: Data, lease: int, signal: threading.Event, origin: Origin | None = None) -> None:
-        super().__init__(item, lease, origin)
-        self.signal = signal
-        """Set by the time limit, a drop, a lost lease, parking, a stop that gives it back, and 5 s after `close()`."""
-
-    def step(
-        self, name: str, queue: BaseQueue[Next, NextResult], payload: PayloadOf[Next], **options: "Unpack[StepOptions]"
-    ) -> NextResult:
-        """Adds a job to another queue, and waits for its result. Several threads may run steps at once.
-
-        A later attempt that asks for a step of the same name gets the same job, so a finished step does not run again.
-        Raises CallError: `job_dead`, `job_dropped`, `expired` if the result is gone, or the reason for `signal`.
-        If the job parks or the worker stops, it raises a BaseException, and the job is given back.
-        """
-        step = Step(name)
-        steps = self._open_steps()
-        try:
-            self._prepare(step, queue, payload, options)
-            steps.begin(step, True)
-        except Exception as error:
-            step.settled.set()
-            steps.refused.append((step, error))
-            raise
-        result: NextResult = self._outcome_of(step)
-        return result
-
-    def sleep(self, name: str, ms: Duration) -> None:
-        """Waits without a worker: a BaseException ends the handler, and it is replayed when the time has come.
-
-        The first call fixes that time. In the replay, this call returns.
-        """
-        step = self._make_sleep(name, ms)
-        if self._origin is not None:
-            self._open_steps().begin(step, True)
-            self._outcome_of(step)
-
-    def wait_for(self, name: str, *, timeout_ms: Duration | None = None) -> Any:
-        """Waits as `sleep` does, and returns the value of `queue.signal(job.n, name, value)`.
-
-        Raises CallError `wait_timeout`. Unless the handler catches that, the job is dead.
-        """
-        step = self._make_wait_for(name, timeout_ms)
-        self._open_steps().begin(step, True)
-        return self._outcome_of(step)
-
-    def _outcome_of(self, step: Step) -> Any:
-        self._activity.enter(step)
-        block(Until(step.settled))
-        return step.outcome()
-
-    def _note_root(self) -> None:
-        self._thread = threading.current_thread()
-
-    def _watch_handler(self) -> Activity:
-        self._activity = ThreadActivity(self._origin_of_steps().brokers.loop, self._thread)
-        return self._activity
-
-
 MakeJob = Callable[[Data, int, threading.Event, Origin], BaseJob]
-Handler = Callable[[Job], Any]
-OnError = Callable[[BaseException, Job], None]
+
+
+def current_job() -> BaseJob | None:
+    """The job whose handler has called this."""
+    return None if (reference := _running.get(None)) is None else reference()
 
 
 class Outcome(NamedTuple):
@@ -398,8 +207,6 @@ class Outcome(NamedTuple):
     entry: bytes
     send: Sequence[bytes] = ()
     result: Any = None
-    received: Sequence[int] = ()
-    """The dead steps whose errors the handler has received."""
 
 
 Attempting = Plan[tuple[Outcome, BaseException | None]]
@@ -410,11 +217,11 @@ def attempt(handler: Callable[[Any], Any], job: BaseJob, following: int) -> Atte
 
     Raises TypeError if the result is a coroutine, as behind a decorator. That is not the job's fault.
     """
+    # A strong reference would form a cycle with the job's context, and keep its payload in memory.
+    _running.set(weakref.ref(job))
     if job._origin is None or (span := start_attempt(job._origin.queue, job._item)) is None:
         return job._attempt(handler, following)
-    # Either proves that the cluster knows `meta`.
-    if job._origin.is_linked or job.meta is not None:
-        job._span = span
+    job._span = span
     return _within(span, job._attempt(partial(span.run, handler, job._has_own_task), following))
 
 
@@ -436,20 +243,14 @@ def _attempt(handler: Callable[[Any], Any], job: BaseJob, following: int) -> Att
     if not job._has_own_task:
         job._context = copy_context()
     try:
-        result, error = yield Invoke(handler, job, job._over, following, job._context, job._note_root)
-        error = yield from job._end_handler(error)
-        if job._deferral is not None and job._deferral.kind == "released":
-            yield Until(job._over, UPGRADE_PAUSE_SECONDS)
+        result, error = yield Invoke(handler, job, job._over, following, job._context)
     finally:
         job._has_ended = True
         job._over.set("timeout", f"the attempt at job {job.n} has ended")
     if job._deferral is not None:
         return deferred(job, job._deferral), job._deferral.error
     if error is not None:
-        text = text_of(error)
-        if job._origin is not None:
-            text = yield from with_stack(job._origin.brokers, text, error)
-        return failed(job, error, text), error
+        return failed(job, error, with_frames(text_of(error), error)), error
     return done(job, result)
 
 
@@ -461,8 +262,7 @@ def done(job: BaseJob, result: Any) -> tuple[Outcome, BaseException | None]:
         if job._unsendable is not None:
             raise job._unsendable
         entry = {"n": job.n} if result is None else {"n": job.n, "result": result}
-        received = () if job._steps is None else job._steps.received()
-        return Outcome(job, "done", encode(entry, "the result"), job._send, result, received), None
+        return Outcome(job, "done", encode(entry, "the result"), job._send, result), None
     except CallError as refusal:
         return unstorable(job, refusal)
 
@@ -477,10 +277,7 @@ def unstorable(job: BaseJob, refusal: CallError) -> tuple[Outcome, CallError]:
 
 
 def failed(job: BaseJob, error: BaseException, text: str | None = None, **more: Any) -> Outcome:
-    errors = ungrouped(error)
-    causes = [*errors, *(one.__cause__ for one in errors)]
-    timed_out = min((one.end for one in causes if isinstance(one, WaitTimeoutError)), default=None)
-    entry = _given(n=job.n, error=text_of(error) if text is None else text, **wishes_of(error), timed_out=timed_out)
+    entry = _given(n=job.n, error=text_of(error) if text is None else text, **wishes_of(error))
     return Outcome(job, "failed", encode(entry | more))
 
 

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Collection, Mapping
-from datetime import datetime, timedelta, timezone, tzinfo
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Literal, SupportsFloat, TypedDict
 
 from ._codec import Data
@@ -88,7 +88,6 @@ def fields_of(options: Mapping[str, Any], known: Collection[str]) -> Data:
     for name, value in options.items():
         if name not in known:
             raise TypeError(f"there is no option {name!r}; there are {', '.join(known)}")
-        # An older server refuses a field that it does not know, even if that is nil.
         if value is not None:
             fields[name.removesuffix("_")] = _rounded(value) if name.endswith("_ms") else value
     return fields
@@ -109,7 +108,7 @@ def schedule_fields(options: ScheduleOptions) -> Data:
     fields = fields_of(options, ScheduleOptions.__annotations__)
     if isinstance(zone := fields.get("timezone"), tzinfo):
         # A ZoneInfo has its name in `key`, and a zone of pytz in `zone`.
-        name = "UTC" if zone == timezone.utc else getattr(zone, "key", None) or getattr(zone, "zone", None)
+        name = "UTC" if zone == UTC else getattr(zone, "key", None) or getattr(zone, "zone", None)
         if name is None:
             raise TypeError(f"timezone needs an IANA name, as in ZoneInfo('America/Sao_Paulo'); {zone!r} has none")
         fields["timezone"] = name

@@ -5,19 +5,17 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, Protocol
+from typing import Any, Generic, Protocol, Unpack
 
 from ._calls import Brokers
 from ._generics import Payload, Result
 from ._handle import BaseQueue, NewJob
-from ._job import Job
 from ._options import JobOptions, ScheduleOptions, Settings, job_fields
 from ._plans import follow
-from ._views import Counts, Dropped, JobStatus, Signalled
+from ._removed import RemovedFromQueue, refusing_removed_options
+from ._thread_job import Job
+from ._views import Counts, Dropped, JobStatus
 from ._worker import Worker
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 
 class QueueClient(Protocol):
@@ -38,29 +36,27 @@ class QueueClient(Protocol):
         on_error: Callable[[BaseException, Job], None] | None,
         on_done: Callable[[Any, Job], None] | None,
         wait_for_queue: bool,
-        strict_steps: bool,
-        park: bool,
     ) -> Worker: ...
 
     def result(self, queue: str, n: int, *, deadline_ms: float | timedelta) -> Any: ...
 
 
-class Queue(BaseQueue[Payload, Result]):
+class Queue(BaseQueue[Payload, Result], RemovedFromQueue):
     """What `Client.queue` returns: a queue, and the channel of the same name."""
 
     def __init__(self, client: QueueClient, name: str) -> None:
         super().__init__(name, lambda: client._brokers)
         self._client = client
 
-    def set(self, **settings: "Unpack[Settings]") -> None:
+    def set(self, **settings: Unpack[Settings]) -> None:
         """Makes the queue, or changes the settings that are given. It is safe to call at every start."""
         follow(self._set(settings))
 
-    def declare(self, **settings: "Unpack[Settings]") -> None:
+    def declare(self, **settings: Unpack[Settings]) -> None:
         """Like `set`, but the settings that are left out return to their defaults. A pause stays."""
         follow(self._declare(settings))
 
-    def add(self, payload: Payload, **options: "Unpack[JobOptions]") -> "AddedJob[Result]":
+    def add(self, payload: Payload, **options: Unpack[JobOptions]) -> "AddedJob[Result]":
         """Adds a job. If its `dedupe` is in use, it adds nothing, and returns the job that has it."""
         return AddedJob(self, *follow(self._add(job_fields(payload, options))))
 
@@ -71,6 +67,7 @@ class Queue(BaseQueue[Payload, Result]):
         """
         return follow(self._add_many(jobs, partial(AddedJob, self)))
 
+    @refusing_removed_options
     def work(
         self,
         handler: Callable[[Job[Payload]], Result],
@@ -82,8 +79,6 @@ class Queue(BaseQueue[Payload, Result]):
         on_error: Callable[[BaseException, Job[Payload]], None] | None = None,
         on_done: Callable[[Result, Job[Payload]], None] | None = None,
         wait_for_queue: bool = False,
-        strict_steps: bool = False,
-        park: bool = False,
     ) -> Worker:
         """See `Client.work`."""
         return self._client.work(
@@ -96,8 +91,6 @@ class Queue(BaseQueue[Payload, Result]):
             on_error=on_error,
             on_done=on_done,
             wait_for_queue=wait_for_queue,
-            strict_steps=strict_steps,
-            park=park,
         )
 
     def result(self, n: int, *, deadline_ms: float | timedelta = math.inf) -> Result:
@@ -105,7 +98,7 @@ class Queue(BaseQueue[Payload, Result]):
         result: Result = self._client.result(self.name, n, deadline_ms=deadline_ms)
         return result
 
-    def schedule(self, name: str, payload: Payload, **options: "Unpack[ScheduleOptions]") -> list[datetime]:
+    def schedule(self, name: str, payload: Payload, **options: Unpack[ScheduleOptions]) -> list[datetime]:
         """Adds a job at each time of `cron` or `every_ms`, exactly once. It is safe to call at every start.
 
         The name belongs to this queue. Returns the next three times, or none while it is paused.
@@ -126,10 +119,6 @@ class Queue(BaseQueue[Payload, Result]):
     def counts(self) -> Counts:
         """How many jobs are in each state."""
         return follow(self._counts())
-
-    def signal(self, n: int, name: str, value: Any = None) -> Signalled:
-        """Gives `value` to the job's `wait_for(name)`, now or later. Raises `not_found` if the job is not open."""
-        return follow(self._signal(n, name, value))
 
     def drop(self, jobs: int | Iterable[int]) -> Dropped:
         """Cancels open jobs, also running ones. If one is not open, it raises `not_found`, and drops none."""

@@ -121,7 +121,6 @@ class Running:
 
     def _watch_stop(self, seconds: float) -> None:
         """Ends the waits that might never end. It is called again and again, with the time since the stop."""
-        raise NotImplementedError
 
     def _interrupt(self, cancels: bool) -> None:
         """Sets the signals of the running handlers, and ends their waits for results. It may cancel their tasks too."""
@@ -145,7 +144,7 @@ class Blocking(Running):
     def stop(self, grace_ms: float | None = None) -> None:
         """Takes no more work, and waits for the running handlers: without limit, or for `grace_ms`.
 
-        A job that waits for a step is given back. In one of the worker's own handlers, it does not wait.
+        A workflow is given back when its runs have ended. In one of the worker's own handlers, it does not wait.
         """
         follow(self._stop_and_wait(grace_ms))
 

@@ -1,20 +1,12 @@
-"""Adds the stack of a handler's exception to its text, if the cluster keeps the two apart (protocol/job-error.ts)."""
+"""Adds the stack of a handler's exception to its text. The cluster keeps the two apart (protocol/job-error.ts)."""
 
 import os
 import traceback
 
-from ._calls import Brokers
 from ._errors import ERROR_LENGTH, CallError, JobError, cut
-from ._level import has_feature
-from ._plans import Plan
 
 MARK = "\n--- stack ---\n"
 PACKAGE = os.path.dirname(__file__) + os.sep
-
-
-def with_stack(brokers: Brokers, text: str, error: BaseException) -> Plan[str]:
-    whole = with_frames(text, error)
-    return whole if whole != text and (yield from has_feature(brokers, "stacks")) else text
 
 
 def with_frames(text: str, error: BaseException) -> str:

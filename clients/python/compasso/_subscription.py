@@ -47,7 +47,7 @@ KEEP_ALIVE = {zmq.TCP_KEEPALIVE: 1, zmq.TCP_KEEPALIVE_IDLE: 1, zmq.TCP_KEEPALIVE
 
 
 def _is_limited(brokers: Brokers) -> Plan[bool]:
-    """Whether the client's key is limited. An older server lacks this service, and gets only full keys."""
+    """Whether the client's key is limited."""
     try:
         return (yield Ask(Call(brokers, "key:rights", encode_fields({})), ASK_SECONDS))["rights"] is not None
     except CallError:

@@ -6,8 +6,7 @@ A lease has a slot from its first handler until its finish is answered. The take
 behind the finish, so that both can share a commit. If its jobs come before the slot is free, they wait for it.
 
 A suspect is a job on its last attempt whose previous lease ran out. It may be what ends its workers, so it runs alone.
-The servers give none to a take that says `busy`, and answer `alone` when one is given or is next. A parent that
-rests, because it waits for open steps, runs no code: it needs no isolation, and does not make its worker busy.
+The servers give none to a take that says `busy`, and answer `alone` when one is given or is next.
 """
 
 import math
@@ -17,13 +16,13 @@ from functools import cache, partial
 
 from ._budget import MOST_HOLDERS
 from ._calls import Brokers, Call, Pace
-from ._codec import Data, Fields, encode, encode_fields
-from ._errors import CallError, log
-from ._features import FEATURES, stated_level, supports
+from ._codec import Data, encode, encode_fields
+from ._errors import CallError
 from ._job import MakeJob
 from ._lease.lease import Holder, Lease
 from ._lease.prefetch import plan_prefetch
 from ._loop import Loop, Timer
+from ._removed import UPGRADE_STEP
 
 MOST_TAKES = 32
 OVERDUE_PAUSE_SECONDS = 0.1
@@ -33,13 +32,12 @@ FETCH_PAUSE_SECONDS = 0.01
 SUSPECT_PAUSE_SECONDS = 1
 # A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue.
 SUSPECT_WAIT_SECONDS = 60
-# After an older server has refused `sequential`, takes go without it for so long.
-UPGRADE_SECONDS = 60
-# A job waits so long for a step before it parks. Each parking halves that, until a take finds no backlog.
+# A workflow waits so long for a step before it parks. Each parking halves that, until a take finds no backlog.
 LINGER_SECONDS = 0.2
-NO_QUEUE_PAUSE_SECONDS = 1
+# The pause after a refusal that only an operator can end.
+REFUSAL_PAUSE_SECONDS = 1
 NO_QUEUE = "queue %r does not exist yet, and the worker waits for it"
-NO_LAST = "queue %r: job.is_last may be false in a last attempt, because it needs level %d of the rules"
+NEEDS_CONVERSION = "a job has steps or waits, which only workflows can run; to convert the queue, " + UPGRADE_STEP
 
 # The leases of the suspects that each process runs.
 _suspects: dict[Loop, set[Lease]] = {}
@@ -54,8 +52,6 @@ class Taker:
         *,
         ahead: bool,
         wait_for_queue: bool,
-        strict_steps: bool,
-        park: bool,
         on_lease: Callable[[Lease], None],
         make_job: MakeJob,
         on_settled: Callable[[Lease], None],
@@ -74,21 +70,16 @@ class Taker:
         # A worker gives each of these warnings once.
         self._warn_of_queue = cache(partial(brokers.loop.warn, NO_QUEUE, self._queue))
         self._pass_on_warning = cache(partial(brokers.loop.warn, "queue %r: %s", self._queue))
-        warn_of_last = cache(partial(log.warning, NO_LAST, self._queue, FEATURES["fair_jobs"].level))
-        self._fields = encode_fields(request)
+        sequential = {"sequential": True} if self._batch > 1 else {}
+        self._fields = encode_fields({**request, **sequential, "large": True})
         self._concurrency = concurrency
         self._on_lease = on_lease
         self._holder = Holder(
             brokers=brokers,
             queue=self._queue,
             batch=self._batch,
-            strict_steps=strict_steps,
-            park=park,
             make_job=make_job,
-            warn_of_last=warn_of_last,
-            obstacles=set(),
             on_overdue=self._end_polls,
-            on_rest=self._note_rest,
             on_hold=self._hold_key,
             on_settled=on_settled,
         )
@@ -101,18 +92,13 @@ class Taker:
         self._waiting: dict[Lease, Timer] = {}
         """The leases that have no slot yet, oldest first."""
         self._fetching: set[Lease] = set()
-        self._resting: set[Lease] = set()
         self._holds: dict[Lease, tuple[str, int]] = {}
         """The keys that leases have postponed, with their delays, until the cluster holds them."""
         self._linger_seconds = LINGER_SECONDS
-        self._says_waits = True
-        """The first take tries it, so that it passes over no job that has waited."""
         self._width = 1
         self._pace = Pace()
         self._timer = Timer()
         self._paused_until = 0.0
-        self._knows_busy = False
-        self._sequential_from = -math.inf if request["max"] > 1 else math.inf
         self._suspect_since = math.inf
         self._suspect_seen_at = -math.inf
         self._last_seconds: float | None = None
@@ -149,7 +135,6 @@ class Taker:
     def free(self, lease: Lease) -> None:
         self.leases.discard(lease)
         self._fetching.discard(lease)
-        self._resting.discard(lease)
         self._holds.pop(lease, None)
         if lease.has_parked:
             self._linger_seconds /= 2
@@ -171,15 +156,7 @@ class Taker:
         self.go_on()
 
     def _runs_jobs(self) -> bool:
-        return len(self.leases) > len(self._resting) or bool(self._suspects)
-
-    def _note_rest(self, lease: Lease, is_resting: bool) -> None:
-        if is_resting and lease in self.leases:
-            self._resting.add(lease)
-            self._suspects.discard(lease)
-            self.go_on()
-        else:
-            self._resting.discard(lease)
+        return bool(self.leases or self._suspects)
 
     def _hold_key(self, lease: Lease, key: str, delay_ms: int) -> None:
         """That lease releases its own further jobs, together with the postponement."""
@@ -199,16 +176,12 @@ class Taker:
         return len(self._fetching) >= MOST_HOLDERS
 
     def _take(self, is_busy: bool) -> None:
-        says_busy = is_busy and self._knows_busy and not self._has_waited_enough()
-        if self._knows_busy and not says_busy:
+        says_busy = is_busy and not self._has_waited_enough()
+        if not says_busy:
             self._width = 1
         fields = {**self._fields, "busy": encode(True)} if says_busy else self._fields
-        if time.monotonic() >= self._sequential_from:
-            fields = {**fields, "sequential": encode(True)}
         if self._prefetches and (prefetch := plan_prefetch(self.job_seconds, self._batch)):
             fields = {**fields, "ahead": encode(prefetch)}
-        if self._says_waits:
-            fields = {**fields, "waits": encode(True)}
         is_early = len(self.leases) + len(self._takes) >= self._concurrency
         followed = next(reversed(self._followed)) if is_early else None
 
@@ -220,23 +193,20 @@ class Taker:
             self._brokers, "queue.take", fields, until_answered=True, is_held=is_held, final_reason="needs_waits"
         )
         self._takes.add(take)
-        take.start(partial(self._hear, take, fields, time.monotonic()))
+        take.start(partial(self._hear, take, time.monotonic()))
 
     def _has_waited_enough(self) -> bool:
         return self._suspect_seen_at - self._suspect_since >= SUSPECT_WAIT_SECONDS
 
-    def _hear(self, take: Call, sent: Fields, sent_at: float, reply: Data | CallError) -> None:
+    def _hear(self, take: Call, sent_at: float, reply: Data | CallError) -> None:
         self._takes.discard(take)
         if not isinstance(reply, CallError):
-            self._knows_busy = "alone" in reply
             if "warning" in reply:
                 self._pass_on_warning(reply["warning"])
             has_backlog = len(reply["jobs"]) >= self._batch
             if not has_backlog or time.monotonic() - sent_at > LINGER_SECONDS:
                 self._linger_seconds = LINGER_SECONDS
-            if reply["jobs"]:
-                self._says_waits = supports(stated_level(reply), "waits")
-            self._prefetches = self._wants_prefetch and has_backlog and supports(stated_level(reply), "ahead")
+            self._prefetches = self._wants_prefetch and has_backlog
             if not reply["jobs"]:
                 # An answer without jobs is not recorded, so a late copy of that take may lease some.
                 take.hear_late(take.release_jobs)
@@ -249,30 +219,26 @@ class Taker:
                 self._suspect_since = math.inf
                 if not self._takes:
                     self._paused_until = time.monotonic() + self._pace.after_empty(sent_at)
-        elif reply.reason == "needs_waits":
-            self._says_waits = True
-        elif "waits" in sent and "workflow" not in sent and reply.code == "bad_request":
-            self._says_waits = False
-        elif "ahead" in sent and reply.code == "bad_request":
-            self._prefetches = False
-        elif "sequential" in sent and reply.code == "bad_request":
-            self._sequential_from = time.monotonic() + UPGRADE_SECONDS
-        elif "busy" in sent and reply.code == "bad_request":
-            self._knows_busy = False
         elif self._last_seconds is None:
             self._hear_refusal(reply)
         self.go_on()
 
     def _hear_refusal(self, refusal: CallError) -> None:
-        if refusal.reason != "unknown_queue":
+        if refusal.reason == "needs_waits":
+            self._pass_on_warning(NEEDS_CONVERSION)
+            self._pause()
+        elif refusal.reason != "unknown_queue":
             self._on_refusal(refusal)
         elif self._waits_for_queue:
             self._warn_of_queue()
-            self._width = 1
-            self._paused_until = time.monotonic() + NO_QUEUE_PAUSE_SECONDS
+            self._pause()
         else:
             description = f"{refusal.description}; to wait for it, give the worker the option wait_for_queue"
             self._on_refusal(CallError(refusal.code, description, refusal.retriable, refusal.reason))
+
+    def _pause(self) -> None:
+        self._width = 1
+        self._paused_until = time.monotonic() + REFUSAL_PAUSE_SECONDS
 
     def _begin(self, taken: Data) -> None:
         if taken.get("alone"):

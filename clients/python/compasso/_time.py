@@ -5,12 +5,12 @@ sent on. Outside the years 1 to 9999, it is only a `msgpack.Timestamp`. `msgpack
 """
 
 import struct
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any, SupportsIndex
 
 import msgpack
 
-EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 NANOSECONDS = 10**9
 
 

@@ -1,7 +1,7 @@
 """Carries OpenTelemetry's traces in the `meta` of jobs, as W3C `traceparent` and `tracestate`.
 
 - Until the program has imported OpenTelemetry and set a provider, nothing is imported, and no request changes.
-- A trace never makes a job fail. It is left out if the cluster or the `meta` cannot take it, or if the provider raises.
+- A trace never makes a job fail. It is left out if the request or the `meta` cannot take it, or if the provider raises.
 - The program's `meta` is never changed, and its own trace fields win.
 """
 

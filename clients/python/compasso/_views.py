@@ -1,11 +1,13 @@
 """What a handle's methods return."""
 
-from typing import Any, Literal, TypedDict
+from typing import Any, Literal, NotRequired, Required, TypedDict
 
 from ._codec import Data
 
 
-class _OfEveryQueue(TypedDict):
+class Counts(TypedDict):
+    """`done` and `dropped` are totals of jobs, and `failed` of attempts. The others count open jobs."""
+
     waiting: int
     delayed: int
     leased: int
@@ -13,26 +15,18 @@ class _OfEveryQueue(TypedDict):
     done: int
     failed: int
     dropped: int
+    parked: NotRequired[int]
+    """Those of the delayed workflows that sleep or wait, if there are any."""
 
 
-class Counts(_OfEveryQueue, total=False):
-    """`done` and `dropped` are totals of jobs, and `failed` of attempts. The others count open jobs."""
-
-    parked: int
-    """Those of the delayed jobs that sleep or wait, if there are any."""
-
-
-class _OfEveryJob(TypedDict):
-    n: int
-    channel: str
-    state: Literal["waiting", "delayed", "leased", "dead", "done", "dropped"]
-    attempt: int
-    history: list[Data]
-
-
-class JobStatus(_OfEveryJob, total=False):
+class JobStatus(TypedDict, total=False):
     """The reply of the service `queue.job`, and the job's content if that is kept and the key may read it."""
 
+    n: Required[int]
+    channel: Required[str]
+    state: Required[Literal["waiting", "delayed", "leased", "dead", "done", "dropped"]]
+    attempt: Required[int]
+    history: Required[list[Data]]
     result: Any
     error: str
     progress: Any
@@ -53,12 +47,7 @@ class JobStatus(_OfEveryJob, total=False):
 
 class Dropped(TypedDict, total=False):
     leased: list[int]
-    """The jobs that a worker had, or whose steps it had, so they may have run. Missing if the cluster does not say."""
-
-
-class Signalled(TypedDict):
-    duplicate: bool
-    """Whether the job had this signal already. It then keeps the first value."""
+    """The jobs that a worker had, or whose steps it had, so they may have run. A repeated request may lack it."""
 
 
 class SentSignal(TypedDict):

@@ -8,7 +8,6 @@ import zmq
 from ._codec import Data, Fields, encode, encode_fields, join_map
 from ._errors import CallError
 from ._loop import current_loop
-from ._released import released_reason
 
 FRAME_BYTES = 1 << 20
 # The wait_ms of long polls.
@@ -34,8 +33,6 @@ def error_in(data: Data) -> CallError | None:
     if data.get("status") != "erro":
         return None
     code, description, reason = str(data.get("code", "internal")), str(data.get("description", "")), data.get("reason")
-    if not isinstance(reason, str):
-        reason = released_reason(code, description)
     return CallError(code, description, data.get("retriable") is True, reason)
 
 

@@ -5,7 +5,7 @@ import math
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Generic
+from typing import Any, Generic, Unpack
 
 from ._generics import Payload, Result
 from ._options import Settings, StepOptions
@@ -16,18 +16,15 @@ from ._worker import Worker
 from ._workflows.handle import BaseWorkflow
 from ._workflows.threads import WorkflowContext
 
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
 
 class Workflow(BaseWorkflow[Payload, Result]):
     """What `Client.workflow` returns: a queue of workflows, whose ids their starters choose."""
 
-    def set(self, **settings: "Unpack[Settings]") -> None:
+    def set(self, **settings: Unpack[Settings]) -> None:
         """Makes the queue, or changes the settings that are given. It is safe to call at every start."""
         follow(self._configure(settings))
 
-    def declare(self, **settings: "Unpack[Settings]") -> None:
+    def declare(self, **settings: Unpack[Settings]) -> None:
         """Like `set`, but the settings that are left out return to their defaults. A pause stays."""
         follow(self._configure(settings, replace=True))
 
@@ -51,7 +48,7 @@ class Workflow(BaseWorkflow[Payload, Result]):
         kinds = Worker, Threads, WorkflowContext
         return self._work(kinds, handler, concurrency, name, on_error, on_done, wait_for_queue)
 
-    def start(self, id: str, payload: Payload, **options: "Unpack[StepOptions]") -> "StartedWorkflow[Result]":
+    def start(self, id: str, payload: Payload, **options: Unpack[StepOptions]) -> "StartedWorkflow[Result]":
         """Starts a workflow, unless one with this id is open, or has ended and is still remembered."""
         return StartedWorkflow(self, id, *follow(self._start(id, payload, options)))
 

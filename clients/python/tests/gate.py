@@ -5,7 +5,6 @@ import threading
 from pathlib import Path
 from typing import NamedTuple
 
-import msgpack
 import zmq
 from support import BROKER, KEY
 
@@ -21,25 +20,22 @@ class Request(NamedTuple):
 
 
 class Gate:
-    """For one client without a key. The gate has the key, unless it leads to another broker."""
+    """For one client without a key. The gate has the key."""
 
-    def __init__(self, broker: str = BROKER) -> None:
+    def __init__(self) -> None:
         self.held: set[str] = set()
         """The requests for these services wait here."""
         self.unanswered: set[str] = set()
         """The replies of these services wait here."""
         self.lost: set[str] = set()
         """The replies of these services are thrown away."""
-        self.unknown: set[str] = set()
-        """These services get another name, so the servers refuse them as older ones do."""
         self.requests: list[Request] = []
         self._near: zmq.Socket[bytes] = zmq.Context.instance().socket(zmq.ROUTER)
         self._far: zmq.Socket[bytes] = zmq.Context.instance().socket(zmq.DEALER)
-        if broker == BROKER:
-            key = json.loads(Path(KEY).read_text())
-            for name in ("serverkey", "publickey", "secretkey"):
-                setattr(self._far, f"curve_{name}", bytes.fromhex(key[name]))
-        self._far.connect(broker)
+        key = json.loads(Path(KEY).read_text())
+        for name in ("serverkey", "publickey", "secretkey"):
+            setattr(self._far, f"curve_{name}", bytes.fromhex(key[name]))
+        self._far.connect(BROKER)
         self.url = f"tcp://127.0.0.1:{self._near.bind_to_random_port('tcp://127.0.0.1')}"
         self._is_open = True
         self._thread = threading.Thread(target=self._run, daemon=True)
@@ -69,8 +65,6 @@ class Gate:
                     requests.append(("", frames))
                 else:
                     self.requests.append(Request(**decode(frames[-1])))
-                    if self.requests[-1].service in self.unknown:
-                        frames[-1] = msgpack.packb({**decode(frames[-1]), "service": "no:service"})
                     requests.append((self.requests[-1].service, frames))
             if self._far in ready:
                 frames = self._far.recv_multipart()

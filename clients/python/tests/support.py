@@ -17,7 +17,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from compasso import CallError, Client, Data, Queue
+from compasso import CallError, Client, Data, Queue, Workflow
 
 KEY = os.environ["KEY"]
 BROKER: str = json.loads(Path(KEY).read_text())["broker"][0]
@@ -156,6 +156,11 @@ class Case(unittest.TestCase):
         queue = self.client.queue(self.name + suffix)
         queue.set(**settings)
         return queue
+
+    def workflow(self, suffix: str = "", **settings: Any) -> Workflow:
+        flows = self.client.workflow(self.name + suffix)
+        flows.set(**settings)
+        return flows
 
     def fill(self, *payloads: Any, **settings: Any) -> list[int]:
         self.client.call("queue.set", {"queue": self.name, **settings})

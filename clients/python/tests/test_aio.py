@@ -136,10 +136,11 @@ class Workers(Case):
     @in_event_loop
     async def test_many_workflows_run_at_once_without_threads_and_repeat_no_step(self, client: aio.Client) -> None:
         double: Queue[int, int] = client.queue(self.queue("double").name)
-        sums: Queue[list[int], int] = client.queue(self.queue(backoff_ms=0, attempts=2).name)
+        sums: aio.Workflow[list[int], int] = client.workflow(self.workflow(backoff_ms=0, attempts=2).name)
         threads = set(threading.enumerate())
         ran: list[int] = []
         errors: list[str] = []
+        crashed: set[str] = set()
         together = asyncio.Event()
 
         async def run_double(job: Job[int]) -> int:
@@ -150,18 +151,19 @@ class Workers(Case):
             await together.wait()
             return 2 * job.payload
 
-        async def run_sum(job: Job[list[int]]) -> int:
+        async def run_sum(job: aio.WorkflowContext[list[int]]) -> int:
             parts = await asyncio.gather(*(job.step(f"part {value}", double, value) for value in job.payload))
-            if job.attempt == 1:
+            if job.id not in crashed:
+                crashed.add(job.id)
                 raise JobError("crash")
             return sum(parts)
 
-        async def note(error: BaseException, _: Job) -> None:
+        async def note(error: BaseException, _: object) -> None:
             errors.append(str(error))
 
         double.work(run_double, concurrency=60)
         sums.work(run_sum, concurrency=20, on_error=note)
-        jobs = await sums.add_many(NewJob([first, first + 1, first + 2]) for first in range(0, 60, 3))
+        jobs = [await sums.start(str(first), [first, first + 1, first + 2]) for first in range(0, 60, 3)]
         results = await asyncio.gather(*(job.result() for job in jobs))
         self.assertEqual(results, [6 * first + 6 for first in range(0, 60, 3)])
         self.assertEqual([sorted(ran), errors], [[*range(60)], ["crash"] * 20])

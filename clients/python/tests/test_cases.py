@@ -2,11 +2,10 @@
 
 import json
 import pickle
-import re
 import threading
 import time
 from collections.abc import Callable
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from functools import reduce
 from pathlib import Path
@@ -15,18 +14,15 @@ from typing import Any
 from msgpack import Timestamp
 from support import BROKER, LIMIT_SECONDS, Case, worker_key
 
-from compasso import CallError, Data, Job, JobError, NewJob
-from compasso._features import stated_level
-from compasso._released import with_needed_level
-from compasso._wire import error_in
+from compasso import Data, Job, JobError, NewJob
 
 HOUR_MS = 3_600_000
 MAKERS: dict[str, Callable[[Any], Any]] = {
     "$float": float,
     "$integer": int,
     "$bytes": bytes.fromhex,
-    "$time": lambda ms: datetime.fromtimestamp(0, timezone.utc) + timedelta(milliseconds=ms),
-    "$fromNow": lambda ms: datetime.now(timezone.utc) + timedelta(milliseconds=ms),
+    "$time": lambda ms: datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=ms),
+    "$fromNow": lambda ms: datetime.now(UTC) + timedelta(milliseconds=ms),
     "$map": dict,
     "$set": set,
     "$text": lambda length: "x" * length,
@@ -176,23 +172,3 @@ class Cases(Case):
         for index, case in enumerate(CASES[kind]):
             with self.subTest(index):
                 check(**case)
-
-
-class Reasons(Case):
-    def test_the_level_is_read_from_the_replies_of_all_releases(self) -> None:
-        self.assertEqual(stated_level({"level": 12, "stacks": True}), 12)
-        self.assertEqual(stated_level({"stacks": True}), 9)
-        self.assertEqual(stated_level({"stacks": False}), 0)
-        self.assertEqual(stated_level({}), 0)
-
-    def test_the_refusal_of_an_older_server_names_the_level(self) -> None:
-        for service, code, description, needs in CASES["refusals_of_older_servers"]:
-            error = with_needed_level(service, CallError(code, description))
-            found = re.search(r"\S+ needs level \d+", error.description)
-            self.assertEqual([error.code, found and found[0]], [code, needs])
-
-    def test_the_sentences_of_releases_that_send_no_reason_get_one(self) -> None:
-        for code, description, reason in CASES["released_refusals"]:
-            reply = {"status": "erro", "code": code, "description": description}
-            errors = error_in(reply), error_in({**reply, "reason": "of_a_later_release"})
-            self.assertEqual([error and error.reason for error in errors], [reason, "of_a_later_release"], description)

@@ -9,7 +9,7 @@ from unittest.mock import patch
 from support import KEY, LIMIT_MS, LIMIT_SECONDS, Case, worker_key
 from support_aio import until
 
-from compasso import CallError, Data, Job, aio
+from compasso import CallError, Data, Job, WorkflowContext, aio
 
 
 class Closing(Case):
@@ -47,12 +47,17 @@ class Threads(Closing):
         fate = self.close_during(lambda _: self.closing.result(self.idle.name, n, deadline_ms=LIMIT_MS))
         self.assertEqual(fate, "waiting 0")
 
-    def test_a_handler_that_is_cut_short_adds_no_step(self) -> None:
-        def handle(job: Job) -> None:
-            self.until(job.signal.is_set)
+    def test_a_workflow_that_is_cut_short_adds_no_step(self) -> None:
+        def handle(job: WorkflowContext[None]) -> None:
+            self.begun.set()
+            job.signal.wait(LIMIT_SECONDS)
             job.step("refund", self.idle, 0)
 
-        self.assertEqual([self.close_during(handle), self.payloads(self.idle.name)], ["waiting 0", []])
+        n = self.workflow(attempts=1).start("a", None).n
+        with self.connect() as client:
+            client.workflow(self.name).work(handle)
+            self.until(self.begun.is_set)
+        self.assertEqual([self.fate(n), self.payloads(self.idle.name)], ["waiting 0", []])
 
     def test_a_handler_that_no_longer_looks_at_its_signal_is_done(self) -> None:
         fate = self.close_during(lambda job: self.assertTrue(threading.Event.wait(job.signal, LIMIT_SECONDS)))

@@ -1,14 +1,13 @@
 """The adds of one turn of an event loop share a request, and each keeps its meaning."""
 
 import asyncio
-import os
 import unittest
 from collections.abc import Awaitable, Iterable
 from typing import Any
 from unittest.mock import patch
 
 from gate import Gate
-from support import BROKER, Case
+from support import Case
 from support_aio import cancel, until
 
 from compasso import aio
@@ -24,10 +23,7 @@ async def outcomes(adds: Iterable[Awaitable[Any]]) -> list[Any]:
 class Gathering(Case, unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self) -> None:
         asyncio.get_running_loop().set_debug(False)
-        await self.open(BROKER)
-
-    async def open(self, broker: str) -> None:
-        self.gate = Gate(broker)
+        self.gate = Gate()
         self.addCleanup(self.gate.end)
         self.sender = aio.Client(self.gate.url)
         self.addAsyncCleanup(self.sender.close, 0)
@@ -155,9 +151,3 @@ class Gathering(Case, unittest.IsolatedAsyncioTestCase):
             await until(self.sizes)
         await self.sender.close(0)
         self.assertEqual(await outcomes(adds), ["timeout"] * 2)
-
-    async def test_a_cluster_below_the_level_is_asked_once_and_gets_single_jobs(self) -> None:
-        await self.open(os.environ["HELD_BROKER"])
-        for _ in range(3):
-            self.assertEqual(list(map(type, await outcomes(self.begin(1, 2)))), [int] * 2)
-        self.assertEqual([self.sizes(), len(self.gate.sent("queues"))], [[None] * 6, 1])

@@ -14,7 +14,7 @@ from msgpack import ExtType, Timestamp
 from support import KEY, LIMIT_MS, Case
 from support_aio import cancel, until
 
-from compasso import CallError, Client, Data, Job, JobError, NewJob, aio
+from compasso import CallError, Client, Data, Job, NewJob, aio
 from compasso._calls import Call
 from compasso._codec import encode
 from compasso._large.exact_json import to_json
@@ -63,19 +63,21 @@ class Gated(Case):
 
 class Values(Gated):
     def test_a_value_arrives_on_every_way_as_a_small_one(self) -> None:
-        queue, steps, later = self.queue(), self.queue("steps"), self.queue("later")
+        queue, later = self.queue(), self.queue("later")
 
         def handle(job: Job) -> Any:
             job.send(later.name, job.payload, key="k")
-            return job.step("echo", steps, job.payload, key="k")
+            return job.payload
 
-        steps.work(lambda job: job.payload)
         queue.work(handle, batch=5)
         jobs = queue.add_many([NewJob(one) for one in (ODD, "\x01" * 50_000, BYTES, TEXT, [ODD, TEXT])])
         small, *large = results = [job.result(deadline_ms=LIMIT_MS) for job in jobs]
         self.assertTrue(repr(large) == repr(["\x01" * 50_000, BYTES, TEXT, [small, TEXT]]))
         self.assertTrue(self.payloads(later.name) == results)
         self.assertTrue(jobs[2].result(deadline_ms=0) == BYTES)
+        flows = self.workflow("flows")
+        flows.work(lambda job: job.step("echo", queue, job.payload, key="k"))
+        self.assertTrue([flows.start(str(n), one).result(deadline_ms=LIMIT_MS) for n, one in enumerate(large)] == large)
 
     def test_exactly_what_the_servers_refuse_is_uploaded(self) -> None:
         self.fill()
@@ -89,10 +91,9 @@ class Values(Gated):
         queue = self.gated.queue(self.name)
         n = queue.add("small", dedupe="a").n
         self.assertEqual(queue.add(BYTES, dedupe="a").n, n)
-        parents = self.name + "-parents"
-        self.client.call("queue.set", {"queue": parents})
-        parent = self.client.queue(parents).add(1).n
-        lease = self.client.call("queue.take", {"queue": parents})["lease"]
+        parents = self.workflow("-parents").name
+        parent = self.client.workflow(parents).start("a", 1).n
+        lease = self.client.call("queue.take", {"queue": parents, "workflow": True, "waits": True})["lease"]
         steps = [{"dedupe": f"{parent}/{parents}/a", "payload": BYTES}]
         writes: dict[str, Data] = {
             "enqueue": {"channel": self.name, "payload": BYTES},
@@ -123,23 +124,19 @@ class Values(Gated):
             with self.subTest(text[:20]), self.refused("bad_request", "not valid json"):
                 from_large("json", len(text), [text.encode()])
 
-    def test_a_lower_level_is_named(self) -> None:
-        with Client(os.environ["HELD_BROKER"]) as held, self.refused("too_large", "level 14"):
-            held.queue(self.name).add(BYTES)
-
     def test_a_step_is_the_same_in_any_order_of_keys(self) -> None:
-        steps, [n] = self.queue("steps"), self.fill(0, backoff_ms=0, attempts=9)
-        payloads = [{"a": 1, "b": BYTES}, {"b": BYTES, "a": 1.0}, {"a": 2, "b": BYTES}]
+        steps, n = self.queue("steps"), self.workflow().start("a", 0).n
+        lease = self.client.call("queue.take", {"queue": self.name, "workflow": True, "waits": True})["lease"]
 
-        def handle(job: Job) -> None:
-            job.step("one", steps, payloads.pop(0))
-            raise JobError("again")
+        def add(payload: Data) -> Any:
+            jobs = [{"dedupe": f"{n}/{self.name}/one", "payload": payload}]
+            return self.client.call(
+                "step:add", {"queue": self.name, "n": n, "lease": lease, "to": steps.name, "jobs": jobs}
+            )
 
-        steps.work(lambda _: None)
-        self.client.work(self.name, handle, strict_steps=True)
-        with self.refused("job_dead", "step_changed"):
-            self.result(n)
-        self.assertEqual(len(payloads), 0)
+        self.assertEqual(add({"a": 1, "b": BYTES})["ns"], add({"b": BYTES, "a": 1.0})["ns"])
+        with self.refused("already_exists", "another payload"):
+            add({"a": 2, "b": BYTES})
 
 
 class Sending(Gated):
@@ -244,7 +241,6 @@ class Workers(Gated):
     def test_a_lease_is_extended_during_both_transfers(self) -> None:
         self.gate.held.add("upload:piece")
         n = self.begin("upload:read", lease_ms=1000)
-        self.assertEqual([one.data.get("large") for one in self.gate.requests[:2]], [None, True])
         for service in "upload:read", "upload:piece":
             self.reached(service)
             self.reached("queue.extend", len(self.ids("queue.extend")) + 2)

@@ -2,7 +2,7 @@
 
 import asyncio
 import math
-import os
+import threading
 import time
 from contextlib import suppress
 from contextvars import ContextVar
@@ -13,14 +13,14 @@ from gate import Gate
 from support import Case
 from support_aio import work_in_background
 
-from compasso import Client, Job, JobError, aio
+from compasso import Client, Job, JobError, Postponed, aio
 
 HOUR_MS = 3_600_000
 
 
 class Postponing(Case):
     def test_a_postponed_job_uses_no_attempt_however_its_handler_ends(self) -> None:
-        numbers = self.fill("return", "raise", "step", attempts=1)
+        numbers = self.fill("return", "raise", attempts=1)
         other = self.queue("other")
 
         def handle(job: Job) -> None:
@@ -29,23 +29,29 @@ class Postponing(Case):
                 job.postpone(HOUR_MS)
             if job.payload == "raise":
                 raise JobError("no", final=True)
-            if job.payload == "step":
-                job.step("a", other, 1)
 
         self.client.work(self.name, handle)
-        self.until(lambda: [(job["state"], job["attempt"]) for job in map(self.job, numbers)] == [("delayed", 0)] * 3)
+        self.until(lambda: [(job["state"], job["attempt"]) for job in map(self.job, numbers)] == [("delayed", 0)] * 2)
         self.assertEqual([self.payloads(other.name), self.log.count("has failed")], [[], 0])
 
-    def test_a_task_postpones_its_job_beside_a_wait(self) -> None:
+    def test_a_task_postpones_its_job_although_gather_returns_the_exception(self) -> None:
         [n] = self.fill(None, attempts=1)
 
         async def call_api(job: aio.Job) -> None:
-            await asyncio.sleep(0.1)
             job.postpone(HOUR_MS)
 
-        work_in_background(self, lambda job: asyncio.gather(job.wait_for("a"), call_api(job), return_exceptions=True))
+        work_in_background(self, lambda job: asyncio.gather(call_api(job), return_exceptions=True))
         self.until(lambda: self.job(n)["state"] == "delayed")
-        self.assertNotIn("parked", self.job(n))
+        self.assertEqual(self.job(n)["attempt"], 0)
+
+    def test_a_job_of_a_unit_test_checks_the_delay_and_raises(self) -> None:
+        job: Job = Job({"n": 1, "id": "a", "attempt": 1, "timestamp": 0, "channel": "q"}, 1, threading.Event())
+        self.assertRaises(TypeError, job.postpone, "30")
+        for ms in math.nan, 401 * 24 * HOUR_MS:
+            self.assertRaises(ValueError, job.postpone, ms)
+        with self.assertRaises(Postponed) as caught:
+            job.postpone(0.5, whole_key=True)
+        self.assertEqual([caught.exception.delay_ms, caught.exception.whole_key], [1, True])
 
     def test_a_whole_key_waits_also_in_other_batches(self) -> None:
         queue = self.queue(per_key=10)
@@ -76,28 +82,6 @@ class Postponing(Case):
         self.client.work(self.name, handle, batch=3)
         self.result(numbers[-1])
         self.assertEqual(begun, [0, 1, 1, 2])
-
-    @patch("compasso._job.UPGRADE_PAUSE_SECONDS", 0.05)
-    def test_on_an_older_cluster_a_job_neither_dies_nor_passes_its_wait(self) -> None:
-        errors: dict[int, list[str]] = {}
-
-        def handle(job: Job) -> None:
-            with suppress(BaseException):
-                job.wait_for("approval") if job.payload else job.postpone(1)
-
-        def note(error: BaseException, job: Job) -> None:
-            errors.setdefault(job.n, []).append(str(error))
-
-        with Client(os.environ["HELD_BROKER"]) as client:
-            queue = client.queue(self.name)
-            queue.set(attempts=1)
-            numbers = [queue.add(waits).n for waits in (True, False)]
-            worker = queue.work(handle, park=True, concurrency=2, on_error=note)
-            self.until(lambda: all(len(errors.get(n, [])) > 1 for n in numbers))
-            worker.stop()
-            self.assertEqual(queue.counts()["waiting"], 2)
-        for n in numbers:
-            self.assertIn("needs level 17", errors[n][0])
 
 
 class Drops(Case):
@@ -151,23 +135,16 @@ class Drops(Case):
 
 @patch("compasso._taker.SUSPECT_WAIT_SECONDS", 3600)
 class Crashes(Case):
-    def check_resuming(self, park: bool) -> None:
-        numbers = self.fill(*range(5), attempts=2, lease_ms=1000, backoff_ms=0)
-        idle = self.queue("idle")
-        self.client.call("queue.take", {"queue": self.name, "max": 5})
+    def test_all_workflows_resume_and_new_ones_begin(self) -> None:
+        flows, idle = self.workflow(attempts=2, lease_ms=1000, backoff_ms=0), self.queue("idle")
+        numbers = [flows.start(id, None).n for id in "abcde"]
+        self.client.call("queue.take", {"queue": self.name, "max": 5, "workflow": True, "waits": True})
         self.until(lambda: self.job(numbers[-1])["state"] == "waiting")
-        [new] = self.fill("new", lease_ms=HOUR_MS)
-        self.client.work(
-            self.name, lambda job: job.n == new or job.step("a", idle, job.attempt), concurrency=6, park=park
-        )
+        flows.set(lease_ms=HOUR_MS)
+        new = flows.start("new", None).n
+        flows.work(lambda job: job.n == new or job.step("a", idle, job.attempt), concurrency=6)
         self.result(new)
         self.until(lambda: self.payloads(idle.name) == [2] * 5)
-
-    def test_all_parents_resume_and_new_jobs_begin(self) -> None:
-        self.check_resuming(False)
-
-    def test_so_do_parents_that_park(self) -> None:
-        self.check_resuming(True)
 
     def test_a_child_that_returns_from_the_handler_does_not_wait_for_a_lock_of_its_parent(self) -> None:
         self.fill(None)
@@ -212,10 +189,3 @@ class Contents(Case):
             job = queue.get(queue.add(payload, key="ana", meta={"a": 1}).n)
             assert job is not None
             self.assertEqual([job["payload"], job["key"], job["meta"]], [payload, "ana", {"a": 1}])
-
-    def test_a_step_inherits_the_priority_unless_it_has_one(self) -> None:
-        queue = self.queue()
-        steps = self.queue("steps")
-        steps.work(lambda job: job.priority)
-        queue.work(lambda job: [job.step(str(given), steps, 1, priority=given) for given in (None, 0, 2)])
-        self.assertEqual(self.result(queue.add(1, priority=7).n), [7, 0, 2])

@@ -3,7 +3,6 @@
 import asyncio
 import decimal
 import json
-import os
 import threading
 import unittest
 from typing import Any
@@ -11,10 +10,9 @@ from unittest.mock import patch
 
 from gate import Gate
 from support import LIMIT_MS, LIMIT_SECONDS, Case
-from support_aio import cancel, until
+from support_aio import until
 
-from compasso import CallError, Client, Job, JobError, NewJob, aio
-from compasso._released import with_needed_level
+from compasso import Client, Job, JobError, NewJob, aio
 
 
 class Handle(Case):
@@ -69,7 +67,7 @@ class Handle(Case):
     def test_a_worker_can_start_before_its_queue(self) -> None:
         with self.refused("not_found", "wait_for_queue"):
             self.client.work(self.name, print).wait()
-        with patch("compasso._taker.NO_QUEUE_PAUSE_SECONDS", 0.05):
+        with patch("compasso._taker.REFUSAL_PAUSE_SECONDS", 0.05):
             stopped, _ = [self.client.queue(self.name).work(lambda _: 7, wait_for_queue=True) for _ in range(2)]
             self.until(lambda: self.log.count("waits for it") >= 2)
             stopped.stop()
@@ -90,37 +88,6 @@ class Handle(Case):
         self.until(lambda: done)
         worker.stop()
         self.assertEqual(done, [("a", "done")])
-
-
-class OlderServers(Case, unittest.IsolatedAsyncioTestCase):
-    def test_their_refusals_name_the_level(self) -> None:
-        for service, place, fields in [
-            ("enqueue", "jobs.3", "dedupe_until"),
-            ("queue.finish", "send.0", "dedupe_until"),
-            ("schedule.set", "data", "dedupe dedupe_until"),
-            ("queue.set", "data", "per_key dead_to replace"),
-        ]:
-            for field in fields.split():
-                error = with_needed_level(service, CallError("bad_request", f'{place}: unknown field "{field}"'))
-                self.assertIn(f"{field} needs level 16", error.description)
-
-    def test_is_last_warns_once(self) -> None:
-        with Client(os.environ["HELD_BROKER"]) as self.client:
-            self.queue().work(lambda job: job.is_last)
-            self.assertEqual(list(map(self.result, self.fill(1, 2))), [False, False])
-        self.assertEqual(self.log.count("needs level 16"), 1)
-
-    async def test_a_name_that_ends_does_not_share_its_refusal(self) -> None:
-        self.addCleanup((gate := Gate()).end)
-        gate.held.add("enqueue")
-        async with aio.Client(gate.url) as client:
-            queue = client.queue(self.name)
-            with patch("compasso._level.stated_level", lambda _: 15):
-                adds = asyncio.gather(queue.add(1), queue.add(2), queue.add(3, dedupe="a", dedupe_until="taken"))
-                await until(lambda: sum(len(data["jobs"]) for data in gate.sent("enqueue")) == 3)
-            await cancel(adds)
-            adds.exception()
-        self.assertEqual([len(data["jobs"]) for data in gate.sent("enqueue")], [2, 1])
 
 
 class FairJobs(Case, unittest.IsolatedAsyncioTestCase):
@@ -167,9 +134,8 @@ class FairJobs(Case, unittest.IsolatedAsyncioTestCase):
                 await queue.drop(found["n"])
             self.assertEqual([(await queue.counts())["dropped"], len(gate.sent("enqueue"))], [2, 2])
 
-    def test_follow_ups_and_schedules_take_names_that_end_and_steps_do_not(self) -> None:
+    def test_follow_ups_and_schedules_take_names_that_end(self) -> None:
         def handle(job: Job) -> None:
-            self.assertRaisesRegex(TypeError, "dedupe_until", job.step, "a", later, 0, dedupe_until="taken")
             job.send_to(later, job.payload, dedupe="a", dedupe_until="closed")
 
         later = self.queue("later")
@@ -194,7 +160,6 @@ class FairJobs(Case, unittest.IsolatedAsyncioTestCase):
         [n] = self.fill(1)
         self.until(lambda: self.payloads(dead))
         self.assertEqual([seen, self.payloads(dead)], [[False, True], [{"queue": self.name, "n": n, "error": "no"}]])
-        self.assertEqual(self.log.count("is_last"), 0)
 
     def test_declare_replaces_the_settings(self) -> None:
         queue = self.queue(concurrency=1)

@@ -1,21 +1,19 @@
-"""The handle of a queue, with steps, progress and the time limit, for threads.
+"""The handle of a queue, with progress and the time limit, for threads.
 
 Each `type: ignore` is a test too: `mypy --strict` fails if the line has no such error.
 """
 
 import asyncio
-import sys
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
-from datetime import timedelta, timezone, tzinfo
+from datetime import UTC, timedelta, timezone, tzinfo
 from typing import Any, TypedDict
 from unittest.mock import patch
 from zoneinfo import ZoneInfo
 
-from support import LIMIT_MS, LIMIT_SECONDS, Case
+from support import LIMIT_MS, Case
 
-from compasso import CallError, Job, JobError, NewJob, Queue
+from compasso import CallError, Job, JobError, NewJob, Queue, WorkflowContext
 
 
 class Email(TypedDict):
@@ -36,6 +34,11 @@ class Handle(Case):
             emails.add_many([NewJob(1)])  # type: ignore[arg-type]
             emails.work(misspelt)  # type: ignore[arg-type]
             job.send_to(copies, "text")  # type: ignore[arg-type]
+            job.step("a", emails, {"to": "ana"})  # type: ignore[attr-defined]
+            emails.work(send, park=True)  # type: ignore[call-arg]
+            return job.n
+
+        def misread(job: WorkflowContext[Email]) -> int:
             return job.step("a", emails, {"to": "ana"})  # type: ignore[return-value]
 
         usual = emails.add({"to": "eva"})
@@ -105,10 +108,10 @@ class Handle(Case):
         queue.purge()
         with self.refused("job_dropped"):
             job.result(deadline_ms=LIMIT_MS)
-        hours: dict[str | tzinfo, int] = {"America/Sao_Paulo": 10, ZoneInfo("Asia/Dubai"): 3, timezone.utc: 7}
+        hours: dict[str | tzinfo, int] = {"America/Sao_Paulo": 10, ZoneInfo("Asia/Dubai"): 3, UTC: 7}
         for zone, hour in hours.items():
             times = queue.schedule(self.name, "leap", cron="0 7 29 2 *", timezone=zone, overlap=False)
-            self.assertEqual([(one.day, one.hour, one.tzinfo) for one in times], [(29, hour, timezone.utc)] * 3)
+            self.assertEqual([(one.day, one.hour, one.tzinfo) for one in times], [(29, hour, UTC)] * 3)
         with self.assertLogs("compasso", "WARNING") as logs:
             queue.schedule(self.name, "leap", cron="0 7 29 2 *", timezone="JST")
         self.assertRegex("".join(logs.output), "is ambiguous.*-02-28T22:00.*JST")
@@ -130,70 +133,6 @@ class Handle(Case):
         with self.assertRaisesRegex(CallError, "^full: the first 1000 jobs were added") as caught:
             queue.add_many(NewJob(index) for index in range(2000))
         self.assertEqual(len(caught.exception.added), 1000)
-
-
-class Steps(Case):
-    def test_finished_steps_do_not_run_again_in_the_next_attempt(self) -> None:
-        double: Queue[int, int] = self.queue("double")
-        sums: Queue[list[int], int] = self.queue(backoff_ms=0, attempts=2)
-        ran: list[int] = []
-
-        def run_double(job: Job[int]) -> int:
-            ran.append(job.payload)
-            if job.payload < 0:
-                raise JobError("negative", final=True)
-            return 2 * job.payload
-
-        def run_sum(job: Job[list[int]]) -> int:
-            with ThreadPoolExecutor() as pool:
-                parts = list(pool.map(lambda value: job.step(f"part {value}", double, value), job.payload))
-            with self.refused("job_dead", "negative"):
-                job.step("dead", double, -1)
-            if job.attempt == 1:
-                raise RuntimeError("crash")
-            self.assertRaisesRegex(ValueError, "two steps 'part 1'", job.step, "part 1", double, 1)
-            self.assertRaisesRegex(ValueError, "needs another queue", job.step, "own", sums, [])
-            self.assertRaisesRegex(TypeError, "needs a name and a queue", job.step, "text", double.name, 1)
-            self.assertRaisesRegex(TypeError, "no option 'dedupe'", job.step, "named", double, 1, dedupe="a")
-            return job.step("join", double, sum(parts), priority=1)
-
-        double.work(run_double)
-        sums.work(run_sum)
-        self.assertEqual(sums.add([1, 2, 3]).result(deadline_ms=LIMIT_MS), 24)
-        self.assertEqual(sorted(ran), [-1, 1, 2, 3, 12])
-
-    def test_a_finished_step_keeps_its_result_when_its_queue_is_deleted(self) -> None:
-        child, parent = self.queue("child"), self.queue(backoff_ms=0, attempts=2)
-
-        def run(job: Job) -> None:
-            self.assertEqual(job.step("only", child, 1), 1)
-            worker.stop()
-            self.client.call("queue.delete", {"queue": child.name})
-            child.set(from_="last")
-            raise RuntimeError("crash")
-
-        worker = child.work(lambda _: 1)
-        parent.work(run)
-        with self.refused("job_dead", "crash"):
-            parent.add(None).result(deadline_ms=LIMIT_MS)
-        self.assertEqual(self.payloads(child.name), [1])
-
-    def test_the_end_of_an_attempt_ends_the_waits_of_its_steps_and_lets_no_other_begin(self) -> None:
-        idle, parent = self.queue("idle"), self.queue()
-        pool = ThreadPoolExecutor()
-        self.addCleanup(pool.shutdown, wait=False)
-        left: list[Any] = []
-
-        def run(job: Job) -> None:
-            left.extend([job, pool.submit(job.step, "a", idle, 1)])
-            self.until(lambda: self.payloads(idle.name))
-
-        parent.work(run)
-        parent.add(None).result(deadline_ms=LIMIT_MS)
-        job, step = left
-        with self.refused("timeout", "has ended"):
-            step.result(LIMIT_SECONDS)
-        self.assertRaisesRegex(RuntimeError, "after its handler has ended", job.step, "b", idle, 2)
 
 
 class Attempts(Case):
@@ -240,8 +179,6 @@ class Attempts(Case):
         self.assertEqual(len({self.result(n) for n in numbers}), 3)
 
     def test_a_job_error_counts_inside_a_group(self) -> None:
-        if sys.version_info < (3, 11):
-            self.skipTest("TaskGroup needs Python 3.11")
         errors: list[list[Exception]] = [
             [ValueError(), JobError("no", final=True)],
             [JobError("later", delay_ms=ms) for ms in (0, 7_200_000)],
@@ -251,7 +188,7 @@ class Attempts(Case):
             raise error
 
         async def together(*coroutines: Any) -> None:
-            async with vars(asyncio)["TaskGroup"]() as group:
+            async with asyncio.TaskGroup() as group:
                 for coroutine in coroutines:
                     group.create_task(coroutine)
 

@@ -25,22 +25,17 @@ class Results(Case, unittest.IsolatedAsyncioTestCase):
         lease = self.client.call("queue.take", {"queue": self.name, "max": 1000})["lease"]
         self.client.call("queue.finish", {"queue": self.name, "lease": lease, **outcomes})
 
-    async def test_the_outcomes_are_those_that_an_older_server_gives(self) -> None:
+    async def test_each_reader_of_a_shared_poll_gets_its_own_outcome(self) -> None:
         done, dead, dropped = self.fill(1, 2, 3)
         self.finish(done=[{"n": done, "result": [b"a", 2**63]}], failed=[{"n": dead, "error": "no", "final": True}])
         self.client.call("queue.drop", {"queue": self.name, "jobs": [dropped]})
 
-        async def read() -> list[Any]:
-            reads = [self.reader.result(self.name, n) for n in (done, done, dead, dropped, 2**40, -1)]
-            return await asyncio.gather(*reads, return_exceptions=True)
-
-        ends = await read()
+        reads = [self.reader.result(self.name, n) for n in (done, done, dead, dropped, 2**40, -1)]
+        ends: list[Any] = await asyncio.gather(*reads, return_exceptions=True)
         self.assertEqual(ends[:2], 2 * [[b"a", 2**63]])
         self.assertIsNot(ends[0], ends[1])
         self.assertEqual([end.code for end in ends[2:]], ["job_dead", "job_dropped", "not_found", "bad_request"])
         self.assertEqual([data["n"] for data in self.gate.sent("queue.job")], [-1])
-        self.gate.unknown.add("queue:results")
-        self.assertEqual(repr(await read()), repr(ends))
 
     # On a busy machine, the last look at the job may take longer than its usual limit.
     @patch("compasso._result.LAST_LOOK_SECONDS", LIMIT_SECONDS)

@@ -59,9 +59,8 @@ class Broker:
 class Rules(Case):
     def setUp(self) -> None:
         super().setUp()
-        short = patch("compasso._worker.LAST_RELEASES_SECONDS", 0)
-        short.start()
-        self.addCleanup(short.stop)
+        self.enterContext(patch("compasso._worker.LAST_RELEASES_SECONDS", 0))
+        self.enterContext(patch.multiple("compasso._lease.checker", CHECK_SECONDS=3600, TRUST_SECONDS=3600))
         self.broker, self.other = Broker(), Broker()
         self.addCleanup(self.broker.socket.close, 0)
         self.addCleanup(self.other.socket.close, 0)
@@ -90,23 +89,30 @@ class Rules(Case):
         self.broker.give(again, 1, left_ms=-5)
         extension = self.broker.next("queue.extend")
         self.assertIsNone(self.broker.poll("queue.take", 0.3))
-        self.broker.answer(extension, lease_ms=HOUR_MS)
+        self.broker.answer(extension, lease_ms=HOUR_MS, jobs=[1])
         self.broker.next()
 
     def test_an_extension_leaves_a_silent_broker(self) -> None:
         self.work(self.broker, self.other)
         self.broker.give(self.broker.next(), 1, left_ms=0)
-        self.other.answer(self.other.next("queue.extend"), lease_ms=HOUR_MS)
+        self.other.answer(self.other.next("queue.extend"), lease_ms=HOUR_MS, jobs=[1])
         self.other.next()
 
-    def test_busy_is_sent_only_to_servers_that_know_it(self) -> None:
+    def test_only_a_worker_that_runs_a_job_says_busy(self) -> None:
         self.work(self.broker)
-        self.broker.give(self.broker.next(), 1)
         self.assertNotIn("busy", (take := self.broker.next()).data)
-        self.broker.answer(take, jobs=[], alone=False)
-        self.assertIn("busy", (take := self.broker.next()).data)
-        self.broker.answer(take, status="erro", code="bad_request")
-        self.assertNotIn("busy", self.broker.next().data)
+        self.broker.give(take, 1)
+        self.assertIn("busy", self.broker.next().data)
+
+    @patch("compasso._taker.REFUSAL_PAUSE_SECONDS", 0)
+    def test_a_plain_worker_names_the_conversion_once_and_goes_on(self) -> None:
+        self.work(self.broker)
+        for _ in range(2):
+            self.assertIs((take := self.broker.next()).data["waits"], False)
+            self.broker.answer(take, **UNAVAILABLE, reason="needs_waits")
+        self.broker.give(self.broker.next(), 1, warning="some jobs are set aside")
+        self.until(lambda: self.begun and self.log.count("some jobs are set aside"))
+        self.assertEqual(self.log.count("compasso queue convert"), 1)
 
     def test_a_suspect_runs_alone_in_its_worker_and_is_the_only_one_of_its_process(self) -> None:
         self.work(self.broker)

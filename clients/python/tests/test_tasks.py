@@ -120,24 +120,22 @@ class Isolation(Batch):
         wanted = {MIDDLE: CallError, 2 * MIDDLE: asyncio.CancelledError, 3 * MIDDLE: SystemExit}
         self.assertEqual(self.failures(handle), wanted)
 
-    if sys.version_info >= (3, 11):
+    def test_time_limits_and_task_groups_stay_within_their_job(self) -> None:
+        async def fail() -> None:
+            raise ValueError
 
-        def test_time_limits_and_task_groups_stay_within_their_job(self) -> None:
-            async def fail() -> None:
-                raise ValueError
-
-            async def handle(n: int) -> None:
-                self.assertEqual(own_task().cancelling(), 0)
-                if n == MIDDLE:
-                    async with asyncio.timeout(0):
+        async def handle(n: int) -> None:
+            self.assertEqual(own_task().cancelling(), 0)
+            if n == MIDDLE:
+                async with asyncio.timeout(0):
+                    await asyncio.Future()
+            if n == 2 * MIDDLE:
+                with suppress(Exception):
+                    async with asyncio.TaskGroup() as group:
+                        group.create_task(fail())
                         await asyncio.Future()
-                if n == 2 * MIDDLE:
-                    with suppress(Exception):
-                        async with asyncio.TaskGroup() as group:
-                            group.create_task(fail())
-                            await asyncio.Future()
 
-            self.assertEqual(self.failures(handle), {MIDDLE: TimeoutError})
+        self.assertEqual(self.failures(handle), {MIDDLE: TimeoutError})
 
     def test_a_task_that_nobody_awaits_begins_before_its_job_ends(self) -> None:
         children: list[asyncio.Task[int]] = []

@@ -10,7 +10,7 @@ from unittest.mock import patch
 
 from support import KEY, LIMIT_MS, Case
 
-from compasso import Client, Data, Job, JobError, NewJob, aio
+from compasso import Data, Job, JobError, NewJob, WorkflowContext, aio
 
 HAS_SDK = bool(os.environ.get("CI") or (find_spec("opentelemetry") and find_spec("opentelemetry.sdk")))
 if HAS_SDK:
@@ -45,10 +45,8 @@ class Tracing(Case, unittest.IsolatedAsyncioTestCase):
     def metas(self, channel: str) -> list[Any]:
         return [item.get("meta") for item in self.client.call("history", {"channel": channel, "after": 0})["items"]]
 
-    def test_one_trace_goes_through_attempts_steps_in_threads_and_follow_ups(self) -> None:
+    def test_one_trace_goes_through_attempts_and_follow_ups(self) -> None:
         def handle(job: Job) -> None:
-            with ThreadPoolExecutor() as pool:
-                pool.submit(job.step, "a", other, 0).result()
             if job.attempt == 1:
                 raise JobError("again")
             with span("own"):
@@ -59,11 +57,26 @@ class Tracing(Case, unittest.IsolatedAsyncioTestCase):
         other.work(lambda _: None)
         with span("web"):
             self.result(queue.add(0).n)
-        self.until(lambda: other.counts()["done"] == 2)
+        self.until(lambda: other.counts()["done"] == 1)
         self.client.close()
-        ends = ["", " > own", " > own > process q2", "!", "! > process q2"]
+        ends = ["", " > own", " > own > process q2", "!"]
         wanted = ["outside", "web", "web > send q", *(f"web > send q > process q{end}" for end in ends)]
         self.assertEqual(self.paths(), wanted)
+
+    def test_a_step_in_a_thread_joins_the_trace_of_its_workflow_which_then_parks(self) -> None:
+        def handle(job: WorkflowContext[int]) -> None:
+            with ThreadPoolExecutor() as pool:
+                pool.submit(job.step, "a", other, 0).result()
+
+        flows, other = self.workflow(), self.queue("2")
+        worker = flows.work(handle)
+        flows.start("a", 0)
+        self.until(lambda: flows.counts().get("parked"))
+        worker.stop()
+        self.assertEqual((exporter.get_finished_spans()[-1].attributes or {})["compasso.outcome"], "parked")
+        other.work(lambda _: None)
+        self.until(lambda: other.counts()["done"])
+        self.assertEqual(self.paths(), ["send q", "send q > process q", "send q > process q > process q2"])
 
     async def test_tasks_that_share_a_request_and_a_batch_keep_their_own_traces(self) -> None:
         async def add(name: str) -> int:
@@ -73,7 +86,8 @@ class Tracing(Case, unittest.IsolatedAsyncioTestCase):
         async def handle(job: aio.Job) -> None:
             with span(job.payload):
                 if job.payload == "b":
-                    await asyncio.gather(job.step("a", other, 0))
+                    await asyncio.sleep(0)
+                    job.send_to(other, 0)
 
         other = self.queue("2")
         other.work(lambda _: None)
@@ -83,6 +97,7 @@ class Tracing(Case, unittest.IsolatedAsyncioTestCase):
             with span("start"):
                 queue.work(handle, batch=3)
             await asyncio.gather(*(queue.result(n, deadline_ms=LIMIT_MS) for n in ns))
+        await asyncio.to_thread(self.until, lambda: other.counts()["done"])
         for path in ("a > send q > process q > a", "b > send q > process q > b > process q2", "process q > plain"):
             self.assertIn(path, self.paths())
 
@@ -108,7 +123,7 @@ class Tracing(Case, unittest.IsolatedAsyncioTestCase):
             if job.attempt == 2:
                 job.signal.wait()
             else:
-                job.wait_for("a")
+                job.postpone(3_600_000)
 
         queue = self.queue(attempts=4, backoff_ms=0, timeout_ms=2000)
         queue.add(0)
@@ -116,7 +131,7 @@ class Tracing(Case, unittest.IsolatedAsyncioTestCase):
         self.until(lambda: len(exporter.get_finished_spans()) == 4)
         spans: list[Any] = sorted(exporter.get_finished_spans(), key=lambda one: one.start_time or 0)
         ends = [(one.status.is_ok, *map(one.attributes.get, ("error.type", "compasso.outcome"))) for one in spans[1:]]
-        self.assertEqual(ends, [(False, "KeyError", None), (False, "timeout", None), (True, None, "parked")])
+        self.assertEqual(ends, [(False, "KeyError", None), (False, "timeout", None), (True, None, "postponed")])
         self.assertEqual([one.links[0].context.span_id for one in spans[1:]], [spans[0].context.span_id] * 3)
 
     def test_the_meta_of_the_program_wins(self) -> None:
@@ -155,15 +170,6 @@ class Tracing(Case, unittest.IsolatedAsyncioTestCase):
         for method in ("start", "end"):
             with patch(f"opentelemetry.sdk.trace.Span.{method}", side_effect=RuntimeError):
                 self.assertEqual(self.result(queue.add(method).n), method)
-
-    async def test_a_cluster_that_knows_no_meta_gets_none(self) -> None:
-        with Client(os.environ["HELD_BROKER"]) as self.client:
-            queue, other = self.queue(), self.queue("2")
-            queue.work(lambda job: job.send_to(other, 0))
-            queue.add(0)
-            async with aio.Client(os.environ["HELD_BROKER"]) as client:
-                self.result((await client.queue(self.name).add(0)).n)
-            self.assertEqual(self.metas(self.name) + self.metas(other.name), [None] * 4)
 
     def test_without_a_provider_nothing_is_imported_or_sent(self) -> None:
         self.queue()

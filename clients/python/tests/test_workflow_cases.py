@@ -13,7 +13,7 @@ from typing import Any
 
 from support import KEY, Case
 
-from compasso import Client, Data, Job, aio
+from compasso import Client, Data, Workflow, aio
 
 CASES = json.loads((Path(__file__).parents[2] / "workflow-cases.json").read_bytes())["cases"]
 Commands = list[Any]
@@ -41,7 +41,9 @@ class Scene:
     def play(self) -> None:
         try:
             for queue, settings in self.case["queues"].items():
-                self.test.client.queue(self.prefix + queue).set(**{"attempts": 3, "backoff_ms": 0, **settings})
+                self.test.client.call(
+                    "queue.set", {"queue": self.prefix + queue, "attempts": 3, "backoff_ms": 0, **settings}
+                )
             for command in self.case["script"]:
                 self.obey(command)
             if "notes" in self.case:
@@ -53,10 +55,12 @@ class Scene:
         client = self.test.client
         match command:
             case "add", queue, *rest:
-                client.queue(self.prefix + queue).add(rest[0] if rest else None, **dict(*rest[1:]))
+                handle = self.handle_of(client, queue)
+                add = partial(handle.start, uuid.uuid4().hex) if isinstance(handle, Workflow) else handle.add
+                add(rest[0] if rest else None, **dict(*rest[1:]))
             case "work", queue, *options:
                 handler = partial(self.handle, self.case["handlers"][queue])
-                self.workers.append(self.call(self.working.work, self.prefix + queue, handler, **dict(*options)))
+                self.workers.append(self.call(self.handle_of(self.working, queue).work, handler, **dict(*options)))
             case ("drop" | "retry") as action, queue, index:
                 client.call(f"queue.{action}", {"queue": self.prefix + queue, "jobs": [self.number(queue, index)]})
             case ["release"]:
@@ -85,6 +89,9 @@ class Scene:
             case _:
                 raise ValueError(f"there is no command {command}")
 
+    def handle_of(self, client: Any, queue: str) -> Any:
+        return (client.workflow if self.case["queues"][queue].get("workflow") else client.queue)(self.prefix + queue)
+
     def number(self, queue: str, index: int) -> Any:
         self.until(lambda: len(self.test.payloads(self.prefix + queue)) > index)
         return self.test.client.call("history", {"channel": self.prefix + queue})["items"][index]["n"]
@@ -112,16 +119,15 @@ class Threads(Scene):
         self.working = Client(key=KEY)
         super().play()
 
-    def handle(self, commands: Commands, job: Job) -> Any:
+    def handle(self, commands: Commands, job: Any) -> Any:
         return [self.perform(job, command) for command in commands][-1]
 
-    def perform(self, job: Job, command: Any) -> Any:
+    def perform(self, job: Any, command: Any) -> Any:
         match command:
             case "step", *values:
                 return self.step(job, *values)
             case "all", count, queue:
-                with ThreadPoolExecutor(count) as pool:
-                    return list(pool.map(lambda i: self.step(job, str(i), queue, i), range(count)))
+                return job.gather(*(partial(self.step, job, str(i), queue, i) for i in range(count)))
             case "try", *inner:
                 try:
                     return self.handle(inner, job)
@@ -155,21 +161,18 @@ class Tasks(Scene):
 
         return asyncio.run_coroutine_threadsafe(run(), self.loop).result()
 
-    async def handle(self, commands: Commands, job: aio.Job) -> Any:
+    async def handle(self, commands: Commands, job: Any) -> Any:
         return [await self.perform(job, command) for command in commands][-1]
-
-    def begin(self, step: Any) -> None:
-        """Discards the coroutine."""
 
     async def gather(self, steps: list[Any]) -> Any:
         return await asyncio.gather(*steps)
 
-    async def perform(self, job: aio.Job, command: Any) -> Any:
+    async def perform(self, job: Any, command: Any) -> Any:
         match command:
             case "step", *values:
                 return await self.step(job, *values)
             case "begin", *values:
-                self.begin(self.step(job, *values))
+                self.task = asyncio.create_task(self.step(job, *values))
             case "all", count, queue:
                 return await self.gather([self.step(job, str(i), queue, i) for i in range(count)])
             case "try", *inner:
@@ -191,13 +194,10 @@ class Tasks(Scene):
 
 
 class TaskGroups(Tasks):
-    """The other way to write `begin` and `all`."""
-
-    def begin(self, step: Any) -> None:
-        self.task = asyncio.create_task(step)
+    """The other way to write `all`."""
 
     async def gather(self, steps: list[Any]) -> Any:
-        async with vars(asyncio)["TaskGroup"]() as group:
+        async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(step) for step in steps]
         return [task.result() for task in tasks]
 
@@ -206,8 +206,7 @@ class Workflows(Case):
     def test_cases(self) -> None:
         scenes: list[Scene] = [Tasks(self, case) for case in CASES]
         scenes += [Threads(self, case) for case in CASES if not case.get("needsAsync")]
-        if hasattr(asyncio, "TaskGroup"):
-            scenes += [TaskGroups(self, case) for case in CASES if case.get("needsAsync") or "['all'" in str(case)]
+        scenes += [TaskGroups(self, case) for case in CASES if "['all'" in str(case)]
         with ThreadPoolExecutor(len(scenes)) as pool:
             for scene, run in [(scene, pool.submit(scene.play)) for scene in scenes]:
                 with self.subTest(f"{type(scene).__name__}: {scene.case['name']}"):

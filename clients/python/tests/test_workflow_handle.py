@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
 from dataclasses import replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any, cast
 from unittest.mock import patch
@@ -67,9 +67,7 @@ class Scene(Case):
         self.effects: list[Any] = []
 
     def flows(self, suffix: str = "", **settings: Any) -> Workflow:
-        flows = self.client.workflow(self.name + suffix)
-        flows.set(**{"backoff_ms": 10, **settings})
-        return flows
+        return self.workflow(suffix, **{"backoff_ms": 10, **settings})
 
     def steps(self, suffix: str, handler: Callable[[Any], Any], **settings: Any) -> Any:
         queue = self.queue(suffix, **settings)
@@ -143,7 +141,7 @@ class Rules(Scene):
 
     def test_the_first_execution_gets_the_values_that_a_replay_gets(self) -> None:
         odd = [(1, 2.0), {2: b"\0", 1: None}, {"9": 1, "1": 2}, -0.0, 1e21, 2**64 - 1, math.nan, "é😀"]
-        values = [None, odd, datetime(2027, 1, 5, tzinfo=timezone.utc), "é" * 300_000, {"odd": odd, "x": "x" * 300_000}]
+        values = [None, odd, datetime(2027, 1, 5, tzinfo=UTC), "é" * 300_000, {"odd": odd, "x": "x" * 300_000}]
         seen: list[str] = []
 
         async def handler(job: Context) -> None:
@@ -653,15 +651,13 @@ class Tasks(Rules):
                 self.assert_parks(handler.__name__, handler)
 
     def test_a_task_group_mails_the_manager_while_its_body_awaits_the_approval(self) -> None:
-        if (task_group := getattr(asyncio, "TaskGroup", None)) is None:
-            self.skipTest("task groups need Python 3.11")
 
         async def send(_: RunContext) -> None:
             await asyncio.sleep(0.2)
             self.effects.append("mail")
 
         async def handler(job: Context) -> Any:
-            async with task_group() as group:
+            async with asyncio.TaskGroup() as group:
                 group.create_task(job.run("mail", send))
                 return await job.wait_for("approval")
 

@@ -22,10 +22,7 @@ export type PythonFiles = { key: string; run(file: string): Promise<void> }
 export async function prepareFiles(t: TestContext, python: string, pythonEnv: NodeJS.ProcessEnv): Promise<PythonFiles> {
   const cluster = await startCluster({ servers: 1, env: { ACCESS: 'keys' } })
   t.after(() => cluster.stop())
-  // This one stays at the first feature level.
-  const held = await startCluster({ servers: 1, env: { HOLD_RULES: '1' } })
-  t.after(() => held.stop())
-  await Promise.all([cluster.ready, held.ready])
+  await cluster.ready
   const folder = temporaryFolder(t)
   const keys = async (...words: string[]): Promise<void> => {
     const env = { ACCESS: 'keys', DATA_DIR: cluster.dataDir, PORT_OFFSET: String(cluster.portOffset) }
@@ -41,7 +38,7 @@ export async function prepareFiles(t: TestContext, python: string, pythonEnv: No
 
   const run = (file: string) =>
     t.test(file, async (t) => {
-      const env = { ...pythonEnv, ...files, HELD_BROKER: held.config.brokerUrls[0] }
+      const env = { ...pythonEnv, ...files }
       const options = { cwd: FOLDER, env, timeout: 300_000 }
       const { child, output } = watch(spawn(python, ['-m', 'unittest', '--verbose', file], options))
       const [code] = await once(child, 'close')

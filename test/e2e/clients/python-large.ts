@@ -1,19 +1,21 @@
-/** A parent adds large steps in Node. Its second attempt, in Python, must find the same steps and return the same values. */
+/** Node adds large steps. Python adds them again, and must find the same jobs, and then returns their values. */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import type { TestContext } from 'node:test'
-import { isDeepStrictEqual } from 'node:util'
-import { connect, JobError } from '../../../src/client/client.ts'
+import { isDeepStrictEqual, promisify } from 'node:util'
+import { connect } from '../../../src/client/client.ts'
 import { PYTHON, PYTHON_ENV } from '../../support/clients/python-package.ts'
 
 const PROGRAM = `
-import sys, compasso
-client = compasso.Client(key=sys.argv[1])
-def handle(job):
-    text, data, odd = job.payload
-    payloads = [text, data, {**dict(reversed(odd.items())), "whole": float(odd["whole"])}]
-    return [job.step(str(index), client.queue("large steps"), one) for index, one in enumerate(payloads)]
-client.work("large parents", handle).wait()
+import json, sys, compasso
+client, place = compasso.Client(key=sys.argv[1]), json.loads(sys.argv[2])
+text, data, odd = client.workflow(place["queue"]).get("a")["payload"]
+payloads = [text, data, {**dict(reversed(odd.items())), "whole": float(odd["whole"])}]
+jobs = [{"dedupe": f"{place['n']}/{place['queue']}/{index}", "payload": one} for index, one in enumerate(payloads)]
+numbers = client.call("step:add", {**place, "jobs": jobs})["ns"]
+client.work(place["to"], lambda job: job.payload)
+for n in numbers: client.result(place["to"], n)
+print(numbers)
 `
 const ODD = {
   whole: 2 ** 40,
@@ -26,22 +28,21 @@ const ODD = {
 export async function crossLargeValues(t: TestContext, key: string): Promise<void> {
   const client = connect({ key })
   t.after(() => client.close(0))
-  const [parents, steps] = [client.queue<unknown[], unknown>('large parents'), client.queue('large steps')]
-  await Promise.all([parents.set({ backoffMs: 0 }), steps.set()])
-  steps.work((job) => job.payload)
+  const [parents, steps] = [client.workflow('large-parents'), client.queue('large-steps')]
+  await Promise.all([parents.set({ leaseMs: 3_600_000 }), steps.set()])
   const text = 'é😀'.repeat(45_000)
-  const workflow = await parents.add([text, Buffer.alloc(270_000, 255), { ...ODD, text }])
+  const payloads = [text, Buffer.alloc(270_000, 255), { ...ODD, text }]
+  const { n } = await parents.start('a', payloads)
+  const { lease } = await client.call('queue.take', { queue: parents.name, workflow: true, waits: true })
+  const place = { queue: parents.name, n, lease: lease!, to: steps.name }
+  const jobs = payloads.map((payload, index) => ({ dedupe: `${n}/${parents.name}/${index}`, payload }))
+  const { ns } = await client.call('step:add', { ...place, jobs })
 
-  let earlier: unknown[] = []
-  const first = parents.work({ onError() {} }, async (job) => {
-    earlier = await Promise.all(job.payload.map((one, index) => job.step(String(index), steps, one)))
-    void first.stop()
-    throw new JobError('Python is to go on')
-  })
-  await first.done
-
-  const child = spawn(PYTHON, ['-c', PROGRAM, key], { env: PYTHON_ENV, stdio: ['ignore', 'ignore', 'inherit'] })
-  t.after(() => child.kill('SIGKILL'))
-  assert.ok(isDeepStrictEqual(await workflow.result({ signal: AbortSignal.timeout(60_000) }), earlier))
-  assert.ok(isDeepStrictEqual(earlier[2], { ...ODD, text }))
+  const words = ['-c', PROGRAM, key, JSON.stringify(place)]
+  const { stdout } = await promisify(execFile)(PYTHON, words, { env: PYTHON_ENV, timeout: 60_000 })
+  assert.deepEqual(JSON.parse(stdout), ns)
+  const results = await Promise.all(ns.map((step) => steps.result(step)))
+  const direct = (await parents.get('a'))!.payload
+  assert.ok(isDeepStrictEqual(results, direct))
+  assert.ok(isDeepStrictEqual(results[2], { ...ODD, text }))
 }

@@ -14,7 +14,7 @@ test('the Python package passes its tests', { skip: packageIsMissing(), concurre
     t.test('Node, threads and asyncio take over a workflow from each other, and no step runs twice', (t) =>
       crossLanguages(t, key),
     ),
-    t.test('Node and Python take turns on a job that waits, and agree on its past', (t) => crossWaits(t, key)),
+    t.test('Node and Python take turns on a workflow that waits, and agree on its record', (t) => crossWaits(t, key)),
     t.test('Node and Python agree on large values and on their digests', (t) => crossLargeValues(t, key)),
   ])
   await t.test('a trace goes from Node through Python and back', (t) => crossTrace(t, key))

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { TestContext } from 'node:test'
-import { connect, type Job, JobError } from '../../../src/client/client.ts'
+import { connect, JobError, type WorkflowContext } from '../../../src/client/client.ts'
 import { PYTHON, PYTHON_ENV } from '../../support/clients/python-package.ts'
 import { waitFor } from '../../support/wait.ts'
 import { watch } from '../processes/broker-harness.ts'
@@ -14,16 +14,17 @@ const STEPS = 'mixed steps'
 
 /** Each worker runs the first `count` steps of a job, prints their results, and then hangs. */
 const PRELUDE = `
-import asyncio, json, sys, threading
+import asyncio, functools, json, sys, threading
 import compasso, compasso.aio
 key, parents, steps, count = sys.argv[1:]
 `
 const THREADS = `
 client = compasso.Client(key=key)
 def handle(job):
-    print(json.dumps([job.step(name, client.queue(steps), name) for name in job.payload[:int(count)]]))
+    branches = [functools.partial(job.step, name, client.queue(steps), name) for name in job.payload[:int(count)]]
+    print(json.dumps(job.gather(*branches)))
     threading.Event().wait()
-client.work(parents, handle).wait()
+client.workflow(parents).work(handle).wait()
 `
 const ASYNCIO = `
 client = compasso.aio.Client(key=key)
@@ -32,7 +33,7 @@ async def handle(job):
     print(json.dumps(await asyncio.gather(*(job.step(name, client.queue(steps), name) for name in names))))
     await asyncio.Future()
 async def main():
-    await client.work(parents, handle).wait()
+    await client.workflow(parents).work(handle).wait()
 asyncio.run(main())
 `
 
@@ -42,16 +43,16 @@ const namesOf = (who: string): string[] => Array.from({ length: 14 }, (_, i) => 
 export async function crossLanguages(t: TestContext, key: string): Promise<void> {
   const client = connect({ key })
   t.after(() => client.close(0))
-  const parents = client.queue<string[], number[]>(PARENTS)
+  const parents = client.workflow<string[], number[]>(PARENTS)
   const steps = client.queue<string, number>(STEPS)
   await parents.set({ leaseMs: 1000, backoffMs: 0, attempts: 0 })
   await steps.set()
   steps.work({ concurrency: 16 }, (job) => job.n)
   const names = ['a', 'b', 'c'].flatMap(namesOf)
   const each = names.length / 3
-  const runSteps = (job: Job<string[]>, count: number): Promise<number[]> =>
+  const runSteps = (job: WorkflowContext<string[]>, count: number): Promise<number[]> =>
     Promise.all(job.payload.slice(0, count).map((name) => job.step(name, steps, name)))
-  const workflow = await parents.add(names)
+  const workflow = await parents.start('a', names)
 
   let earlier: number[] = []
   const first = parents.work({ onError() {} }, async (job) => {

@@ -150,10 +150,8 @@ test('a worker serves both brokers within its concurrency, and a slow call does 
   })
 })
 
-/** Without its table of sentences, the client has only the reason to go by. */
 const STAYING = `
-import sys, compasso, compasso._released
-compasso._released.SENTENCES = ()
+import sys, compasso
 try:
     compasso.Client(sys.argv[1:]).call("endless", deadline_ms=14_000)
 except compasso.CallError as error:

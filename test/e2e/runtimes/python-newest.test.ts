@@ -1,7 +1,4 @@
-/** The tests of clients/python on the newest Python, except those that the core runs. */
-import { ALL_FILES, PARKING_FILE, testOnPython } from './python.ts'
+/** The tests of clients/python on the newest Python. */
+import { testOnPython } from './python.ts'
 
-testOnPython(
-  'newest',
-  ALL_FILES.filter((file) => file !== PARKING_FILE),
-)
+testOnPython('newest')

@@ -17,10 +17,10 @@ export const PYTHON_ENV: NodeJS.ProcessEnv = {
 /** Why the package cannot be used, or false. In CI that is an error. */
 export function packageIsMissing(): string | false {
   try {
-    execFileSync(PYTHON, ['-c', 'import sys, zmq, msgpack; assert sys.version_info >= (3, 10)'], { stdio: 'pipe' })
+    execFileSync(PYTHON, ['-c', 'import sys, zmq, msgpack; assert sys.version_info >= (3, 11)'], { stdio: 'pipe' })
     return false
   } catch (error) {
     if (process.env.CI) throw error
-    return 'Python 3.10 with python3-zmq and python3-msgpack is not installed'
+    return 'Python 3.11 with python3-zmq and python3-msgpack is not installed'
   }
 }

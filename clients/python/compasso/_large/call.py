@@ -6,13 +6,13 @@ from functools import partial
 from typing import Any
 
 from .._calls import DEADLINE_MS, Brokers, Call
-from .._codec import Data, Fields
+from .._codec import Data, Fields, encode
 from .._connection import OnReply
 from .._errors import CallError
 from .._flag import Flag
 from .._loop import Timer
 from .._threads import make_hub
-from .read import IN_REPLIES, fetch_all, large_in
+from .read import IN_REPLIES, PAGES, fetch_all, large_in
 from .request import FIELDS_BYTES, IN_REQUESTS, looks_large, size_of
 from .transfer import Script, Transfer
 from .value import INLINE_BYTES, JSON_GROWTH
@@ -28,6 +28,9 @@ class WholeCall(Call):
     _seconds = math.inf
 
     def __init__(self, brokers: Brokers, service: str, fields: Fields, **options: Any) -> None:
+        # Without this field, the servers hand out no job or result that is stored in pieces.
+        if service in IN_REPLIES and service not in PAGES:
+            fields = {**fields, "large": encode(True)}
         self.looks_large = looks_large(service, fields)
         self._skips_inline = self.looks_large and not self._may_be_plugin(brokers, service, fields)
         super().__init__(brokers, service, {} if self._skips_inline else fields, **options)

@@ -7,11 +7,9 @@ from functools import partial
 from .._calls import DEADLINE_MS, Brokers, Call
 from .._codec import Data, Fields, encode_fields
 from .._errors import CallError
-from .._features import FEATURES, supports
-from .._level import LEVEL_QUERY, known_feature, note_level
 from .request import Found, LargeRequest, size_of
 from .transfer import Convert, Request, Reserve, Script, Send, ask
-from .value import INLINE_BYTES, MOST_BYTES
+from .value import MOST_BYTES
 
 # Only erasures and long pauses end an upload early, so a second attempt nearly always succeeds.
 MOST_ATTEMPTS = 10
@@ -40,7 +38,6 @@ class LargeWrite:
             raise CallError("too_large", f"a request may have at most {MOST_VALUES} large values, got {count}")
         if size > MOST_BYTES:
             yield Reserve(self._brokers.sending, sum(len(one.value.content) for one in request.found))
-        yield from self._check_level()
         is_needed = yield from _needs_uploads(request)
         for attempt in range(MOST_ATTEMPTS - 1):
             try:
@@ -54,21 +51,6 @@ class LargeWrite:
             id = hashlib.sha256(id.encode()).hexdigest()[:32]
         return (yield from self._try_once(request, id))
 
-    def _check_level(self) -> Script[None]:
-        """Below the level, `upload:begin` would be repeated until the upgrade."""
-        if known_feature(self._brokers, "large_values"):
-            return
-        try:
-            reply = yield from ask(Request("queues", LEVEL_QUERY, is_certain=True))
-        except CallError as error:
-            if error.code not in ("bad_request", "unknown_service"):
-                raise
-            reply = {}
-        if not supports(note_level(self._brokers, reply), "large_values"):
-            what = f"a payload or result of more than {INLINE_BYTES} bytes as JSON"
-            needs = f"needs level {FEATURES['large_values'].level} of the rules"
-            raise CallError("too_large", f"{what} {needs}; compasso status says what the upgrade waits for")
-
     def _try_once(self, request: LargeRequest, id: str) -> Script[Data]:
         self.is_committing = False
         uploads = _draw_names(request)
@@ -79,7 +61,7 @@ class LargeWrite:
                 for upload, found in zip(uploads, request.found, strict=True):
                     yield from _upload(upload, found)
             except CallError as error:
-                if error.retriable or error.code == "unknown_service":
+                if error.retriable:
                     raise
                 # Only the write's own answer is final, because an earlier call with its id may have succeeded.
                 refusal = error
@@ -117,20 +99,14 @@ def _needs_uploads(request: LargeRequest) -> Script[bool]:
     except CallError as error:
         if error.retriable:
             raise
-        # Older servers lack the service, and the write itself says what is wrong with it.
+        # The write itself says what is wrong with it.
         return True
     return reply.get("needed") is not False
 
 
 def _upload(upload: str, found: Found) -> Script[None]:
     opening = encode_fields({"upload": upload, "as": found.value.form, "bytes": len(found.value.content)})
-    try:
-        yield from ask(Request("upload:begin", opening | found.owner))
-    except CallError as error:
-        # Servers of version 0.3.0 refuse this field.
-        if 'unknown field "follow_up"' not in error.description:
-            raise
-        yield from ask(Request("upload:begin", opening | found.owner | encode_fields({"follow_up": None})))
+    yield from ask(Request("upload:begin", opening | found.owner))
     yield Send(
         Request("upload:piece", encode_fields({"upload": upload, "index": index, "data": piece}))
         for index, piece in enumerate(found.value.pieces())

@@ -1,7 +1,7 @@
 """The jobs of one take. A thread or task runs them in order, while the loop extends their lease.
 
-A batch shares the queue's time limit. So after a tenth of that time, or when a handler waits for a step, the jobs that
-have ended are reported, and those that have not begun are released.
+A batch shares the queue's time limit. So after a tenth of that time, the jobs that have ended are reported, and those
+that have not begun are released.
 """
 
 import math
@@ -14,7 +14,6 @@ from typing import Any, NamedTuple
 from .._calls import Brokers
 from .._codec import Data, encode_fields
 from .._errors import CallError, JobError
-from .._features import stated_level, supports
 from .._flag import Flag
 from .._interruption import Interruption, Signal, current_interruption
 from .._job import BaseJob, Deferral, MakeJob, Origin, attempt, deferred, failed, postponement
@@ -23,7 +22,6 @@ from .._large.transfer import Transfer
 from .._loop import Timer
 from .._plans import Ask, Plan, give_way
 from .._progress import Progress
-from .._steps.step import Host
 from .._threads import Task
 from .checker import Checker
 from .extender import Extender
@@ -34,12 +32,10 @@ from .states import OVER, AttemptStates
 # The jobs of a batch share their time limit. After this part of it, only the running one stays in the lease. At the
 # limit it would be too late for the others: the servers may by then have counted their attempts as failed.
 BEGIN_WITHIN = 1 / 10
-# A parent that is given back has so long for its `finally` blocks. It may be waiting for a thread that has ended.
+# A handler that is abandoned has so long for its `finally` blocks. It may be waiting for a thread that has ended.
 UNWINDING_SECONDS = 5
 STOPPED = CallError("closed", "the worker has stopped")
-DEFERRED = CallError("closed", "the job waits without a worker, and will be replayed")
-# A job whose wait finds no room in the cluster tries again after this time.
-NO_ROOM_MS = 30_000
+DEFERRED = CallError("closed", "the handler is abandoned")
 
 
 class Holder(NamedTuple):
@@ -48,13 +44,8 @@ class Holder(NamedTuple):
     brokers: Brokers
     queue: str
     batch: int
-    strict_steps: bool
-    park: bool
     make_job: MakeJob
-    warn_of_last: Task
-    obstacles: set[str]
     on_overdue: Task
-    on_rest: Callable[["Lease", bool], None]
     on_hold: Callable[["Lease", str, int], None]
     on_settled: Callable[["Lease"], None]
 
@@ -64,13 +55,6 @@ def _weakly(method: Any) -> Callable[..., None]:
     owner = weakref.ref(method.__self__)
     function = method.__func__
     return lambda *arguments: None if (lease := owner()) is None else function(lease, *arguments)
-
-
-def _is_last(taken: Data) -> bool | None:
-    """A job in its last attempt has a lease to itself."""
-    if taken.get("last") or taken.get("alone"):
-        return True
-    return False if len(taken["jobs"]) > 1 or supports(stated_level(taken), "fair_jobs") else None
 
 
 class Lease:
@@ -96,48 +80,28 @@ class Lease:
         self._settling = Flag()
         self._no_more_begins = Flag()
         """Aborts what precedes a handler, such as the fetch of a large payload, and a workflow's further runs."""
-        is_linked = supports(stated_level(taken), "linked_steps")
-        progress = Progress(brokers, names, self._settling)
-        has_waits = supports(stated_level(taken), "waits")
-        host = Host(
-            strict_steps=holder.strict_steps,
-            has_waits=has_waits,
-            parks_for_steps=holder.park and has_waits,
-            is_suspect=taken.get("alone") is True,
-            has_records=supports(stated_level(taken), "records"),
-            linger_seconds=linger_seconds,
-            obstacles=holder.obstacles,
-            # The other jobs of a batch would wait with a parent, and the servers would think that they can move.
-            on_wait=_weakly(self._trim),
-            on_rest=_weakly(self._rest),
-            on_failure=_weakly(self._hear_step_failure),
-            on_park=_weakly(self._park),
-            on_full=_weakly(self._wait_for_room),
-        )
-        on_hold = _weakly(self._hold)
         origin = Origin(
-            brokers,
-            queue,
-            progress,
-            is_linked,
-            _is_last(taken),
-            holder.warn_of_last,
-            host,
-            on_hold,
-            self.interruption,
-            self._no_more_begins,
-            _weakly(self._defer),
-            taken.get("fresh", ()),
-            taken.get("resumed", ()),
-            knows_received=supports(stated_level(taken), "received") and "fresh" not in taken,
+            brokers=brokers,
+            queue=queue,
+            progress=Progress(brokers, names, self._settling),
+            # A job in its last attempt has a lease to itself.
+            is_last=bool(taken.get("last") or taken.get("alone")),
+            on_hold=_weakly(self._hold),
+            interruption=self.interruption,
+            stopping=self._no_more_begins,
+            on_deferral=_weakly(self._defer),
+            on_loss=_weakly(self._lose),
+            fresh=taken.get("fresh", ()),
+            # A suspect blocks its whole worker.
+            linger_seconds=0 if taken.get("alone") else linger_seconds,
         )
         jobs = [holder.make_job(item, taken["lease"], self._signal, origin) for item in taken["jobs"]]
         self._states = AttemptStates(jobs, holder.batch)
         self.is_fetching = self._states.of(jobs[0]) == "fetching"
         self._abort_code: str | None = None
         self._unwinding: Timer | None = None
-        """Set if the running job is given back, whatever its handler does."""
-        self.outbox = Outbox(brokers, names, self._states, self._is_serial, is_linked)
+        """Set if the running handler is abandoned."""
+        self.outbox = Outbox(brokers, names, self._states, self._is_serial)
         on_reply = _weakly(self._keep_only)
         on_refusal = _weakly(self._lose)
         self.extender = Extender(brokers, names, taken, holder.on_overdue, on_reply, on_refusal)
@@ -148,8 +112,7 @@ class Lease:
         """If its first job has not begun by then, too little of the time limit is left for it."""
         self._trimming = self._loop.after(left * BEGIN_WITHIN, self._trim) if is_shared else Timer()
         self._checker = Checker(brokers, names, self._settling, on_reply, on_refusal)
-        if is_linked:
-            self._checker.start()
+        self._checker.start()
         if len(jobs) > holder.batch:
             # A lease with prefetched jobs has no time limit, so this replaces no timer.
             self._begin_by = time.monotonic() + KEEP_SECONDS
@@ -184,9 +147,9 @@ class Lease:
                 return
             self.job_seconds = (time.monotonic() - began_at) / states.begun
             is_aborted = isinstance(error, CallError) and error.code == self._abort_code
-            if self.has_left_handler or self._unwinding is not None or (is_aborted and self._settling.is_set):
+            if self.has_left_handler or (is_aborted and self._settling.is_set):
                 return
-            if self.interruption.has_cut_short(error):
+            if job._deferral is None and self.interruption.has_cut_short(error):
                 states.give_back(job)
                 return
             # The abort has caused such a failure, and the job's history is to say that its lease ran out.
@@ -280,30 +243,13 @@ class Lease:
         self.interruption.asked.set()
         self._signal.set()
 
-    def release_parent(self) -> None:
-        """If the running job waits for steps, ends its handler and gives it back."""
-        steps = self._states.current._steps
-        if self._abort_code is None and steps is not None and steps.is_waiting():
-            self._unwind(STOPPED)
-
-    def _unwind(self, reason: CallError) -> None:
-        self._unwinding = self._loop.after(UNWINDING_SECONDS, self.cut)
-        self._abort(reason)
-
-    def _park(self, after: int) -> None:
-        self.has_parked = True
-        self._defer(self._states.current._parking(after))
-
-    def _wait_for_room(self) -> None:
-        self._defer(postponement(self._states.current, NO_ROOM_MS, False))
-
-    def _defer(self, deferral: Deferral) -> None:
+    def _defer(self, job: BaseJob, deferral: Deferral) -> None:
         """The outcome is sent when the handler has ended, so that its `finally` blocks do not run beside a replay."""
-        if self._abort_code is None and self._states.current._defer(deferral):
-            self._unwind(DEFERRED)
-
-    def _rest(self, is_resting: bool) -> None:
-        self._holder.on_rest(self, is_resting)
+        with self._states.lock:
+            if self._abort_code is None and self._states.of(job) == "running" and job._defer(deferral):
+                self.has_parked = deferral.kind == "parked"
+                self._unwinding = self._loop.after(UNWINDING_SECONDS, self.cut)
+                self._abort(DEFERRED)
 
     def _hold(self, key: str, delay_ms: int) -> None:
         self._holder.on_hold(self, key, delay_ms)
@@ -368,20 +314,12 @@ class Lease:
         self._holder.on_settled(self)
 
     def _keep_only(self, reply: Data) -> None:
-        """Older servers do not list the jobs of a lease."""
-        if "jobs" not in reply:
-            return
         gone = {job.n for job in self._states.unended()}.difference(reply["jobs"])
         if gone:
             self._trim()
         if self._states.current.n in gone:
             why = "the job has left its lease: it was dropped, retried or erased, or the lease has ended"
             self._lose(CallError("lease_lost", why))
-
-    def _hear_step_failure(self, error: CallError) -> None:
-        self._signal.set()
-        if error.code == "lease_lost":
-            self._lose(error)
 
     def _lose(self, reason: CallError) -> None:
         """A result is still offered: it counts if the job is open, and nobody else has taken it meanwhile."""

@@ -17,16 +17,13 @@ LAST_UPLOAD_SECONDS = 1
 
 
 class Outbox:
-    def __init__(
-        self, brokers: Brokers, names: Fields, states: AttemptStates, is_serial: bool, can_check: bool
-    ) -> None:
+    def __init__(self, brokers: Brokers, names: Fields, states: AttemptStates, is_serial: bool) -> None:
         self.refusals: Refusals = []
         self._brokers = brokers
         self._loop = brokers.loop
         self._names = names
         self._states = states
         self._is_serial = is_serial
-        self._can_check = can_check
         self._unsent: list[Outcome] = []
         self._sending: list[Outcome] = []
         self._answered: list[Outcome] = []
@@ -85,7 +82,7 @@ class Outbox:
     def _hear(self, plan: Finishing, reply: Data | CallError) -> None:
         """If a job has left a lease that it shares, asks which ones are closed, so that the plan can skip them."""
         has_lost_job = isinstance(reply, CallError) and reply.code == "lease_lost"
-        if not (has_lost_job and self._can_check and len(self._states.jobs) > 1):
+        if not (has_lost_job and len(self._states.jobs) > 1):
             self._follow(plan, reply)
             return
 

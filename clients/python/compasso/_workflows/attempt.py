@@ -10,18 +10,22 @@ from typing import Any
 from .._codec import Data, encode, encode_fields, join_map
 from .._errors import CallError, JobError, log, text_of
 from .._flag import Flag
-from .._job import Attempting, BaseJob, Deferral, Origin, Outcome, deferred, done, failed, released
+from .._job import Attempting, BaseJob, Deferral, Origin, Outcome, deferred, done, failed, postponement, released
 from .._plans import Invoke, Plan, Until
 from .._stacks import with_frames
-from .._steps.record import read_record
-from .._worker import tell
 from .context import BaseContext
 from .driver import Driver, Verdict
 from .execution import Execution, ExecutionHost
-from .record import Diverged, Record, record_of
+from .parent import Parent
+from .record import Diverged, Record, read_record, record_of
 from .trial import Deliver
 
 OnError = Callable[[BaseException, Any], Any]
+
+# The fields of a workflow's job that its steps get too.
+INHERITED = ("user", "schedule", "lineage")
+# A workflow for which the cluster has no capacity tries again after this time.
+NO_ROOM_MS = 30_000
 
 
 class WorkflowAttempt(BaseJob[Any]):
@@ -38,13 +42,33 @@ class WorkflowAttempt(BaseJob[Any]):
     ) -> None:
         super().__init__({**item, "id": item.get("dedupe", item["id"])}, lease, origin)
         self._has_own_task = kind._has_own_task
-        self._parent = self._make_parent(origin.host._replace(strict_steps=True))
+        inherit = {name: item[name] for name in INHERITED if item.get(name) is not None}
+        self._parent = Parent(origin.brokers, origin.queue, self.n, lease, inherit, Flag())
         self._worker = origin
         self._on_error = on_error
         self._started = Flag()
         self._concluded = Flag()
         self._verdict: Verdict | None = None
+        self._progress: tuple[Any] | None = None
+        """The newest progress."""
+        self._holds_progress = False
+        """A replay reports old progress again, so none is sent until it has caught up."""
         self.context = kind(self, signal, self._on_error, self._over)
+
+    def _report_progress(self, plain: Any) -> None:
+        self._progress = (plain,)
+        if not self._holds_progress:
+            super()._report_progress(plain)
+
+    def _forget_held_progress(self) -> None:
+        """The cluster may have a newer value, which a replay does not report."""
+        if self._holds_progress:
+            self._progress = None
+
+    def _release_progress(self) -> None:
+        was_held, self._holds_progress = self._holds_progress, False
+        if was_held and (progress := self._progress) is not None:
+            super()._report_progress(*progress)
 
     def _note_root(self) -> None:
         self.context._variables = copy_context() if self._context is None else self._context.copy()
@@ -60,9 +84,7 @@ class WorkflowAttempt(BaseJob[Any]):
             self._over.set("closed", f"the attempt at job {self.n} has ended")
             self.context._close()
         if self._deferral is not None:
-            if self._deferral.error is not None:
-                yield from tell(lambda error, _: self._on_error(error, self.context), self._deferral.error, self)
-            return deferred(self, self._deferral), None
+            return deferred(self, self._deferral), self._deferral.error
         if verdict.kind == "done":
             return done(self, verdict.value)
         error = verdict.value if verdict.kind in ("raised", "failed") else self._over.error()
@@ -88,7 +110,7 @@ class WorkflowAttempt(BaseJob[Any]):
             return
         self._holds_progress = True
         self._worker.stopping.listen(self._give_up_reading)
-        read_record(self._parent, self._parent.ask, self._hear_record)
+        read_record(self._parent, self._hear_record)
 
     def _give_up_reading(self) -> None:
         if not self._started.is_set:
@@ -108,6 +130,7 @@ class WorkflowAttempt(BaseJob[Any]):
         host = ExecutionHost(
             aborted=self._over,
             stopping=self._worker.stopping,
+            linger_seconds=self._worker.linger_seconds,
             is_cut_short=lambda: self._worker.interruption.is_noticed,
             deliver=self.context._deliver,
             start_trial=self._start_trial,
@@ -141,10 +164,11 @@ class WorkflowAttempt(BaseJob[Any]):
 
     def _tell_lease(self, verdict: Verdict) -> None:
         """Each of the lease's functions abandons the handler, if that still runs."""
-        lease, error = self._worker.host, verdict.value
-        defer = self._worker.on_deferral
+        error = verdict.value
+        defer = partial(self._worker.on_deferral, self)
         if verdict.kind == "parked":
-            lease.on_park(verdict.end or 0)
+            progress = {} if self._progress is None else {"progress": self._progress[0]}
+            defer(Deferral("parked", encode({"n": self.n, "after": verdict.end or 0, **progress})))
         elif verdict.kind == "released":
             defer(Deferral("released", released(self).entry))
         elif verdict.kind == "again":
@@ -158,10 +182,10 @@ class WorkflowAttempt(BaseJob[Any]):
             self._parent.warn(f"the workflow {self.id!r} cannot follow its record, and waits for a retry: {error}")
             defer(Deferral("diverged", encode({"n": self.n, "error": text_of(JobError(str(error)))})))
         elif isinstance(error, CallError) and error.code == "lease_lost":
-            lease.on_failure(error)
+            self._worker.on_loss(error)
         elif isinstance(error, CallError) and error.code == "full":
             self._parent.warn(f"it is postponed, because there is no capacity for it: {error.description}")
-            lease.on_full()
+            defer(postponement(self, NO_ROOM_MS, False))
         else:
             defer(Deferral("failed", self._failed(error, None).entry, error=error))
 

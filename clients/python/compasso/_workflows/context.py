@@ -13,12 +13,14 @@ from .._codec import Data, encode
 from .._flag import Flag
 from .._generics import Payload
 from .._handle import BaseQueue
-from .._job import BaseJob, check_name
+from .._job import BaseJob
 from .._options import Duration, StepOptions, job_fields, whole_ms
 from .driver import Driver, Reaction, Verdict
 from .record import Ending, label_of
 from .replay import Demand
 from .runs import OnCalled, RunContext
+
+NAME_LENGTH = 128
 
 _enclosing_run: ContextVar[Demand | None] = ContextVar("compasso_run", default=None)
 
@@ -49,7 +51,8 @@ class BaseContext(Generic[Payload]):
         self._job = attempt
         self._over = over
         """That of the attempt, unless this is the job of a trial."""
-        self._loop = attempt._origin_of_steps().brokers.loop
+        assert attempt._origin is not None
+        self._loop = attempt._origin.brokers.loop
         self._on_error = on_error
         self._changes: list[tuple[Literal["begun", "lost"], Demand]] = []
         self._deliveries = 0
@@ -68,7 +71,7 @@ class BaseContext(Generic[Payload]):
 
     def _make_run(self, name: str, function: object) -> Demand:
         example = 'job.run("now", lambda run: time.time())'
-        check_name(name, "a run", example)
+        _check_name(name, "a run", example)
         try:
             # Some functions that are written in C do not show their parameters.
             with suppress(ValueError):
@@ -89,11 +92,11 @@ class BaseContext(Generic[Payload]):
         return self._checked(Demand("step", name, queue=queue.name, fields=fields))
 
     def _make_sleep(self, name: str, ms: Duration) -> Demand:
-        check_name(name, "a wait", 'job.sleep("a minute", 60_000)')
+        _check_name(name, "a wait", 'job.sleep("a minute", 60_000)')
         return self._checked(Demand("sleep", name, whole_ms(ms, "sleep")))
 
     def _make_wait_for(self, name: str, timeout_ms: Duration | None) -> Demand:
-        check_name(name, "a wait", 'job.wait_for("approval")')
+        _check_name(name, "a wait", 'job.wait_for("approval")')
         ms = None if timeout_ms is None or timeout_ms == math.inf else whole_ms(timeout_ms, "timeout_ms")
         return self._checked(Demand("signal", name, ms))
 
@@ -147,3 +150,11 @@ class BaseContext(Generic[Payload]):
 
     def _close(self) -> None:
         """The attempt is over."""
+
+
+def _check_name(name: object, of: str, example: str) -> None:
+    if not isinstance(name, str):
+        raise TypeError(f"{of} needs a name, as in {example}, got {name!r}")
+    if not 1 <= len(name) <= NAME_LENGTH:
+        raise ValueError(f"the name of {of} must have 1 to {NAME_LENGTH} characters, got {len(name)}")
+    encode(name, f"the name of {of}")

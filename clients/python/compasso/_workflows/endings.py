@@ -15,11 +15,10 @@ from .._calls import Call, Pace
 from .._codec import Data, Fields
 from .._connection import OnReply
 from .._errors import CallError
-from .._steps.record import key_of_entry
-from .._steps.step import Parent
 from .._threads import Task
 from .._wire import WAIT_MS
-from .record import Ending, ending_of
+from .parent import Parent
+from .record import Ending, ending_of, key_of_entry
 
 OnFailure = Callable[[BaseException], None]
 
@@ -118,7 +117,7 @@ class Endings:
         self._is_polling = self._polled_count > 0
         if self._is_polling:
             wait_ms = 0 if self._cursor < self._newest else WAIT_MS
-            fields = self._parent.fields(after=self._cursor, wait_ms=wait_ms, waits=True, large=True)
+            fields = self._parent.fields(after=self._cursor, wait_ms=wait_ms, waits=True)
             self._parent.ask("step:wait", fields, partial(self._hear, self._cursor, time.monotonic()))
 
     def _hear(self, after: int, sent_at: float, reply: Data | CallError) -> None:

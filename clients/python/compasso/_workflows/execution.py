@@ -19,11 +19,11 @@ from .._codec import Data
 from .._errors import CallError, ungrouped
 from .._flag import Flag
 from .._loop import Timer
-from .._steps.step import Parent
 from .._threads import Task
 from .doubts import Doubts
 from .driver import Reaction, Verdict
 from .endings import Endings
+from .parent import Parent
 from .record import Diverged, Record, endings_of, key_of_operation, label_of
 from .replay import Operation, Replay
 from .runs import CallFunction, Runs, RunsHost
@@ -39,6 +39,7 @@ DEEPEST_CAUSE = 8
 class ExecutionHost(NamedTuple):
     aborted: Flag
     stopping: Flag
+    linger_seconds: float
     is_cut_short: Callable[[], bool]
     deliver: Deliver
     start_trial: StartHandler
@@ -249,10 +250,9 @@ class Execution:
         raise Diverged(f"the handler {instead}, and has left out the recorded {label}")
 
     def _park(self, seconds: float) -> None:
-        lease = self._parent.host
-        # A step may end soon, so the workflow first lingers, which saves a replay. A suspect blocks its whole worker.
-        if not (lease.is_suspect or self._host.stopping.is_set) and self._replay.awaited("step") is not None:
-            seconds = max(seconds, lease.linger_seconds)
+        # A step may end soon, so the workflow first lingers, which saves a replay.
+        if not self._host.stopping.is_set and self._replay.awaited("step") is not None:
+            seconds = max(seconds, self._host.linger_seconds)
         if (after := self._endings.caught_up_to) is None:
             self._endings.watch()
             self._limit_stop()

@@ -8,17 +8,22 @@ import hashlib
 import json
 import re
 import unicodedata
+from functools import partial
 from typing import Any, NamedTuple
+from urllib.parse import quote
 
 from .._codec import Data
-from .._errors import FinalStepError, RunError
-from .._steps.record import key_of_entry, key_of_wait
-from .._steps.step import Parent, Step, dedupe_of
+from .._connection import OnReply
+from .._errors import CallError, FinalStepError, RunError
+from .parent import Parent
 
 # The round and the index, which make the name of a step unique.
 STEP_SUFFIX = re.compile(r"#[0-9]+\.[0-9]+\Z")
 # "missing" is what the reader of large values makes of one that is gone.
 GONE = ("erased", "missing")
+# In UTF-16 code units, as the library for Node counts, so that both hash the same names. Servers count code points.
+DEDUPE_LENGTH = 128
+STALE_PAUSE_SECONDS = 0.1
 
 
 class Diverged(Exception):
@@ -46,6 +51,29 @@ class Ending(NamedTuple):
     error: BaseException | None = None
 
 
+def read_record(parent: Parent, on_read: OnReply) -> None:
+    """`on_read` gets the first page, with the entries of all pages. Only the loop may call this."""
+    pages: list[Data] = []
+
+    def ask(start: Data) -> None:
+        parent.ask("workflow:record", parent.fields(**start), partial(hear, start))
+
+    def hear(start: Data, page: Data | CallError) -> None:
+        if isinstance(page, CallError):
+            on_read(page)
+        elif page.get("stale"):
+            # That server may be behind, and may lack entries.
+            parent.brokers.loop.after(STALE_PAUSE_SECONDS, partial(ask, start))
+        elif page["next"] is not None:
+            pages.append(page)
+            ask({"from": page["next"]})
+        else:
+            pages.append(page)
+            on_read({**pages[0], "entries": [entry for one in pages for entry in one["entries"]]})
+
+    ask({})
+
+
 def record_of(pages: Data) -> Record:
     """Raises Diverged if a value of the record is gone."""
     beginning: Data = next((entry for entry in pages["entries"] if entry["kind"] == "again"), {})
@@ -64,12 +92,31 @@ def endings_of(record: Record, up_to: int) -> list[Ending]:
     return sorted(endings, key=lambda ending: ending.end)
 
 
+def key_of_entry(entry: Data) -> str:
+    """A step is found again by its `dedupe`, and any other entry by its kind, name and index."""
+    if entry["kind"] == "step":
+        return str(entry.get("dedupe"))
+    return _key_of_wait(entry["kind"], entry.get("name", ""), entry.get("index", 0))
+
+
 def key_of_operation(parent: Parent, round: int, kind: str, name: str, index: int) -> str:
     """A step's key is its `dedupe`, which must differ from those of all other steps of all rounds."""
     if kind != "step":
-        return key_of_wait(kind, name, index)
+        return _key_of_wait(kind, name, index)
     is_unique = round == 0 and index == 0 and not STEP_SUFFIX.search(name)
-    return dedupe_of(parent.n, parent.queue, name if is_unique else f"{name}#{round}.{index}")
+    return _dedupe_of(parent.n, parent.queue, name if is_unique else f"{name}#{round}.{index}")
+
+
+def _key_of_wait(kind: str, name: str, index: int) -> str:
+    return f"{kind} {index} {name}"
+
+
+def _dedupe_of(parent: int, queue: str, name: str) -> str:
+    escaped = quote(unicodedata.normalize("NFC", queue), safe="!'()*")
+    whole = f"{parent}/{escaped}/{name}"
+    if len(whole.encode("utf-16-le")) // 2 <= DEDUPE_LENGTH:
+        return whole
+    return f"{parent}#{hashlib.sha256(whole.encode()).hexdigest()}"
 
 
 def id_of_run(parent: Parent, round: int, name: str, index: int) -> str:
@@ -99,9 +146,10 @@ def ending_of(key: str, entry: Data) -> Ending:
         return Ending(key, end, error=failure)
     if kind != "step":
         return Ending(key, end, error=FinalStepError("wait_timeout", f"the signal {name!r} has not come in time"))
-    step = Step(STEP_SUFFIX.sub("", name))
-    step.queue, step.n = entry.get("queue", ""), entry.get("n", 0)
-    error = step.error_of(entry)
-    if error is not None and state == "hidden":
-        raise error
-    return Ending(key, end, error=error)
+    job = f"step {STEP_SUFFIX.sub('', name)!r}: job {entry.get('n', 0)} of queue {entry.get('queue', '')!r}"
+    if state == "dead":
+        why = entry.get("error") or "its last lease ran out"
+        return Ending(key, end, error=FinalStepError("job_dead", f"{job} is dead: {why}"))
+    if state == "dropped":
+        return Ending(key, end, error=FinalStepError("job_dropped", f"{job} was dropped"))
+    raise CallError("unauthorised", f"{job} has ended, but the key lacks --read for its queue", False, "no_right")

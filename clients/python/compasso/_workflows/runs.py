@@ -15,9 +15,9 @@ from .._errors import CallError, FinalStepError, JobError, text_of
 from .._job import wishes_of
 from .._loop import Timer
 from .._stacks import MARK, with_frames
-from .._steps.step import Parent
 from .._threads import Task
 from .endings import Endings, OnFailure
+from .parent import Parent
 from .record import Record, id_of_run
 from .replay import Demand, Operation
 

@@ -1,4 +1,4 @@
-"""Stores a workflow's new steps, sleeps and waits, with the senders that plain queues use too. Only the loop uses it.
+"""Stores a workflow's new steps, sleeps and waits. Only the loop uses it.
 
 A refusal fails the attempt, and the handler does not see it: a replay might not be refused, and take another path.
 """
@@ -9,13 +9,13 @@ from .._calls import Call
 from .._codec import Data, Fields, encode, join_map
 from .._connection import OnReply
 from .._errors import CallError, FinalStepError
-from .._steps.sender import Sender
-from .._steps.step import Parent, SendingParent, Step
-from .._steps.waits import WaitSender
 from .._threads import Task
 from .endings import Endings, OnFailure
+from .parent import Parent, SendingParent, Step
 from .record import label_of
 from .replay import Operation
+from .step_sender import StepSender
+from .wait_sender import WaitSender
 
 
 class Senders:
@@ -25,7 +25,7 @@ class Senders:
         self._endings = endings
         self._on_change = on_change
         self._on_failure = on_failure
-        self._step_senders: dict[str, Sender] = {}
+        self._step_senders: dict[str, StepSender] = {}
         self._without_links: set[str] = set()
         """The queues whose steps the cluster has no capacity to link."""
         self._wait_sender = WaitSender(self._parent, self._expect_waits, self._refuse_waits)
@@ -94,14 +94,14 @@ class Senders:
     def _ask(self, service: str, fields: Fields, on_reply: OnReply) -> Call | None:
         return self._endings.ask(service, {**fields, "after": encode(self._after)}, on_reply)
 
-    def _sender_for(self, queue: str) -> Sender:
+    def _sender_for(self, queue: str) -> StepSender:
         if queue not in self._step_senders:
             on_no_links = partial(self._refuse_links, queue)
-            sender = Sender(self._parent, queue, self._expect_steps, self._refuse, self._on_change, on_no_links)
+            sender = StepSender(self._parent, queue, self._expect_steps, self._refuse, self._on_change, on_no_links)
             self._step_senders[queue] = sender
         return self._step_senders[queue]
 
-    def _expect_steps(self, steps: list[Step], _: int | None) -> None:
+    def _expect_steps(self, steps: list[Step]) -> None:
         for step in steps:
             entry = {"kind": "step", "name": step.name, "queue": step.queue, "n": step.n}
             self._endings.expect(self._unstored.pop(step), entry)
@@ -115,11 +115,10 @@ class Senders:
         self._endings.note_newest(ends)
         self._wait_sender.send()
 
-    def _refuse_links(self, queue: str, refusal: CallError) -> bool:
+    def _refuse_links(self, queue: str, refusal: CallError) -> None:
         """Only a link puts a step into the record, so none is added without one."""
         self._without_links.add(queue)
         self._on_failure(refusal)
-        return False
 
     def _refuse_waits(self, waits: list[Step], refusal: CallError) -> None:
         self._refuse(waits[0], refusal)

@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, overload
+from typing import Any, NoReturn, TypeVar, Unpack, overload
 
 from .._errors import log
 from .._flag import Flag
@@ -23,7 +23,6 @@ from .._handle import BaseQueue
 from .._job import BaseJob
 from .._loop import Timer
 from .._options import Duration, StepOptions
-from .._steps.step import GivenBack
 from .._threads import Task, run_handler, wait_for
 from .context import BaseContext
 from .driver import Verdict
@@ -31,15 +30,16 @@ from .record import Ending
 from .replay import Demand
 from .runs import Called, OnCalled, RunContext
 
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
 Value = TypeVar("Value")
 Other = TypeVar("Other")
 
 # With threads of the program, the handler has so long to react to an outcome, and so long before it is parked.
 REST_SECONDS = 0.005
 PARKING_SECONDS = 0.2
+
+
+class GivenBack(BaseException):
+    """Ends a handler or a branch that is abandoned. That is no failure, so it is no Exception."""
 
 
 class Turns:
@@ -111,7 +111,7 @@ class WorkflowContext(BaseContext[Payload]):
         return value
 
     def step(
-        self, name: str, queue: BaseQueue[Next, NextResult], payload: PayloadOf[Next], **options: "Unpack[StepOptions]"
+        self, name: str, queue: BaseQueue[Next, NextResult], payload: PayloadOf[Next], **options: Unpack[StepOptions]
     ) -> NextResult:
         """Adds a job to a queue, or starts a workflow, and waits for its result. A replay gets the same job.
 

@@ -13,12 +13,11 @@ from .._codec import Data
 from .._errors import CallError
 from .._flag import Flag
 from .._loop import Timer
-from .._steps.record import read_record
-from .._steps.step import Parent
 from .._threads import Task
 from .driver import Driver, Reaction
 from .endings import OnFailure
-from .record import Diverged, Ending, Record, endings_of, key_of_operation, record_of
+from .parent import Parent
+from .record import Diverged, Ending, Record, endings_of, key_of_operation, read_record, record_of
 from .replay import Demand, Operation, Replay
 
 # A replay has left its path if it awaits an operation for this long, and has still not begun a recorded one. The time
@@ -114,7 +113,7 @@ class Trial:
         self._over = Flag()
         self._timer = Timer()
         # It reads the record anew, because a handler may change the values that it gets.
-        read_record(host.parent, host.parent.ask, partial(self._start, {one.key for one in withheld}))
+        read_record(host.parent, partial(self._start, {one.key for one in withheld}))
 
     def _start(self, withheld: set[str], pages: Data | CallError) -> None:
         host = self._host

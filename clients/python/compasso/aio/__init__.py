@@ -3,7 +3,7 @@
 from .._codec import Data
 from .._errors import CallError, JobError, Postponed, RunError
 from .._handle import NewJob
-from .._views import Counts, Dropped, JobStatus, SentSignal, Signalled
+from .._views import Counts, Dropped, JobStatus, SentSignal
 from .._workflows.runs import RunContext
 from ._client import Client
 from ._context import WorkflowContext
@@ -30,7 +30,6 @@ __all__ = [
     "RunError",
     "SentSignal",
     "Serving",
-    "Signalled",
     "StartedWorkflow",
     "Subscription",
     "Worker",

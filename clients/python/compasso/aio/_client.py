@@ -3,7 +3,7 @@
 import math
 from collections.abc import Awaitable, Callable, Mapping
 from datetime import timedelta
-from typing import Any, Literal
+from typing import Any, Literal, Self
 
 from .._base_client import BaseClient
 from .._calls import Brokers
@@ -12,6 +12,7 @@ from .._errors import CallError
 from .._generics import Payload, Result
 from .._large.call import ProgramCall
 from .._plans import Ask
+from .._removed import refusing_removed_options
 from .._result import result_of
 from ._gathering import Gathering
 from ._job import Job
@@ -74,6 +75,7 @@ class Client(BaseClient):
             raise
         return subscription
 
+    @refusing_removed_options
     def work(
         self,
         queue: str,
@@ -86,8 +88,6 @@ class Client(BaseClient):
         on_error: Callable[[BaseException, Job], Awaitable[None] | None] | None = None,
         on_done: Callable[[Any, Job], Awaitable[None] | None] | None = None,
         wait_for_queue: bool = False,
-        strict_steps: bool = False,
-        park: bool = False,
     ) -> Worker:
         """Runs `handler` for the jobs of a queue, in up to `concurrency` tasks of the running event loop.
 
@@ -106,8 +106,6 @@ class Client(BaseClient):
             wait_for_queue,
             Tasks,
             Job,
-            strict_steps,
-            park,
         )
         self._workers.append(worker)
         return worker
@@ -142,7 +140,7 @@ class Client(BaseClient):
         """
         await follow(self._close(grace_ms))
 
-    async def __aenter__(self) -> "Client":
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, _kind: object = None, error: object = None, *_: object) -> None:

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Awaitable, Callable
 from contextvars import Context, copy_context
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, TypeVar, overload
+from typing import Any, NamedTuple, NoReturn, TypeVar, Unpack, overload
 
 from .._errors import log
 from .._flag import Flag
@@ -25,9 +25,6 @@ from .._workflows.replay import Demand
 from .._workflows.runs import Called, OnCalled, RunContext
 from ._order import BranchOrder
 from ._plans import post, resolve
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 Value = TypeVar("Value")
 Other = TypeVar("Other")
@@ -74,7 +71,7 @@ class WorkflowContext(BaseContext[Payload]):
         return await self._perform(self._make_run(name, function), function)
 
     async def step(
-        self, name: str, queue: BaseQueue[Next, NextResult], payload: PayloadOf[Next], **options: "Unpack[StepOptions]"
+        self, name: str, queue: BaseQueue[Next, NextResult], payload: PayloadOf[Next], **options: Unpack[StepOptions]
     ) -> NextResult:
         """Adds a job to a queue, or starts a workflow, and waits for its result. A replay gets the same job."""
         result: NextResult = await self._perform(self._make_step(name, queue, payload, options))
@@ -127,7 +124,7 @@ class WorkflowContext(BaseContext[Payload]):
                 job._end(Verdict("raised", error))
 
         def begin() -> None:
-            task = self._variables.copy().run(self._event_loop.create_task, play())
+            task = self._event_loop.create_task(play(), context=self._variables.copy())
             job._over.listen(partial(post, self._event_loop, abandon, task))
 
         def abandon(task: "asyncio.Task[None]") -> None:
@@ -193,7 +190,7 @@ class WorkflowContext(BaseContext[Payload]):
             if (waiter := self._waiters.get(demand)) is None or self._over.is_set:
                 on_called(None)
                 return
-            task = waiter.variables.run(self._event_loop.create_task, self._call(demand, waiter, run))
+            task = self._event_loop.create_task(self._call(demand, waiter, run), context=waiter.variables.copy())
             self._functions.add(task)
             task.add_done_callback(end)
 

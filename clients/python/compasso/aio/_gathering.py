@@ -1,7 +1,6 @@
 """Sends the adds of one tick of an event loop to one queue in one `enqueue`. Each gets its own job or its own error.
 
-A job is sent in a second request only if it is certain that the first has added nothing. A cluster below level 9
-refuses `jobs` with a retriable error, which gives no such certainty. So the level is asked for beforehand.
+A job is sent in a second request only if it is certain that the first has added nothing.
 """
 
 import asyncio
@@ -16,9 +15,7 @@ from .._errors import CallError
 from .._handle import parts_of
 from .._large.call import WholeCall
 from .._large.value import INLINE_BYTES
-from .._level import has_feature, known_feature
-from ._plans import follow, post, resolve
-from ._runner import spawn
+from ._plans import post, resolve
 
 # These refusals may be about only some jobs of a request. They also hold for any earlier copy of it.
 OF_SOME = ("bad_request", "too_large", "full")
@@ -61,13 +58,9 @@ class Tick:
         self.ended = brokers.writes.begin()
         self._loop = asyncio.get_running_loop()
         self._adds: list[Add] = []
-        self._traced: list[tuple[Fields, bytes]] = []
         self._open = 0
 
-    async def add(self, fields: Fields, traced_meta: bytes | None) -> tuple[int, bool]:
-        """`traced_meta` replaces the job's `meta` if the cluster knows that field."""
-        if traced_meta is not None:
-            self._traced.append((fields, traced_meta))
+    async def add(self, fields: Fields) -> tuple[int, bool]:
         add = Add(fields, self._loop.create_future())
         self._adds.append(add)
         self._open += 1
@@ -90,24 +83,8 @@ class Tick:
         until = time.monotonic() + DEADLINE_MS / 1000
         if self._open == 0:
             self.ended.set()
-        elif (len(adds) == 1 and not self._traced) or known_feature(self._brokers, "many_jobs") is not None:
-            self._send_all(adds, until)
-        else:
-            spawn(self._ask_for_level()).add_done_callback(lambda _: self._send_all(adds, until))
-
-    async def _ask_for_level(self) -> None:
-        await follow(has_feature(self._brokers, "many_jobs"))
-
-    def _send_all(self, adds: list[Add], until: float) -> None:
-        traced, self._traced = self._traced, []
-        if traced and known_feature(self._brokers, "job_fields"):
-            for fields, meta in traced:
-                fields["meta"] = meta
-        if len(adds) > 1 and known_feature(self._brokers, "many_jobs"):
-            for is_alone, run in groupby(adds, self._needs_own_request):
-                (self._send_each if is_alone else self._send_in_parts)(list(run), until)
-        else:
-            self._send_each(adds, until)
+        for is_alone, run in groupby(adds, _needs_own_request):
+            (self._send_each if is_alone else self._send_in_parts)(list(run), until)
 
     def _send_each(self, adds: list[Add], until: float) -> None:
         for add in adds:
@@ -148,12 +125,10 @@ class Tick:
         else:
             self._send_each(adds, time.monotonic() + DEADLINE_MS / 1000)
 
-    def _needs_own_request(self, add: Add) -> bool:
-        # A cluster below the level would refuse all jobs of the request, with a retriable error.
-        if "dedupe_until" in add.fields and not known_feature(self._brokers, "fair_jobs"):
-            return True
-        # The erasure of a job's key would let all jobs of its request wait, and so would an upload.
-        return "key" in add.fields or len(add.fields["payload"]) > INLINE_BYTES
+
+def _needs_own_request(add: Add) -> bool:
+    # The erasure of a job's key would let all jobs of its request wait, and so would an upload.
+    return "key" in add.fields or len(add.fields["payload"]) > INLINE_BYTES
 
 
 def _in_list(add: Add) -> bytes:
@@ -179,9 +154,7 @@ class Gathering:
         self._current: dict[tuple[asyncio.AbstractEventLoop, str], Tick] = {}
         self._unencoded: dict[asyncio.AbstractEventLoop, deque[asyncio.Future[None]]] = {}
 
-    async def add_long(
-        self, queue: str, options: Fields, payload: bytes | str, traced_meta: bytes | None
-    ) -> tuple[int, bool]:
+    async def add_long(self, queue: str, options: Fields, payload: bytes | str) -> tuple[int, bool]:
         """Such a payload cannot change, so it is encoded later: one in each tick, which keeps the ticks short."""
         loop = asyncio.get_running_loop()
         if loop not in self._unencoded:
@@ -189,7 +162,7 @@ class Gathering:
         self._unencoded.setdefault(loop, deque()).append(allowed := loop.create_future())
         with self._brokers.writes.during():
             await allowed
-            return await self.tick(queue).add({**options, "payload": encode(payload)}, traced_meta)
+            return await self.tick(queue).add({**options, "payload": encode(payload)})
 
     def _let_one_encode(self, loop: asyncio.AbstractEventLoop) -> None:
         resolve(self._unencoded[loop].popleft())

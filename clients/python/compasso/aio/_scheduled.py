@@ -1,7 +1,7 @@
 """Tells whether what handlers have scheduled in their event loop must run before their job ends, and the next begins.
 
-A task that a handler has made or woken must: it may begin a step, or stop the worker. So must the callbacks of a task
-or a future, which may clean up. Any other callback of `call_soon` may wait, unless it could use the job.
+A task that a handler has made or woken must: it may send a follow-up, or stop the worker. So must the callbacks of a
+task or a future, which may clean up. Any other callback of `call_soon` may wait, unless it could use the job.
 It still runs before the end of its batch is reported, because that report is a later callback.
 
 asyncio shows its callbacks only in private attributes. If a probe does not recognise those, each job has its own tick

@@ -25,7 +25,7 @@ class Awaiting(Running):
     async def stop(self, grace_ms: float | None = None) -> None:
         """Takes no more work, and waits for the running handlers. After `grace_ms`, it cancels them.
 
-        A job that waits for a step is given back. In one of the worker's own handlers, it does not wait.
+        A workflow is given back when its runs have ended. In one of the worker's own handlers, it does not wait.
         """
         await follow(self._stop_and_wait(grace_ms))
 

@@ -4,7 +4,7 @@ import math
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Generic
+from typing import Any, Generic, Unpack
 
 from .._generics import Payload, Result
 from .._options import Settings, StepOptions
@@ -15,18 +15,15 @@ from ._plans import follow
 from ._runner import Tasks
 from ._workers import Worker
 
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
 
 class Workflow(BaseWorkflow[Payload, Result]):
     """What `Client.workflow` returns: like `compasso.Workflow`, whose methods have the details."""
 
-    async def set(self, **settings: "Unpack[Settings]") -> None:
+    async def set(self, **settings: Unpack[Settings]) -> None:
         """Makes the queue, or changes the settings that are given. It is safe to call at every start."""
         await follow(self._configure(settings))
 
-    async def declare(self, **settings: "Unpack[Settings]") -> None:
+    async def declare(self, **settings: Unpack[Settings]) -> None:
         """Like `set`, but the settings that are left out return to their defaults. A pause stays."""
         await follow(self._configure(settings, replace=True))
 
@@ -44,7 +41,7 @@ class Workflow(BaseWorkflow[Payload, Result]):
         kinds = Worker, Tasks, WorkflowContext
         return self._work(kinds, handler, concurrency, name, on_error, on_done, wait_for_queue)
 
-    async def start(self, id: str, payload: Payload, **options: "Unpack[StepOptions]") -> "StartedWorkflow[Result]":
+    async def start(self, id: str, payload: Payload, **options: Unpack[StepOptions]) -> "StartedWorkflow[Result]":
         """Starts a workflow, unless one with this id is open, or has ended and is still remembered."""
         with self._brokers().writes.during():
             return StartedWorkflow(self, id, *await follow(self._start(id, payload, options)))

@@ -1,4 +1,4 @@
-"""Stores one job's sleeps and waits for signals. Their ends come through results.py. Only the loop uses the sender."""
+"""Stores one workflow's sleeps and waits for signals. Their ends come through endings.py. Only the loop uses it."""
 
 import math
 from collections.abc import Callable
@@ -7,7 +7,7 @@ from functools import partial
 from .._codec import Data
 from .._errors import CallError
 from .._loop import Timer
-from .step import Parent, Step
+from .parent import Parent, Step
 
 MOST_SENT = 100
 # The clock of the next server may be behind.
@@ -31,10 +31,6 @@ class WaitSender:
         self._timers: dict[Step, Timer] = {}
 
     @property
-    def can_send(self) -> bool:
-        return bool(self._unsent) and not self._is_sending
-
-    @property
     def is_answered(self) -> bool:
         return not (self._unsent or self._is_sending)
 
@@ -43,7 +39,7 @@ class WaitSender:
         self._unsent.append(step)
 
     def send(self) -> None:
-        if self.can_send:
+        if self._unsent and not self._is_sending:
             part = self._unsent[:MOST_SENT]
             del self._unsent[:MOST_SENT]
             self._is_sending = True

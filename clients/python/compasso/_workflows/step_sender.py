@@ -1,20 +1,18 @@
-"""Adds one parent's steps to one queue, in their order, with one request at a time. Only the loop uses it.
+"""Adds one workflow's steps to one queue, in their order, with one request at a time. Only the loop uses it.
 
 A request is all or nothing, so a refused one is halved until the step at fault stands alone. If the queue is full, that
 step waits.
 """
 
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 
-from .._codec import Data, decode, encode, encode_fields, join_list, join_map, split_map
+from .._codec import Data, join_list
 from .._errors import CallError
 from .._handle import PART_JOBS, parts_of
 from .._loop import Timer
 from .._threads import Task
-from .changed import OTHER_PAYLOAD, VAGUE, changed_field
-from .step import Parent, Step
+from .parent import Parent, Step
 
 OF_SOME = ("bad_request", "too_large", "full", "already_exists")
 FIRST_PAUSE_SECONDS = 0.1
@@ -22,17 +20,15 @@ FIRST_PAUSE_SECONDS = 0.1
 LONGEST_PAUSE_SECONDS = 4
 
 
-class Sender:
-    """`on_stored` also gets the cursor for `step:wait`, or None if the steps have no links."""
-
+class StepSender:
     def __init__(
         self,
         parent: Parent,
         queue: str,
-        on_stored: Callable[[list[Step], int | None], None],
+        on_stored: Callable[[list[Step]], None],
         on_refused: Callable[[Step, CallError], None],
         on_change: Task,
-        may_go_unlinked: Callable[[CallError], bool],
+        on_no_links: Callable[[CallError], None],
     ) -> None:
         self.unsent: list[Step] = []
         self.is_full = False
@@ -43,8 +39,7 @@ class Sender:
         self._on_stored = on_stored
         self._on_refused = on_refused
         self._on_change = on_change
-        self._may_go_unlinked = may_go_unlinked
-        self._is_linked = parent.inherit is not None
+        self._on_no_links = on_no_links
         self._most = PART_JOBS
         self._pause = FIRST_PAUSE_SECONDS
         self._pausing = Timer()
@@ -65,47 +60,11 @@ class Sender:
     def _send(self) -> None:
         self._may_have_room = False
         jobs = next(parts_of([step.encoded for step in self.unsent[: self._most]]))
-        if self._is_linked:
-            service, fields = "step:add", self._parent.fields(inherit=self._parent.inherit, to=self._queue)
-        else:
-            service, fields = "enqueue", {"channel": encode(self._queue)}
-        self._parent.ask(service, {**fields, "jobs": join_list(jobs)}, partial(self._hear, self.unsent[: len(jobs)]))
+        fields = self._parent.fields(inherit=self._parent.inherit, to=self._queue)
+        self._parent.ask("step:add", {**fields, "jobs": join_list(jobs)}, partial(self._hear, self.unsent[: len(jobs)]))
 
     def _hear(self, part: list[Step], reply: Data | CallError) -> None:
-        if not isinstance(reply, CallError):
-            self._go_on(self._store(part, reply))
-        elif reply.code != "already_exists" or len(part) > 1 or self._parent.host.strict_steps:
-            self._go_on(self._handle_refusal(part, reply))
-        elif changed := OTHER_PAYLOAD.search(reply.description):
-            self._use_stored(part[0], int(changed[1]))
-        else:
-            self._go_on(VAGUE.search(reply.description) is not None or self._handle_refusal(part, reply))
-
-    def _use_stored(self, step: Step, n: int) -> None:
-        """Lets a step with a changed payload stand for job `n`.
-
-        It is sent again with the stored payload, because only the reply to that has its cursor. Failing that, its
-        result is sought among all results of the parent.
-        """
-        if step.has_changed:
-            self._go_on(self._store([step], {"ns": [n], "after": 0}))
-        else:
-            step.has_changed, self.is_full, self._most = True, False, 1
-            fields = encode_fields({"channel": self._queue, "before": n + 1, "limit": 1})
-            self._parent.ask("history", fields, partial(self._hear_stored, step, n))
-
-    def _hear_stored(self, step: Step, n: int, page: Data | CallError) -> None:
-        field = None
-        if not isinstance(page, CallError) and [item["n"] for item in page["items"]] == [n]:
-            fields, stored = split_map(step.encoded), page["items"][0].get("payload")
-            field = changed_field(stored, decode(fields["payload"]))
-            with suppress(CallError):
-                step.encoded = join_map({**fields, "payload": encode(stored)})
-        text = "a replay has changed the payload of a step, and gets the result of the stored one"
-        self._parent.warn(f"{text}: step {step.name!r}, field {field or 'payload'!r}")
-        self._send()
-
-    def _go_on(self, must_pause: bool) -> None:
+        must_pause = self._handle_refusal(part, reply) if isinstance(reply, CallError) else self._store(part, reply)
         if must_pause:
             self._pausing = self._loop.after(self._pause, self._end_pause)
         elif self.unsent:
@@ -124,16 +83,14 @@ class Sender:
         self._pause = FIRST_PAUSE_SECONDS
         self.is_full = False
         if stored:
-            self._on_stored(stored, reply["after"] if self._is_linked else None)
+            self._on_stored(stored)
         return not stored
 
     def _handle_refusal(self, part: list[Step], refusal: CallError) -> bool:
         if refusal.reason == "too_many_steps":
-            if not self._may_go_unlinked(refusal):
-                return True
-            self._parent.warn(f"its further steps get no link to it: {refusal.description}")
-            self._is_linked = False
-        elif len(part) > 1 and refusal.code in OF_SOME:
+            self._on_no_links(refusal)
+            return True
+        if len(part) > 1 and refusal.code in OF_SOME:
             self._most = len(part) // 2
         elif refusal.code == "full":
             self._most = 1

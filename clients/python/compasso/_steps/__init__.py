@@ -1,1 +1,0 @@
-"""The steps of workflows, as in docs/reference/steps.md. Read steps.py first."""
