@@ -380,7 +380,7 @@ async function older(): Promise<void> {
   writeFileSync(join(home, 'old.tar'), gunzipSync(readFileSync(join(ROOT, 'test/vectors/backup-archive-1.tar.gz'))))
   await command(`restore ${join(home, 'old.tar')} --new-secret`)
   await start(APP)
-  assert.notDeepEqual((await rpc('users', {})).users, [], 'the backup is restored')
+  assert.equal((await rpc('history', { channel: 'afterwards' })).status, 'OK', 'the backup is restored')
   const channel = await open('app:secret')
   await send(channel)
   await checkBroker(5555, { queues: [SECRET], publish: () => send(channel) })
