@@ -378,9 +378,9 @@ async function missing(): Promise<void> {
 
 async function older(): Promise<void> {
   writeFileSync(join(home, 'old.tar'), gunzipSync(readFileSync(join(ROOT, 'test/vectors/backup-archive-1.tar.gz'))))
-  await command(`restore ${join(home, 'old.tar')} --new-secret`)
+  assert.match(await command(`restore ${join(home, 'old.tar')} --new-secret`), /now has 67 events/)
   await start(APP)
-  assert.equal((await rpc('history', { channel: 'afterwards' })).status, 'OK', 'the backup is restored')
+  assert.match(JSON.stringify(await rpc('channels', {})), /afterwards/)
   const channel = await open('app:secret')
   await send(channel)
   await checkBroker(5555, { queues: [SECRET], publish: () => send(channel) })
