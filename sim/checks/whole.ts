@@ -49,7 +49,9 @@ export function checkWhole(cluster: Cluster): void {
 export const showState = (state: unknown): string =>
   JSON.stringify(state, function (this: { upTo?: number }, key, value) {
     if (key === 'lingering' || key === 'swept' || (key === 'subject' && this.upTo)) return undefined
-    if (key === 'files' || key === 'storage') return Object.entries(value).sort()
+    if (key === 'files') return Object.entries(value).sort()
+    // A snapshot has these fields in an order of its own.
+    if (key === 'storage') return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
     // A snapshot sorts this set, whose order means nothing.
     if (key === 'declared' && value instanceof Set) return [...value].sort()
     return value instanceof Map || value instanceof Set ? [...value] : value
