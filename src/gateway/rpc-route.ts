@@ -70,7 +70,8 @@ export function addRpcRoute(app: FastifyInstance, { invokeFor, largeMemory, wait
       if (request.socket.destroyed) throw NO_MEMORY
     }
     const wantsWhole = !request.headers.prefer?.includes('large=preview')
-    const invoke = invokeFor(key, () => ticket.noRoom, request, waits.of(reply.raw), wantsWhole ? reserve : undefined)
+    const beginWait: BeginWait = (waitMs) => waits.beginWait(reply.raw, waitMs)
+    const invoke = invokeFor(key, () => ticket.noRoom, request, beginWait, wantsWhole ? reserve : undefined)
     const { response, done } = answer(message, invoke, (bytes) => admitResult(ticket, bytes))
     void done.then(() => ticket.release())
     const text = await response

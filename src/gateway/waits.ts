@@ -1,12 +1,14 @@
-/** Lets calls wait for jobs: each while its HTTP request is open, and few enough to shut no other calls out. */
+/**
+ * Admits long polls, the calls that wait for a job. Their number is limited, so that other calls get through. Each ends
+ * when its HTTP request is closed.
+ */
 import type { ServerResponse } from 'node:http'
 import { CallError } from '../client/client.ts'
-import type { BeginWait } from '../rpc/calls.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
 export type Waits = {
-  /** For the call of one request. */
-  of(response: ServerResponse): BeginWait
+  /** @returns a signal that ends the wait, or `'full'` if the call must be answered at once */
+  beginWait(response: ServerResponse, waitMs: number): AbortSignal | 'full'
   /** Ends all waits, and allows no more. */
   close(): void
 }
@@ -18,10 +20,10 @@ export function createWaits(): Waits {
   const waits = new Set<AbortController>()
   let isClosed = false
   return {
-    of: (response) => (waitMs) => {
+    beginWait(response, waitMs) {
       const { socket } = response
       if (socket === null || socket.destroyed) return AbortSignal.abort(GONE)
-      if (isClosed || waits.size >= HTTP_LIMITS.waits) return null
+      if (isClosed || waits.size >= HTTP_LIMITS.waits) return 'full'
       const wait = new AbortController()
       waits.add(wait)
       // Node sets the usual time again for the connection's next request.

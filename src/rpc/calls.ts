@@ -33,8 +33,8 @@ export type CallsOptions = {
 }
 
 type NoRoom = () => CallError | null
-/** Asks whether a call may wait for so long. @returns a signal that ends the wait, or null if it may not */
-export type BeginWait = (waitMs: number) => AbortSignal | null
+/** Asks whether a call may wait for so long. @returns a signal that ends the wait, or `'full'` if it may not */
+export type BeginWait = (waitMs: number) => AbortSignal | 'full'
 
 /** The time limit of a call with a large reply. */
 const DEADLINE_MS = 15_000
@@ -89,7 +89,8 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
       // In one batch, the publications of unrelated callers would reach subscribers as an array.
       const alone = publishes && index === null ? { alone: true } : {}
       const waitMs = waitOf(method, named.data)
-      const signal = waitMs > 0 && index === null ? beginWait?.(waitMs) : null
+      const wait = waitMs > 0 && index === null ? beginWait?.(waitMs) : undefined
+      const signal = wait === 'full' ? undefined : wait
       // A call that waits takes no slot, because a few idle workers would keep all slots.
       const call = largeReplies && !signal ? largeCall : client.call
       const data = waitMs > 0 && !signal ? { ...named.data, wait_ms: 0 } : named.data

@@ -119,11 +119,11 @@ test('wait_ms is taken as 0 in a batch, and where no wait is offered, as in the 
     discover: () => ({}),
     semaphore: new Semaphore(1),
   }
-  const waitOf = (index: number | null, beginWait?: () => AbortSignal | null) =>
+  const waitOf = (index: number | null, beginWait?: () => AbortSignal | 'full') =>
     createInvoke(options, null, () => null, beginWait)({ method: 'queue.take', params: { wait_ms: 500 }, index })
   const allow = (): AbortSignal => new AbortController().signal
   assert.deepEqual(
-    await Promise.all([waitOf(null, allow), waitOf(0, allow), waitOf(null, () => null), waitOf(null)]),
+    await Promise.all([waitOf(null, allow), waitOf(0, allow), waitOf(null, () => 'full'), waitOf(null)]),
     [500, 0, 0, 0].map((result) => ({ result })),
   )
 })
