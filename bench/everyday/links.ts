@@ -5,8 +5,7 @@ import { pathToFileURL } from 'node:url'
 import { type Channel, connect, type Message as Delivery, type Options } from 'amqplib'
 import type { CompassoTarget } from '../drivers/compasso.ts'
 import type { Message } from './messages.ts'
-import type { QueueType } from './results.ts'
-import type { Load } from './rows.ts'
+import type { Load, QueueType } from './rows.ts'
 
 export type Receiver = {
   /** The message is acked when the result resolves, or at once if that is null. */

@@ -1,13 +1,11 @@
 /** The results of a run, their summary, and their form on a terminal. */
 import { spreadOf, sum } from '../statistics.ts'
 import type { Lengths } from './options.ts'
-import { rowOf } from './rows.ts'
+import { type QueueType, rowOf } from './rows.ts'
 import type { Carried } from './traffic.ts'
 
 export const OWN = 'this'
 export const RABBITMQ = 'RabbitMQ'
-export const QUEUE_TYPES = ['classic', 'quorum'] as const
-export type QueueType = (typeof QUEUE_TYPES)[number]
 
 /** The name of RabbitMQ with queues of this type. */
 export const peerOf = (type: QueueType): string => `${RABBITMQ} ${type}`

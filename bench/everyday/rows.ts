@@ -1,6 +1,9 @@
 /** The everyday loads, and the rows that are made of them. */
 import { UsageError } from '../options.ts'
 
+export const QUEUE_TYPES = ['classic', 'quorum'] as const
+export type QueueType = (typeof QUEUE_TYPES)[number]
+
 export type Load = {
   title: string
   /** The title in README.pt-BR.md. */

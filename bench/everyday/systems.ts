@@ -4,7 +4,8 @@ import type { Version } from '../cluster.ts'
 import { createNodes } from '../nodes.ts'
 import { runRabbitmq } from '../peers/rabbitmq-cluster.ts'
 import { natively, type OpenLink, overAmqp } from './links.ts'
-import { peerOf, type QueueType } from './results.ts'
+import { peerOf } from './results.ts'
+import type { QueueType } from './rows.ts'
 
 export type System = {
   name: string

@@ -6,8 +6,6 @@ import {
   isImageNode,
   OWN,
   peerOf,
-  QUEUE_TYPES,
-  type QueueType,
   RABBITMQ,
   type Results,
   rounded,
@@ -15,7 +13,7 @@ import {
   summaryOf,
   timesBetter,
 } from './results.ts'
-import { OPTIONAL_ROWS, PAGE_ROWS, type Row, rowOf, SLOW_FSYNC_MS } from './rows.ts'
+import { OPTIONAL_ROWS, PAGE_ROWS, QUEUE_TYPES, type QueueType, type Row, rowOf, SLOW_FSYNC_MS } from './rows.ts'
 
 /** A row has a line for each type of RabbitMQ's queues that took part. */
 type Line = Row & { type: QueueType; own: Summary; peer: Summary }
