@@ -1,5 +1,5 @@
 /**
- * `npm run bench:steps` compares 10,000 steps of one parent with 10,000 plain jobs, in turns on three servers. Both
+ * `npm run bench:steps` compares 10,000 steps of one workflow with 10,000 plain jobs, in turns on three servers. Both
  * have the same worker. The plain jobs are added with `addMany`, and nobody reads their results.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -13,7 +13,7 @@ const ROUNDS = 7
 const cluster = await startCluster({ bots: 0, asShipped: true })
 await cluster.ready
 const client = connect({ broker: cluster.config.brokerUrls })
-const [parts, parents] = [client.queue<number, number>('parts'), client.queue<null, null>('parents')]
+const [parts, parents] = [client.queue<number, number>('parts'), client.workflow<null, null>('parents')]
 let left = 0
 
 async function runPlain(): Promise<void> {
@@ -38,7 +38,10 @@ try {
   parents.work((job) => Promise.all(NUMBERS.map((one) => job.step(`part ${one}`, parts, one))).then(() => null))
   const ratios: number[] = []
   for (let round = 1; round <= ROUNDS; round++) {
-    const [plain, steps] = [await msOf(runPlain), await msOf(async () => (await parents.add(null)).result())]
+    const [plain, steps] = [
+      await msOf(runPlain),
+      await msOf(async () => (await parents.start(`round ${round}`, null)).result()),
+    ]
     ratios.push(steps / plain)
     console.log(`round ${round}: plain jobs ${plain} ms, steps ${steps} ms`)
   }

@@ -5,7 +5,7 @@
  * workers and nodes are killed and start again. Each workflow must then send exactly one message, and not early.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Client, connect } from '../../src/client/client.ts'
+import { connect, type FullClient } from '../../src/client/client.ts'
 import type { AskTarget } from '../../src/platform/net/ask.ts'
 import { askStorage } from '../../src/platform/net/ask-storage.ts'
 import {
@@ -50,7 +50,7 @@ const GOALS = { events: 0, morePercent: 2, megabytes: (512 * 2 ** 20) / 1e6, sta
 type Figures = Partial<Record<SleeperWork['figure'], number>>
 type Stage = {
   cluster: Cluster
-  client: Client
+  client: FullClient
   ports: AskTarget[]
   workers: SleeperWorker[]
   roundMs: number
@@ -101,7 +101,7 @@ export async function measureSleepers(setting: Setting, { options, say }: Bench)
 
 async function measure(stage: Stage, count: number): Promise<{ own: Figures; base: Figures }> {
   const { cluster, client, roundMs, say } = stage
-  await client.queue(SLEEPERS).set()
+  await client.workflow(SLEEPERS).set()
   await client.call('channel', { channel: WOKEN })
   startWorkers(stage)
   say('sleepers: measuring the cluster without them')
@@ -145,7 +145,7 @@ const secondsTo = (time: number): number => Math.round((time - Date.now()) / 100
 
 const tooSlow = (): Error => new Error('parking and compacting took much longer than planned; raise --seconds')
 
-const countsOf = async (client: Client) =>
+const countsOf = async (client: FullClient) =>
   (await client.call('queues', { queue: SLEEPERS }, { deadlineMs: LIMIT_MS })).queues[0]!
 
 const peakMemory = (cluster: Cluster): number =>
@@ -208,7 +208,7 @@ async function rest({ cluster, ports, workers, roundMs }: Stage): Promise<{ even
   return { idle, events: (await look(cluster, ports)).position - position }
 }
 
-async function checkWoken(client: Client, numbers: readonly number[]): Promise<void> {
+async function checkWoken(client: FullClient, numbers: readonly number[]): Promise<void> {
   const woken = await readWoken(client)
   const finished = new Set(woken.map(({ n }) => n))
   const lost = numbers.filter((n) => !finished.has(n)).length

@@ -53,6 +53,6 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   server('Q81: a step inherits no priority', 'workflows/add', 'step.priority == null', 'false'),
   library('a dropped job begins unchecked', 'lease/runner', 'this.#host.isStale()', 'false'),
   library('a drop breaks a serial lease', 'lease/checker', 'reply.closed.includes(n)', 'false'),
-  library('a postponed job fails', 'job', 'this.#postponement !== null && this.#host.hasWaits', 'false'),
+  library('a postponed job fails', 'job', 'return this.released()', 'void 0'),
   library('a prefetched job of a held key begins', 'lease/lease', 'job.key !== key', 'true'),
 ]

@@ -25,7 +25,7 @@ const ROWS: readonly Row[] = [
   ['H6, a large job shares its lease', 'services/queues/message.js', 'LARGE_BYTES = 1 << 20', 'LARGE_BYTES = 1'],
   ['H6, an older reader gets no result', 'server/queues/read-replies.js', 'fieldsOf(replyTo).large === true', 'true'],
   ['H7, a second upload draws its id', COMMIT, 'sha256Of(id).slice(0, 32)', 'randomUUID()'],
-  ['H7, the refusal of a piece is final', COMMIT, 'error.retriable ||', 'true ||'],
+  ['H7, the refusal of a piece is final', COMMIT, '|| error.retriable', '|| true'],
 ]
 
 export const LARGE_VALUE_MUTANTS: readonly Mutant[] = ROWS.map(([name, file, find, replace]) => ({

@@ -67,7 +67,7 @@ const one = (name: string, load: () => Promise<Add>): Entry => ({ names: [name],
 const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
   'Job queues:': [
     {
-      names: ['queues', 'queue', 'enqueue', 'work', 'progress', 'step', 'job', 'schedules', 'schedule'],
+      names: ['queues', 'queue', 'enqueue', 'work', 'progress', 'job', 'schedules', 'schedule'],
       load: async () => (await import('./commands/queues/queues.ts')).addQueues,
     },
   ],

@@ -29,6 +29,7 @@ export async function runCommand(words: readonly string[]): Promise<void> {
     const garbled = findGarbled(words)
     if (garbled !== -1) throw misuse(`argument ${garbled + 1} ${NOT_UTF8}`)
     if (/^(help|--help|-h) (all|--all)$/.test(words.join(' '))) return void process.stdout.write(fullHelp(program))
+    if (words[0] === 'step') await (await import('./commands/queues/upgrade/step.ts')).refuseStep()
     const guess = explainGuess(words)
     if (guess !== null) throw misuse(guess)
     if (!UNWARNED.has(words[0] ?? '')) warnOnce()

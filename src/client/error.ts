@@ -37,17 +37,13 @@ export type QueueErrorCode =
   | ErrorCode
   /** The broker has refused the connection's key, or needs one. The cluster's log has the cause. */
   | 'key_refused'
-  /** The awaited job or step has failed for good. The description has its last error. */
+  /** The awaited job or step is dead. The description has its last error. */
   | 'job_dead'
   /** The awaited job or step was dropped. */
   | 'job_dropped'
-  /** A workflow has used the name of an earlier step with another queue, or under `strictSteps` another payload. */
-  | 'step_changed'
-  /** A workflow waits for a step that needs the workflow's own slot, key, or position in a serial queue. */
-  | 'deadlock'
-  /** The signal for which a job has waited did not come in time. */
+  /** The signal for which a workflow has waited did not come in time. */
   | 'wait_timeout'
-  /** The function of a workflow's `job.run` has failed for good. The description has its last error. */
+  /** The function of a workflow's `job.run` has no attempt left. The description has its last error. */
   | 'run_failed'
   /** `job.postpone` ends its handler with this. */
   | 'postponed'

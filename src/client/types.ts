@@ -216,7 +216,7 @@ export type Client = {
   close(graceMs?: number): Promise<void>
 }
 
-/** A `Client` whose handlers can wait and postpone, and whose queues can signal. */
+/** A `Client` whose handlers can postpone their jobs. */
 export type WorkflowClient = {
   /** A queue with the types of its payloads and results. This makes no request; its `set` makes the queue. */
   queue<Payload = unknown, Result = unknown>(name: string): WorkflowQueue<Payload, Result>

@@ -3,29 +3,24 @@ import { setImmediate } from 'node:timers/promises'
 import { CallError } from '../client/error.ts'
 import { textOf } from '../client/error-text.ts'
 import type { Job, PostponeOptions, StepOptions, WaitForOptions, WorkflowJob } from '../client/queues/types.ts'
+import { refuseJobFields, refuseJobMethods } from '../client/queues/upgrade/plain-steps.ts'
 import { isInLostBranch, race } from '../client/queues/workflows/races.ts'
 import { codeOf, RunError } from '../client/queues/workflows/record.ts'
 import type { RunContext, WorkflowContext } from '../client/queues/workflows/types.ts'
 
-export type JobFields = Partial<Omit<Job, 'payload' | 'step'>> & {
-  /** Stands in for the workers of all steps: what it returns or throws is the step's outcome. */
-  step?: (name: string, queue: { readonly name: string }, payload: unknown, options?: StepOptions) => unknown
-  /** Sees each sleep, which ends when this has. */
-  sleep?: (name: string, ms: number) => unknown
-  /** Returns the value of each signal, or throws its time-out. */
-  waitFor?: (name: string, options?: WaitForOptions) => unknown
+export type JobFields = Partial<Omit<Job, 'payload'>> & {
   /** Sees a postponement, before the job throws `postponed`. */
   postpone?: (ms: number, options?: PostponeOptions) => unknown
 }
 
 /**
- * Makes a job in its first attempt. Its follow-ups and its progress go nowhere, its sleeps end at once, and its steps
- * and waits for signals are rejected.
+ * Makes a job in its first attempt. Its follow-ups and its progress go nowhere.
  * @param fields replace the defaults, as in `{ attempt: 3, send: mock.fn() }`
  */
 export function makeJob<Payload>(payload: Payload, fields: JobFields = {}): WorkflowJob<Payload> {
-  const { n = 1, send = (): void => {}, step = refuseStep, waitFor = refuseWait } = fields
-  return {
+  refuseJobFields(fields)
+  const { n = 1, send = (): void => {} } = fields
+  const job: WorkflowJob<Payload> = {
     n,
     id: fields.id ?? `job-${n}`,
     timestamp: fields.timestamp ?? Date.now(),
@@ -42,32 +37,26 @@ export function makeJob<Payload>(payload: Payload, fields: JobFields = {}): Work
     signal: fields.signal ?? new AbortController().signal,
     send,
     sendTo: fields.sendTo ?? ((queue, ...rest) => send(queue.name, ...rest)),
-    step: async (...given) => step(...given) as never,
     progress: fields.progress ?? (() => {}),
-    sleep: async (...given) => void (await fields.sleep?.(...given)),
-    waitFor: async (...given) => ((await waitFor(...given)) ?? null) as never,
     postpone(...given) {
       fields.postpone?.(...given)
       throw new CallError('postponed', `job ${n} is postponed by ${given[0]} ms`, true)
     },
   }
+  refuseJobMethods(job)
+  return job
 }
 
 export type WorkflowJobFields<Payload = unknown> = Pick<
   JobFields,
-  | 'id'
-  | 'n'
-  | 'timestamp'
-  | 'attempt'
-  | 'key'
-  | 'priority'
-  | 'meta'
-  | 'signal'
-  | 'progress'
-  | 'step'
-  | 'sleep'
-  | 'waitFor'
+  'id' | 'n' | 'timestamp' | 'attempt' | 'key' | 'priority' | 'meta' | 'signal' | 'progress'
 > & {
+  /** Stands in for the workers of all steps: what it returns or throws is the step's outcome. */
+  step?: (name: string, queue: { readonly name: string }, payload: unknown, options?: StepOptions) => unknown
+  /** Sees each sleep, which ends when this has. */
+  sleep?: (name: string, ms: number) => unknown
+  /** Returns the value of each signal, or throws its time-out. */
+  waitFor?: (name: string, options?: WaitForOptions) => unknown
   /** Stands in for all runs: what it returns or throws is the run's outcome. `call` calls the run's own function. */
   run?: (name: string, call: () => unknown) => unknown
   /** Sees the next payload. What it returns is what `job.beginAgain` gives, so a handler that returns that ends. */
@@ -76,17 +65,15 @@ export type WorkflowJobFields<Payload = unknown> = Pick<
 
 /**
  * Like `makeJob`, for the handler of a workflow. Each run calls its function once, and fails with `run_failed` if that
- * throws. Without `waitFor`, no signal comes: a wait loses its race against a sleep, and is rejected otherwise.
+ * throws. Its sleeps end at once, and without `step`, its steps are rejected. Without `waitFor`, no signal comes: a
+ * wait loses its race against a sleep, and is rejected otherwise.
  */
 export function makeWorkflowJob<Payload>(
   payload: Payload,
   fields: WorkflowJobFields<Payload> = {},
 ): WorkflowContext<Payload> {
-  const { id, n, timestamp, attempt, key, priority, meta, signal, progress, step, sleep, waitFor } = makeJob(payload, {
-    ...fields,
-    waitFor: fields.waitFor ?? missSignal,
-  })
-  const { run = (_, call) => call(), beginAgain } = fields
+  const { run = (_, call) => call(), step = refuseStep, sleep, waitFor = missSignal, beginAgain, ...others } = fields
+  const { id, n, timestamp, attempt, key, priority, meta, signal, progress } = makeJob(payload, others)
   let runs = 0
   /** A branch that has lost `job.race` begins no operation, and gets no outcome. */
   const unlessLost =
@@ -106,9 +93,9 @@ export function makeWorkflowJob<Payload>(
     meta,
     signal,
     progress,
-    waitFor: unlessLost(waitFor),
-    step: unlessLost(step as WorkflowContext['step']),
-    sleep: unlessLost(sleep),
+    waitFor: unlessLost(async (...given: Parameters<typeof waitFor>) => (await waitFor(...given)) ?? null),
+    step: unlessLost(async (...given: Parameters<typeof step>) => step(...given)),
+    sleep: unlessLost(async (name: string, ms: number) => void (await sleep?.(name, ms))),
     run: unlessLost(async (name: string, fn: (run: RunContext) => unknown) => {
       const context = { id: `${id}-run-${++runs}`, attempt: 1, signal }
       try {
@@ -131,11 +118,7 @@ async function missSignal(name: string): Promise<never> {
 }
 
 function refuseStep(name: string): never {
-  throw new TypeError(`the step ${JSON.stringify(name)} needs a result, as in makeJob(payload, { step: () => result })`)
-}
-
-function refuseWait(name: string): never {
   throw new TypeError(
-    `the signal ${JSON.stringify(name)} needs a value, as in makeJob(payload, { waitFor: () => value })`,
+    `the step ${JSON.stringify(name)} needs a result, as in makeWorkflowJob(payload, { step: () => result })`,
   )
 }

@@ -66,7 +66,7 @@ for (const [what, facts, required] of [
 
 test('an optional member can be recorded, and so can a new type that stands in for the one that it extends', (t) => {
   const folder = temporaryFolder(t)
-  record(folder, without(/strictSteps|NewJob/))
+  record(folder, without(/waitForQueue|NewJob/))
   assert.ok(record(folder, surface).includes('api/library.txt: NewJob requires payload'))
   assert.ok(surface.library!.includes('Queue.addMany(1)[]: SendOptions'))
 })

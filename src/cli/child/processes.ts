@@ -3,10 +3,9 @@
  * because programs such as `timeout` make groups of their own.
  */
 
-import { type ChildProcess, execFile } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { promisify } from 'node:util'
 
 /** The time between SIGTERM and SIGKILL. */
 const KILL_MS = 2000
@@ -25,7 +24,7 @@ export async function endProcesses(child: ChildProcess): Promise<void> {
 }
 
 /** @returns whether the group exists */
-export function send(group: number, signal: NodeJS.Signals | 0): boolean {
+function send(group: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(-group, signal)
   } catch {
@@ -33,7 +32,7 @@ export function send(group: number, signal: NodeJS.Signals | 0): boolean {
   }
 }
 
-type Living = { pid: string; group: number; session: number }
+type Living = { group: number; session: number }
 
 /** Commands that end together share each look at the processes. */
 let nextLook: Promise<Living[] | null> | undefined
@@ -49,28 +48,6 @@ function look(): Promise<Living[] | null> {
   return nextLook
 }
 
-/** The command lines of a session's living processes after a short pause. Outside Linux, those of its first group. */
-export async function argumentsIn(session: number): Promise<string[][]> {
-  const living = await look()
-  if (living !== null) return living.flatMap((one) => (one.session === session ? readArguments(one.pid) : []))
-  const { stdout } = await promisify(execFile)('ps', ['-A', '-o', 'pgid=', '-o', 'args=']).catch(() => ({ stdout: '' }))
-  const rows = stdout.split('\n').map((row) => row.trim().split(/\s+/))
-  return rows.flatMap(([group, ...words]) => (Number(group) === session ? [words] : []))
-}
-
-/** For a process that a command has started: whether that command has ended. Only Linux can tell. */
-export const hasOutlivedCommand = (): boolean =>
-  readProcess(String(process.pid)).some(({ session }) => session > 0 && readProcess(String(session)).length === 0)
-
-function readArguments(pid: string): string[][] {
-  try {
-    return [readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')]
-  } catch {
-    // The process has ended meanwhile.
-    return []
-  }
-}
-
 /** The groups of a session that have a living process after a short pause. */
 async function groupsOf(session: number): Promise<number[]> {
   const living = await look()
@@ -83,7 +60,7 @@ function readProcess(name: string): Living[] {
   try {
     const stat = readFileSync(`/proc/${name}/stat`, 'latin1')
     const [state, , group, session] = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-    return state === 'Z' ? [] : [{ pid: name, group: Number(group), session: Number(session) }]
+    return state === 'Z' ? [] : [{ group: Number(group), session: Number(session) }]
   } catch {
     // The process has ended meanwhile.
     return []

@@ -10,10 +10,9 @@ import { LARGE_JSON_BYTES } from '../../protocol/payload/large-json.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { unguard } from './guard.ts'
 import { lastLines, type Output, readOutput } from './output.ts'
-import { endProcesses, send } from './processes.ts'
+import { endProcesses } from './processes.ts'
 import { whyUnusable } from './program.ts'
 import { type Started, start } from './start.ts'
-import { stepPhasesIn } from './step-processes.ts'
 
 export type ChildOptions = {
   /** Variables in addition to those of this process. */
@@ -21,7 +20,7 @@ export type ChildOptions = {
   /** Ends the command and the processes that it has started. */
   signal: AbortSignal
   /** Called when the command runs and cannot outlive this process. */
-  onStart?(pid: number): void
+  onStart?(): void
   warn(text: string): void
   /** Whether the output may be a large value. Otherwise it must fit into a frame. */
   isLarge?: boolean
@@ -58,7 +57,7 @@ export class CannotStart extends ChildError {}
 export async function runChild(command: readonly string[], json: string, options: ChildOptions): Promise<Output> {
   const program = command[0]!
   const started = await startWithRetries(command, options)
-  options.onStart?.(started.child.pid!)
+  options.onStart?.()
   const { output, errors, isInterrupted, isHeld } = await attend(started, json, options)
   const { exitCode, signalCode } = started.child
   if (isInterrupted) throw new ChildError(`${program} was interrupted: ${firstLine(options.signal.reason)}`)
@@ -90,11 +89,6 @@ async function startWithRetries(command: readonly string[], { env, signal }: Chi
     }
   }
   throw new ChildError(`${program} was not started: ${firstLine(signal.reason)}`)
-}
-
-/** A step that a command has begun in the background can be stored only while its job runs. */
-async function untilStepsAreStored(session: number, signal: AbortSignal): Promise<void> {
-  while (!signal.aborted && send(session, 0) && (await stepPhasesIn(session)).some((phase) => phase !== 'waiting'));
 }
 
 type Ended = {
@@ -132,7 +126,6 @@ async function attend({ child, stdin, stdout, stderr }: Started, json: string, o
   stdin.on('error', () => {}).end(`${json}\n`)
   const forget = onAbort(signal, end)
   await new Promise((resolve) => child.on('exit', resolve))
-  if (child.exitCode === 0) await untilStepsAreStored(child.pid!, signal)
   forget()
   const isInterrupted = signal.aborted
   // If this process was paused, it first reads what has arrived meanwhile.

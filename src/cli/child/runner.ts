@@ -1,6 +1,5 @@
 /** The commands of one worker of `work` or `serve`, and how that worker stops. */
 
-import { RELEASE_JOB } from '../../client/queues/job.ts'
 import { aborted, onAbort } from '../../platform/base/waiting.ts'
 import { EXIT, Failure, misuse } from '../failure.ts'
 import { say } from '../terminal/output.ts'
@@ -8,21 +7,17 @@ import { beforeLeaving, leave, surviveHangUp } from '../terminal/signals.ts'
 import type { Output } from './output.ts'
 import { whyUnusable } from './program.ts'
 import { CannotStart, type ChildOptions, runChild } from './run.ts'
-import { stepPhasesIn } from './step-processes.ts'
 
 type Stoppable = { stop(graceMs?: number): Promise<void>; done?: Promise<void> }
 
 const BROKEN_OFF = new Error('the worker was stopped')
 /** A command of another user, or one that hangs in the kernel, may outlast SIGKILL. */
 const LAST_WAIT_MS = 15_000
-/** How often a stopping worker looks for commands that wait for a step. */
-const PARENTS_MS = 1000
 
 export class Runner {
   readonly #command: readonly string[]
   readonly #unit: string
   readonly #running = new Map<AbortController, Promise<unknown>>()
-  readonly #pids = new Map<AbortController, number>()
   #worker: Stoppable | undefined
   #isGivingBack = false
   #failure: Failure | undefined
@@ -43,22 +38,16 @@ export class Runner {
     if (!this.#isGivingBack) {
       const ending = new AbortController()
       const forget = onAbort(signal, () => ending.abort(signal.reason))
-      const onStart = (pid: number): void => {
-        this.#pids.set(ending, pid)
-        options.onStart?.(pid)
-      }
-      const running = runChild(this.#command, json, { ...options, onStart, signal: ending.signal })
+      const running = runChild(this.#command, json, { ...options, signal: ending.signal })
       this.#running.set(ending, running)
       try {
         return await running
       } catch (error) {
-        if (ending.signal.reason === RELEASE_JOB) throw RELEASE_JOB
         if (error instanceof CannotStart) this.#fail(error)
         else if (ending.signal.reason !== BROKEN_OFF) throw error
       } finally {
         forget()
         this.#running.delete(ending)
-        this.#pids.delete(ending)
       }
     }
     await aborted(signal)
@@ -85,19 +74,8 @@ export class Runner {
 
   async #finish(): Promise<void> {
     say(this.#running.size === 0 ? 'stopping' : `stopping after ${this.#counted} — a second Ctrl-C stops at once`)
-    if (this.#unit === 'job') setInterval(() => this.#giveBackParents(), PARENTS_MS).unref()
     await this.#worker!.stop()
     await Promise.allSettled(this.#running.values())
-  }
-
-  /** The workers of their steps may be stopping too. The next attempt finds the same steps. */
-  #giveBackParents(): void {
-    for (const [ending, pid] of this.#pids)
-      void stepPhasesIn(pid).then((phases) => {
-        if (ending.signal.aborted || !this.#pids.has(ending) || phases.every((phase) => phase === 'starting')) return
-        say('giving back a job that waits for a step')
-        ending.abort(RELEASE_JOB)
-      })
   }
 
   #breakOff(): void {

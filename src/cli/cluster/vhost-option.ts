@@ -3,16 +3,13 @@ import type { Command } from 'commander'
 import { misuse } from '../failure.ts'
 import { givenByAmqpName } from '../terminal/queue-names.ts'
 
-/** `step` speaks only to the worker that runs it. */
-const WITHOUT_CLUSTER = ['step']
-
 export function addVhostOptions(command: Command): void {
   for (const inner of command.commands) addVhostOptions(inner)
   const names = command.registeredArguments.map((argument) => argument.name())
   const at = names.findIndex((name) => name === 'queue' || name === 'channel')
   const isArgument = at !== -1
   const hasOption = command.options.some(({ long }) => long === '--channel')
-  if (!(isArgument || hasOption) || WITHOUT_CLUSTER.includes(command.name())) return
+  if (!isArgument && !hasOption) return
   const needsQueue = names[at] === 'queue' || command.name() === 'enqueue'
   command.option('--vhost <name>', 'the virtual host of an AMQP queue').hook('preAction', async () => {
     const options = command.opts<{ vhost?: string; channel?: string }>()

@@ -1,7 +1,6 @@
 /**
- * Waits until jobs have ended, which means that they are done, dead (failed for good) or dropped. `client.result` uses
- * this, and so do the steps of workflows. Each call of `endOf` creates a *reader*, and the readers that are created for
- * one queue in one turn of the event loop share a long poll (`queue:results`).
+ * Waits until jobs are done, dead or dropped, for `client.result`. Each call of `endOf` creates a *reader*, and the
+ * readers that are created for one queue in one turn of the event loop share a long poll (`queue:results`).
  *
  * A reader never joins a poll that is already under way, because that poll's answer may be older than an erasure of the
  * job. A wait that begins after an erasure must not get the erased result (invariant Q41 in services/queues/README.md).
@@ -14,9 +13,6 @@ import { LIMITS } from '../../protocol/limits.ts'
 import type { EndedJob } from '../../services/queues/reads/job-history.ts'
 import { CallError } from '../error.ts'
 import { isEarly, pauseAfter } from './polling.ts'
-
-/** How long a poll waits while other polls are queued behind it, so that all of them get their turn. */
-const SHORT_POLL_MS = 1000
 
 /** Makes a request, and repeats it until it is answered or the signal is aborted. */
 type Ask = (service: string, fields: Data, signal: AbortSignal) => Promise<Data>
@@ -41,18 +37,14 @@ type Poll = { readers: Reader[]; ended: AbortController }
 
 export class AwaitedJobs {
   readonly #ask: Ask
-  readonly #maxPolls: number
   /** The readers of each poll that is not sent yet. */
   readonly #unsent: Reader[][] = []
   /** For each queue, the entry of `#unsent` that further readers may still join. */
   readonly #joinable = new Map<string, Reader[]>()
-  #activePolls = 0
   #isScheduled = false
 
-  /** @param maxPolls how many polls may be under way at a time; further ones wait for their turn */
-  constructor(ask: Ask, maxPolls: number = Number.POSITIVE_INFINITY) {
+  constructor(ask: Ask) {
     this.#ask = ask
-    this.#maxPolls = maxPolls
   }
 
   /**
@@ -100,23 +92,20 @@ export class AwaitedJobs {
     setImmediate(() => {
       this.#isScheduled = false
       this.#joinable.clear()
-      const waitMs = this.#activePolls + this.#unsent.length >= this.#maxPolls ? SHORT_POLL_MS : LIMITS.waitMs
-      for (const gathered of this.#unsent.splice(0, this.#maxPolls - this.#activePolls)) {
+      for (const gathered of this.#unsent.splice(0)) {
         const readers = gathered.filter(({ isSettled }) => !isSettled)
-        if (readers.length > 0) void this.#runPoll({ readers, ended: new AbortController() }, waitMs)
-        else this.#schedule()
+        if (readers.length > 0) void this.#runPoll({ readers, ended: new AbortController() })
       }
     })
   }
 
-  async #runPoll(poll: Poll, waitMs: number): Promise<void> {
+  async #runPoll(poll: Poll): Promise<void> {
     const { readers } = poll
     const { signal } = poll.ended
     const sentAt = performance.now()
     for (const reader of readers) reader.poll = poll
-    this.#activePolls++
     try {
-      const fields = { queue: readers[0]!.queue, jobs: readers.map(({ n }) => n), wait_ms: waitMs }
+      const fields = { queue: readers[0]!.queue, jobs: readers.map(({ n }) => n), wait_ms: LIMITS.waitMs }
       const ended = (await this.#ask('queue:results', fields, signal)).ended as EndedJob[]
       for (const job of ended) deliver(job, readers)
       const earlyAnswers = ended.length === 0 && isEarly(sentAt) ? readers[0]!.earlyAnswers + 1 : 0
@@ -125,7 +114,6 @@ export class AwaitedJobs {
     } catch (error) {
       for (const reader of readers) settle(reader).reject(error instanceof CallError ? copyOf(error) : error)
     }
-    this.#activePolls--
     for (const reader of readers) this.#enlist(reader)
     this.#schedule()
   }

@@ -6,10 +6,6 @@
  *
  * In a *serial* queue, jobs must be done strictly in order. There, the jobs after a refused one are released, which
  * returns them to the queue.
- *
- * A worker *leases* jobs for a limited time, and `lease_lost` refuses a job that is no longer in its lease. A
- * *follow-up* is a message that a handler sends together with its result. A *step* is a job that a *parent* job has
- * added.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -32,8 +28,6 @@ export type Finishing = {
   finish(fields: Data): Promise<unknown>
   /** Whether the queue is serial, so that a job may be done only after all earlier jobs are. */
   isSerial: boolean
-  /** Whether requests list the dead steps whose errors the handlers have caught. */
-  knowsReceived: boolean
   /** Whether the job is known to be *closed*, which means done or dropped, so that it never runs again. */
   isClosed(job: Attempt): Promise<boolean>
   /** Called for each outcome that was refused. */
@@ -129,27 +123,15 @@ async function failAlone(outcome: Outcome, refusal: CallError, finishing: Finish
  * Sends one request.
  * @returns the refusal, or null if the outcomes are stored
  */
-async function tryFinish(
-  outcomes: readonly Outcome[],
-  { finish, onDone, knowsReceived }: Finishing,
-): Promise<CallError | null> {
+async function tryFinish(outcomes: readonly Outcome[], { finish, onDone }: Finishing): Promise<CallError | null> {
   try {
-    const fields = fieldsOf(outcomes)
-    // An empty list must be sent too, because without the field the cluster drops all dead steps of these jobs.
-    if (knowsReceived && fields.done !== undefined) fields.received = receivedBy(outcomes)
-    await finish(fields)
+    await finish(fieldsOf(outcomes))
     for (const outcome of outcomes) if (outcome.kind === 'done') onDone(outcome.returned, outcome.job)
     return null
   } catch (error) {
     if (error instanceof CallError) return error
     throw error
   }
-}
-
-function receivedBy(outcomes: readonly Outcome[]): number[] {
-  const steps: number[] = []
-  for (const outcome of outcomes) if (outcome.kind === 'done') for (const n of outcome.received) steps.push(n)
-  return steps.slice(0, LIMITS.receivedSteps)
 }
 
 function fieldsOf(outcomes: readonly Outcome[]): Data {
@@ -171,15 +153,8 @@ function fieldsOf(outcomes: readonly Outcome[]): Data {
     else if (outcome.kind === 'postponed')
       lists.postponed.push({ n, delay_ms: outcome.delayMs, whole_key: outcome.wholeKey || undefined })
     else if (outcome.kind === 'failed') {
-      const { error, delayMs, final, timedOut, cause } = outcome
-      lists.failed.push({
-        n,
-        error,
-        delay_ms: delayMs,
-        final,
-        ...(timedOut !== undefined && { timed_out: timedOut }),
-        ...(cause !== undefined && { cause }),
-      })
+      const { error, delayMs, final, cause } = outcome
+      lists.failed.push({ n, error, delay_ms: delayMs, final, ...(cause !== undefined && { cause }) })
     } else {
       lists.done.push({ n, result: outcome.result })
       for (const followUp of outcome.send) lists.send.push(followUp)

@@ -33,6 +33,7 @@ import type {
   WorkflowQueue,
   WorkOptions,
 } from './types.ts'
+import { refuseOptions, refuseSignal } from './upgrade/plain-steps.ts'
 
 /** The protocol's name for each option of `set` and `declare`. */
 const FIELD_BY_OPTION = new Map([
@@ -50,8 +51,6 @@ const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
   'onError',
   'onDone',
   'waitForQueue',
-  'strictSteps',
-  'park',
 ]
 
 /** The parts of the client that a queue's methods use. */
@@ -115,7 +114,7 @@ export function createQueue<Payload, Result>(
     for (const job of jobs) checkIsNotJob(job)
     return jobs.length > 0 ? call(service, { queue: name, jobs }) : null
   }
-  return {
+  return refuseSignal<WorkflowQueue<Payload, Result>>({
     name,
     async set(settings = {}) {
       await call('queue.set', { queue: name, ...fieldsOfSettings(settings) })
@@ -130,6 +129,7 @@ export function createQueue<Payload, Result>(
     work(options: WorkOptions | WorkflowHandler<Payload, Result>, handler?: WorkflowHandler<Payload, Result>) {
       if (typeof options === 'function' && handler === undefined) return client.work(name, options)
       if (typeof options === 'function') throw new TypeError('the options come first: work(options, handler)')
+      refuseOptions(options)
       checkOptions(options, WORK_OPTIONS)
       return client.work(name, options, handler!)
     },
@@ -163,11 +163,6 @@ export function createQueue<Payload, Result>(
     get: (job: number | { dedupe: string }, options?: GetOptions) =>
       readJob(call, client.fetchLarge, name, job, options) as Promise<JobStatus<Result, Payload> | undefined>,
     counts: () => readCounts(call, name),
-    async signal(n, signal, value) {
-      checkIsNotJob(n)
-      const { duplicate } = await call('queue:signal', { queue: name, n, name: signal, value })
-      return { duplicate: duplicate === true }
-    },
     async drop(jobs) {
       const { leased } = (await callForJobs('queue.drop', jobs)) ?? { leased: [] }
       return { leased } as DroppedJobs
@@ -178,7 +173,7 @@ export function createQueue<Payload, Result>(
     async purge() {
       await call('queue.purge', { queue: name })
     },
-  }
+  })
 }
 
 export function fieldsOfSettings(settings: QueueSettings): Data {

@@ -1,14 +1,7 @@
 /**
- * `Attempt` is the `job` object that a worker passes to a handler, for one attempt at one job. It collects what the
- * handler does: *follow-ups* (messages that are stored together with the result), *steps* (jobs of other queues that
- * the handler adds and awaits), and *waits* (sleeps, and waits for signals).
- *
- * When the attempt is over, the worker calls `done`, `failed`, `released`, `parked` or `postponed`, which return the
- * `Outcome` that is reported to the cluster. The last three return the job to its queue without using up an attempt: at
- * once, when a step or wait has ended, or after a delay.
- *
- * A job that has failed for good is *dead*. The getters `send`, `sendTo`, `step`, `sleep`, `waitFor`, `postpone` and
- * `progress` return the functions that a handler calls, which types.ts documents.
+ * `Attempt` is the `job` object that a worker passes to a handler, for one attempt at one job. Its getters return the
+ * functions that types.ts documents. When the attempt is over, the worker calls `done`, `failed`, `released`, `parked`
+ * or `postponed`, which return the `Outcome` that is reported to the cluster.
  */
 
 import { types } from 'node:util'
@@ -19,25 +12,20 @@ import { quote } from '../../protocol/errors.ts'
 import { SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
 import type { Large } from '../../protocol/large.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import type { Inherited } from '../../protocol/lineage.ts'
 import { encodeExactly } from '../../protocol/msgpack/codec.ts'
 import { HandlerRun } from '../closing/run.ts'
 import { CallError } from '../error.ts'
 import { textOf } from '../error-text.ts'
 import { captureValue } from '../large/value.ts'
+import { ignoreRejections } from './ignore-rejections.ts'
 import { captureProgress } from './lease/progress.ts'
 import { checkOptions, JOB_OPTIONS, jobFieldsOf, postponementOf } from './options.ts'
 import { withStack } from './stacks.ts'
-import type { Activity } from './steps/activity.ts'
-import { ignoreRejections } from './steps/promise-hooks.ts'
-import { isFinalStepError } from './steps/step.ts'
-import type { Steps } from './steps/steps.ts'
-import { timeoutBehind } from './steps/wait.ts'
-import type { Watching } from './steps/watching.ts'
 import type { Span } from './tracing/api.ts'
 import { addTrace, type Carrier } from './tracing/carrier.ts'
 import { carrierWithin, endSpan, isTracing, runInSpan, type SpanOutcome, startAttemptSpan } from './tracing/spans.ts'
 import type { Job, SendOptions, WorkflowHandler, WorkflowJob } from './types.ts'
+import { isFinalStepError } from './workflows/step.ts'
 
 export type JobErrorOptions = {
   /** With true, the job is dead at once: it is not retried, however many attempts it has left. */
@@ -84,20 +72,18 @@ export class Unstorable extends CallError {
 export const RELEASE_JOB = new Error('the job is given back')
 
 /**
- * How an attempt has ended. `bytes` estimates how much the outcome adds to a stored `queue.finish` request. `received`
- * lists the dead steps whose errors the handler has caught, which the cluster then drops. `timedOut` identifies the
- * wait whose time-out has caused a failure, so that a retry of the dead job begins that wait anew. `cause` is the
- * same for any recorded failure of a workflow. A workflow has `diverged` if its replay cannot follow its record.
+ * How an attempt has ended. `bytes` estimates how much the outcome adds to a stored `queue.finish` request. `cause` is
+ * the number of the recorded failure that a workflow has died of, so that a retry repeats that operation. A workflow has
+ * `diverged` if its replay cannot follow its record.
  * @internal
  */
 export type Outcome = { job: Attempt; bytes: number } & (
-  | { kind: 'done'; returned: unknown; result: unknown; send: readonly Data[]; received: readonly number[] }
+  | { kind: 'done'; returned: unknown; result: unknown; send: readonly Data[] }
   | {
       kind: 'failed'
       error: string
       final?: true | undefined
       delayMs?: number | undefined
-      timedOut?: number | undefined
       cause?: number | undefined
     }
   | { kind: 'released' }
@@ -112,7 +98,6 @@ type FollowUp = Data & { payload: ReturnType<typeof captureValue> }
 const ENTRY_BYTES = 32
 /** The estimated overhead of a follow-up, which the servers store as a line of its own. */
 const FOLLOW_UP_BYTES = 256
-const STEP_NUMBER_BYTES = 16
 const NONE: readonly never[] = []
 
 /**
@@ -129,13 +114,10 @@ export const withOptionalPriority = new WeakSet<Data>()
 export type AttemptHost = {
   /** Reports the progress of job `n`. */
   report(n: number, value: unknown): void
-  /** Decides whether a handler's promises are watched, which parking needs. Null if the cluster cannot park. */
-  watching: Watching | null
   /** Whether this is the job's last attempt. */
   isLast: boolean
-  createSteps(parent: Attempt): Steps
-  /** Called when code begins a step or wait after its handler has ended. */
-  onLateStep(error: Error): void
+  /** Ends the attempt with this error while its handler still runs. */
+  fail(job: Attempt, error: Error): void
 }
 
 /**
@@ -159,10 +141,8 @@ export class Attempt implements WorkflowJob {
   readonly handlerRun = new HandlerRun()
   #controller: AbortController | null = null
   /** Set by `abort`. It is not set by `interrupt`, which aborts only the handler's signal. */
-  #aborted: { reason: unknown } | null = null
+  #isAborted = false
   #followUps: FollowUp[] | null = null
-  /** See `noteReceived`. */
-  #receivedElsewhere: readonly number[] = NONE
   /** Why a follow-up cannot be stored. `done` throws this later, so that the handler first completes its work. */
   #followUpError: Unstorable | null = null
   #hasEnded = false
@@ -172,8 +152,6 @@ export class Attempt implements WorkflowJob {
   /** Once this is set, the job is postponed whatever the handler does next. `error` is what `postpone` has thrown. */
   #postponement: { delayMs: number; wholeKey: boolean; error: Error } | null = null
   readonly #host: AttemptHost
-  #steps: Steps | null = null
-  #activity: Activity | null = null
   /** The OpenTelemetry span, from the start of the handler until the first outcome. Null without tracing. */
   #span: Span | null = null
   readonly #item: Data
@@ -208,17 +186,6 @@ export class Attempt implements WorkflowJob {
   /** If this job is a step of a workflow: the number of the job that has added it. */
   get parent(): number | undefined {
     return this.#item.parent as number | undefined
-  }
-
-  /** The fields that this job's steps inherit. */
-  get inherit(): Inherited {
-    const { user, schedule, lineage } = this.#item as Inherited
-    return { user, schedule, lineage }
-  }
-
-  /** Null until the handler begins a step or wait. */
-  get steps(): Steps | null {
-    return this.#steps
   }
 
   get signal(): AbortSignal {
@@ -257,62 +224,21 @@ export class Attempt implements WorkflowJob {
     }
   }
 
-  get step(): Job['step'] {
-    return (name, queue, payload, options = {}) =>
-      this.#begin('step', name, (steps) => steps.begin(name, queue?.name, payload, options, this.trace))
-  }
-
-  get sleep(): WorkflowJob['sleep'] {
-    return (name, ms) => this.#begin('sleep', name, (steps) => steps.beginWait('sleep', name, ms))
-  }
-
-  get waitFor(): WorkflowJob['waitFor'] {
-    return (name, options = {}) => this.#begin('wait', name, (steps) => steps.beginWait('signal', name, options))
-  }
-
-  /** Begins a step or wait, unless the job is postponed or its handler has ended. */
-  #begin(subject: 'step' | 'sleep' | 'wait', name: string, begin: (steps: Steps) => Promise<unknown>): Promise<never> {
-    if (this.#postponement !== null) return rejected(this.#unwind())
-    // A late call is the program's mistake, unless the worker has aborted the attempt while the handler still ran.
-    if (this.#hasEnded && this.#aborted === null) {
-      const error = new TypeError(
-        `job ${this.n} cannot begin the ${subject} ${quote(name)} after its handler has ended`,
-      )
-      this.#host.onLateStep(error)
-      return rejected(error)
-    }
-    if (this.#steps === null) {
-      this.#steps = this.#host.createSteps(this)
-      if (this.#aborted !== null) this.#steps.abort(this.#aborted.reason)
-    }
-    // `close()` has disturbed the handler, so the job will run again. A step from its incomplete work is not stored,
-    // because the next attempt would reuse that step.
-    if (this.handlerRun.isCutShort) this.#steps.withhold()
-    return begin(this.#steps) as Promise<never>
-  }
-
   get postpone(): WorkflowJob['postpone'] {
     return (ms, options = {}) => {
       const { delayMs, wholeKey } = postponementOf(ms, options)
-      if (this.#hasEnded && this.#aborted === null && this.#postponement === null)
+      if (this.#hasEnded && !this.#isAborted && this.#postponement === null)
         throw new TypeError(`job ${this.n} cannot be postponed after its handler has ended`)
       const error = new CallError('postponed', `job ${this.n} is postponed by ${delayMs} ms`, true)
       this.#postponement ??= { delayMs, wholeKey: wholeKey && this.key != null, error }
-      throw this.#unwind()
+      ignoreRejections(this.handlerRun)
+      throw this.#postponement.error
     }
   }
 
   /** What `postpone` has thrown, if it was called. */
   get postponedWith(): Error | undefined {
     return this.#postponement?.error
-  }
-
-  /**
-   * @returns the error that ends the handler of a postponed job. The rejections that it causes do not end the process.
-   */
-  #unwind(): Error {
-    ignoreRejections(this.handlerRun, 0)
-    return this.#postponement!.error
   }
 
   get progress(): Job['progress'] {
@@ -339,18 +265,10 @@ export class Attempt implements WorkflowJob {
     this.#holdsProgress = false
   }
 
-  /** Tells whether the handler works or only waits. Null if its promises are not watched. */
-  get activity(): Activity | null {
-    return this.#activity
-  }
-
   callHandler(queue: string, handler: WorkflowHandler): unknown {
     if (isTracing()) this.#span = startAttemptSpan(queue, this)
     const start = (): unknown => this.handlerRun.start(() => handler(this))
-    this.#activity = this.#host.watching?.begin(this.handlerRun) ?? null
-    const result = this.#span === null ? start() : runInSpan(this.#span, start)
-    this.#activity?.noteReturned(result)
-    return result
+    return this.#span === null ? start() : runInSpan(this.#span, start)
   }
 
   /** The trace for its steps and follow-ups. */
@@ -363,23 +281,23 @@ export class Attempt implements WorkflowJob {
     this.#span = null
   }
 
-  /** Asks the handler to end, because the client is closing. The lease and the steps go on. */
+  /** Asks the handler to end, because the client is closing. The lease goes on. */
   interrupt(): void {
     this.#controller ??= new AbortController()
     this.handlerRun.interrupt(this.#controller)
   }
 
-  /** Aborts the handler's signal, and rejects its pending steps and waits. */
+  /** Aborts the handler's signal. */
   abort(reason: unknown): void {
-    this.#aborted ??= { reason }
+    this.#isAborted = true
     this.#controller ??= new AbortController()
     this.#controller.abort(reason)
-    this.#steps?.abort(reason)
   }
 
-  /** Records the dead steps whose errors the handler has received, for a script that runs `compasso step`. */
-  noteReceived(steps: readonly number[]): void {
-    this.#receivedElsewhere = steps
+  /** Whatever the handler still does is ignored. */
+  failAtOnce(error: Error): void {
+    this.#host.fail(this, error)
+    this.abort(error)
   }
 
   /** @throws {Unstorable} if the result or a follow-up cannot be encoded */
@@ -389,12 +307,11 @@ export class Attempt implements WorkflowJob {
     const send: readonly FollowUp[] = this.#followUps ?? NONE
     try {
       const result = captureValue(returned, 'result')
-      const received = this.#steps?.received ?? this.#receivedElsewhere
-      let bytes = ENTRY_BYTES + (result?.length ?? 0) + STEP_NUMBER_BYTES * received.length
+      let bytes = ENTRY_BYTES + (result?.length ?? 0)
       for (const { payload, ...fields } of send)
         bytes += FOLLOW_UP_BYTES + encodeExactly(fields).length + (payload?.length ?? 0)
       this.#endSpan()
-      return { job: this, bytes, kind: 'done', returned, result, send, received }
+      return { job: this, bytes, kind: 'done', returned, result, send }
     } catch (error) {
       throw new Unstorable('its result', error as Error)
     }
@@ -403,11 +320,11 @@ export class Attempt implements WorkflowJob {
   failed(thrown: unknown): Outcome {
     this.#hasEnded = true
     // A postponement overrides any error.
-    if (this.#isPostponed) return this.released()
+    if (this.#postponement !== null) return this.released()
     this.#endSpan({ error: thrown })
     const failure = failureOf(thrown)
     const bytes = ENTRY_BYTES + Buffer.byteLength(failure.error)
-    return { job: this, bytes, kind: 'failed', timedOut: timeoutBehind(thrown), ...failure }
+    return { job: this, bytes, kind: 'failed', ...failure }
   }
 
   diverged(error: string): Outcome {
@@ -417,7 +334,6 @@ export class Attempt implements WorkflowJob {
 
   /** @param after how many of the job's steps and waits the attempt knows to have ended */
   parked(after: number): Outcome {
-    if (this.#isPostponed) return this.released()
     this.#endSpan('parked')
     if (this.#progress === undefined) return { job: this, bytes: 2 * ENTRY_BYTES, kind: 'parked', after }
     const bytes = 2 * ENTRY_BYTES + Buffer.byteLength(JSON.stringify(this.#progress))
@@ -429,12 +345,8 @@ export class Attempt implements WorkflowJob {
     return { job: this, bytes: 2 * ENTRY_BYTES, kind: 'postponed', delayMs, wholeKey }
   }
 
-  get #isPostponed(): boolean {
-    return this.#postponement !== null
-  }
-
   released(): Outcome {
-    if (this.#isPostponed) return this.postponed(this.#postponement!.delayMs, this.#postponement!.wholeKey)
+    if (this.#postponement !== null) return this.postponed(this.#postponement.delayMs, this.#postponement.wholeKey)
     this.#endSpan()
     return { job: this, bytes: ENTRY_BYTES, kind: 'released' }
   }
@@ -458,13 +370,6 @@ export function failureOf(thrown: unknown): { error: string; final?: true | unde
   const requestedMs = Math.ceil(Number(thrown.delayMs ?? Number.NaN))
   const delayMs = Number.isNaN(requestedMs) ? undefined : Math.min(Math.max(requestedMs, 0), LIMITS.delayMs)
   return { error, final: thrown.final ? true : undefined, delayMs }
-}
-
-/** Returns a rejected promise that causes no unhandled rejection, because the handler may never await it. */
-function rejected(error: Error): Promise<never> {
-  const promise = Promise.reject(error)
-  promise.catch(() => {})
-  return promise
 }
 
 const followUpOf = (channel: string, payload: unknown, options: SendOptions): FollowUp =>

@@ -3,8 +3,6 @@
  * has vanished; the servers mark it with `alone` in the reply to a *take* (a request for jobs). A suspect runs alone in
  * its worker, and beside no other suspect of the process. So of all jobs that were running at a crash, only the one
  * that causes it uses up its last attempt.
- *
- * A job of a workflow may wait for its steps for days. While it only waits, it does not count as running here.
  */
 import { sharedByCopies } from '../../platform/base/copies.ts'
 import { perProcess } from '../../platform/base/per-process.ts'
@@ -46,8 +44,7 @@ export class Suspects {
   /** Whether the worker must not get a suspect now, because it runs other jobs, or the process runs a suspect. */
   get isBusy(): boolean {
     if (this.#waitingSince !== null && performance.now() - this.#waitingSince > ISOLATION_TIMEOUT_MS) return false
-    for (const lease of this.#leases) if (!lease.isWaiting) return true
-    return inProcess.leases.size > 0
+    return this.#leases.size > 0 || inProcess.leases.size > 0
   }
 
   /**
@@ -74,7 +71,7 @@ export class Suspects {
     return true
   }
 
-  /** Ends the isolation of a lease. Call this when the lease has ended, or its job only waits for steps. */
+  /** Ends the isolation of a lease. Call this when the lease has ended. */
   ended(lease: Lease): void {
     if (!inProcess.leases.delete(lease)) return
     this.#suspectLease = null

@@ -1,9 +1,4 @@
-/**
- * The public types of job queues and their workers. A *queue* hands the messages of a channel to workers as *jobs*. A
- * worker gets a *lease* on each job, which keeps other workers from taking it, and runs a handler for it. A job that
- * has failed too often is *dead*, and stays until somebody retries or drops it. A job is *open* until it is done or
- * dropped.
- */
+/** The public types of job queues and their workers. */
 import type { ExtensionOptions } from '../../protocol/job-fields.ts'
 import type { SettingOptions } from '../../protocol/queue-settings.ts'
 import type { JobHistory } from '../../services/queues/reads/job-history.ts'
@@ -33,21 +28,6 @@ export type WorkOptions = {
   onDone?: ((result: unknown, job: Job) => void) | undefined
   /** Whether the worker waits while its queue does not exist. By default, it ends with `not_found`. */
   waitForQueue?: boolean | undefined
-  /**
-   * What happens if a later attempt of a job gives one of its steps another payload. With true, the job is dead with
-   * `step_changed`. By default, the attempt gets the result of the stored step, and the worker logs a warning.
-   */
-  strictSteps?: boolean | undefined
-  /**
-   * Whether a job that awaits a slow step is parked, as for `job.sleep`: the worker is free for another job, and the
-   * handler runs again from the start when the step has ended. Default: false.
-   */
-  park?: boolean | undefined
-  /**
-   * For a handler that cannot sleep or wait for signals: the worker gets no job that has begun such a wait.
-   * @internal
-   */
-  withoutWaits?: true
   /**
    * Set by `client.workflow`.
    * @internal
@@ -105,8 +85,8 @@ export type Job<Payload = unknown> = {
   readonly message: string
   readonly user: string
   /**
-   * Aborted when the worker learns that the job was dropped or has lost its lease, at the queue's time limit, after
-   * `step_changed` or `deadlock`, when the job is parked or a stop releases it, and 5 s after `client.close()`.
+   * Aborted when the worker learns that the job was dropped or has lost its lease, at the queue's time limit, when
+   * a stop releases it or a workflow is parked, and 5 s after `client.close()`.
    */
   readonly signal: AbortSignal
   /**
@@ -121,22 +101,8 @@ export type Job<Payload = unknown> = {
     options?: SendOptions,
   ) => void
   /**
-   * Adds a job to another queue, and waits for its result. A later attempt that asks for a step of the same name gets
-   * the same job, so a finished step does not run again. Its queue must be the same; for its payload, see
-   * `strictSteps`.
-   * @throws {CallError} `job_dead`, `job_dropped`, or `expired` if the step's result is gone; unless the handler
-   * catches these, the job is dead at once. After `step_changed` or `deadlock`, the attempt fails even if it catches
-   * them.
-   */
-  readonly step: <Next, Result>(
-    name: string,
-    queue: Queue<Next, Result>,
-    payload: NoInfer<Next>,
-    options?: StepOptions,
-  ) => Promise<Result>
-  /**
    * Reports the job's progress, as up to 1 KiB of JSON. The newest value is stored once a second, and `queue.get`
-   * returns it while the attempt lasts, and while the job is parked.
+   * returns it while the attempt lasts.
    * @throws {TypeError} if the value is too large, or not JSON
    */
   readonly progress: (value: unknown) => void
@@ -156,20 +122,10 @@ export type PostponeOptions = {
 }
 
 /**
- * The job that a worker passes to its handler. These members are not in `Job`, so that test doubles of that type need
- * not have them.
+ * The job that a worker passes to its handler. `postpone` is not in `Job`, so that test doubles of that type need
+ * not have it.
  */
 export type WorkflowJob<Payload = unknown> = Job<Payload> & {
-  /**
-   * Waits without a worker: the job is *parked*, and its handler runs again from the start when the time is over. The
-   * first call fixes that time. Each further call with the same name in an attempt is a sleep of its own.
-   */
-  readonly sleep: (name: string, ms: number) => Promise<void>
-  /**
-   * Like `sleep`, until `queue.signal` sends this name to the job. @returns the signal's value, or null
-   * @throws {CallError} `wait_timeout`; unless the handler catches it, the job is dead at once
-   */
-  readonly waitFor: <Value = unknown>(name: string, options?: WaitForOptions) => Promise<Value>
   /**
    * Returns the job to its queue for `ms` milliseconds, without using an attempt.
    * @throws {CallError} `postponed`, to end the handler. The job is postponed even if the handler catches that.
@@ -189,8 +145,7 @@ export type Worker = {
   readonly done: Promise<void>
   /**
    * Takes no more jobs, releases those that have not begun, and waits until the running handlers have ended and their
-   * outcomes are stored. A job that awaits a step is released too, and that step's promise stays pending. A released
-   * job returns to its queue without using an attempt.
+   * outcomes are stored. A released job returns to its queue without using an attempt.
    * @param graceMs after this time, running jobs are released and their signals aborted. Default: no limit.
    */
   stop(graceMs?: number): Promise<void>
@@ -251,7 +206,7 @@ export type GetOptions = {
 
 /** `done` and `dropped` count jobs since the queue was made, and `failed` counts attempts. */
 export type JobCounts = Record<'waiting' | 'delayed' | 'leased' | 'dead' | 'done' | 'failed' | 'dropped', number> & {
-  /** Those of the delayed jobs that sleep or wait, if there are any. */
+  /** Those of the delayed workflows that sleep or wait, if there are any. */
   parked?: number
 }
 
@@ -290,7 +245,7 @@ export type Queue<Payload = unknown, Result = unknown> = {
   get(job: number | { dedupe: string }): Promise<JobStatus<Result> | undefined>
   counts(): Promise<JobCounts>
   /**
-   * Cancels up to 1,000 open jobs, with their steps. The signal of a running job is aborted within seconds.
+   * Cancels up to 1,000 open jobs. The signal of a running job is aborted within seconds.
    * @throws {CallError} `not_found` if one of them is not open; nothing changes then
    */
   drop(jobs: number | readonly number[]): Promise<void>
@@ -312,15 +267,9 @@ export type DroppedJobs = { leased: number[] } & void
 export type WorkflowQueue<Payload = unknown, Result = unknown> = {
   work(handler: WorkflowHandler<Payload, Result>): Worker
   work(options: WorkOptions, handler: WorkflowHandler<Payload, Result>): Worker
-  /**
-   * Sends a named value to job `n`. That ends the job's `waitFor` of this name, now or when the job reaches it. Only
-   * the first value for a name counts, and a later one is a `duplicate`.
-   * @throws {CallError} `not_found` with the reason `not_open` if the job is done, dropped or unknown
-   */
-  signal(n: number, name: string, value?: unknown): Promise<{ duplicate: boolean }>
   /** See `Queue.get`. */
-  get(job: number | { dedupe: string }, options: GetOptions): Promise<JobStatus<Result, Payload> | undefined>
-  get(job: number | { dedupe: string }): Promise<JobStatus<Result, Payload> | undefined>
+  get(job: number | { dedupe: string }, options: GetOptions): Promise<JobStatus<Result, NoInfer<Payload>> | undefined>
+  get(job: number | { dedupe: string }): Promise<JobStatus<Result, NoInfer<Payload>> | undefined>
   /** See `Queue.drop`. The handlers of the jobs in `leased` may have begun. */
   drop(jobs: number | readonly number[]): Promise<DroppedJobs>
 } & Queue<Payload, Result>

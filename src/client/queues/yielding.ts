@@ -17,7 +17,7 @@ const MAX_TICK_MS = 20
 /**
  * `catchUp` makes the lease's requests that are due. If there are any, it returns a function that sends them at once.
  */
-type OpenLease = { catchUp(isBlocked: boolean): (() => void) | null }
+type OpenLease = { readonly running: readonly object[]; catchUp(isBlocked: boolean): (() => void) | null }
 
 /**
  * The state of all workers in the process. Other copies of the library share this object, so its field names must stay.

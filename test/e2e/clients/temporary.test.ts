@@ -87,7 +87,7 @@ test('two clusters at once are separate, and take jobs, schedules, steps and sub
       await cluster.stop()
     })
     const requests = {
-      'queue.set': { queue: 'orders', timeout_ms: 600_000 },
+      'queue.set': { queue: 'orders', timeout_ms: 600_000, workflow: true },
       enqueue: { channel: 'orders', payload: 20, priority: 1, dedupe: 'first' },
       'schedule.set': { schedule: 'weekly', channel: 'orders', payload: 0, every_ms: 604_800_000 },
     }
@@ -98,7 +98,7 @@ test('two clusters at once are separate, and take jobs, schedules, steps and sub
     const doubles = client.queue<number, number>('doubles')
     await doubles.set()
     doubles.work(({ payload }) => 2 * payload)
-    client.work<number>('orders', (job) => job.step('double', doubles, job.payload + 1))
+    client.workflow<number>('orders').work((job) => job.step('double', doubles, job.payload + 1))
     const { n } = await client.call('queue.job', { queue: 'orders', dedupe: 'first' })
     assert.equal(await client.result('orders', n), 42)
 

@@ -4,18 +4,18 @@ import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type CallError, type Client, connect, type Job, type Worker } from '../../../src/client/client.ts'
+import { type CallError, type Client, connect, type Worker, type WorkflowContext } from '../../../src/client/client.ts'
 import { CHECKOUT } from '../../support/clients/python-package.ts'
 
 type Command = [name: string, ...values: unknown[]]
 type Commands = Record<string, (...values: never[]) => unknown>
-type WorkerOptions = { concurrency?: number; strict_steps?: boolean }
+type WorkerOptions = { concurrency?: number }
 type Case = {
   name: string
   /** Threads cannot begin a step without waiting for it. */
   needsAsync?: boolean
   /** The settings of each queue. By default, it has three attempts and no back-off. */
-  queues: Record<string, object>
+  queues: Record<string, { workflow?: true }>
   /** A handler returns the value of its last command. */
   handlers: Record<string, Command[]>
   script: Command[]
@@ -46,7 +46,8 @@ export async function runWorkflowCase(given: Case, client: Client, broker: strin
   let released = false
   let stops = 0
 
-  function handle(job: Job, list: Command[]): Promise<unknown> {
+  /** Only the handlers of workflows use the commands for steps. */
+  function handle(job: WorkflowContext, list: Command[]): Promise<unknown> {
     const step = (name: string, queue: string, payload: unknown, options = {}) =>
       job.step(name, working.queue(prefix + queue), payload, options)
     const commands: Commands = {
@@ -86,12 +87,18 @@ export async function runWorkflowCase(given: Case, client: Client, broker: strin
     void stopping.then(() => stops--)
   }
   const script: Commands = {
-    add: (queue: string, payload: unknown = null, options = {}) => client.queue(prefix + queue).add(payload, options),
-    /** Only Python has the option `batch`. */
-    work: (queue: string, { concurrency = 1, strict_steps: strictSteps = false }: WorkerOptions = {}) =>
+    /** A workflow gets a random id. */
+    add: (queue: string, payload: unknown = null, options = {}) =>
+      given.queues[queue]!.workflow
+        ? working.workflow(prefix + queue).start(randomUUID(), payload, options)
+        : client.queue(prefix + queue).add(payload, options),
+    work(queue: string, { concurrency = 1 }: WorkerOptions = {}) {
+      const handler = (job: object) => handle(job as WorkflowContext, given.handlers[queue]!)
+      const { name, work } = working.workflow(prefix + queue)
       workers.push(
-        working.work(prefix + queue, { concurrency, strictSteps }, (job) => handle(job, given.handlers[queue]!)),
-      ),
+        given.queues[queue]!.workflow ? work({ concurrency }, handler) : working.work(name, { concurrency }, handler),
+      )
+    },
     drop: manage('queue.drop'),
     retry: manage('queue.retry'),
     release() {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { after, before, describe, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
-import { connect, type WorkflowClient } from '../../../src/client/client.ts'
+import { connect, type FullClient } from '../../../src/client/client.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import {
   assertAccessible,
@@ -28,7 +28,7 @@ const answer = (page: Page, name: string) => page.getByRole('dialog').getByRole(
 describe('the view Queues', { skip: hasNoBrowser() }, () => {
   let cluster: Cluster
   let browser: Browser
-  let client: WorkflowClient
+  let client: FullClient
   before(async () => {
     cluster = await startCluster()
     browser = await startBrowser()
@@ -81,31 +81,35 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
   })
 
   test('waits, signals, postponements and the drop of a running job are shown, with names as text', async (t) => {
-    const queue = client.queue<string>('waits')
-    await queue.set({ perKey: 2 })
-    const worker = queue.work({ concurrency: 2, onError() {} }, async (job) => {
-      if (job.payload === 'throttled') return job.postpone(HOUR_MS, { wholeKey: true })
-      await Promise.all([job.waitFor(ERROR, { timeoutMs: HOUR_MS }), job.sleep('nap', HOUR_MS)])
-      await job.progress('awake')
-      return once(job.signal, 'abort')
+    const [queue, calls] = [client.workflow<string>('waits'), client.queue<string>('calls')]
+    await Promise.all([queue.set(), calls.set({ perKey: 2 })])
+    const workers = [
+      calls.work((job) => job.postpone(HOUR_MS, { wholeKey: true })),
+      queue.work({ onError() {} }, async (job) => {
+        await Promise.all([job.waitFor(ERROR, { timeoutMs: HOUR_MS }), job.sleep('nap', HOUR_MS)])
+        job.progress('awake')
+        await job.run('hang', ({ signal }) => once(signal, 'abort'))
+      }),
+    ]
+    t.after(async () => {
+      await Promise.all(workers.map((worker) => worker.stop(0)))
+      for (const { name } of [queue, calls]) await client.call('queue.delete', { queue: name })
     })
-    t.after(() => worker.stop(0).then(() => client.call('queue.delete', { queue: queue.name })))
-    const { n } = await queue.add('order')
-    const throttled = await queue.add('throttled', { key: 'ana' })
-    const page = await openConsole(t, browser, cluster, `queues/waits/${throttled.n}`)
+    const { id, n } = await queue.start('order', 'order')
+    const throttled = await calls.add('throttled', { key: 'ana' })
+    const page = await openConsole(t, browser, cluster, `queues/calls/${throttled.n}`)
     await shows(page, '.queue-job li', 'postponed with its key until')
     await shows(page, '.queue-jobs', 'its key is held until')
+    await page.goto(`${consoleUrl(cluster)}/#queues/waits`)
     await page.getByRole('link', { name: '1 parked' }).click()
     await shows(page, '.queue-jobs h2', 'Jobs: parked')
     await shows(page, '.queue-jobs', `signal “${ERROR}”`)
-    assert.doesNotMatch(await page.locator('.queue-jobs').innerText(), /throttled/)
-    await page.getByRole('link', { name: String(n), exact: true }).click()
+    await page.locator('.queue-jobs a', { hasText: id }).click()
     await shows(page, '.queue-waits', `signal “${ERROR}” since`)
     await assertAccessible(page)
-    await press(page, 'Run now')
-    await shows(page, '.queue-job output', 'A new start')
-    await queue.signal(n, ERROR)
-    await shows(page, '.queue-job li', `got the signal “${ERROR}”`)
+    await queue.skipWait(id, 'nap')
+    await queue.signal(id, ERROR)
+    await shows(page, '.queue-timeline li', `signal “${ERROR}”`)
     await shows(page, '.queue-job', 'awake')
     await press(page, 'Drop')
     await answer(page, 'Drop')
@@ -247,7 +251,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     })
 
     test('a workflow shows its progress and steps, and a dead step its stack', async (t) => {
-      const [albums, photos] = [client.queue<string[]>('<i>albums/ç'), client.queue<string>('photos')]
+      const [albums, photos] = [client.workflow<string[]>('<i>albums/ç'), client.queue<string>('photos')]
       await Promise.all([albums.set({ leaseMs: HOUR_MS }), photos.set({ attempts: 1, leaseMs: HOUR_MS })])
       function resizePhoto(photo: string): string {
         if (photo === 'bad') throw new Error(ERROR)
@@ -266,17 +270,17 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
         ending.abort()
         return Promise.all(workers.map((worker) => worker.stop()))
       })
-      const { n } = await albums.add(['good', 'bad'], { priority: 7, meta: { payload: '<b>trace</b>' } })
+      const { n } = await albums.start('trip', ['good', 'bad'], { priority: 7, meta: { payload: '<b>trace</b>' } })
       const page = await openConsole(t, browser, cluster, `queues/${encodeURIComponent(albums.name)}/${n}`)
-      await shows(page, '.queue-steps tr', '<b>goodphotosdone')
-      await shows(page, '.queue-steps tr', `<b>badphotosdead ${ERROR}`)
+      await shows(page, '.queue-timeline li', '“<b>good” in photos done')
+      await shows(page, '.queue-timeline li', /“<b>bad” in photos dead.*no such mailbox/s)
       await shows(page, '[aria-label=Progress]', '{"result":"<u>half</u>"}')
       await shows(page, '[aria-label=Meta]', '{"payload":"<b>trace</b>"}')
       await shows(page, '.queue-jobs tr', /priority 7.*leased.*half.*\["good","bad"\]/)
       await shows(page, '.queue-facts', /oldest lease\d/)
       await assertAccessible(page)
 
-      await page.getByRole('link', { name: '<b>bad' }).click()
+      await page.locator('.queue-timeline li', { hasText: '<b>bad' }).getByRole('link').click()
       await shows(page, '.queue-job details[open] pre', /^at resizePhoto .*queues\.test\./)
       await shows(page, '.queue-job', `Step “<b>bad” of ${albums.name} ${n}`)
       assert.equal(await page.locator('.queues :is(b, i, u, img, script)').count(), 0)

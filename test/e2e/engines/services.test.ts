@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { connect as connectAmqp } from 'amqplib'
-import { connect, type Data, type WorkflowClient } from '../../../src/client/client.ts'
+import { connect, type Data, type FullClient } from '../../../src/client/client.ts'
 import { readSaved } from '../../../src/server/log-engine/directory.ts'
 import { retrying } from '../../support/clients/clients.ts'
 import { compasso } from '../../support/clients/command.ts'
@@ -20,7 +20,7 @@ const LONG_DEADLINE = { deadlineMs: 60_000 }
 
 let cluster: Cluster
 /** The broker gives the messages of these clients to the servers in turn. */
-let clients: WorkflowClient[] = []
+let clients: FullClient[] = []
 const names = (prefix: string, length: number): string[] => Array.from({ length }, (_, index) => `${prefix}-${index}`)
 
 function prepare(started: Cluster): void {
@@ -76,19 +76,19 @@ onEachEngine({ prepare }, (engine) => {
     assert.ok(linesOf(files, 'server-1', 'skipped.jsonl').some(isCopy), 'several servers made an event of one request')
   })
 
-  test('a job sleeps, is parked until its signal, and ends in its first attempt', async (t) => {
-    const queue = clients[0]!.queue('approvals')
+  test('a workflow sleeps, is parked until its signal, and ends in its first attempt', async (t) => {
+    const queue = clients[0]!.workflow('approvals')
     await queue.set()
     const worker = queue.work(async (job) => {
       await job.sleep('nap', 300)
       return [await job.waitFor('approval'), job.attempt]
     })
     t.after(() => worker.stop())
-    const { n } = await queue.add(null)
+    const { n } = await queue.start('order', null)
     const read = () => clients[1]!.call('queue.job', { queue: queue.name, n }, LONG_DEADLINE)
     await waitFor(async () => (await read()).waits_for?.[0]?.kind === 'signal', 'the job to wait for its signal')
-    await clients[2]!.queue(queue.name).signal(n, 'approval', 'ana')
-    assert.deepEqual(await queue.result(n), ['ana', 1])
+    await clients[2]!.workflow(queue.name).signal('order', 'approval', 'ana')
+    assert.deepEqual(await queue.result('order'), ['ana', 1])
   })
 
   // The tests in commands/ do this for the built-in engine.

@@ -26,6 +26,14 @@ async function start(t: TestContext, options: ClusterOptions) {
   return { cluster, client, env: envOf(cluster) }
 }
 
+async function untilDiverged(client: Client, queue: string): Promise<void> {
+  const { error } = await waitFor(
+    async () => (await client.call('queue.jobs', { queue, diverged: true })).jobs[0],
+    queue,
+  )
+  assert.match(error!, /step was erased, or is lost/)
+}
+
 const payloadOf = (queue: string, index: number, bytes: number): string => `${queue}-${index}-`.padEnd(bytes, '.')
 
 /** @returns the payloads by the jobs' numbers */
@@ -314,17 +322,16 @@ test('whole jobs keep their only attempt while a block waits to be given up, and
     channel.sendToQueue('orders', Buffer.from(`${index} `.padEnd(1500, 'o')), { messageId: `order-${index}-` })
   await channel.waitForConfirms()
   const mail = await fill(client, 'mail', 40, 2000)
-  for (const queue of ['graves', 'albums', 'photos', 'ticks']) await client.call('queue.set', { queue })
+  for (const queue of ['graves', 'photos', 'ticks']) await client.call('queue.set', { queue })
+  await client.workflow('albums').set()
   await client.call('queue.set', { queue: 'mail', attempts: 1, lease_ms: 2000, dead_to: 'graves' })
   await client.queue('ticks').schedule('tick', { everyMs: 1000 }, 'scheduled-payload')
-  const album = await client.queue('albums').add(null)
+  await client.workflow('albums').start('album', null)
   // These lines keep the parent out of its step's block.
   await fill(client, 'padding', 10, 2000)
   const parent = client
-    .queue('albums')
-    .work({ onError() {} }, (job) =>
-      job.step('resize', client.queue('photos'), 'step-payload').catch((error: Error) => error.message),
-    )
+    .workflow('albums')
+    .work({ onError() {} }, (job) => job.step('resize', client.queue('photos'), 'step-payload'))
   await waitFor(async () => (await client.call('queues', { queue: 'photos' })).queues[0]!.waiting === 1, 'the step')
   await archive(started)
   // The server answers from its memory what it has written or read lately.
@@ -358,9 +365,9 @@ test('whole jobs keep their only attempt while a block waits to be given up, and
   assert.equal(orders.length, 40 - lostOrders.length)
   assert.ok(orders.every(({ fields }) => !fields.redelivered))
 
-  t.diagnostic('each death is reported, a parent learns of its step, and a schedule goes on')
+  t.diagnostic('each death is reported, a parent diverges without its step, and a schedule goes on')
   await waitFor(async () => (await viewOf('graves')).waiting === lost!.length, 'the reports')
-  assert.match(String(await album.result()), /damaged/)
+  await untilDiverged(client, 'albums')
   const ticks = (await viewOf('ticks')).waiting
   await waitFor(async () => (await viewOf('ticks')).waiting > ticks, 'the next tick')
 
@@ -376,13 +383,14 @@ test('whole jobs keep their only attempt while a block waits to be given up, and
   await Promise.all([worker.stop(), parent.stop(), connection.close()])
 })
 
-test('a parent learns of its lost step in a backlog of several channels, and dies of its lost signal or run', async (t) => {
+test('a parent diverges at its lost step in a backlog of several channels, and dies of its lost signal or run', async (t) => {
   const started = await start(t, { servers: 1 })
   const { cluster, client } = started
-  for (const queue of ['albums', 'orders', 'other']) await client.call('queue.set', { queue })
-  const [albums, orders] = [client.queue('albums'), client.queue('orders')]
-  const [album, order] = [await albums.add(null), await orders.add(null)]
-  await orders.signal(order.n, 'approval', 'the-lost-signal')
+  const [albums, orders] = [client.workflow('albums'), client.workflow('orders')]
+  for (const queue of [albums, orders, client.queue('other')]) await queue.set()
+  await albums.start('album', null)
+  const order = await orders.start('order', null)
+  await orders.signal(order.id, 'approval', 'the-lost-signal')
   const trips = client.workflow('trips')
   await trips.set()
   const trip = await trips.start('lisbon', null)
@@ -394,9 +402,7 @@ test('a parent learns of its lost step in a backlog of several channels, and die
   await fill(client, 'padding', 10, 2000)
   const neighbour = await client.queue('other').add('neighbour')
   const single = await client.queue('backlog').add('single')
-  const parent = albums.work({ onError() {} }, (job) =>
-    job.step('resize', client.queue('backlog'), 'step-payload').catch((error: Error) => error.message),
-  )
+  const parent = albums.work({ onError() {} }, (job) => job.step('resize', client.queue('backlog'), 'step-payload'))
   const viewOf = async (queue: string) => (await client.call('queues', { queue })).queues[0]!
   await waitFor(async () => (await viewOf('backlog')).waiting === 10_502, 'the step')
   await fill(client, 'padding', 10, 2000)
@@ -426,12 +432,11 @@ test('a parent learns of its lost step in a backlog of several channels, and die
     'the backlog to be worked off',
     LIMIT_MS,
   )
-  assert.match(String(await album.result()), /is dead: damaged/)
+  await untilDiverged(client, 'albums')
 
   t.diagnostic("a job that nothing names may die under its neighbour's number, but its own is listed, and never done")
-  // A parent that is done drops its dead step.
   const { dead, dropped } = await viewOf('backlog')
-  assert.deepEqual({ dead, dropped }, { dead: 1, dropped: 1 })
+  assert.deepEqual({ dead, dropped }, { dead: 2, dropped: 0 })
   const { losses }: { losses: Loss[] } = JSON.parse(await succeeds(['damage', '--json'], started.env))
   for (const job of [neighbour, single]) {
     assert.ok(losses.some(({ gaps }) => isInGap(gaps, 'publications', job.n)))

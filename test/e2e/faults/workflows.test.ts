@@ -75,10 +75,13 @@ test('workflows end with the right results while their workers are killed, and e
   const client = withFreshReads(connect({ broker }))
   t.after(() => client.close(0))
   for (const queue of ['flows', 'double'])
-    await client.call('queue.set', { queue, lease_ms: 1000, backoff_ms: 0, attempts: 0 }, PATIENT)
-  const jobs = await client
-    .queue<number, number>('flows')
-    .addMany(Array.from({ length: WORKFLOWS }, (_, payload) => ({ payload })))
+    await client.call(
+      'queue.set',
+      { queue, workflow: queue === 'flows' || undefined, lease_ms: 1000, backoff_ms: 0, attempts: 0 },
+      PATIENT,
+    )
+  const flow = client.workflow<number, number>('flows')
+  const jobs = await Promise.all(Array.from({ length: WORKFLOWS }, (_, payload) => flow.start(`${payload}`, payload)))
   const start = () =>
     spawn(process.execPath, [join(import.meta.dirname, '../../support/programs/workflow-main.js'), broker], {
       stdio: ['pipe', 'ignore', 'inherit'],

@@ -15,11 +15,11 @@ import { execute, isMissing, LIMIT_MS, PAGE, Project, TOOLS } from './project.ts
 
 const NODE = process.execPath
 
-/** Runs a workflow, and a job that fails for good. */
+/** Runs a workflow with a step, and one that dies. */
 const APP = `import { connect, JobError } from 'compasso-client'
   async function main() {
     const client = connect({ broker: process.env.BROKER_URL, key: process.env.KEY_FILE })
-    const queue = client.queue('jobs-' + process.pid)
+    const queue = client.workflow('jobs-' + process.pid)
     const doubles = client.queue('doubles')
     await Promise.all([queue.set({ attempts: 2 }), doubles.set()])
     doubles.work((job) => 2 * job.payload)
@@ -27,9 +27,9 @@ const APP = `import { connect, JobError } from 'compasso-client'
       if (job.payload === 'bad') throw new JobError('no', { final: true })
       return job.step('double', doubles, 21)
     })
-    const bad = await queue.add('bad')
+    const bad = await queue.start('bad', 'bad')
     await bad.result().catch(() => {})
-    console.log(await (await queue.add('parent')).result(), (await queue.get(bad.n)).error)
+    console.log(await (await queue.start('parent', 'parent')).result(), (await queue.get(bad.id)).error)
     await client.close()
   }
   main()`

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import amqplib from 'amqplib'
-import { connect, type WorkflowClient } from '../../../src/client/client.ts'
+import { connect, type FullClient } from '../../../src/client/client.ts'
 import { showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { readSpace } from '../../../src/platform/disk/space.ts'
 import { METRICS } from '../../../src/platform/metrics/catalogue.ts'
@@ -18,7 +18,7 @@ import { temporaryFolder } from '../../support/temporary.ts'
 const PATIENT = { deadlineMs: 60_000 }
 
 let cluster: Cluster
-let client: WorkflowClient
+let client: FullClient
 
 /** A data folder whose first server has seen its disk fill for a week, at a rate that leaves three days. */
 async function fillingFolder() {
@@ -71,7 +71,10 @@ test('every process serves its metrics, and the console serves every metric of t
   const failed = [{ n: jobs[0]!.n, error: 'no', final: true }]
   await client.call('queue.finish', { queue: 'limited', lease: lease!, failed })
   await take()
-  const waiting = client.work('limited', (job) => job.waitFor('never'))
+  const flows = client.workflow('parking')
+  await flows.set()
+  await flows.start('a', null)
+  const waiting = flows.work((job) => job.waitFor('never'))
   await counted(/^compasso_jobs_parked/, 1)
   await waiting.stop()
   const env = { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir }
@@ -84,7 +87,7 @@ test('every process serves its metrics, and the console serves every metric of t
   await amqp.close()
   for (const name of Object.keys(METRICS))
     await counted(new RegExp(`^compasso_${name}(_count)?\\{`), Number.NEGATIVE_INFINITY)
-  await client.call('queue.delete', { queue: 'limited' })
+  for (const queue of ['limited', flows.name]) await client.call('queue.delete', { queue })
 })
 
 test('every server counts the jobs of 1,000 queues, whatever their names, and only for a scrape', async () => {

@@ -6,11 +6,10 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import {
-  type Client,
   connect,
+  type FullClient,
   isQueueError,
   type Job,
-  JobError,
   type Queue,
   type QueueSettings,
 } from '../../../src/client/client.ts'
@@ -22,7 +21,7 @@ import { type Cluster, waitFor } from '../../support/cluster/cluster.ts'
 import { onEachEngine } from '../../support/cluster/engines.ts'
 
 let cluster: Cluster
-let client: Client
+let client: FullClient
 
 async function prepare(started: Cluster): Promise<void> {
   cluster = started
@@ -294,65 +293,28 @@ onEachEngine({ prepare }, () => {
     await assert.rejects(done!.result(), { code: 'not_found' })
   })
 
-  test('the finished steps of a workflow do not run again in its next attempt', async (t) => {
-    const [double, sums] = [
-      await made<number, number>('double'),
-      await made<number[], number>('sums', { backoffMs: 0 }),
-    ]
+  test('a replay finds its steps, also those with long names, and each queue of a channel has its own', async (t) => {
+    const double = await made<number, number>('double')
     const ran: number[] = []
-    work(
-      t,
-      double,
-      ({ payload }) => {
-        if (payload < 0) throw new JobError('negative', { final: true })
-        ran.push(payload)
-        return 2 * payload
-      },
-      4,
-    )
-    work(t, sums, async (job) => {
-      const parts = await Promise.all(
-        job.payload.map((value, i) => job.step(`${'long '.repeat(i * 20)}${i}`, double, value)),
-      )
-      if (job.attempt === 1) throw new Error('crash')
-      await assert.rejects(job.step('0', double, 1), /two steps "0"/)
-      await assert.rejects(job.step('own', sums, []), /needs another queue/)
-      await assert.rejects(job.step('dead', double, -1), { code: 'job_dead' })
-      return job.step('join', double, parts[0]! + parts[1]! + parts[2]!)
-    })
-    const jobs = await sums.addMany([{ payload: [1, 2, 3] }, { payload: [1, 2, 4] }])
-    assert.deepEqual(
-      await Promise.all(jobs.map((job) => job.result({ signal: AbortSignal.timeout(60_000) }))),
-      [24, 28],
-    )
+    work(t, double, ({ payload }) => ran.push(payload) && 2 * payload, 4)
+    const [sums, audit] = [client.workflow<number[], number>('sums'), client.workflow<number[], number>('audit')]
+    await sums.set()
+    await client.call('queue.set', { queue: audit.name, channel: sums.name, workflow: true })
+    for (const flows of [sums, audit]) {
+      const worker = flows.work(async (job) => {
+        const steps = job.payload.map((value, i) => job.step(`${'long '.repeat(i * 20)}${i}`, double, value))
+        const [a, b, c] = await Promise.all(steps)
+        await job.sleep('replay', 300)
+        return job.step('join', double, a! + b! + c!)
+      })
+      t.after(() => worker.stop(0))
+    }
+    const { n } = await sums.start('a', [1, 2, 3])
+    assert.deepEqual([await client.result(sums.name, n), await client.result(audit.name, n)], [24, 24])
     assert.deepEqual(
       ran.sort((a, b) => a - b),
-      [1, 1, 2, 2, 3, 4, 12, 14],
+      [1, 1, 2, 2, 3, 3, 12, 12],
     )
-  })
-
-  test('two queues of one channel have steps of their own', async (t) => {
-    const mail = await made<string, string>('mail')
-    const [orders, audit] = [await made<null, string>('orders'), client.queue<null, string>('audit')]
-    await client.call('queue.set', { queue: 'audit', channel: 'orders' })
-    work(t, mail, ({ payload }) => payload)
-    for (const queue of [orders, audit]) work(t, queue, (job) => job.step('notify', mail, queue.name))
-    const { n } = await orders.add(null)
-    assert.deepEqual([await orders.result(n), await audit.result(n)], ['orders', 'audit'])
-  })
-
-  test('the end of an attempt ends the waits of its steps, and lets no further one begin', async (t) => {
-    const [idle, parents] = [await made<number>('idle'), await made<null>('parents', { attempts: 1 })]
-    const steps: Promise<unknown>[] = []
-    let parent: Job | undefined
-    work(t, parents, (job) => {
-      parent = job
-      steps.push(job.step('a', idle, 1), job.step('b', idle, 2))
-      throw new Error('early')
-    })
-    await assert.rejects((await parents.add(null)).result(), { code: 'job_dead' })
-    for (const step of steps) await assert.rejects(step, /has ended/)
-    await assert.rejects(parent!.step('c', idle, 3), /after its handler has ended/)
   })
 
   test('a hung handler fails at the time limit, and its place is free for the next job', async (t) => {

@@ -1,9 +1,9 @@
-/** Parked and postponed jobs through the command line and HTTP. security/rights-table has the rights. */
+/** Parked workflows and postponed jobs through the command line and HTTP. security/rights-table has the rights. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { connect, type WorkflowClient } from '../../../src/client/client.ts'
+import { connect, type FullClient } from '../../../src/client/client.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
-import { compasso, startCommand } from '../../support/clients/command.ts'
+import { compasso } from '../../support/clients/command.ts'
 import { variablesOf } from '../../support/clients/operator.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
@@ -11,7 +11,7 @@ const HOUR_MS = 3_600_000
 const EXACT = '{"t":21.0,"id":9007199254740993}'
 
 let cluster: Cluster
-let client: WorkflowClient
+let client: FullClient
 
 before(async () => {
   cluster = await startCluster({ bots: 0, servers: 1 })
@@ -35,61 +35,65 @@ async function post(method: string, params: string): Promise<string> {
   return response.text()
 }
 
-/** Makes a queue with one job, which is parked until the signal `name`. */
+/** Makes a queue with one workflow, which is parked until the signal `name`. */
 async function park(queue: string, name: string) {
-  await client.queue(queue).set()
-  const worker = client.work(queue, (job) => job.waitFor(name, { timeoutMs: HOUR_MS }))
-  const job = await client.queue(queue).add('piano', { key: 'ana', meta: { locale: 'pt' } })
+  const flows = client.workflow(queue)
+  await flows.set()
+  flows.work((job) => job.waitFor(name, { timeoutMs: HOUR_MS }))
+  const job = await flows.start('a', 'piano', { key: 'ana', meta: { locale: 'pt' } })
   await waitFor(async () => (await client.call('queue.job', { queue, n: job.n })).parked, 'the job to be parked')
-  return { job, worker }
+  return job
 }
 
 test('the commands show what a job waits for, with its name as text, and signal it', async () => {
   const name = 'ok\u202e'
-  const { job } = await park('orders', name)
-  await client.queue('orders').add('later', { delayMs: HOUR_MS })
-  const shown = await run(`job orders ${job.n}`)
-  assert.match(shown, /^job \d+ is parked since \d.*\nwaits for: signal "ok\\u202e", since \d.*, times out at \d/)
+  const job = await park('orders', name)
+  await client.workflow('orders').start('b', 'later', { delayMs: HOUR_MS })
+  const shown = await run('job orders a')
+  assert.match(
+    shown,
+    /^workflow "a" \(job \d+\) is parked since \d.*\nwaits for: signal "ok\\u202e", since \d.*, times out at \d/,
+  )
   assert.match(shown, /^payload: "piano"\nkey: ana\nmeta: {"locale":"pt"}$/m)
-  assert.match(await run('queue jobs orders --state parked'), /^job .*\n\d+ +parked .*signal "ok\\u202e"\n$/)
+  assert.match(await run('queue jobs orders --state parked'), /^job .*\n\d+ +a +parked .*signal "ok\\u202e"\n$/)
   assert.match(await run('queues'), /^orders .* 1 parked/m)
-  assert.match(await run(`queue signal orders ${job.n} ${name} yes`, 2), /the value is not/)
-  assert.match(await run(`queue signal orders ${job.n} ${name} "yes"`), /has signal .ok\\u202e.\n/)
+  assert.match(await run(`queue signal orders a ${name} yes`, 2), /the value is not/)
+  assert.match(await run(`queue signal orders a ${name} "yes"`), /has signal .ok\\u202e.\n/)
   assert.equal(await job.result(), 'yes')
-  assert.match(await run(`job orders ${job.n}`), / parked .*\n +signalled "ok\\u202e" .*\n1 +done /)
-  assert.match(await run(`queue signal orders ${job.n} late`, 1), /not_found/)
+  assert.match(await run('job orders a'), / parked .*\n +signalled "ok\\u202e" .*\n1 +done /)
+  assert.match(await run('queue signal orders a late', 1), /not_found/)
 })
 
 test('the command explains a text without quotes, a misspelt name and a signal to a dead job', async () => {
-  const { job } = await park('slips', 'approval')
-  assert.match(await run(`queue signal slips ${job.n} approval ana`, 2), /its own quotes: '"ana"'/)
-  assert.match(await run(`queue signal slips ${job.n} aproval`), /still waits for signal "approval"/)
-  assert.doesNotMatch(await run(`queue signal slips ${job.n} approval true`), /still waits/)
+  await park('slips', 'approval')
+  assert.match(await run('queue signal slips a approval ana', 2), /its own quotes: '"ana"'/)
+  assert.match(await run('queue signal slips a aproval'), /still waits for signal "approval"/)
+  assert.doesNotMatch(await run('queue signal slips a approval true'), /still waits/)
 
-  const queue = client.queue('late')
+  const queue = client.workflow('late')
   await queue.set()
-  queue.work((job) => job.waitFor('approval', { timeoutMs: 1 }))
-  const late = await queue.add(null)
+  queue.work({ onError() {} }, (job) => job.waitFor('approval', { timeoutMs: 1 }))
+  const late = await queue.start('a', null)
   await assert.rejects(late.result(), { code: 'job_dead' })
-  assert.match(await run(`queue signal late ${late.n} approval 7`), /is dead.*queue retry/)
+  assert.match(await run('queue signal late a approval 7'), /is dead.*queue retry/)
   await client.call('queue.retry', { queue: queue.name, jobs: [late.n] })
   assert.equal(await late.result(), 7)
 })
 
-test('values from the command line and HTTP stay exact, the first one counts, and a long one is refused', async () => {
+test('values from the command line and HTTP stay exact, a repeated one is ignored, and a long one is refused', async () => {
   const queue = 'exact'
-  await client.queue(queue).set()
-  const { n } = await client.queue(queue).add(null)
+  await client.workflow(queue).set()
+  const { n } = await client.workflow(queue).start('id', null)
   const job = `"queue":"${queue}","n":${n}`
-  await run(`queue signal exact ${n} a -`, 0, `\ufeff${EXACT}\r\n`)
-  assert.match(await post('queue:signal', `{${job},"name":"b","value":${EXACT}}`), /"duplicate":false/)
-  assert.match(await run(`queue signal exact ${n} b 2`), /keeps its first value/)
+  await run('queue signal exact id a -', 0, `\ufeff${EXACT}\r\n`)
+  assert.match(await post('queue:signal', `{${job},"name":"b","dedupe":"once","value":${EXACT}}`), /"duplicate":false/)
+  assert.match(await run('queue signal exact id b 2 --dedupe once'), /keeps its first value/)
   for (const bytes of [LIMITS.waits.valueBytes, 2 * LIMITS.payloadBytes]) {
     const long = JSON.stringify('x'.repeat(bytes))
-    assert.match(await run(`queue signal exact ${n} c -`, 1, long), /too_large.*(64 KiB|65,?536)/)
+    assert.match(await run('queue signal exact id c -', 1, long), /too_large.*(64 KiB|65,?536)/)
     assert.match(await post('queue:signal', `{${job},"name":"c","value":${long}}`), /64 KiB|65,?536/)
   }
-  const { lease } = await client.call('queue.take', { queue, waits: true })
+  const { lease } = await client.call('queue.take', { queue, workflow: true, waits: true })
   await client.call('wait:add', {
     queue,
     n,
@@ -98,7 +102,7 @@ test('values from the command line and HTTP stay exact, the first one counts, an
   })
   const ended = await post('step:wait', `{${job},"lease":${lease},"waits":true}`)
   assert.equal(ended.split(`"value":${EXACT}`).length - 1, 2, ended)
-  assert.match(await run(`queue drop exact ${n}`), /will not run again\n.*was running/)
+  assert.match(await run('queue drop exact id'), /will not run again\n.*was running/)
 })
 
 test('the commands show a postponement and its held key', async () => {
@@ -115,17 +119,4 @@ test('the commands show a postponement and its held key', async () => {
   assert.match(await run(`job syncs ${n}`), /its key is held until \d.*postponed with its key until \d/s)
   assert.match(await run('queue jobs syncs --state waiting'), /its key, until \d/)
   assert.match(await run('queues'), /^syncs .* 1 held key/m)
-})
-
-test('compasso work leaves a job that has waited, says so, and does the others', async (t) => {
-  const { job, worker } = await park('mixed', 'go')
-  await worker.stop()
-  const queue = client.queue('mixed')
-  await queue.signal(job.n, 'go', 'from the library')
-  const command = startCommand(['work', 'mixed', '--', 'cat'], variablesOf(cluster))
-  t.after(() => command.child.kill('SIGKILL'))
-  await command.printed('cannot sleep')
-  assert.equal(await (await queue.add('plain')).result(), 'plain')
-  queue.work((woken) => woken.waitFor('go'))
-  assert.equal(await job.result(), 'from the library')
 })

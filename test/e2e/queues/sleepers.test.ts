@@ -1,4 +1,4 @@
-/** Parked jobs on three real servers. `npm run bench -- --work sleepers` kills them at full size. */
+/** Parked workflows on three real servers. `npm run bench -- --work sleepers` kills them at full size. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
@@ -9,12 +9,12 @@ import { startCluster } from '../../support/cluster/cluster.ts'
 
 const EACH = 20
 
-test('after kill -9 of the worker and all servers, each parked job goes on once, in its first attempt', async (t) => {
+test('after kill -9 of the worker and all servers, each parked workflow goes on once, in its first attempt', async (t) => {
   const cluster = await startCluster({ bots: 0 })
   const client = connect({ broker: cluster.config.brokerUrls })
   t.after(() => client.close(0).then(() => cluster.stop()))
   await cluster.ready
-  const queue = client.queue<Sleeper>(SLEEPERS)
+  const queue = client.workflow<Sleeper>(SLEEPERS)
   await queue.set()
   await client.call('channel', { channel: WOKEN })
   const first = startSleeperWorker(cluster.config.brokerUrls)
@@ -23,7 +23,7 @@ test('after kill -9 of the worker and all servers, each parked job goes on once,
   const numbers: number[] = []
   const park = async (ms: number): Promise<void> => {
     const payload = { wakeAt: Date.now() + ms, signal: 'go' }
-    for (const { n } of await queue.addMany(Array(EACH).fill({ payload }))) numbers.push(n)
+    for (let i = 0; i < EACH; i++) numbers.push((await queue.start(`id ${numbers.length}`, payload)).n)
     await until(cluster, async () => (await counts()).parked === numbers.length, 'all jobs to be parked')
   }
 
@@ -36,7 +36,7 @@ test('after kill -9 of the worker and all servers, each parked job goes on once,
   await until(cluster, async () => (await counts()).leased === 0, 'no job to be leased')
   await first.kill()
   const signal = (parity: number) =>
-    Promise.all(numbers.filter((_, index) => index % 2 === parity).map((n) => queue.signal(n, 'go', null)))
+    Promise.all(numbers.map((_, index) => index % 2 === parity && queue.signal(`id ${index}`, 'go', null)))
   await signal(0)
   for (const server of SERVERS) cluster.kill(server)
   await Promise.all(SERVERS.map((server) => cluster.back(server, 1)))

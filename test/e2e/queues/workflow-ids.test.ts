@@ -1,7 +1,7 @@
 /** Commands and HTTP name a workflow by its id. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { connect, type Data, type FullClient, JobError } from '../../../src/client/client.ts'
+import { connect, type Data, type FullClient } from '../../../src/client/client.ts'
 import { compasso } from '../../support/clients/command.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 import { callOverHttp, makeKey, makeToken } from '../../support/cluster/limited.ts'
@@ -70,27 +70,6 @@ test('digits are an id among workflows, and a number in a plain queue, also for 
   assert.match(await run('queue drop plain first'), /^2: .*it must be a job's number/)
   assert.match(await run(`queue signal plain ${n} go`, key), /^0: job \d+ has signal "go"/)
   assert.equal(await run(`queue drop plain ${n}`, key), `0: job ${n} will not run\n`)
-})
-
-test('retry --dead skips a step that its parent has gone on from, which its number still retries', async () => {
-  const [subs, cards] = [client.queue('subs'), client.queue('cards')]
-  await Promise.all([subs.set(), cards.set()])
-  const paid: unknown[] = []
-  let isDown = true
-  cards.work(QUIET, ({ payload }) => {
-    if (isDown) throw new JobError('no bank', { final: true })
-    paid.push(payload)
-  })
-  subs.work((job) => job.step('charge', cards, 'step').catch(() => job.waitFor('next month')))
-  await Promise.all([subs.add(1), cards.add('alone')])
-  await waitFor(async () => (await cards.counts()).dead === 2 && (await subs.counts()).parked === 1, 'both failures')
-  isDown = false
-  const [, n] = /^0: job \d+ will run again\n.*job (\d+) stays dead/.exec(await run('queue retry cards --dead'))!
-  await waitFor(() => paid.length > 0, 'the retry')
-  assert.match(await run('queue retry cards --dead'), /stays dead.*no other dead jobs/s)
-  assert.deepEqual(paid, ['alone'])
-  await run(`queue retry cards ${n}`)
-  await waitFor(() => paid.includes('step'), 'the retry by number')
 })
 
 test('workflows that have left their path are listed, and retried together', async () => {

@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import amqp from 'amqplib'
 import { createRandom, type Random } from '../../../sim/random.ts'
 import { positionsIn } from '../../../sim/salvage/folder.ts'
-import { CallError, connect, type WorkflowClient } from '../../../src/client/client.ts'
+import { CallError, connect, type FullClient } from '../../../src/client/client.ts'
 import { isRemoved } from '../../../src/platform/keys/client-keys.ts'
 import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { readList } from '../../../src/platform/net/share-keys.ts'
@@ -29,7 +29,6 @@ import {
   run,
   type Sample,
   signalOf,
-  stepOf,
   work,
   workFlows,
 } from './sample.ts'
@@ -95,7 +94,7 @@ async function startAsAdvised(node: TestNode): Promise<string> {
   return report
 }
 
-async function isRefused(client: WorkflowClient, password?: string): Promise<boolean> {
+async function isRefused(client: FullClient, password?: string): Promise<boolean> {
   const login = client.call('login', { user: 'ana', ...(password && { password }) })
   return login.then(
     () => false,
@@ -104,7 +103,7 @@ async function isRefused(client: WorkflowClient, password?: string): Promise<boo
 }
 
 /** As the report and `doctor` advise, because a dead job holds back the later ones of its key. */
-async function dropDead(client: WorkflowClient, queue: string): Promise<void> {
+async function dropDead(client: FullClient, queue: string): Promise<void> {
   const { jobs } = await client.call('queue.jobs', { queue, state: 'dead' })
   if (jobs.length > 0) await client.call('queue.drop', { queue, jobs: jobs.map(({ n }) => n) })
 }
@@ -116,7 +115,7 @@ function unlessWaiting(error: unknown): never[] {
 }
 
 /** Sends the signals that are still to come. Those that were confirmed come again only if the report says so. */
-async function sendSignals(client: WorkflowClient, { jobs }: Sample, report: string): Promise<void> {
+async function sendSignals(client: FullClient, { jobs }: Sample, report: string): Promise<void> {
   for (const { queue, n, payload, isSignalled } of jobs.values())
     if (queue in FLOWS && (!isSignalled || report.includes('Send the signals again')))
       await client
@@ -126,21 +125,17 @@ async function sendSignals(client: WorkflowClient, { jobs }: Sample, report: str
         .catch((error) => assert.equal(error.code, 'not_found'))
 }
 
-/**
- * Retries the parents that lack a result, as their error and the report advise.
- * @param named gets the parents that have died of damage, and the steps that a retry runs again
- */
-async function tendParents(client: WorkflowClient, { jobs }: Sample, named: Set<number>): Promise<void> {
+/** @param named gets the parents that have died of damage, or have diverged because a value of their record is lost */
+async function noteDamagedParents(client: FullClient, named: Set<number>): Promise<void> {
   for (const queue of Object.keys(FLOWS))
-    for (const { n, error = '' } of (await client.call('queue.jobs', { queue, state: 'dead' })).jobs) {
-      assert.match(error, /damaged|has no result/)
-      const parent = [...jobs.values()].find((job) => job.n === n)
-      named.add(error.includes('damaged') ? n : jobs.get(stepOf(parent!.payload))!.n)
-      if (!error.includes('damaged')) await client.call('queue.retry', { queue, jobs: [n] })
-    }
+    for (const filter of [{ state: 'dead' }, { diverged: true }] as const)
+      for (const { n, error = '' } of (await client.call('queue.jobs', { queue, ...filter })).jobs) {
+        assert.match(error, /damaged|is lost/)
+        named.add(n)
+      }
 }
 
-async function checkJobs(node: TestNode, client: WorkflowClient, sample: Sample, report: string): Promise<void> {
+async function checkJobs(node: TestNode, client: FullClient, sample: Sample, report: string): Promise<void> {
   const { jobs } = sample
   const connection = await amqp.connect(node.amqp, { noDelay: true })
   const delivered: unknown[] = []
@@ -174,7 +169,7 @@ async function checkJobs(node: TestNode, client: WorkflowClient, sample: Sample,
       for (const queue of NATIVE_QUEUES) delivered.push(...(await work(client, queue, 200).catch(unlessWaiting)))
       if (delivered.length > before) return false
       await dropDead(client, 'keyed').catch(unlessWaiting)
-      await tendParents(client, sample, named).catch(unlessWaiting)
+      await noteDamagedParents(client, named).catch(unlessWaiting)
       await findResting().catch(unlessWaiting)
       if (missing().length > 0 && ++idleRounds % 20 === 0)
         losses = JSON.parse(await run(node, 'damage', '--json')).losses
@@ -188,16 +183,11 @@ async function checkJobs(node: TestNode, client: WorkflowClient, sample: Sample,
   for (const payload of delivered) {
     const job = jobs.get(nameOf(payload))
     assert.ok(job?.payload === payload && job !== undefined, `${nameOf(payload)} is not delivered as it was sent`)
-    // A parent adds a lost step again.
-    const isLostStep = job.queue.startsWith('steps') && isNamed(job.n)
-    assert.ok(
-      !job.isDone || repeats.has(job.n) || isLostStep,
-      `${nameOf(payload)} runs again, and the report does not say so`,
-    )
+    assert.ok(!job.isDone || repeats.has(job.n), `${nameOf(payload)} runs again, and the report does not say so`)
   }
 }
 
-async function checkDeclarations(client: WorkflowClient, report: string): Promise<void> {
+async function checkDeclarations(client: FullClient, report: string): Promise<void> {
   if (!report.includes('Queues and schedules may lack')) {
     const { schedules } = await client.call('schedules', {})
     const { queues } = await client.call('queues', {})

@@ -4,7 +4,7 @@ import { cpSync, existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { TestContext } from 'node:test'
 import amqp from 'amqplib'
-import { connect, type WorkflowClient } from '../../../src/client/client.ts'
+import { connect, type FullClient } from '../../../src/client/client.ts'
 import { compasso } from '../../support/clients/command.ts'
 import type { TestNode } from '../../support/cluster/nodes.ts'
 import { waitFor } from '../../support/wait.ts'
@@ -39,7 +39,7 @@ export async function run(node: TestNode, ...words: string[]): Promise<string> {
 }
 
 /** Takes and finishes up to `max` jobs, with their names as results. @returns their payloads */
-export async function work(client: WorkflowClient, queue: string, max: number): Promise<unknown[]> {
+export async function work(client: FullClient, queue: string, max: number): Promise<unknown[]> {
   const { lease, jobs } = await client.call('queue.take', { queue, max })
   if (lease === null) return []
   const done = jobs.map(({ n, payload }) => ({ n, result: nameOf(payload) }))
@@ -54,8 +54,8 @@ export const signalOf = (parent: unknown): string => `${nameOf(parent)}-signal`
  * Runs parents that have a step, a sleep and a signal.
  * @param onDone gets a parent's payload, or what else it has seen if that is not its step's result and its signal
  */
-export function workFlows(client: WorkflowClient, queue: keyof typeof FLOWS, onDone: (payload: unknown) => void) {
-  return client.queue(queue).work({ park: true, concurrency: 3, onError() {} }, async (job) => {
+export function workFlows(client: FullClient, queue: keyof typeof FLOWS, onDone: (payload: unknown) => void) {
+  return client.workflow(queue).work({ concurrency: 3, onError() {} }, async (job) => {
     const result = await job.step('first', client.queue(FLOWS[queue]), stepOf(job.payload))
     await job.sleep('nap', 1)
     const value = await job.waitFor('go')
@@ -100,24 +100,22 @@ export async function makeSample(t: TestContext, node: TestNode, folder: string)
 
   /** Leaves a parent that waits for its signal, one that has got it, and one with an early signal and a waiting step. */
   const addFlows = async (name: keyof typeof FLOWS): Promise<void> => {
-    const [queue, steps] = [client.queue(name), FLOWS[name]]
-    for (const one of [name, steps]) await client.queue(one).set()
+    const [queue, steps] = [client.workflow(name), FLOWS[name]]
+    for (const one of [queue, client.queue(steps)]) await one.set()
     const payloads = make(name, 3)
     for (const payload of payloads.map(stepOf)) jobs.set(payload, { queue: steps, payload, n: 0, isDone: false })
     const worker = workFlows(client, name, (payload) => assert.fail(`${payload} has ended`))
-    const numbers: number[] = []
     for (const [index, payload] of payloads.entries()) {
-      const { n } = await queue.add(payload)
+      const { n } = await queue.start(nameOf(payload), payload)
       const awaits = async (kind: string): Promise<boolean> => {
         if (kind === 'signal') (await work(client, steps, 1)).forEach(noteDone)
         return (await client.call('queue.job', { queue: name, n })).waits_for?.[0]?.kind === kind
       }
       await waitFor(() => awaits(index < 2 ? 'signal' : 'step'), 'a parent to be parked')
-      numbers.push(n)
     }
     await worker.stop()
     for (const index of [1, 2]) {
-      await queue.signal(numbers[index]!, 'go', signalOf(payloads[index]))
+      await queue.signal(nameOf(payloads[index]), 'go', signalOf(payloads[index]))
       jobs.get(nameOf(payloads[index]))!.isSignalled = true
     }
   }

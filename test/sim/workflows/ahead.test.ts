@@ -54,17 +54,6 @@ workflowTest('a stop releases the buffer', async ({ client, queue, fate }) => {
   assert.deepEqual(await Promise.all(ns.map((n) => fate('q', n))), ['done 1', 'done 1', 'done 1', 'waiting 0'])
 })
 
-workflowTest('a parent that waits for a step keeps no jobs behind it', async ({ client, queue, counts }) => {
-  const [q, steps] = [await queue('q'), await queue('steps')]
-  const ns = await fill(client, 6)
-  q.work(AHEAD, async (job) => job.payload === 2 && (await job.step('a', steps, 1)))
-  await sleep(200)
-  const { done, leased, waiting } = await counts('q')
-  assert.deepEqual([done, leased, waiting], [2, 1, 3])
-  steps.work(() => 'stepped')
-  assert.deepEqual([await q.result(ns[2]!), await q.result(ns[5]!)], ['stepped', false])
-})
-
 for (const attempts of [2, 4])
   workflowTest(`with ${attempts} attempts, only the job that crashes its workers dies`, async (scene) => {
     const { cluster } = scene

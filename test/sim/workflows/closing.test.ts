@@ -65,20 +65,19 @@ for (const [when, ms] of Object.entries({ before: 10, after: LONG_MS }))
   })
 
 workflowTest('close keeps the outcomes of the handlers that do not notice it', async ({ cluster, queue, fate }) => {
-  const [mails, idle, old] = [await queue('mails', { attempts: 1 }), await queue('idle'), cluster.connect()]
+  const [mails, old] = [await queue('mails', { attempts: 1 }), cluster.connect()]
+  await queue('idle')
   const jobs = await mails.addMany(['returns', 'throws', 'waits'].map((payload) => ({ payload })))
-  old.work('mails', { concurrency: 3 }, async ({ payload, signal, step }) => {
+  old.work('mails', { concurrency: 3 }, async ({ payload, signal }) => {
     if (payload === 'waits') return (await old.queue('idle').add(null)).result()
     signal.throwIfAborted()
     await obey(10, signal)
     await sleep(LONG_MS)
-    void step('late', idle, null)
     return assert.equal(payload, 'returns')
   })
   await sleep(100)
   await old.close()
   assert.deepEqual(await Promise.all(jobs.map(({ n }) => fate('mails', n))), ['done 1', 'dead 1', 'waiting 0'])
-  assert.equal((await idle.counts()).waiting, 3)
 })
 
 workflowTest(
@@ -110,36 +109,9 @@ workflowTest(
   },
 )
 
-workflowTest(
-  "the manual's lock is freed at a close, but never under a running handler",
-  async ({ cluster, queue, fate }) => {
-    const [orders, old] = [await queue('orders'), cluster.connect()]
-    const [served] = await Promise.all([queue('served'), queue('idle')])
-    served.work(() => 'paid')
-    const seen = new Set<string>()
-    old.work<string>('orders', { concurrency: 2 }, async (job) => {
-      const free = () => seen.add(`${job.payload}: freed`)
-      try {
-        job.signal.throwIfAborted()
-        job.signal.addEventListener('abort', free)
-        await job.step('charge', old.queue(job.payload), null)
-        job.signal.removeEventListener('abort', free)
-        seen.add(await sleep(LONG_MS, `${job.payload}: worked`))
-      } finally {
-        free()
-      }
-    })
-    const jobs = await orders.addMany([{ payload: 'idle' }, { payload: 'served' }])
-    await sleep(1000)
-    await old.close()
-    assert.deepEqual([...seen], ['idle: freed', 'served: worked', 'served: freed'])
-    assert.deepEqual(await Promise.all(jobs.map(({ n }) => fate('orders', n))), ['waiting 0', 'done 1'])
-  },
-)
-
-workflowTest('a handler that is cut short adds no step', async ({ cluster, queue, fate, messages }) => {
-  const [orders, refunds, old] = [await queue('orders'), await queue('refunds'), cluster.connect()]
-  old.work('orders', ({ signal, step }) => obey(LONG_MS, signal).catch(() => step('refund', refunds, null)))
+workflowTest('a workflow that is cut short adds no step', async ({ cluster, flows, queue, fate, messages }) => {
+  const [orders, refunds, old] = [await flows('orders'), await queue('refunds'), cluster.connect()]
+  old.workflow('orders').work(({ signal, step }) => obey(LONG_MS, signal).catch(() => step('refund', refunds, null)))
   const { n } = await orders.add(null)
   await sleep(100)
   await old.close()

@@ -58,25 +58,15 @@ workflowTest(
   },
 )
 
-workflowTest('a replay finds its large step, and notices a change', async ({ cluster, queue, messages }) => {
-  const [parents, steps] = [await queue('parents', { attempts: 5 }), await queue('steps')]
+workflowTest('a replay finds its large step', async ({ cluster, flows, queue, messages }) => {
+  const [parents, steps] = [await flows('parents'), await queue('steps')]
   const results: unknown[] = []
   steps.work(() => BYTES)
-  parents.work({ strictSteps: true }, async ({ step, attempt }) => {
-    results.push(
-      await step(
-        's',
-        steps,
-        [
-          { a: 1, TEXT },
-          { TEXT, a: 1 },
-          { TEXT, a: 2 },
-        ][attempt - 1],
-      ),
-    )
-    throw new Error('again')
+  parents.work(async ({ step, sleep }) => {
+    results.push(await step('s', steps, { a: 1, TEXT }))
+    await sleep('replay', 1000)
   })
-  await assert.rejects((await parents.add(0)).result(), /step_changed/)
+  await (await parents.add(0)).result()
   assert.deepEqual([results, (await messages('steps')).length, openIn(cluster)], [[BYTES, BYTES], 1, 0])
 })
 
@@ -178,20 +168,23 @@ workflowTest('an invalid value stops no reader and no queue', async ({ client, q
   assert.match(String((await messages('q'))[1]!.message), /not valid json/)
 })
 
-workflowTest("a replay gets a step's result of any size after its queue was deleted", async ({ client, queue }) => {
-  for (const result of ['small', TEXT]) {
-    const [parents, steps] = [await queue(`p${result.length}`, { attempts: 2 }), await queue(`s${result.length}`)]
-    const worker = steps.work(() => result)
-    parents.work(async ({ step, attempt }) => {
-      const got = await step('s', steps, 1)
-      if (attempt > 1) return got === result
-      await worker.stop()
-      await client.call('queue.delete', { queue: steps.name })
-      throw new Error('again')
-    })
-    assert.equal(await (await parents.add(0)).result(), true)
-  }
-})
+workflowTest(
+  "a replay gets a step's result of any size after its queue was deleted",
+  async ({ client, queue, flows }) => {
+    for (const result of ['small', TEXT]) {
+      const [parents, steps] = [await flows(`p${result.length}`, { attempts: 2 }), await queue(`s${result.length}`)]
+      const worker = steps.work(() => result)
+      parents.work(async ({ step, attempt }) => {
+        const got = await step('s', steps, 1)
+        if (attempt > 1) return got === result
+        await worker.stop()
+        await client.call('queue.delete', { queue: steps.name })
+        throw new Error('again')
+      })
+      assert.equal(await (await parents.add(0)).result(), true)
+    }
+  },
+)
 
 workflowTest('an id that is reused for a payload of another size adds nothing', async ({ client, queue, messages }) => {
   await queue('q')
@@ -212,21 +205,24 @@ function watchUploads({ network }: Cluster): Set<string> {
   return names
 }
 
-workflowTest('H9: a step is uploaded once, in spite of a full queue and a replay', async ({ cluster, queue }) => {
-  const [parents, steps] = [await queue('parents', { attempts: 2 }), await queue('steps', { limit: 1 })]
-  const uploads = watchUploads(cluster)
-  await steps.add('in the way')
-  parents.work(async ({ step, attempt }) => {
-    const result = await step('s', steps, TEXT)
-    if (attempt === 1) throw new Error('once more')
-    return result
-  })
-  const parent = await parents.add(1)
-  await sleep(5000)
-  assert.equal(uploads.size, 0)
-  steps.work(({ payload }) => payload === TEXT)
-  assert.deepEqual([await parent.result(), uploads.size], [true, 1])
-})
+workflowTest(
+  'H9: a step is uploaded once, in spite of a full queue and a replay',
+  async ({ cluster, queue, flows }) => {
+    const [parents, steps] = [await flows('parents', { attempts: 2 }), await queue('steps', { limit: 1 })]
+    const uploads = watchUploads(cluster)
+    await steps.add('in the way')
+    parents.work(async ({ step, attempt }) => {
+      const result = await step('s', steps, TEXT)
+      if (attempt === 1) throw new Error('once more')
+      return result
+    })
+    const parent = await parents.add(1)
+    await sleep(5000)
+    assert.equal(uploads.size, 0)
+    steps.work(({ payload }) => payload === TEXT)
+    assert.deepEqual([await parent.result(), uploads.size], [true, 1])
+  },
+)
 
 workflowTest('H9: nothing is uploaded for a refused job or a duplicate', async ({ cluster, client, queue }) => {
   const [q, uploads] = [await queue('q', { limit: 1 }), watchUploads(cluster)]

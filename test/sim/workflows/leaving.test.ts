@@ -5,6 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { WorkflowHandler } from '../../../src/client/client.ts'
 import { numbers, workflowTest } from './scene.ts'
 
+const prioritiesOf = (items: object[]) => items.map((item) => ('priority' in item ? item.priority : 0))
+
 const POSTPONING: WorkflowHandler[] = [
   (job) => job.postpone(2000),
   async (job) => job.postpone(2000),
@@ -13,10 +15,6 @@ const POSTPONING: WorkflowHandler[] = [
     sleep(1)
       .then(() => job.postpone(2000))
       .catch(() => assert.fail('another error')),
-  (job) =>
-    sleep(1)
-      .then(() => job.postpone(2000))
-      .catch(() => job.waitFor('never')),
 ]
 
 workflowTest('a postponed job is neither done nor failed, however its handler ends', async ({ queue }) => {
@@ -61,47 +59,44 @@ for (const [what, jobMs, dropped, expected] of [
     assert.deepEqual([begun.join(''), answer], [expected, { leased: [jobs[dropped]!.n] }])
   })
 
-for (const which of ['the parent', 'its second step'])
-  workflowTest(`dropping ${which} leaves no rejection unhandled in async functions`, async ({ queue, messages }) => {
-    const parents = await queue('parents')
-    const steps = await queue('steps')
-    const caught = new Promise((resolve) =>
-      parents.work(async (job) => {
-        const run = async (name: string) => await job.step(name, steps, null)
-        const first = run('a')
-        const second = which === 'the parent' ? run('b').finally(() => sleep(500)) : run('b')
-        await first.then(() => second).catch(resolve)
-      }),
-    )
-    const { n } = await parents.add(null)
-    await sleep(500)
-    await (which === 'the parent' ? parents.drop(n) : steps.drop((await messages('steps'))[1]!.n))
-    await sleep(5000)
-    steps.work(() => {})
-    assert.match(String(await caught), /lease_lost|job_dropped/)
-  })
+workflowTest('a dropped step leaves no rejection unhandled in async functions', async ({ queue, messages, flows }) => {
+  const parents = await flows('parents')
+  const steps = await queue('steps')
+  const caught = new Promise((resolve) =>
+    parents.work(async (job) => {
+      const run = async (name: string) => await job.step(name, steps, null)
+      const first = run('a')
+      const second = run('b')
+      await first.then(() => second).catch(resolve)
+    }),
+  )
+  await parents.add(null)
+  await sleep(500)
+  await steps.drop((await messages('steps'))[1]!.n)
+  await sleep(5000)
+  steps.work(() => {})
+  assert.match(String(await caught), /job_dropped/)
+})
 
-for (const park of [false, true])
-  workflowTest(`with park ${park}, suspects run alone only until they wait`, async ({ client, queue }) => {
-    const orders = await queue('orders', { attempts: 2, leaseMs: 2000 })
-    const mails = await queue('mails')
-    await orders.addMany(numbers(10).map((payload) => ({ payload })))
-    await client.call('queue.take', { queue: 'orders', max: 10 })
-    await sleep(3000)
-    const seen: string[] = []
-    orders.work({ concurrency: 100, park }, async (job) => {
-      seen.push('begins')
-      await sleep(100)
-      seen.push('waits')
-      await job.step('remind', mails, null)
-    })
-    await orders.add('new')
-    await sleep(3000)
-    assert.deepEqual(
-      seen,
-      numbers(11).flatMap(() => ['begins', 'waits']),
-    )
+workflowTest('suspects run alone only until they are parked', async ({ client, flows, queue }) => {
+  const [orders, mails] = [await flows('orders', { attempts: 2, leaseMs: 2000 }), await queue('mails')]
+  for (const payload of numbers(10)) await orders.add(payload)
+  await client.call('queue.take', { queue: 'orders', max: 10, workflow: true, waits: true })
+  await sleep(3000)
+  const seen: string[] = []
+  orders.work({ concurrency: 100 }, async (job) => {
+    seen.push('begins')
+    await sleep(100)
+    seen.push('waits')
+    await job.step('remind', mails, null)
   })
+  await orders.add('new')
+  await sleep(3000)
+  assert.deepEqual(
+    seen,
+    numbers(11).flatMap(() => ['begins', 'waits']),
+  )
+})
 
 workflowTest("get gives a job's payload, key and meta, also if it is large or done", async ({ queue }) => {
   const charges = await queue('charges')
@@ -114,19 +109,18 @@ workflowTest("get gives a job's payload, key and meta, also if it is large or do
   }
 })
 
-workflowTest('steps inherit a priority, and send keeps one beside a key where it can', async ({ queue, messages }) => {
-  const parents = await queue('parents')
-  const fair = await queue('fair', { perKey: 1 })
-  await queue('ordered')
+workflowTest('a step inherits a priority, unless it has one', async ({ flows, queue, messages }) => {
+  const [parents, steps] = [await flows('parents'), await queue('steps')]
   parents.work((job) => {
-    job.send(job.payload as string, null, { key: 'k', priority: 3 })
-    if (job.priority > 0) for (const priority of [undefined, 0]) void job.step(`${priority}`, fair, null, { priority })
+    for (const priority of [undefined, 0]) void job.step(`${priority}`, steps, null, { priority })
   })
-  await (await parents.add('fair', { priority: 7 })).result()
-  await (await parents.add('ordered')).result()
-  const items = [...(await messages('fair')), ...(await messages('ordered'))] as { priority?: number }[]
-  assert.deepEqual(
-    items.map(({ priority = 0 }) => priority),
-    [7, 0, 3, 0],
-  )
+  await (await parents.add(null, { priority: 7 })).result()
+  assert.deepEqual(prioritiesOf(await messages('steps')), [7, 0])
+})
+
+workflowTest('send keeps a priority beside a key where it can', async ({ queue, messages }) => {
+  const [senders] = [await queue('senders'), await queue('fair', { perKey: 1 }), await queue('ordered')]
+  senders.work((job) => job.send(job.payload as string, null, { key: 'k', priority: 3 }))
+  for (const channel of ['fair', 'ordered']) await (await senders.add(channel)).result()
+  assert.deepEqual(prioritiesOf([...(await messages('fair')), ...(await messages('ordered'))]), [3, 0])
 })

@@ -5,35 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { JobError } from '../../../src/client/client.ts'
 import { numbers, workflowTest } from './scene.ts'
 
-workflowTest('a replay may begin its steps in another order, while one still runs', async ({ queue }) => {
-  const [parents, steps, ran] = [await queue('parents'), await queue('steps'), [] as unknown[]]
-  steps.work({ concurrency: 3 }, ({ payload }) => ran.push(payload) && sleep(Number(payload), payload))
-  parents.work(async (job) => {
-    const step = (ms: number) => job.step(`${ms}`, steps, ms)
-    if (job.attempt === 1) throw await Promise.race([9000, 100, 200].map(step))
-    return Promise.all([200, 100, 9000].map(step))
-  })
-  assert.deepEqual(await (await parents.add(null)).result(), [200, 100, 9000])
-  assert.deepEqual(ran, [9000, 100, 200])
-})
-
-workflowTest('a race of steps has the same winner in a replay', async ({ queue }) => {
-  const [parents, steps, winners] = [
-    await queue('parents', { backoffMs: 20_000 }),
-    await queue('steps'),
-    [] as unknown[],
-  ]
-  steps.work({ concurrency: 3 }, ({ payload }) => sleep(payload === 'slow' ? 3000 : 100, payload))
-  parents.work(async (job) => {
-    winners.push(await Promise.race(['slow', 'fast'].map((name) => job.step(name, steps, name))))
-    if (job.attempt === 1) throw new Error('once more')
-  })
-  await (await parents.add(null)).result()
-  assert.deepEqual(winners, ['fast', 'fast'])
-})
-
-workflowTest('a parent that tolerates failures ends when the step of a step is dead', async ({ queue }) => {
-  const [top, middle, leaves] = [await queue('top'), await queue('middle'), await queue('leaves', { attempts: 2 })]
+workflowTest('a parent that tolerates failures ends when the step of a step is dead', async ({ queue, flows }) => {
+  const [top, middle, leaves] = [await flows('top'), await flows('middle'), await queue('leaves', { attempts: 2 })]
   leaves.work(({ payload }) => (payload === 0 ? Promise.reject(new Error('no')) : payload))
   middle.work((job) => job.step('leaf', leaves, job.payload))
   top.work((job) => Promise.all(numbers(2).map((i) => job.step(`${i}`, middle, i).catch(({ code }) => code))))
@@ -41,7 +14,7 @@ workflowTest('a parent that tolerates failures ends when the step of a step is d
 })
 
 workflowTest('the drop of a dead parent ends its dead step, and the one that still runs', async (scene) => {
-  const [parents, steps] = [await scene.queue('parents'), await scene.queue('steps')]
+  const [parents, steps] = [await scene.flows('parents'), await scene.queue('steps')]
   steps.work({ concurrency: 2 }, ({ payload }) =>
     payload === 0 ? Promise.reject(new JobError('no', { final: true })) : sleep(20_000),
   )
@@ -55,12 +28,12 @@ workflowTest('the drop of a dead parent ends its dead step, and the one that sti
 })
 
 workflowTest('during a close, a handler can add jobs, and its failure is stored', async (scene) => {
-  const [files, rows, old] = [await scene.queue('files'), await scene.queue('rows'), scene.cluster.connect()]
-  old.work('files', async (job) => {
+  const [files, old] = [await scene.queue('files'), scene.cluster.connect()]
+  await scene.queue('rows')
+  old.work('files', async () => {
     await sleep(45_000)
     await old.queue('rows').add(1)
     await old.queue('rows').addMany([{ payload: 2 }])
-    void job.step('last', rows, 3)
     throw new Error('bad row')
   })
   const { n } = await files.add(null)
@@ -68,5 +41,5 @@ workflowTest('during a close, a handler can add jobs, and its failure is stored'
   await old.close()
   const { history } = await scene.story('files', n)
   assert.match(String(history[0]?.error), /bad row/)
-  assert.deepEqual([history.length, (await scene.counts('rows')).waiting], [1, 3])
+  assert.deepEqual([history.length, (await scene.counts('rows')).waiting], [1, 2])
 })

@@ -1,7 +1,7 @@
 /** Tests of workers and steps in virtual time. Import this before anything from `src`. */
 import '../../../sim/virtual/seam.ts'
 import type { Cluster, ClusterOptions } from '../../../sim/amqp/cluster/cluster.ts'
-import type { FullClient, QueueSettings } from '../../../src/client/client.ts'
+import type { FullClient, QueueSettings, StepOptions } from '../../../src/client/client.ts'
 import { virtualTest } from '../../support/virtual.ts'
 
 function sceneOf(cluster: Cluster, client: FullClient) {
@@ -13,6 +13,14 @@ function sceneOf(cluster: Cluster, client: FullClient) {
     async queue(name: string, settings: QueueSettings = {}) {
       await client.queue(name).set({ backoffMs: 0, ...settings })
       return client.queue(name)
+    },
+    /** Makes a queue of workflows. Its `add` starts one under a new id. */
+    async flows(name: string, settings: QueueSettings = {}) {
+      const workflow = client.workflow(name)
+      await workflow.set({ backoffMs: 0, ...settings })
+      let started = 0
+      const add = (payload: unknown, options?: StepOptions) => workflow.start(`id ${++started}`, payload, options)
+      return { ...workflow, add }
     },
     /** As in `dead 1`: a job's state and its attempt. */
     fate: (queue: string, n: number) => story(queue, n).then(({ state, attempt }) => [state, attempt].join(' ')),

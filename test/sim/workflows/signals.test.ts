@@ -220,10 +220,3 @@ workflowTest('a second replay that cannot get a lock of the first says so', asyn
   })
   assert.match(warnings(), /a second replay is stuck/)
 })
-
-workflowTest('only a workflow can withdraw a signal', async ({ client, queue }) => {
-  const { n } = await (await queue('plain')).add(1)
-  const { lease } = await client.call('queue.take', { queue: 'plain', waits: true })
-  const fields = { queue: 'plain', n, lease, waits: [{ kind: 'signal', name: 'a' }], withdraw: [{ name: 'a' }] }
-  await assert.rejects(client.call('wait:add' as string, fields), { reason: 'wrong_kind' })
-})

@@ -7,7 +7,7 @@ import type { Client } from '../../../src/client/client.ts'
 export const SLEEPERS = 'sleepers'
 export const WOKEN = 'woken'
 
-/** With `signal`, it waits for that after its sleep. Null is a plain job. A result is the `machineMs` of the start. */
+/** With `signal`, it waits for that after its sleep. Null ends at once. A result is the `machineMs` of the start. */
 export type Sleeper = { wakeAt: number; signal?: string } | null
 export type Woken = { n: number; attempt: number; lateMs: number }
 export type SleeperWorker = { pid: number; kill(): Promise<void> }

@@ -1,5 +1,5 @@
 /**
- * Ordinary programs that get wrong results with the steps and waits of plain queues, written as workflows. They need
+ * Ordinary workflows, in which a replay or a retry could easily repeat an effect. They need
  * only a client and Node's own modules, so that other runtimes can run them with the packed library.
  */
 import assert from 'node:assert/strict'

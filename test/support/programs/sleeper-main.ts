@@ -5,12 +5,14 @@ import { machineMs, SLEEPERS, type Sleeper, WOKEN } from '../clients/sleepers.ts
 const client = connect({ broker: process.argv.slice(2), log: { warn() {} } })
 process.stdin.on('end', () => process.exit(0)).resume()
 
-client.queue<Sleeper, number>(SLEEPERS).work({ concurrency: 500 }, async (job) => {
+client.workflow<Sleeper, number>(SLEEPERS).work({ concurrency: 500 }, async (job) => {
   const begunAt = machineMs()
   if (job.payload === null) return begunAt
   const { wakeAt, signal } = job.payload
   await job.sleep('nap', wakeAt - Date.now())
   if (signal !== undefined) await job.waitFor(signal)
-  job.send(WOKEN, { n: job.n, attempt: job.attempt, lateMs: Date.now() - wakeAt })
+  const payload = { n: job.n, attempt: job.attempt, lateMs: Date.now() - wakeAt }
+  // The request has no fixed id, so that a second call of the function shows as a second message.
+  await job.run('report', () => client.call('publish', { channel: WOKEN, payload }).then(() => null))
   return begunAt
 })

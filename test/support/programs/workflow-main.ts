@@ -7,7 +7,7 @@ process.stdin.on('end', () => process.exit(0)).resume()
 
 const double = client.queue<number, number>('double')
 double.work({ concurrency: 40 }, ({ payload }) => sleep(20, 2 * payload))
-client.queue<number, number>('flows').work({ concurrency: 10 }, async (job) => {
+client.workflow<number, number>('flows').work({ concurrency: 10 }, async (job) => {
   const parts = await Promise.all(Array.from({ length: 8 }, (_, i) => job.step(`part ${i}`, double, job.payload + i)))
   const sum = parts.reduce((a, b) => a + b)
   return job.step('second', double, await job.step('first', double, sum))

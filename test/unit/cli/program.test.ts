@@ -34,7 +34,6 @@ const NO_JSON = new Set([
   'serve',
   'work',
   'progress',
-  'step',
   'queue',
   'schedule',
   'queue delete',

@@ -50,3 +50,15 @@ test('an ambiguous schedule gives its times and a warning', async (t) => {
   const { times } = await client.queue('q').schedule('s', { cron: '@daily', timezone: 'EST' }, 1)
   assert.deepEqual([times, warnings], [[new Date(1000)], ['a schedule is ambiguous, so check its times']])
 })
+
+test('a plain worker asks for no job with waits, and logs once why the cluster keeps such jobs', async (t) => {
+  const kept = { ...refusal('unavailable', 'job 1 has waited'), retriable: true, reason: 'needs_waits' }
+  const takes = [kept, kept, leaseOf(2, { warning: 'convert the queue' }), leaseOf(3, { warning: 'convert the queue' })]
+  const { client, sent, warnings } = await connectToFake(t, ({ service }) =>
+    service === 'queue.take' ? (takes.shift() ?? null) : {},
+  )
+  client.work('q', () => {})
+  await waitFor(() => sent('queue.finish').length >= 2, 'both leases')
+  assert.deepEqual([sent('queue.take')[0]!.data.waits, warnings.slice(1)], [false, ['convert the queue']])
+  assert.match(warnings[0]!, /compasso queue convert NAME/)
+})

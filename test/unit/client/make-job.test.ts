@@ -1,44 +1,45 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import type { Job, Queue, WorkflowFunction } from '../../../src/client/client.ts'
+import type { Job, Queue, WorkflowContext, WorkflowFunction } from '../../../src/client/client.ts'
 import { makeJob, makeWorkflowJob } from '../../../src/testing/testing.ts'
 
 const bills = { name: 'bills' } as Queue<number, string>
 
-async function handle(job: Job<number>): Promise<string> {
+function handle(job: Job<number>): string {
   job.signal.throwIfAborted()
   job.progress(0)
   job.sendTo(bills, job.payload)
-  return job.isLast ? job.step('charge', bills, job.payload) : `attempt ${job.attempt}`
+  return `attempt ${job.attempt}`
 }
 
-test('a job for a test needs only a payload', async () => {
-  assert.equal(await handle(makeJob(7)), 'attempt 1')
+test('a job for a test needs only a payload', () => {
+  assert.equal(handle(makeJob(7)), 'attempt 1')
 })
 
-test('a test sees the follow-ups of its job, and answers its steps', async () => {
-  const sent: unknown[] = []
-  const job = makeJob(7, {
-    isLast: true,
-    send: (...given) => sent.push(given),
-    step: (name, queue, payload) => `${name} ${queue.name} ${payload}`,
-  })
-  assert.deepEqual([await handle(job), sent], ['charge bills 7', [['bills', 7]]])
-})
-
-test('a step without an answer says how to give one', async () => {
-  await assert.rejects(handle(makeJob(7, { isLast: true })), /"charge" needs a result, as in makeJob/)
-})
-
-test('a test answers the waits of its job, and sees a postponement', async () => {
+test('a test sees the follow-ups and the postponement of its job', () => {
   const seen: unknown[] = []
   const note = (...given: unknown[]) => seen.push(given)
-  const job = makeJob(7, { sleep: note, postpone: note, waitFor: (name) => `${name}!` })
-  await job.sleep('nap', 1e9)
+  const job = makeJob(7, { attempt: 2, send: note, postpone: note })
+  assert.equal(handle(job), 'attempt 2')
   assert.throws(() => job.postpone(5), { code: 'postponed' })
-  assert.deepEqual([await job.waitFor('go'), seen], ['go!', [['nap', 1e9], [5]]])
-  await assert.rejects(makeJob(7).waitFor('go'), /"go" needs a value, as in makeJob/)
+  assert.deepEqual(seen, [['bills', 7], [5]])
+})
+
+test('the steps and waits of a plain job for a test name the upgrade step', async () => {
+  assert.throws(() => makeJob(7, { step() {} } as object), /option step was removed.*queue convert/)
+  await assert.rejects((makeJob(7) as unknown as WorkflowContext).waitFor('go'), /queue convert/)
+})
+
+test("a test answers the steps of a workflow's job, and sees its sleeps", async () => {
+  const sleeps: unknown[] = []
+  const job = makeWorkflowJob(7, {
+    step: (name, queue, payload) => `${name} ${queue.name} ${payload}`,
+    sleep: (...given) => sleeps.push(given),
+  })
+  await job.sleep('nap', 1e9)
+  assert.deepEqual([await job.step('charge', bills, 7), sleeps], ['charge bills 7', [['nap', 1e9]]])
+  await assert.rejects(makeWorkflowJob(7).step('charge', bills, 7), /"charge" needs a result, as in makeWorkflowJob/)
 })
 
 test("a workflow's job for a test calls its runs, unless the test stands in for them", async () => {

@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test'
 import { context, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { BasicTracerProvider, type ReadableSpan, type SpanProcessor } from '@opentelemetry/sdk-trace-base'
-import type { WorkflowHandler } from '../../../src/client/client.ts'
+import type { WorkflowContext, WorkflowHandler, WorkflowJob } from '../../../src/client/client.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { waitFor } from '../../support/wait.ts'
@@ -31,13 +31,22 @@ const headerOf = (span: ReadableSpan) => `00-${span.spanContext().traceId}-${spa
 const metasOf = (jobs: unknown) => (jobs as Data[]).map(({ meta }) => meta)
 
 /** Runs one job, in a worker that starts within another trace. */
-async function runJob(t: TestContext, { meta }: Data, handler: WorkflowHandler, answer: Answer = () => ADDED) {
-  const takes = [leaseOf(1, { jobs: [{ n: 1, attempt: 1, channel: 'q', payload: 1, meta }] })]
+async function runJob(
+  t: TestContext,
+  { meta, isWorkflow }: Data,
+  handler: (job: WorkflowJob & WorkflowContext) => unknown,
+  answer: Answer = () => ADDED,
+) {
+  const takes = [leaseOf(1, { fresh: [1], jobs: [{ n: 1, attempt: 1, channel: 'q', payload: 1, meta }] })]
   const { client, sent } = await connectToFake(t, (request) => {
     if (request.service === 'step:wait') return null
     return request.service === 'queue.take' ? (takes.shift() ?? null) : answer(request)
   })
-  trace.getTracer('test').startActiveSpan('start-up', () => client.work('q', handler))
+  trace
+    .getTracer('test')
+    .startActiveSpan('start-up', () =>
+      isWorkflow ? client.workflow('q').work(handler as never) : client.work('q', handler as never),
+    )
   await waitFor(() => sent('queue.finish').length > 0, 'the outcome')
   return sent
 }
@@ -65,10 +74,10 @@ test("adds carry their span, unless the sender's meta has a trace or is full", a
   assert.deepEqual(metasOf(second!.data.jobs), [{ a: 1, traceparent: headerOf(addManySpan!) }, REMOTE, full])
 })
 
-test("a handler continues its job's trace, and passes it to steps and follow-ups", async (t) => {
+test("a handler continues its job's trace, and passes it to follow-ups", async (t) => {
   const spans = startSdk(t)
   const sent = await runJob(t, { meta: REMOTE }, async (job) => {
-    await inSpan('own', () => void job.step('s', { name: 'other' } as never, 1))
+    await inSpan('own', () => job.send('next', 0))
     job.send('next', 1)
   })
   const [own, attempt] = spans
@@ -76,8 +85,20 @@ test("a handler continues its job's trace, and passes it to steps and follow-ups
     [attempt!.name, attempt!.kind, attempt!.parentSpanContext?.spanId, own!.spanContext().traceId],
     ['process q', SpanKind.CONSUMER, 'b'.repeat(16), 'a'.repeat(32)],
   )
-  assert.deepEqual(metasOf(sent('step:add')[0]!.data.jobs), [{ ...REMOTE, traceparent: headerOf(own!) }])
-  assert.deepEqual(metasOf(sent('queue.finish')[0]!.data.send), [{ ...REMOTE, traceparent: headerOf(attempt!) }])
+  assert.deepEqual(
+    metasOf(sent('queue.finish')[0]!.data.send),
+    [own!, attempt!].map((span) => ({ ...REMOTE, traceparent: headerOf(span) })),
+  )
+})
+
+test('a workflow passes its trace to its steps', async (t) => {
+  const spans = startSdk(t)
+  const sent = await runJob(
+    t,
+    { meta: REMOTE, isWorkflow: true },
+    (job) => void job.step('s', { name: 'b' } as never, 1),
+  )
+  assert.deepEqual(metasOf(sent('step:add')[0]!.data.jobs), [{ ...REMOTE, traceparent: headerOf(spans[0]!) }])
 })
 
 test('a job with an invalid trace begins a new one, which shows its failure', async (t) => {
@@ -124,12 +145,15 @@ for (const hook of ['onStart', 'onEnd'])
 
 test('an attempt links to its sender, names the type of its error, and has none if it only pauses', async (t) => {
   const spans = startSdk(t)
-  const handlers: WorkflowHandler[] = [() => JSON.parse('{'), (job) => job.postpone(1), (job) => job.waitFor('go')]
-  for (const handler of handlers)
-    await runJob(t, { meta: REMOTE }, handler, () => ({
-      waits: [{ state: 'open', end: 0 }],
-      ends: 0,
-    }))
+  await runJob(t, { meta: REMOTE }, () => JSON.parse('{'))
+  await runJob(t, { meta: REMOTE }, (job) => job.postpone(1))
+  const stored = { waits: [{ state: 'open', end: 0 }], ends: 0 }
+  await runJob(
+    t,
+    { meta: REMOTE, isWorkflow: true },
+    (job) => job.waitFor('go'),
+    () => stored,
+  )
   assert.deepEqual(
     spans.map(({ status, attributes }) => [status.code, attributes['error.type'] ?? attributes['compasso.outcome']]),
     [

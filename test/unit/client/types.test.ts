@@ -28,6 +28,7 @@ const RIGHT = [
   "for await (const { n, src, dst } of client.subscribe({ user: 'ana' }, { from: 3, signal })) takesNumber(n), takesText(src + dst)",
   "for await (const { src, message } of client.subscribe({ user: 'ana' }, { signal })) takesText(src + message)",
   "for await (const map of client.subscribe('samba')) void map.whatever",
+  "const orders: Queue<number, string> = client.queue('orders'); void orders",
   'takesNumber(client.clock); await client.close(100)',
   "connect({ broker: ['tcp://a:1', 'tcp://b:1'], proxy: 'tcp://a:2', log: console })",
   'try { } catch (error) { if (error instanceof CallError) { takesText(error.code + error.description); void error.retriable } }',
@@ -56,6 +57,8 @@ const WRONG = [
   "client.subscribe({ channel: 'samba' }, { from: 0 })",
   "connect({ proxy: 'tcp://127.0.0.1:5558' })",
   'client.clock = 7',
+  "client.work('orders', (job) => job.waitFor('go'))",
+  "client.work('orders', { park: true }, () => {})",
 ]
 const HEAD = `
 declare const signal: AbortSignal
@@ -67,7 +70,7 @@ const client = connect({ broker: 'tcp://127.0.0.1:5555' })
 test('valid calls compile, and invalid ones do not', () => {
   const folder = mkdtempSync(join(tmpdir(), 'compasso-types-'))
   try {
-    const head = `import { CallError, connect } from ${JSON.stringify(join(root, 'src/client/client.ts'))}${HEAD}`
+    const head = `import { CallError, connect, type Queue } from ${JSON.stringify(join(root, 'src/client/client.ts'))}${HEAD}`
     const snippets = [...RIGHT, ...WRONG]
     writeFileSync(join(folder, 'snippets.ts'), `${head}${snippets.map((code) => `{ ${code} }\n`).join('')}`)
     writeFileSync(

@@ -1,37 +1,35 @@
 /** `compasso work`: runs a command for each job of a queue. */
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { CallError, type Client, type Job, JobError } from '../../../client/client.ts'
 import { prepareValue } from '../../../client/large/value.ts'
-import type { Attempt } from '../../../client/queues/job.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { parsePayload } from '../../../protocol/msgpack/json-input.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import { firstLine } from '../../../protocol/service.ts'
 import { wholeBetween } from '../../arguments/numbers.ts'
-import { newReceivedFile, takeReceived } from '../../child/received.ts'
 import { ChildError, TooMuchOutput } from '../../child/run.ts'
 import { Runner } from '../../child/runner.ts'
 import { mayRead, ownRights } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { say } from '../../terminal/output.ts'
 import { quotedName } from '../../terminal/queue-names.ts'
-import { environmentOf, FINAL } from './in-job.ts'
+import { environmentOf, FINAL } from './progress.ts'
+import { refuseStrictSteps } from './upgrade/step.ts'
 
-type Options = { concurrency: number; name?: string; send?: string; waitForQueue?: true; strictSteps?: true }
+type Options = { concurrency: number; name?: string; send?: string; waitForQueue?: true }
 
 const HELP = `
 The command gets the job's payload as one line of JSON on its standard input, and COMPASSO_QUEUE, COMPASSO_CHANNEL,
 COMPASSO_JOB, COMPASSO_ATTEMPT, COMPASSO_ID, COMPASSO_KEY, COMPASSO_LEASE and COMPASSO_META in its environment.
 COMPASSO_IS_LAST is 1 in the job's last attempt and 0 before it.
-Its standard output is stored as the result, of up to 16 MiB. It may use the commands "progress" and "step".
+Its standard output is stored as the result, of up to 16 MiB. It may use the command "progress".
 If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once.
 The command is killed at the queue's time limit, and if the worker dies or loses the job.
-A command cannot sleep or await a signal. Jobs that have done so are left to a library's workers, with a warning.
 
-After Ctrl-C, the worker finishes its running jobs, but releases jobs that wait for a step. A second Ctrl-C releases all
-its jobs to other workers. Start several workers, on any machine, to share the load. See docs/guide/jobs.md.
+After Ctrl-C, the worker finishes its running jobs. A second Ctrl-C releases them to other workers.
+Start several workers, on any machine, to share the load. See docs/guide/jobs.md.
 
 Examples:
   ./compasso work emails -- cat
@@ -49,7 +47,8 @@ export function addWork(program: Command): void {
     .option('--name <name>', "the worker's name (default: the machine's name and the process id)")
     .option('--send <channel>', 'also publish the output there, exactly once for each job')
     .option('--wait-for-queue', 'wait while the queue does not exist, instead of ending with an error')
-    .option('--strict-steps', 'a job is dead if a later attempt gives one of its steps another payload')
+    .addOption(new Option('--strict-steps').hideHelp())
+    .on('option:strict-steps', refuseStrictSteps)
     .addHelpText('after', HELP)
     .action((queue: string, command: string[], options: Options) =>
       work(queue, command, options).catch(rethrowWithFlag),
@@ -68,7 +67,7 @@ const isNoQueue = (error: unknown): error is CallError => error instanceof CallE
 async function work(
   queue: string,
   command: string[],
-  { concurrency, name, send, waitForQueue, strictSteps }: Options,
+  { concurrency, name, send, waitForQueue }: Options,
 ): Promise<void> {
   const runner = new Runner(command, 'job')
   // A wrong name would otherwise show only later, or fail every job.
@@ -80,9 +79,7 @@ async function work(
     if (rights !== null) await checkRightToSend(client, queue, send)
   })
   const handle = async (job: Job): Promise<unknown> => {
-    const file = newReceivedFile()
-    const env = { ...environmentOf(queue, job, strictSteps === true), COMPASSO_RECEIVED: file }
-    const result = await run(runner, job, env).finally(() => (job as Attempt).noteReceived(takeReceived(file)))
+    const result = await run(runner, job, environmentOf(queue, job))
     if (send !== undefined && result !== undefined) job.send(send, result, { key: job.key })
     say(`job ${job.n} has ended well`)
     return result
@@ -93,7 +90,7 @@ async function work(
   }
   await withClient(
     async (client) => {
-      const worker = client.work(queue, { concurrency, name, onError, waitForQueue, withoutWaits: true }, handle)
+      const worker = client.work(queue, { concurrency, name, onError, waitForQueue }, handle)
       say(`waiting for jobs of queue ${quotedName(queue)}; ${commandName()} enqueue adds one`)
       await runner.attend(worker)
     },

@@ -10,7 +10,6 @@
  * - A *slot* runs one handler, and a worker has as many slots as its `concurrency`.
  * - A running job is *lost* if the cluster no longer counts it in this lease, as after a drop or the lease's expiry.
  * - The jobs of a *serial* queue must run strictly one after the other.
- * - A job of a workflow awaits other jobs (*steps*). It is *parked* if it returns to the cluster meanwhile.
  */
 import { CallError } from '../../error.ts'
 import type { Attempt, Outcome } from '../job.ts'
@@ -29,8 +28,6 @@ import type { LeaseOwner, TakeReply } from './types.ts'
 const PARKED = new CallError('timeout', 'the job waits without a worker, and will be replayed', true)
 
 export class Lease {
-  /** Set when a job waits for steps in its slot. If that job had to run alone, the worker may then run other jobs. */
-  hasWaited = false
   /**
    * Whether a release of prefetched jobs is unanswered. The worker sends no take meanwhile, because that take could get
    * newer jobs ahead of the released jobs.
@@ -60,13 +57,9 @@ export class Lease {
       report,
       hurryProgress: (n) => this.#progress?.hurry(n),
       onGone: this.#onJobsGone,
-      onWaiting: () => {
-        this.hasWaited = true
-        worker.onChange()
-      },
+      fail: (job, error) => this.#runner.failAtOnce(job, error),
       // Ends a waiting attempt, as for parking. In a serial queue, the later jobs must not overtake it.
       suspend: (outcome) => {
-        outcome.job.steps?.suspend()
         this.#end(outcome.job, outcome)
         if (isSerial) this.release()
         outcome.job.abort(PARKED)
@@ -90,7 +83,6 @@ export class Lease {
     })
     this.#outbox = new Outbox(this.#states, {
       isSerial,
-      knowsReceived: !worker.runsWorkflows,
       finish: (fields) => worker.ask('queue.finish', { lease, ...fields }, worker.givenUp),
       isClosed: (job) => this.#checker.isClosed(job),
       onRefused: worker.onError,
@@ -123,13 +115,6 @@ export class Lease {
 
   get running(): Attempt[] {
     return this.#states.all('running', 'lost')
-  }
-
-  /** Whether all its jobs are running, and only wait for steps, sleeps or signals. */
-  get isWaiting(): boolean {
-    const first = this.#states.first('running')
-    const areAllRunning = this.#states.count('running') === this.unsettled
-    return areAllRunning && first?.steps != null && this.running.every(({ steps }) => steps?.isWaiting)
   }
 
   /** The number of jobs that have no outcome yet. */
@@ -212,26 +197,14 @@ export class Lease {
     if (hasJobsToLose) this.#checker.onSecond()
   }
 
-  /** Releases the jobs that wait for steps. The steps go on, and the next attempt finds them again. */
-  releaseParents(reason: unknown): void {
-    for (const job of this.running) {
-      if (!job.steps?.isWaiting) continue
-      job.steps.suspend()
-      this.#releaseJob(job)
-      job.abort(reason)
-    }
-  }
-
   /**
    * Releases all jobs and aborts the running ones, when the time for a stop is over. Their handlers' results are
    * ignored.
    */
   abortAll(reason: unknown): void {
-    this.releaseParents(reason)
     const { running } = this
     const logFields = { queue: this.#worker.queue, jobs: running.map(({ n }) => n).join(' ') }
     if (running.length > 0) this.#worker.warn('the time for a stop is over, and running jobs are given back', logFields)
-    for (const job of running) job.steps?.suspend()
     for (const job of running) this.#releaseJob(job)
     this.release()
     for (const job of running) job.abort(reason)
@@ -289,7 +262,6 @@ export class Lease {
 
   /** Every attempt ends here, exactly once. If the outcome is null, nothing is sent to the cluster. */
   #end(job: Attempt, outcome: Outcome | null): void {
-    job.activity?.stop()
     if (outcome === null) this.#states.move(job, 'settled')
     else {
       this.#outbox.add(outcome)

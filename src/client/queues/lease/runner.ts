@@ -8,7 +8,6 @@
  * again after a delay. `#afterHandler` decides the outcome.
  */
 import { type Attempt, JobError, type Outcome, RELEASE_JOB } from '../job.ts'
-import type { Failure } from '../steps/steps.ts'
 import { betweenHandlers, processState, watchPromises } from '../yielding.ts'
 import { fetchPayload } from './fetching.ts'
 import type { AttemptStates } from './states.ts'
@@ -75,6 +74,12 @@ export class Runner {
     this.#fetch = null
   }
 
+  /** Fails an attempt while its handler runs. If the attempt has ended already, the error is only logged. */
+  failAtOnce(job: Attempt, error: Error): void {
+    if (this.#hasEnded(job)) this.#worker.warn(error.message, { queue: this.#worker.queue, n: job.n })
+    else this.#fail(job, error)
+  }
+
   /** A job with a large payload has a lease to itself. During the fetch, a stop or a lost lease still releases it. */
   async #fetchAndRun(job: Attempt): Promise<void> {
     this.#states.move(job, 'fetching')
@@ -118,8 +123,8 @@ export class Runner {
     this.#pace!.begun++
     try {
       const result = job.callHandler(this.#worker.queue, this.#worker.handler)
-      // A synchronous handler without steps or a postponement ends here, which saves a promise.
-      if (!isThenable(result) && job.steps === null && job.postponedWith === undefined) {
+      // A synchronous handler without a postponement ends here, which saves a promise.
+      if (!isThenable(result) && job.postponedWith === undefined) {
         job.handlerRun.end()
         return this.#succeed(job, result)
       }
@@ -132,28 +137,19 @@ export class Runner {
     }
   }
 
-  /** Decides the outcome. If the handler has begun steps (other jobs), that waits until they are stored. */
-  #afterHandler(job: Attempt, result: unknown, thrown: Failure | null): void {
+  /** Decides the outcome. */
+  #afterHandler(job: Attempt, result: unknown, thrown: { error: unknown } | null): void {
     job.handlerRun.end(thrown?.error)
     if (job.handlerRun.isCutShort && thrown === null) {
       const logFields = { queue: this.#worker.queue, n: job.n }
       this.#worker.warn('a handler has returned after close() interrupted it, so its job will run again', logFields)
     }
-    const conclude = (failure: Failure | null): void => {
-      // The handler may have noticed that `close()` has interrupted it, so its work may be incomplete.
-      if (job.handlerRun.isCutShort) return this.#fail(job, RELEASE_JOB)
-      if (job.postponedWith !== undefined) return this.#fail(job, job.postponedWith)
-      if (failure !== null) return this.#fail(job, failure.error)
-      this.#succeed(job, result)
-      if (this.#host.isSerial) this.#startNext()
-    }
-    if (job.steps === null) return conclude(thrown)
-    // A postponement is no failure of the steps that are still awaited, so their promises stay pending.
-    if (job.postponedWith !== undefined && job.steps.isWaiting) {
-      job.steps.suspend()
-      job.abort(job.postponedWith)
-    }
-    void job.steps.close(thrown).then(conclude)
+    // The handler may have noticed that `close()` has interrupted it, so its work may be incomplete.
+    if (job.handlerRun.isCutShort) return this.#fail(job, RELEASE_JOB)
+    if (job.postponedWith !== undefined) return this.#fail(job, job.postponedWith)
+    if (thrown !== null) return this.#fail(job, thrown.error)
+    this.#succeed(job, result)
+    if (this.#host.isSerial) this.#startNext()
   }
 
   #succeed(job: Attempt, result: unknown): void {

@@ -13,7 +13,7 @@ export type AttemptState =
   | 'pending'
   /** It has a slot, and its large payload is being fetched. */
   | 'fetching'
-  /** Its handler runs, or has ended while the steps (other jobs) that it has begun are still being stored. */
+  /** Its handler runs. */
   | 'running'
   /** Its handler still runs, but the job no longer belongs to the lease. */
   | 'lost'

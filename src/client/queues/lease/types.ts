@@ -5,12 +5,12 @@
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import type { ReadPayload } from '../../../protocol/msgpack/split-payloads.ts'
+import type { Requests } from '../../calls/requests.ts'
+import type { Warn } from '../../warnings.ts'
 import type { Finishing } from '../finish.ts'
 import type { Attempt } from '../job.ts'
-import type { Linger } from '../steps/linger.ts'
-import type { StepsHost } from '../steps/steps.ts'
-import type { Watching } from '../steps/watching.ts'
 import type { WorkflowHandler } from '../types.ts'
+import type { Linger } from '../workflows/linger.ts'
 
 /** Its times are in milliseconds since 1970, by the servers' clock. */
 export type TakeReply = {
@@ -33,23 +33,20 @@ export type TakeReply = {
   full?: boolean
   /** The workflows that have no record yet. */
   fresh?: number[]
-  /** The jobs of a plain queue that have stored steps or waits in earlier attempts. */
-  resumed?: number[]
   warning?: string
 }
 
 /** What a lease needs of its worker. */
-export type LeaseOwner = Pick<StepsHost, 'call' | 'warn' | 'strictSteps'> & {
+export type LeaseOwner = {
+  call: Requests['call']
+  warn: Warn
   queue: string
   handler: WorkflowHandler
-  /** Whether a job that awaits a slow step (another job) is parked, which returns it to the cluster meanwhile. */
-  park: boolean
   /** Whether the queue is one of workflows. */
   runsWorkflows: boolean
   /** Gives a payload or result the form in which the worker's client reads it. */
   readPayload: ReadPayload
   linger: Linger
-  watching: Watching
   /** Makes a request about the queue, and repeats it until it is answered or the signal is aborted. */
   ask(service: string, fields: Data, signal: AbortSignal): Promise<Data>
   /** Fetches a large payload, through any outage. */
@@ -70,6 +67,6 @@ export type LeaseOwner = Pick<StepsHost, 'call' | 'warn' | 'strictSteps'> & {
   onLost(refusal: unknown, jobs: readonly Attempt[]): void
   /** Called when all handlers have ended, with roughly how long each has taken. */
   onTimed(jobMs: number): void
-  /** Called when one of the lease's counts of jobs has fallen, or a job has begun to wait in its slot. */
+  /** Called when one of the lease's counts of jobs has fallen. */
   onChange(): void
 }

@@ -6,26 +6,27 @@
 import { onAbort } from '../../../platform/base/waiting.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
+import type { Inherited } from '../../../protocol/lineage.ts'
 import { asRefusal } from '../../calls/fields.ts'
 import type { Requests } from '../../calls/requests.ts'
 import { CallError } from '../../error.ts'
 import { textOf } from '../../error-text.ts'
 import { captureValue, decodeCaptured } from '../../large/value.ts'
+import { ignoreRejections } from '../ignore-rejections.ts'
 import { Attempt, type AttemptHost, type Outcome, RELEASE_JOB } from '../job.ts'
 import { checkOptions, STEP_OPTIONS } from '../options.ts'
 import { pack } from '../parts.ts'
 import { callUntilAnswered } from '../polling.ts'
-import { ignoreRejections } from '../steps/promise-hooks.ts'
-import type { Ask, Parent } from '../steps/step.ts'
-import { checkName, checkWait } from '../steps/wait.ts'
 import type { WorkflowHandler } from '../types.ts'
 import type { Driver, Work } from './driver.ts'
 import { Execution, type ExecutionHost, type Verdict } from './execution.ts'
 import { addToBranches, isInLostBranch, race } from './races.ts'
 import { Diverged, EMPTY_RECORD, labelOf, loadRecord, type WorkflowRecord } from './record.ts'
 import type { Kind } from './replay.ts'
+import type { Ask, Parent } from './step.ts'
 import { copyOf } from './trial.ts'
 import type { WorkflowContext } from './types.ts'
+import { checkName, checkWait } from './wait.ts'
 
 /** What a workflow needs from its lease and its worker, beside what a plain job needs. */
 export type WorkflowHost = Pick<ExecutionHost, 'warn' | 'stopping' | 'linger' | 'readPayload'> & {
@@ -47,6 +48,7 @@ export type WorkflowHost = Pick<ExecutionHost, 'warn' | 'stopping' | 'linger' | 
 
 export class WorkflowAttempt extends Attempt {
   readonly #host: WorkflowHost
+  readonly #inherit: Inherited
   readonly #ended = new AbortController()
   /** Makes the job for a trial. */
   readonly #duplicate: () => WorkflowAttempt
@@ -59,6 +61,8 @@ export class WorkflowAttempt extends Attempt {
 
   constructor(item: Data, lease: number, attemptHost: AttemptHost, host: WorkflowHost) {
     super({ ...item, id: item.dedupe ?? item.id }, lease, attemptHost)
+    const { user, schedule, lineage } = item as Inherited
+    this.#inherit = { user, schedule, lineage }
     this.#host = host
     this.#duplicate = () => new WorkflowAttempt(item, lease, attemptHost, host)
   }
@@ -72,7 +76,7 @@ export class WorkflowAttempt extends Attempt {
       })
   }
 
-  override get step(): Attempt['step'] {
+  get step(): WorkflowContext['step'] {
     return (name, queue, payload, options = {}) =>
       this.#begin('step', name, () => {
         if (typeof name !== 'string' || typeof queue?.name !== 'string' || queue.name === '')
@@ -90,11 +94,11 @@ export class WorkflowAttempt extends Attempt {
       })
   }
 
-  override get sleep(): Attempt['sleep'] {
+  get sleep(): WorkflowContext['sleep'] {
     return (name, ms) => this.#begin('sleep', name, () => ({ ms: checkWait('sleep', name, ms) }))
   }
 
-  override get waitFor(): Attempt['waitFor'] {
+  get waitFor(): WorkflowContext['waitFor'] {
     return (name, options = {}) => this.#begin('signal', name, () => ({ ms: checkWait('signal', name, options) }))
   }
 
@@ -130,8 +134,7 @@ export class WorkflowAttempt extends Attempt {
   }
 
   override callHandler(queue: string, handler: WorkflowHandler): Promise<unknown> {
-    const { channel, n, lease, inherit } = this
-    const parent = { queue, channel, n, lease, inherit }
+    const parent = { queue, n: this.n, lease: this.lease, inherit: this.#inherit }
     this.holdProgress()
     return this.#execute(parent, handler).then((verdict) => this.#conclude(parent, verdict))
   }
@@ -199,7 +202,7 @@ export class WorkflowAttempt extends Attempt {
           onRunReplayed: () => this.forgetHeldProgress(),
           onCaughtUp: () => this.releaseProgress(),
           // The handler may have begun the operation in an async function that it awaits only later.
-          onRejecting: () => ignoreRejections(this.handlerRun, 0),
+          onRejecting: () => ignoreRejections(this.handlerRun),
           onVerdict,
           startHandler: (fresh, trial) => this.#startTrial(handler, payload, fresh, trial),
         })

@@ -9,10 +9,10 @@ import { LIMITS } from '../../../protocol/limits.ts'
 import { firstWhere } from '../../../protocol/search.ts'
 import { type EndedSteps, readStepDedupe } from '../../../protocol/steps.ts'
 import { isEarly, pauseAfter } from '../polling.ts'
-import type { Ask, Parent } from '../steps/step.ts'
-import { keyOf } from '../steps/wait.ts'
 import { endingOf, type Outcome } from './record.ts'
 import type { Ending } from './replay.ts'
+import type { Ask, Parent } from './step.ts'
+import { keyOf } from './wait.ts'
 
 export type EndingsHost = {
   parent: Parent

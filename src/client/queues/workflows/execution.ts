@@ -12,17 +12,17 @@
 import { onAbort } from '../../../platform/base/waiting.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { outsideRuns } from '../../closing/run.ts'
-import type { Linger } from '../steps/linger.ts'
-import { lowestBehind } from '../steps/wait.ts'
 import { Doubts, type Suspicion } from './doubts.ts'
 import type { Driver, HandlerEnd, Work } from './driver.ts'
 import { Endings } from './endings.ts'
+import type { Linger } from './linger.ts'
 import type { AwaitedPromise } from './promise.ts'
 import { Diverged, endingsOf, keyOfOperation, labelOf, loadRecord, type WorkflowRecord } from './record.ts'
 import { type Kind, type Operation, type OperationId, Replay, type ReplayHost } from './replay.ts'
 import { Runs, type RunsHost } from './runs.ts'
 import { Senders, type SendersHost } from './senders.ts'
 import { Calls, copyOf, findNeedless, inputOf, MISSING_MS, type TrialHost } from './trial.ts'
+import { lowestBehind } from './wait.ts'
 
 /** How long a stopping worker waits for the cluster to store what a workflow has done. */
 const MAX_STORING_MS = 15_000
@@ -204,7 +204,7 @@ export class Execution implements Driver {
     // The cluster has newer endings than this, so the workflow is due at once.
     if (this.#trials === 'moved') return this.#endWhenStored({ kind: 'parked', after: this.#replay.seen })
     for (const ending of this.#endings.take()) {
-      this.#senders.noteEnded(ending.key, ending.end)
+      this.#senders.noteEnded(ending.key)
       this.#replay.addEnding(ending)
     }
     const end = this.#handlerEnd
@@ -297,7 +297,7 @@ export class Execution implements Driver {
     }
     // A step may end soon, so the workflow first lingers, which saves a replay.
     if (linger !== null && !stopping.aborted && this.#replay.awaited('step') !== undefined) {
-      if (!this.#hasWaited('step', linger.msFor(0))) return this.#endings.watch()
+      if (!this.#hasWaited('step', linger.ms)) return this.#endings.watch()
       linger.noteParked()
     }
     this.#end({ kind: 'parked', after })

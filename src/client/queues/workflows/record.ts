@@ -5,14 +5,15 @@
  * libraries and releases.
  */
 import { createHash } from 'node:crypto'
+import { pause } from '../../../platform/base/waiting.ts'
 import { quote } from '../../../protocol/errors.ts'
 import type { RecordEntry, RecordPage } from '../../../protocol/records.ts'
 import type { EndedStep } from '../../../protocol/steps.ts'
-import { keyOfEntry, readRecord } from '../steps/record.ts'
-import { type Ask, dedupeOf, errorOfStep, FinalStepError, type Parent } from '../steps/step.ts'
-import { keyOf } from '../steps/wait.ts'
+import { RETRY_PAUSE_MS } from '../polling.ts'
 import type { Ending, Kind } from './replay.ts'
+import { type Ask, dedupeOf, errorOfStep, FinalStepError, type Parent } from './step.ts'
 import type { RunFailure } from './types.ts'
+import { keyOf } from './wait.ts'
 
 /** The entry of an operation. */
 export type Entry = RecordEntry & { kind: Kind }
@@ -51,6 +52,30 @@ export function codeOf(thrown: unknown): string | undefined {
     return undefined
   }
 }
+
+const NEVER = new AbortController().signal
+
+/** @returns the first page, with the entries of all pages, and the time of its reply */
+async function readRecord({ queue, n, lease }: Parent, ask: Ask): Promise<RecordPage & { timestamp: number }> {
+  const readPage = async (from?: RecordPage['next']): ReturnType<typeof readRecord> => {
+    for (; ; await pause(RETRY_PAUSE_MS, NEVER)) {
+      const reply = await ask('workflow:record', { queue, n, lease, from, large: true })
+      // A `stale` answer is from a server that may be behind, and may lack entries.
+      if (reply.stale !== true) return reply as RecordPage & { timestamp: number }
+    }
+  }
+  const record = await readPage()
+  for (let { next } = record; next !== null;) {
+    const page = await readPage(next)
+    record.entries.push(...page.entries)
+    next = page.next
+  }
+  return record
+}
+
+/** A step is found again by its `dedupe`, and any other entry by its kind, name and index. */
+const keyOfEntry = ({ kind, name = '', index = 0, dedupe }: RecordEntry): string =>
+  kind === 'step' ? dedupe! : keyOf({ kind, name, index })
 
 /** @throws {Diverged} if a value of the record is gone */
 export async function loadRecord(parent: Parent, ask: Ask): Promise<WorkflowRecord> {

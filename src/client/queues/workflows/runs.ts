@@ -15,10 +15,10 @@ import { CallError } from '../../error.ts'
 import { textOf } from '../../error-text.ts'
 import { captureValue, decodeCaptured } from '../../large/value.ts'
 import { failureOf, JobError } from '../job.ts'
-import { type Ask, FinalStepError, type Parent } from '../steps/step.ts'
 import type { Endings } from './endings.ts'
 import { codeOf, idOfRun, type WorkflowRecord } from './record.ts'
 import type { Operation } from './replay.ts'
+import { type Ask, FinalStepError, type Parent } from './step.ts'
 import type { RunContext } from './types.ts'
 
 export type RunFunction = (run: RunContext) => unknown

@@ -1,19 +1,19 @@
 /**
- * Stores the steps, sleeps and waits that one attempt at a workflow begins, with the senders that plain queues use too.
+ * Stores the steps, sleeps and waits that one attempt at a workflow begins.
  * `Endings` is told of each that is stored. A refusal fails the attempt, and the handler does not see it: a replay
  * might not be refused, and would then take another path.
  */
 import { CallError } from '../../error.ts'
 import type { Warn } from '../../warnings.ts'
 import type { Packed } from '../parts.ts'
-import { StepSender } from '../steps/sender.ts'
-import { type Ask, FinalStepError, type Parent, Step } from '../steps/step.ts'
-import { keyOf, Wait } from '../steps/wait.ts'
-import { WaitSender } from '../steps/wait-sender.ts'
 import type { Work } from './driver.ts'
 import type { Endings } from './endings.ts'
 import { type Entry, labelOf } from './record.ts'
 import type { Kind, Operation, OperationId } from './replay.ts'
+import { type Ask, FinalStepError, type Parent } from './step.ts'
+import { StepSender } from './step-sender.ts'
+import { keyOf, type Wait } from './wait.ts'
+import { WaitSender } from './wait-sender.ts'
 
 export type SendersHost = {
   parent: Parent
@@ -31,8 +31,6 @@ export class Senders {
   /** By the names of their queues. */
   readonly #stepSenders = new Map<string, StepSender>()
   readonly #waitSender: WaitSender
-  /** The keys of the steps that are being stored. */
-  readonly #keys = new WeakMap<Step, string>()
   /** The stored sleeps and waits that have not ended, by their keys. */
   readonly #waits = new Map<string, Wait>()
   /** The highest `after` of the operations so far. */
@@ -45,9 +43,9 @@ export class Senders {
       parent,
       signal,
       ask: this.#ask,
-      onStored: (waits, _, ends) => {
+      onStored: (waits, ends) => {
         // A wait is sent again when its time is over.
-        for (const wait of waits) if (wait.ending === null && !this.#waits.has(keyOf(wait))) this.#expect(wait)
+        for (const wait of waits) if (!wait.hasEnded && !this.#waits.has(keyOf(wait))) this.#expect(wait)
         endings.noteNewest(ends)
         onChange()
       },
@@ -65,16 +63,15 @@ export class Senders {
   }
 
   addStep({ name, key, after }: Operation<unknown>, queue: string, { fields, bytes }: Packed): void {
-    const step = Object.assign(new Step(name, queue), { fields: { ...fields, dedupe: key }, bytes: bytes + key.length })
+    const step = { name, key, n: 0, fields: { ...fields, dedupe: key }, bytes: bytes + key.length }
     this.#after = Math.max(this.#after, after)
-    this.#keys.set(step, key)
     if (!this.#stepSenders.has(queue)) this.#stepSenders.set(queue, this.#createStepSender(queue))
     this.#stepSenders.get(queue)!.add(step)
   }
 
   addWait({ kind, name, index, after }: Operation<unknown>, ms: number | undefined): void {
     this.#after = Math.max(this.#after, after)
-    this.#waitSender.add(Object.assign(new Wait(kind as Wait['kind'], name), { index, ms }))
+    this.#waitSender.add({ kind: kind as Wait['kind'], name, index, ms, hasEnded: false })
   }
 
   /**
@@ -100,7 +97,7 @@ export class Senders {
    */
   resume(key: string, { kind, name, index = 0, queue, n, until }: Entry, now: number): void {
     if (kind === 'step') return this.#host.endings.expect({ key, kind, name, queue, n })
-    const wait = Object.assign(new Wait(kind as Wait['kind'], name!), { index })
+    const wait: Wait = { kind: kind as Wait['kind'], name: name!, index, ms: undefined, hasEnded: false }
     this.#expect(wait)
     if (until == null) return
     wait.ms = Math.max(0, until - now)
@@ -108,9 +105,9 @@ export class Senders {
   }
 
   /** Call this for each ending. */
-  noteEnded(key: string, end: number): void {
+  noteEnded(key: string): void {
     const wait = this.#waits.get(key)
-    if (this.#waits.delete(key)) wait!.ending = { end, result: undefined }
+    if (this.#waits.delete(key)) wait!.hasEnded = true
     else for (const { isFull, capacityFreed } of this.#stepSenders.values()) if (isFull) capacityFreed.ring()
   }
 
@@ -123,21 +120,18 @@ export class Senders {
     this.#host.endings.track(this.#host.ask(service, { ...fields, after: this.#after }))
 
   #createStepSender(queue: string): StepSender {
-    const { parent, warn, signal, endings, onChange, onFailure } = this.#host
+    const { parent, warn, signal, endings, onChange } = this.#host
     return new StepSender(queue, {
       parent,
       warn,
       signal,
       ask: this.#ask,
-      strictSteps: true,
       onStored: (steps) => {
-        for (const step of steps)
-          endings.expect({ key: this.#keys.get(step)!, kind: 'step', name: step.name, queue, n: step.n })
+        for (const { key, name, n } of steps) endings.expect({ key, kind: 'step', name, queue, n })
         onChange()
       },
       onRefused: (step, error) => this.#refuse('step', step.name, error),
       onFull: onChange,
-      onNoLinks: onFailure,
     })
   }
 

@@ -1,5 +1,5 @@
 /**
- * Stores the *waits* of one attempt at a workflow job in the cluster: its sleeps, and its waits for signals. They are
+ * Stores the sleeps of one attempt at a workflow, and its waits for signals. They are
  * sent in batches with `wait:add`, one request at a time. The servers notice that a wait's time is over only when they
  * process a request. So such a wait is sent again at that time, which ends it and stores no second wait.
  */
@@ -17,11 +17,8 @@ export type WaitSenderHost = {
   ask: Ask
   /** Aborted when the attempt has ended. */
   signal: AbortSignal
-  /**
-   * @param after a cursor before the endings of these waits, which the cluster numbers 1, 2, 3 … for each job
-   * @param ends the number of the job's newest ending
-   */
-  onStored(waits: readonly Wait[], after: number, ends: number): void
+  /** @param ends the number of the workflow's newest ending */
+  onStored(waits: readonly Wait[], ends: number): void
   onRefused(wait: Wait, error: unknown): void
 }
 
@@ -62,8 +59,7 @@ export class WaitSender {
     if (waits.length === 0) throw new CallError('lease_lost', `job ${this.#host.parent.n} is closed`, false)
     for (const [index, { state, until }] of waits.entries())
       if (state === 'open' && until != null) void this.sendAgain(part[index]!, until - serverNow)
-    // The cursor must lie before each wait's ending. An open wait has `end` 0, and will end after the newest ending.
-    this.#host.onStored(part, Math.min(...waits.map(({ end }) => (end > 0 ? end - 1 : ends))), ends)
+    this.#host.onStored(part, ends)
   }
 
   /**
@@ -73,6 +69,6 @@ export class WaitSender {
   async sendAgain(wait: Wait, ms: number): Promise<void> {
     const { signal } = this.#host
     await pause(Math.min(Math.max(ms, RETRY_PAUSE_MS), LONGEST_TIMER_MS), signal)
-    if (!signal.aborted && wait.ending === null) this.add(wait)
+    if (!signal.aborted && !wait.hasEnded) this.add(wait)
   }
 }

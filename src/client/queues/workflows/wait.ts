@@ -1,14 +1,9 @@
-/**
- * The object behind `job.sleep` and `job.waitFor`, which are both called *waits*, and the check of their arguments. The
- * cluster stores each wait, so a later attempt of the job finds it again by its kind, name and index. `WaitTimeout` is
- * the error of a `waitFor` whose signal has not come in time.
- */
+/** Sleeps, and waits for signals. A replay finds each again by its kind, name and index. */
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { WaitKind } from '../../../protocol/steps.ts'
 import { checkOptions, wholeMs } from '../options.ts'
 import type { WaitForOptions } from '../types.ts'
-import { Awaitable, FinalStepError } from './step.ts'
 
 /** `index` counts the earlier calls of the attempt with the same kind and name. */
 export type WaitId = { kind: WaitKind; name: string; index: number }
@@ -19,17 +14,8 @@ const MAX_CAUSE_DEPTH = 8
 export const keyOf = ({ kind, index, name }: Omit<WaitId, 'kind'> & { kind: string }): string =>
   `${kind} ${index} ${name}`
 
-export class Wait extends Awaitable implements WaitId {
-  readonly kind: WaitKind
-  index = 0
-  /** The duration of a sleep, or the time-out of a wait for a signal. Undefined if there is no time-out. */
-  ms: number | undefined
-
-  constructor(kind: WaitKind, name: string) {
-    super(name)
-    this.kind = kind
-  }
-}
+/** `ms` is the duration of a sleep, or the time-out of a wait for a signal, if it has one. */
+export type Wait = WaitId & { ms: number | undefined; hasEnded: boolean }
 
 const EXAMPLES = {
   sleep: "job.sleep('pause', 1000)",
@@ -60,23 +46,6 @@ export function checkWait(kind: WaitKind, name: unknown, time: unknown): number 
   const { timeoutMs } = time as WaitForOptions
   return timeoutMs == null ? undefined : wholeMs(timeoutMs, 'timeoutMs')
 }
-
-export class WaitTimeout extends FinalStepError {
-  /** The number that the cluster has given this time-out, among the endings of the job's steps and waits. */
-  readonly end: number
-
-  constructor(name: string, end: number) {
-    super('wait_timeout', `the signal ${quote(name)} has not come in time`)
-    this.end = end
-  }
-}
-
-/**
- * Searches an error and its causes for a `WaitTimeout`, and returns the lowest `end`. The worker reports that with the
- * failure, so that a retry of the dead job begins this wait anew.
- */
-export const timeoutBehind = (thrown: unknown): number | undefined =>
-  lowestBehind(thrown, (error) => (error instanceof WaitTimeout ? error.end : undefined))
 
 /** The lowest number that `endOf` gives for an error or any of its causes. */
 export function lowestBehind(
