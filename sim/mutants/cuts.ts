@@ -134,7 +134,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'K13: a new queue cancels a cut',
     file: 'services/queues/set.js',
-    find: 'state.level >= LEVELS.safeDeletion',
+    find: 'protectsCompactions(state.level)',
     replace: 'false',
     profile: 'calm, cuts',
     seeds: 200,

@@ -29,8 +29,8 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
   mutant(
     'Q62: a release revives a dead job',
     'finish',
-    'import { LEVELS }',
-    'const LEVELS = { ...REAL, revivals: Infinity }; import { LEVELS as REAL }',
+    'import { handsOverSteps, refusesReleaseOfDead }',
+    'const refusesReleaseOfDead = () => false; findDeadReleased = () => undefined; import { handsOverSteps }',
   ),
   mutant('Q61: no job waits for an overtaker', 'jobs', ' || queue.overtakers?.has(job.key)', ''),
   mutant('Q61: an overtaken job waits for ever', 'feed', 'freeOvertaken(queue, now)', ''),

@@ -37,7 +37,7 @@ const ROWS: readonly Row[] = [
     'each compaction reads the segments of dead jobs',
     'defaults costs compaction',
     'compaction/filter.js',
-    'part.held === 0 || this.#options.level >= LEVELS.ageing',
+    'part.held === 0 || sumsPins(this.#options.level)',
     'part.held === 0',
   ],
   [

@@ -1,11 +1,10 @@
 /** What a backup into a folder and one as an archive share: the choice of a server, further attempts, and the mark. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { packageFile } from '../platform/base/installation.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import type { ClusterKey } from '../platform/keys/cluster-key.ts'
 import { AskError } from '../platform/net/ask.ts'
-import { LEVELS, NEWEST_LEVEL } from '../protocol/levels.ts'
+import { NEWEST_LEVEL } from '../protocol/levels.ts'
 import type { Inventory } from '../server/storage/inventory.ts'
 import { fetchManifest } from '../store/archive/fetch.ts'
 import type { Stage } from './check.ts'
@@ -41,8 +40,6 @@ export type Attempts = CopyOptions &
     fetched: number
     /** When an attempt first failed since the last progress. A run that was suspended meanwhile still gets its retries. */
     stalledAt: number | null
-    /** The addresses of the servers whose version gives no inventory. */
-    outdated: Set<string>
   }
 
 /** Resolves with null if the source no longer has the files of this inventory. */
@@ -50,7 +47,7 @@ type CopyFrom<Copy> = (source: Source, inventory: Inventory) => Promise<Copy | n
 
 export function beginAttempts(options: CopyOptions, folder: string, old: Backup | null): Attempts {
   const time = new Date().toISOString()
-  return { ...options, folder, old, time, first: null, fetched: 0, stalledAt: null, outdated: new Set() }
+  return { ...options, folder, old, time, first: null, fetched: 0, stalledAt: null }
 }
 
 /** @param tidy runs after a failed attempt that has fetched something  @throws {StartError | NoSource} */
@@ -74,10 +71,6 @@ export async function copyFromAny<Copy extends object>(
 /** @returns the copy, or why this attempt has failed */
 async function attempt<Copy>(run: Attempts, turn: number, copyFrom: CopyFrom<Copy>): Promise<Copy | string> {
   const servers = await run.servers()
-  if (servers.length > 0 && servers.every(({ url }) => run.outdated.has(url))) {
-    const advice = `upgrade one, or copy a stopped server's folder as ${packageFile('docs/reference/backups.md')} says`
-    throw new StartError(`no backup was made: the running servers are too old to give one — ${advice}`)
-  }
   const { sources, after } = chooseSources(servers)
   if (sources.length === 0) return 'too few servers are ready to tell which writes were confirmed'
   const chosen = sources[turn % sources.length]!
@@ -88,9 +81,7 @@ async function attempt<Copy>(run: Attempts, turn: number, copyFrom: CopyFrom<Cop
   } catch (error) {
     if (!(error instanceof AskError)) throw error
     if (error.code === 'not_found') return replacing
-    if (error.code !== 'unknown_service') return `${source.name}: ${error.description}`
-    run.outdated.add(chosen.url)
-    return `${source.name} has an older version, which gives no backups`
+    return `${source.name}: ${error.description}`
   } finally {
     source.close()
   }
@@ -131,7 +122,6 @@ export async function planBackup(
 
 /** The backup is good without its mark, so a cluster that cannot write now is no failure. */
 export async function leaveMark({ old, note }: Attempts, source: Source, { head }: Backup): Promise<void> {
-  if (head.level < LEVELS.backupMarks) return
   await source.mark(head.digest, old?.head.digest).catch((error: unknown) => {
     if (!(error instanceof AskError)) throw error
     note(`the cluster may not have noted this backup, so its age may be reported as too high (${error.description})`)

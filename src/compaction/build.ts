@@ -7,7 +7,7 @@
 
 import { SKIPPED } from '../core/records/lines.ts'
 import { agesAt } from '../protocol/calendar.ts'
-import { firstLevelOf, LEVELS, levelOf } from '../protocol/levels.ts'
+import { firstLevelOf, levelOf } from '../protocol/levels.ts'
 import type { Application } from '../protocol/service.ts'
 import {
   type Erasure,
@@ -17,6 +17,7 @@ import {
   type RetentionPolicies,
   type RetentionPolicy,
 } from '../protocol/storage.ts'
+import { endsChannels, expiresRefusals, growsSegments } from '../upgrade/stored-rules.ts'
 import { reviewChannels } from './channels.ts'
 import { bytesByOwner, DAY_MS, policyFor, type RetentionLimits } from './expiry.ts'
 import type { FileAccess } from './file-access.ts'
@@ -80,7 +81,7 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
 
   // `room` is the number of bytes that this compaction may write, and `piece` the usual size of a segment.
   const { room, piece } = pending
-  const facts = level < LEVELS.ageing ? null : app.compactable!.channels(folded.state)
+  const facts = endsChannels(level) ? app.compactable!.channels(folded.state) : null
   // If the last policy has ended with its channel, no later compaction would remove what has expired.
   const mayHaveEnded = previous?.ending !== undefined || (previous?.next === 'aging' && storage.open.length === 0)
   const eager = pending.eager || (facts !== null && !hasLimits(policies) && mayHaveEnded)
@@ -92,7 +93,7 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
     holds,
     eager,
     ownLogPolicy: ownLogPolicyOf(policies, piece),
-    endsRefusals: firstLevelOf(options.cluster) >= LEVELS.ageing,
+    endsRefusals: expiresRefusals(firstLevelOf(options.cluster)),
   }
   const erasures = storage.open.filter(({ upTo }) => upTo > 0)
   const filter = new LineFilter(access, {
@@ -109,7 +110,7 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
   const ending = facts === null ? [] : reviewChannels(filter, facts, erased, { ...limits, level })
   const filtered = [...filter.logs.values()]
   const changeable = filtered.filter(({ log }) => own.includes(log))
-  const segmentBytes = level < LEVELS.manyQueues ? piece : piece * segmentFactor(filter)
+  const segmentBytes = growsSegments(level) ? piece * segmentFactor(filter) : piece
   const plan = planRewrites({ ...limits, level, room, piece, segmentBytes, expired: filter.expired }, changeable)
   const rewriting: Rewriting = {
     access,

@@ -5,9 +5,10 @@
  * A follow-up that comes over an hour after the deletion of the last queue and schedule keeps the channel for at least
  * a hundred times that interval. So regular use keeps a channel, but one late reply does not.
  */
-import { LEVELS } from '../protocol/levels.ts'
+
 import { channelIn, type LogCatalog } from '../protocol/logs.ts'
 import type { ChannelFacts, Dated, RetentionPolicies } from '../protocol/storage.ts'
+import { keepsPublishedChannels } from '../upgrade/stored-rules.ts'
 import { dependentLogs } from './erasing.ts'
 import type { RetentionLimits } from './expiry.ts'
 import type { LineFilter } from './filter.ts'
@@ -35,7 +36,7 @@ function isUsedAlone(calendar: readonly Dated[], deletion: number, message: numb
   return !isDated || calendar.some(([n]) => deletion < n && n < message)
 }
 
-/** Only from level 18 on does the state tell a `publish` from a late follow-up. So any earlier message may be one. */
+/** Unless the state has seen the deletion, it cannot tell a later `publish` from a late follow-up. */
 const mayBePublished = ({ queueless }: RetentionPolicies, name: string, deletion: number, message: number): boolean =>
   message > deletion && !queueless?.has(name)
 
@@ -54,7 +55,7 @@ function findEmptied(
     .filter(([name, last]) => !firsts.has(name) && !isUsedAlone(calendar, last, published?.get(name) ?? 0))
     .filter(
       ([name, last]) =>
-        level < LEVELS.publishedChannels || !mayBePublished(policies, name, last, published?.get(name) ?? 0),
+        !keepsPublishedChannels(level) || !mayBePublished(policies, name, last, published?.get(name) ?? 0),
     )
     .flatMap(([name]) => (inUse.has(name) || indexOf(name) === -1 ? [] : name))
 }
@@ -99,8 +100,8 @@ export function reviewChannels(
 export type ChannelNames = { readonly size: number; at(index: number): string }
 
 /**
- * The channels that this server reports as ending. A build at level 17 must name those with a `publish` too, so that
- * all releases make the same manifest. But only the report ends a channel, and it may name fewer.
+ * The channels that this server reports as ending. A build by stored rules may name those with a `publish` too.
+ * But only the report ends a channel, and it may name fewer.
  */
 export function endingToReport(
   { ending = [], files }: Manifest,

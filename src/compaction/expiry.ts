@@ -7,7 +7,6 @@
 
 import { SKIPPED } from '../core/records/lines.ts'
 import type { Ages } from '../protocol/calendar.ts'
-import { LEVELS } from '../protocol/levels.ts'
 import type { LogCatalog } from '../protocol/logs.ts'
 import {
   type Holds,
@@ -17,6 +16,7 @@ import {
   type RetentionPolicies,
   type RetentionPolicy,
 } from '../protocol/storage.ts'
+import { sumsPins } from '../upgrade/stored-rules.ts'
 import { dependentLogs } from './erasing.ts'
 import type { ChannelSummary, LogPart } from './manifest.ts'
 import { pinsIn } from './pins.ts'
@@ -24,7 +24,7 @@ import { pinsIn } from './pins.ts'
 /** The owner of lines without a channel, and the name of the low-water mark for all lines of a file. */
 export const ALL = ''
 /**
- * From level 17 on, two owners share the skipped lines without a channel, so that those can expire without the others.
+ * Two owners share the skipped lines without a channel, so that those can expire without the others.
  * This one has the records of refusals. No channel can have such a name.
  */
 export const REFUSED = '\nrefused'
@@ -39,7 +39,7 @@ export type RetentionLimits = Ages & {
   eager: boolean
   /** How much a file keeps whose events count only through the state, such as `cuts.jsonl`. */
   ownLogPolicy: RetentionPolicy | null
-  /** K20: whether the cluster was founded at level 17 or later. No upgrade may give a policy to its refusals. */
+  /** K20: whether the records of refusals expire. No upgrade may give them a policy. */
   endsRefusals?: boolean
 }
 
@@ -127,7 +127,7 @@ export class Expiry {
     const { catalog, calendar, holds, now, undatedNow, eager } = limits
     const lastAsOldAs = (age: number): number => calendar.findLast(([, dated]) => dated <= now - age)?.[0] ?? 0
     this.#mayBePinned = (first, last) =>
-      pinsIn(holds, log, { first: limits.level < LEVELS.ageing ? 0 : first, last }).length > 0
+      pinsIn(holds, log, { first: sumsPins(limits.level) ? first : 0, last }).length > 0
     for (const [owner, bytes] of bytesByOwner(parts)) {
       const policy = policyFor(limits, log, owner)
       const followed = dependentLogs(catalog).includes(log) && owner !== ALL ? (published.get(owner) ?? 0) : 0

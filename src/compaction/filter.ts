@@ -8,10 +8,17 @@
 import { lastPosition, positionAt, REFUSALS, SKIPPED } from '../core/records/lines.ts'
 import { BlockSums } from '../core/records/sums.ts'
 import { reaches } from '../protocol/erasure.ts'
-import { LEVELS } from '../protocol/levels.ts'
 import { authorIn, channelIn, type LogCatalog } from '../protocol/logs.ts'
 import { type Gap, isInGap, type Loss } from '../protocol/losses.ts'
 import { CUTS_LOG, type Erasure, isPinned } from '../protocol/storage.ts'
+import {
+  avoidsCopies,
+  countsPiecesInSegments,
+  erasesRouteLines,
+  sparesOtherAuthors,
+  splitsSkippedLines,
+  sumsPins,
+} from '../upgrade/stored-rules.ts'
 import { Authors } from './authors.ts'
 import { dependentLogs, Erasing, PERHAPS, withLosses } from './erasing.ts'
 import { ALL, bytesByOwner, DAY_MS, Expiry, NO_CHANNEL, REFUSED, type RetentionLimits } from './expiry.ts'
@@ -107,7 +114,7 @@ export class LineFilter {
     if (gaps.length > 0) this.#takeLoss()
     const filtered = [...this.logs.values()].filter(({ log }) => own.includes(log) && log !== catalog.pieces.log)
     if (erasures.length > 0) this.#erase(filtered)
-    else if (options.level >= LEVELS.ageing) this.#renewOwners()
+    else if (splitsSkippedLines(options.level)) this.#renewOwners()
     const overflows = this.#findOverflows(filtered)
     for (const file of filtered) this.#expire(file, overflows)
     this.#filterPieces()
@@ -116,7 +123,7 @@ export class LineFilter {
   /** The channel or upload with which a line expires, or ALL. */
   ownerOf(file: string, line: Line): string {
     const owner = this.#namedOwnerOf(file, line)
-    if (owner !== ALL || file !== SKIPPED || this.#options.level < LEVELS.ageing) return owner
+    if (owner !== ALL || file !== SKIPPED || !splitsSkippedLines(this.#options.level)) return owner
     return line.log === REFUSALS ? REFUSED : NO_CHANNEL
   }
 
@@ -145,7 +152,7 @@ export class LineFilter {
     return (line && this.catalog.of(file.log).largeValues?.(line.fields)?.[0]?.pieces) ?? []
   }
 
-  /** Summaries from below level 17 have other owners for the skipped lines without a channel. */
+  /** Stored summaries may have other owners for the skipped lines without a channel. */
   #renewOwners(): void {
     const file = this.logs.get(SKIPPED)
     for (const filtered of file?.parts ?? [])
@@ -192,7 +199,7 @@ export class LineFilter {
     const { catalog, erasures, level, own } = this.#options
     const { onlyForState, largeValues } = catalog.of(log)
     const mayTell = onlyForState || (file === SKIPPED && largeValues?.(fields)?.length)
-    if (level < LEVELS.workflows || log === CUTS_LOG || !mayTell) return false
+    if (!erasesRouteLines(level) || log === CUTS_LOG || !mayTell) return false
     return own.includes(log) && erasures.some((erasure) => !erasure.byUser && reaches(erasure, n))
   }
 
@@ -267,8 +274,7 @@ export class LineFilter {
     const facts: Parameters<typeof withLosses>[0] = {
       hasQueues: (channel) => channels.has(channel),
       isGone: (channel, n) => n <= (floors.get(channel) ?? 0) && !isPinned(holds, catalog.publications, n),
-      mayHaveWritten: (user, channel, n) =>
-        level < LEVELS.safeDeletion || this.authors.mayHaveWritten(user, channel, n),
+      mayHaveWritten: (user, channel, n) => !sparesOtherAuthors(level) || this.authors.mayHaveWritten(user, channel, n),
       shared: previous?.shared ?? [],
     }
     this.#erasing = new Erasing(catalog, erasures, withLosses(facts, catalog, losses, madeAt))
@@ -319,7 +325,7 @@ export class LineFilter {
     const expired = this.expired.set(log, new Tally(this.uploads.bytesOf)).get(log)!
     for (const filtered of parts) {
       const { part } = filtered
-      const gone = part.held === 0 || this.#options.level >= LEVELS.ageing ? expiry.takeUnread(part) : null
+      const gone = part.held === 0 || sumsPins(this.#options.level) ? expiry.takeUnread(part) : null
       for (const owner of gone ?? []) expired.addAll(owner)
       if (gone !== null) {
         const dead = gone.reduce((sum, { bytes }) => sum + bytes, part.dead - this.#bytesInPieces(log, part, gone))
@@ -349,7 +355,7 @@ export class LineFilter {
   /** Whether a part's summary is exact, so that lines which expire can be subtracted from it. */
   #trustsSummary({ log }: FilteredLog, { held, owners }: LogPart): boolean {
     const { catalog, level, eager } = this.#options
-    const isRoutine = level >= LEVELS.wholeSegments && !eager && this.#erasing === null
+    const isRoutine = avoidsCopies(level) && !eager && this.#erasing === null
     // These logs expire only by their channels' policies, never by one for the whole file.
     const isOfChannels = log === catalog.publications || log === catalog.jobs.log
     return isRoutine && isOfChannels && held === 0 && owners.every(({ last }) => last !== undefined)
@@ -378,7 +384,7 @@ export class LineFilter {
     const { name, part } = filtered
     if (part.pins === sumOfPins(holds, file.log, part)) return
     const deadAt = part.deadAt || now
-    const inPieces = level < LEVELS.releasedLines ? 0 : this.#bytesInPieces(file.log, part, part.owners)
+    const inPieces = countsPiecesInSegments(level) ? this.#bytesInPieces(file.log, part, part.owners) : 0
     const maxDeadBytes = Math.max(
       part.dead,
       part.owners.reduce((rest, { bytes }) => rest - bytes, part.bytes + inPieces),
@@ -391,7 +397,7 @@ export class LineFilter {
   /** Adds the checksum of the pinned positions to a part whose pinned lines have just been counted. */
   withPins(log: string, part: LogPart): LogPart {
     const { level, holds } = this.#options
-    return level < LEVELS.ageing || part.held === 0 ? withoutPins(part) : { ...part, pins: sumOfPins(holds, log, part) }
+    return !sumsPins(level) || part.held === 0 ? withoutPins(part) : { ...part, pins: sumOfPins(holds, log, part) }
   }
 
   /** Call this after all other lines have been judged. Only an erasure reads a part, and only if some of it stays. */

@@ -3,14 +3,13 @@
  * own files, and tries to repair them from the others all the while. services/storage/compactions.ts counts the reports.
  */
 import { BLOCK_BYTES } from '../core/records/sums.ts'
-import { LEVELS } from '../protocol/levels.ts'
 import type { ByteRange, LostBytes } from '../protocol/losses.ts'
 import type { Timing, TimingInputs } from './timing.ts'
 
 /** Bytes that this server lacks, and has asked the others for in vain since a monotonic time. */
 export type Lacking = LostBytes & { since: number }
 
-export type LackInputs = Pick<TimingInputs, 'now' | 'level' | 'storage'> & {
+export type LackInputs = Pick<TimingInputs, 'now' | 'storage'> & {
   /** The ranks that count for a majority, and those that take requests now. */
   ranks: readonly number[]
   live: readonly number[]
@@ -21,9 +20,8 @@ export type LackInputs = Pick<TimingInputs, 'now' | 'level' | 'storage'> & {
  * The bytes that this server is ready to give up. The same damage on several servers is mostly the work of a person,
  * who gets more time to undo it.
  */
-function lostHere({ paces }: Timing, { now, level, ranks, lacking = [] }: LackInputs): LostBytes[] {
+function lostHere({ paces }: Timing, { now, ranks, lacking = [] }: LackInputs): LostBytes[] {
   const waitMs = ranks.length === 1 ? paces.givingUp : 2 * paces.givingUp
-  if (level < LEVELS.losses) return []
   return lacking.filter(({ since }) => now - since >= waitMs).map(({ path, ranges }) => ({ path, ranges }))
 }
 

@@ -10,13 +10,13 @@
 
 import type { Checksummed } from '../core/records/sums.ts'
 import type { Data } from '../protocol/envelope.ts'
-import { LEVELS } from '../protocol/levels.ts'
 import type { Gap, LostBytes } from '../protocol/losses.ts'
+import { listsAuthors, listsUploads } from '../upgrade/stored-rules.ts'
 
-/** The feature level from which each format is written (U4). Later ones have the optional fields of `Manifest`. */
-const FORMATS_SINCE = [LEVELS.first, LEVELS.safeDeletion, LEVELS.largeValues]
-export const MANIFEST_FORMAT = FORMATS_SINCE.length
-export const manifestFormatAt = (level: number): number => FORMATS_SINCE.findLastIndex((since) => since <= level) + 1
+/** Whether a feature level writes each format (U4). Later ones have the optional fields of `Manifest`. */
+const FORMATS_DUE = [() => true, listsAuthors, listsUploads]
+export const MANIFEST_FORMAT = FORMATS_DUE.length
+export const manifestFormatAt = (level: number): number => FORMATS_DUE.findLastIndex((isDue) => isDue(level)) + 1
 
 export const ARCHIVE = 'archive'
 
@@ -41,7 +41,7 @@ export type LogPart = Checksummed & {
   /** How many lines are pinned: they have expired, but open jobs need them. */
   held: number
   /**
-   * From level 17 on, if lines are pinned: the checksum of the pinned positions in the part (pins.ts). Without it, some
+   * If lines are pinned: the checksum of the pinned positions in the part (pins.ts). Without it, some
    * of those lines may have been dead since `deadAt`, and `dead` does not count them yet.
    */
   pins?: number
@@ -111,12 +111,12 @@ export type Manifest = {
   uploads?: NamedUpload[]
   /** The time from which a compaction would remove the unneeded pieces that this one has left; 0 if there are none. */
   piecesDueAt?: number
-  /** The indexes of the channels that may end (K22). This field and the next come from level 17 on, unless empty. */
+  /** The indexes of the channels that may end (K22). This field and the next are left out if empty. */
   ending?: number[]
   remains?: Remains[]
-  /** From level 18 on: the bytes that it has given up in the files of the compaction `after`, and their lines (K29). */
+  /** The bytes that it has given up in the files of the compaction `after`, and their lines (K29). */
   loss?: { after: number; lost: LostBytes[]; gaps: Gap[]; messages: number[] }
-  /** From level 18 on: the gaps of any loss in the log of pieces, while one of `uploads` may lack a piece there. */
+  /** The gaps of any loss in the log of pieces, while one of `uploads` may lack a piece there. */
   lostPieces?: Gap[]
 }
 

@@ -3,8 +3,9 @@
  * a live file up to the compaction. The compaction may write only a limited number of bytes, which its event calls
  * `room`, so erased lines come first, and then the parts with the largest share of expired bytes.
  */
-import { LEVELS } from '../protocol/levels.ts'
+
 import { isLimit, type Proposal } from '../protocol/storage.ts'
+import { avoidsCopies } from '../upgrade/stored-rules.ts'
 import { dependentLogs } from './erasing.ts'
 import { ALL, DAY_MS, policyFor, type RetentionLimits } from './expiry.ts'
 import type { FilteredLog, FilteredPart } from './filter.ts'
@@ -77,12 +78,12 @@ export function planRewrites(options: PlanOptions, files: readonly FilteredLog[]
   const due: FilteredPart[] = []
   const first: FilteredPart[] = []
   const { segmentBytes } = options
-  const avoidsCopies = options.level >= LEVELS.wholeSegments && !options.eager
-  const longestLinked = Math.max(2 * segmentBytes, avoidsCopies ? LINKED_PIECES * options.piece : 0)
+  const isRoutine = avoidsCopies(options.level) && !options.eager
+  const longestLinked = Math.max(2 * segmentBytes, isRoutine ? LINKED_PIECES * options.piece : 0)
   for (const { log, parts } of files) {
     const expiredBytes = options.expired.get(log)?.owners.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0
     // Where lines go as fast as they come, the new lines of one compaction become a segment that a later one drops.
-    const isStream = avoidsCopies && expiredBytes >= segmentBytes / 4
+    const isStream = isRoutine && expiredBytes >= segmentBytes / 4
     const shortestLinked = isStream ? segmentBytes / 2 : segmentBytes
     const expiringSoon = isStream ? findExpiringSoon(options, parts, expiredBytes) : null
     const hasPieces = log === options.catalog.pieces.log

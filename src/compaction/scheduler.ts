@@ -4,7 +4,6 @@
  */
 
 import type { Data } from '../protocol/envelope.ts'
-import { LEVELS } from '../protocol/levels.ts'
 import type { LogCatalog } from '../protocol/logs.ts'
 import {
   type Erasure,
@@ -158,8 +157,8 @@ function keepUp(scheduler: Scheduler, inputs: SchedulerInputs): CompactionTask |
   const isWrong = (waiting: readonly number[]): boolean =>
     waiting.some((waitingRank) => waitingRank === rank || !ranks.includes(waitingRank))
   if (ranks.includes(rank) && receipts.some(({ waiting }) => isWrong(waiting))) {
-    const body = { op: 'clean', cut: storage.bases.at(-1)!.cut, now: time, ranks: [...ranks] }
-    return { type: 'event', body: inputs.level < LEVELS.safeDeletion ? body : { ...body, instances: inputs.instances } }
+    const { cut } = storage.bases.at(-1)!
+    return { type: 'event', body: { op: 'clean', cut, now: time, ranks: [...ranks], instances: inputs.instances } }
   }
   const proposal = proposalOf(scheduler, inputs)
   const isReported = pending?.built.some((report) => report.rank === rank)
@@ -174,14 +173,14 @@ function keepUp(scheduler: Scheduler, inputs: SchedulerInputs): CompactionTask |
 function voteOn(
   { staged }: Scheduler,
   { cut, n, now }: PendingCompaction,
-  { storage, time, level, catalog, channels }: SchedulerInputs,
+  { storage, time, catalog, channels }: SchedulerInputs,
 ): CompactionTask | null {
   if (staged?.manifest.cut !== cut) return { type: 'build', cut, position: n }
   // K10: ages count from a time that a majority has seen. An erasure may have taken away a policy that the compaction
   // follows.
   const hasLostPolicy = storage.open.some((erasure) => erasure.kind === 'channel' && erasure.n > n)
-  // The first compaction after the first level takes the calendar's ages from its time, also for later policies.
-  const makesAges = level >= LEVELS.safeDeletion && storage.agedAt === undefined && hasLimits(storage.policies)
+  // A calendar without ages gets them from this compaction's time, also for later policies.
+  const makesAges = storage.agedAt === undefined && hasLimits(storage.policies)
   if (time < now && (hasLostPolicy || makesAges || limitsOf(storage.policies).some(({ ms }) => ms > 0))) return null
   const { isErased, erasures, kept, loss } = staged.manifest
   const ending = endingToReport(staged.manifest, catalog, storage.policies, channels)
@@ -228,7 +227,7 @@ function proposalOf(scheduler: Scheduler, inputs: SchedulerInputs): Proposal | n
     room: Math.floor(inputs.free / 3 / 2 ** Math.min(misses, 4)),
     piece: scheduler.paces.piece,
     eager: isFull || storage.ruledAt > (snapshot?.manifest.position ?? 0) || snapshot?.manifest.next === 'more',
-    ...(inputs.level >= LEVELS.safeDeletion && { elapsed }),
+    elapsed,
     ...(lost.length > 0 && { lost }),
   }
 }

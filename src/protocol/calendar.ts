@@ -2,10 +2,8 @@
  * The calendar says how old lines are. K14: an age grows only by time that a running server has measured on its
  * monotonic clock, and that the wall clocks show too. Time that only the wall clocks show may be a stop of the cluster,
  * or a wrong clock. Nothing tells the two apart, so that time counts only when an operator confirms it.
- *
- * At the first feature level, the wall clocks alone decide.
  */
-import { LEVELS } from './levels.ts'
+import { measuresAges } from '../upgrade/stored-rules.ts'
 import {
   type Dated,
   hasLimits,
@@ -27,11 +25,11 @@ export type Ages = { calendar: readonly Dated[]; now: number; undatedNow: number
 /** Call this before the event at position `n` sets a policy. Lines from a time without policies have no dates. */
 export function beginPolicy({ storage, level }: StorageState, n: number, now: number): void {
   if (hasLimits(storage.policies)) return
-  if (level < LEVELS.safeDeletion) storage.calendar = []
+  if (!measuresAges(level)) storage.calendar = []
   else Object.assign(storage, { calendar: [[n, now, 0]], agedAt: now })
 }
 
-/** The calendar with the ages at a proposal. Entries of the first level get their ages from their times. */
+/** The calendar with the ages at a proposal. Entries without an age get it from their times. */
 function agedBy({ calendar, agedAt }: Storage, { now, elapsed }: Moment): Aged[] {
   const [last = 0, lastTime = 0] = calendar.at(-1) ?? []
   const before = agedAt ?? Math.min(lastTime, now)
@@ -43,7 +41,7 @@ function agedBy({ calendar, agedAt }: Storage, { now, elapsed }: Moment): Aged[]
 /** The ages by which a compaction removes lines. */
 export function agesAt(level: number, storage: Storage, moment: Moment): Ages {
   const { now } = moment
-  if (level < LEVELS.safeDeletion) return { calendar: storage.calendar, now, undatedNow: now }
+  if (!measuresAges(level)) return { calendar: storage.calendar, now, undatedNow: now }
   const aged = agedBy(storage, moment)
   const [, time = 0, age = 0] = aged[0] ?? []
   return { calendar: aged.map(([n, , its]) => [n, now - its]), now, undatedNow: Math.min(now, time + age) }
@@ -64,14 +62,14 @@ export function dateCompaction(
 ): void {
   const [earliest, latest] = [Math.min(...times), Math.max(...times)]
   if (!hasLimits(storage.policies)) return
-  if (level < LEVELS.safeDeletion) {
+  if (!measuresAges(level)) {
     // K10: the latest time dates the compaction. An earlier compaction with a later date had a clock that was ahead.
     const all = storage.calendar.map(([n, time]): Dated => [n, Math.min(time, latest)])
     storage.calendar = thinned([...all, [cut.n, latest]], ([, time]) => earliest - time)
     return
   }
   const aged = agedBy(storage, cut)
-  // The first policy is of the first level, and has no date. So no line may go by its own time.
+  // The first policy was stored without a date. So no line may go by its own time.
   if (aged.length === 0) aged.push([0, earliest, 0])
   const [last, time, age] = aged.at(-1)!
   // The first policy has come after the proposal.

@@ -3,11 +3,10 @@
  * and the flags of `compasso queue set` are all derived from it. It is plain data without zod, so that the library and
  * the command's help can load it. "Add a setting to queues" in docs/internals/recipes.md lists the steps.
  *
- * A setting either has a `default`, and then every queue has it, or it is optional. An optional setting exists from the
- * feature level `since` on, and its `empty` value removes it, so a queue without it keeps the bytes of older releases.
- * Stored events are applied by `default`, `empty` and `since`, so those must never change.
+ * A setting either has a `default`, and then every queue has it, or it is optional. The `empty` value of an optional
+ * setting removes it, so the stored bytes of a queue without it do not change. A new setting exists from the feature
+ * level `since` on. Stored events are applied by `default` and `empty`, so those must never change.
  */
-import { LEVELS } from './levels.ts'
 import { LIMITS } from './limits.ts'
 import { STORAGE_LIMITS } from './storage.ts'
 
@@ -47,7 +46,7 @@ export type Setting = {
   | { kind: 'switch'; helpForOff: string }
   | { kind: 'rate' | 'channel' }
 ) &
-  ({ default: number | boolean } | { since: number; empty: 0 | false | '' | { max: 0 } })
+  ({ default: number | boolean } | { since?: number; empty: 0 | false | '' | { max: 0 } })
 
 const ANY_COUNT: Range = { least: 0, most: Number.MAX_SAFE_INTEGER }
 
@@ -121,7 +120,6 @@ export const QUEUE_SETTINGS = {
     name: 'timeout_ms',
     kind: 'duration',
     range: ({ timeoutMs }): Range => ({ ...timeoutMs, orZero: true }),
-    since: LEVELS.fullJobs,
     empty: 0,
     description: 'an attempt fails this long after its take, ms; 0 for no limit',
     flag: '--timeout <seconds>',
@@ -131,7 +129,6 @@ export const QUEUE_SETTINGS = {
   rate: {
     name: 'rate',
     kind: 'rate',
-    since: LEVELS.fullJobs,
     empty: { max: 0 },
     description: 'at most max jobs are handed out in any period of per_ms, to all workers together',
     flag: '--rate <jobs/time>',
@@ -142,7 +139,6 @@ export const QUEUE_SETTINGS = {
     name: 'concurrency',
     kind: 'count',
     range: (): Range => ANY_COUNT,
-    since: LEVELS.fullJobs,
     empty: 0,
     description: 'at most this many jobs are leased at once; 0 for no limit',
     flag: '--concurrency <jobs>',
@@ -153,7 +149,6 @@ export const QUEUE_SETTINGS = {
     name: 'per_key',
     kind: 'count',
     range: (): Range => ({ least: 0, most: 1_000_000 }),
-    since: LEVELS.fairJobs,
     empty: 0,
     description:
       'at most this many jobs of one key run at once, in any order, and the keys take turns; 0 for one at a time, in order',
@@ -164,7 +159,6 @@ export const QUEUE_SETTINGS = {
   deadTo: {
     name: 'dead_to',
     kind: 'channel',
-    since: LEVELS.fairJobs,
     empty: '',
     description: 'the channel that gets a message for each job that dies; empty for none',
     flag: '--dead-to <channel>',
@@ -175,7 +169,6 @@ export const QUEUE_SETTINGS = {
     name: 'dead_keep_ms',
     kind: 'age',
     range: ({ maxAgeMs }): Range => ({ least: 1000, most: maxAgeMs, orZero: true }),
-    since: LEVELS.ageing,
     empty: 0,
     description: 'a dead job is dropped this long after its death, ms; 0 for never',
     flag: '--dead-keep <age>',
@@ -196,7 +189,7 @@ export const SETTINGS: readonly (Setting & { name: SettingName; option: string }
 /** The settings of a queue, as the servers store and report them. For `attempts` and `limit`, 0 means no limit. */
 export type Settings = {
   [Each in Extract<Entry, { default: unknown }> as Each['name']]: ValueByKind[Each['kind']]
-} & { [Each in Extract<Entry, { since: number }> as Each['name']]?: ValueByKind[Each['kind']] }
+} & { [Each in Extract<Entry, { empty: unknown }> as Each['name']]?: ValueByKind[Each['kind']] }
 
 /** The stored values, except that a rate is spelt differently in requests and in the library. */
 type GivenValue<Kind extends SettingKind, Rate> = Kind extends 'rate' ? Rate : ValueByKind[Kind]

@@ -38,7 +38,7 @@ export function completeInstallation(dataDir: string): void {
     for (const folder of [privateFolder(salvaged), salvaged]) syncPathSync(folder)
     rmSync(old, { recursive: true, force: true })
   }
-  // ref and the brokers must not expect the old cluster (E6).
+  // ref and the brokers must not expect the former identity (E6).
   rmSync(stateFile(join(dataDir, 'ref')), { force: true })
   noteCluster(dataDir, undefined)
   for (const folder of [join(dataDir, 'ref'), dataDir]) syncPathSync(folder)

@@ -1,4 +1,5 @@
 /** Makes a new folder from what is left of a damaged one. */
+
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { writeCheckpoint } from '../backup/checkpoint.ts'
@@ -13,7 +14,7 @@ import { privateFolder } from '../platform/disk/private-folder.ts'
 import type { DiscardedWrites } from '../protocol/discards.ts'
 import { type Data, parseJson } from '../protocol/envelope.ts'
 import { isStoredName } from '../protocol/frozen.ts'
-import { LEVELS, makeCluster } from '../protocol/levels.ts'
+import { makeCluster } from '../protocol/levels.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { DAMAGED, type Gap, recordLoss } from '../protocol/losses.ts'
 import { PASSWORDS_LOG } from '../protocol/names.ts'
@@ -30,6 +31,7 @@ import { readMarkCopies } from '../store/directory/mark-copies.ts'
 import { requiredLevelOf } from '../store/directory/marker.ts'
 import { readOpenErasures } from '../store/directory/open-erasures.ts'
 import { closeFiles } from '../store/files/check.ts'
+import { SERVED_LEVEL } from '../upgrade/levels.ts'
 import { lock, lockedUsers } from './accounts.ts'
 import { AmqpUserLocks, type Locked } from './amqp-users.ts'
 import { findBeginning } from './beginning.ts'
@@ -62,8 +64,6 @@ export type Rebuilt = {
   lockedUsers: string[]
   lockedForAmqp: Locked
   hasOpenErasures: boolean
-  /** Whether recording the loss has raised the feature level. */
-  raisesLevel: boolean
 }
 
 /** @param directory the new folder, which must not exist. It is durable when this returns. */
@@ -119,9 +119,8 @@ export async function rebuild(
   }
   const isComplete = replay.isExact && replay.gaps.length === 0 && !mayLackEnd
   const queues = isComplete ? [] : replay.queues.settle(replay.last, replay.incomplete)
-  const raisesLevel = state.level < LEVELS.losses && replay.gaps.length !== 0
   if (replay.gaps.length > 0) {
-    replay.raiseLevelTo(LEVELS.losses)
+    replay.raiseLevelTo(SERVED_LEVEL)
     for (const body of deathsOf(queues, state, time)) replay.append(QUEUES_LOG, body, `server-1@${views}` as Origin)
     recordLoss(state.storage, replay.last.n, time, replay.gaps, [...replay.incomplete])
   }
@@ -163,7 +162,6 @@ export async function rebuild(
       (state.queues.workflows.firstStep > 0 || [...state.queues.byName.values()].some(({ waits }) => waits)),
     lockedUsers: lockedUsers(state),
     lockedForAmqp: amqpUsers.list(),
-    raisesLevel,
     hasOpenErasures: state.storage.open.length > 0 || existsSync(purgeMarkerPath(directory)),
   }
 }

@@ -1,4 +1,5 @@
 /** Folds the lines that are left, and writes those that stay. Until the first loss, it folds as a server does. */
+
 import { moveWindow } from '../compaction/state-file.ts'
 import { createBufferedEvent } from '../core/records/event.ts'
 import { readHead } from '../core/records/head.ts'
@@ -20,7 +21,7 @@ import { assignPosition } from '../core/writes/ordering.ts'
 import { outcomeOfLine, rememberId } from '../core/writes/window.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { type Large, PIECES_LOG } from '../protocol/large.ts'
-import { LEVELS, RULES_LOG } from '../protocol/levels.ts'
+import { RULES_LOG } from '../protocol/levels.ts'
 import { type Gap, isInGap } from '../protocol/losses.ts'
 import { PASSWORDS_LOG } from '../protocol/names.ts'
 import { type Origin, readOrigin } from '../protocol/replica.ts'
@@ -31,6 +32,7 @@ import type { State } from '../services/index.ts'
 import { PUBLICATIONS } from '../services/publication.ts'
 import { ROUTES_LOG } from '../services/queues/listeners/logs.ts'
 import { QUEUES_LOG } from '../services/queues/logs.ts'
+import { recordsClaims } from '../upgrade/stored-rules.ts'
 import { admitHash, lockAccounts } from './accounts.ts'
 import type { AmqpUserLocks } from './amqp-users.ts'
 import type { Beginning } from './beginning.ts'
@@ -244,8 +246,7 @@ export class Replay {
     for (const log of logs) this.unapplied.add(log)
     if (logs.includes(QUEUES_LOG)) this.queues.doubtsUpTo = Math.max(this.queues.doubtsUpTo, last)
     if (logs.includes(RULES_LOG)) this.raiseLevelTo(Math.min(markedLevel, state.level + last - first + 1))
-    if (logs.includes(PASSWORDS_LOG))
-      lockAccounts(state, state.level >= LEVELS.safeDeletion && !this.unapplied.has(LOGINS_LOG))
+    if (logs.includes(PASSWORDS_LOG)) lockAccounts(state, recordsClaims(state.level) && !this.unapplied.has(LOGINS_LOG))
     if (logs.includes(ROUTES_LOG)) this.#options.amqpUsers.lockAll(first)
     for (const erasure of erasures) if (erasure.n >= first && erasure.n <= last) this.#reopen(erasure)
   }

@@ -4,7 +4,6 @@ import { commandAfterStart } from '../platform/base/installation.ts'
 import { count } from '../platform/logger/phrases.ts'
 import { describeWrites } from '../protocol/discards.ts'
 import { quote } from '../protocol/errors.ts'
-import { LEVELS } from '../protocol/levels.ts'
 import type { Gap } from '../protocol/losses.ts'
 import { CUTS_LOG } from '../protocol/storage.ts'
 import { PUBLICATIONS } from '../services/publication.ts'
@@ -164,10 +163,6 @@ function describeTasks({ rebuilt, keys, unproven }: Findings): string[] {
       keys.retires,
       `The cluster gets a new key, so all tokens end, and these keys admit nobody: ${keys.names.join(', ') || '(there are none)'}. ` +
         'To keep them instead, give the old secret in CLUSTER_SECRET; backup.json has it.',
-    ),
-    ...onlyIf(
-      rebuilt?.raisesLevel,
-      `The folder rises to feature level ${LEVELS.losses}, so release 0.4.0 and earlier ones refuse it. Start it with this release.`,
     ),
     ...onlyIf(
       rebuilt,

@@ -7,14 +7,15 @@
  * A name may become declared while a request is on its way. So a request is checked when it arrives (rights.ts), again
  * when it runs, and for some events once more when they are applied.
  */
+
 import type { Data } from '../protocol/envelope.ts'
 import type { Refusal } from '../protocol/errors.ts'
 import { PIECES_LOG } from '../protocol/large.ts'
-import { LEVELS } from '../protocol/levels.ts'
 import { isOfPlugin } from '../protocol/plugin.ts'
 import { type AnonymousRights, allows, isAnonymous, noRight, RIGHTS, type Rights } from '../protocol/rights.ts'
 import type { Occasion, Prepared, Service } from '../protocol/service.ts'
 import { CUTS_LOG } from '../protocol/storage.ts'
+import { declaresChannels } from '../upgrade/stored-rules.ts'
 import { isDeclared } from './declared.ts'
 import { PUBLICATIONS } from './publication.ts'
 import { ROUTES_LOG } from './queues/listeners/logs.ts'
@@ -54,12 +55,9 @@ const RECHECKED_OPERATIONS: readonly unknown[] = [
   'unschedule',
 ]
 
-/**
- * Whether a name is hidden from anonymous clients. Without a state, or below the feature level that records what is
- * declared, every name is.
- */
+/** Whether a name is hidden from anonymous clients. Every name is, unless the state knows what is declared. */
 export const isHidden = (state: QueueState | null, name: string): boolean =>
-  state === null || state.level < LEVELS.declaredChannels || isDeclared(state, name)
+  state === null || !declaresChannels(state.level) || isDeclared(state, name)
 
 export function anonymousRights(currentState: () => QueueState | null): AnonymousRights {
   return { send: ['*'], work: ['*'], read: ['*'], manage: ['*'], except: (name) => isHidden(currentState(), name) }

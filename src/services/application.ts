@@ -2,20 +2,21 @@
  * Joins Compasso's built-in services (listed in index.ts) and the user's plug-ins into one `Application`, which is all
  * that the replication core knows of them. A write service appends events to a log, which is a public `.jsonl` file,
  * and its `apply` changes the replicated state. This file settles clashes of names between plug-ins and built-in
- * services, and wraps each built-in service in the checks that all of them share. The *feature level* is the version of
- * behaviour that is in force in the cluster, and a service exists from the level in its `since` on.
+ * services, and wraps each built-in service in the checks that all of them share.
  */
 
-import { LEVELS, NEWEST_LEVEL } from '../protocol/levels.ts'
+import { NEWEST_LEVEL } from '../protocol/levels.ts'
 import { isInternal } from '../protocol/names.ts'
 import type { Module } from '../protocol/plugin.ts'
 import type { Application, Host, Service, Watch, WriteService } from '../protocol/service.ts'
 import { levelEntry } from '../protocol/writes.ts'
+import { FIRST_SERVICES } from '../upgrade/first-services.ts'
+import { OLDEST_LEVEL } from '../upgrade/levels.ts'
 import { withAnonymousCheck } from './anonymous-clients.ts'
 import { unlessClosed } from './closed.ts'
 import { channelFactsOf } from './ends.ts'
 import { guard } from './guard.ts'
-import { fromItsLevel, sinceOf } from './levels.ts'
+import { fromItsLevel } from './levels.ts'
 import { CATALOG } from './logs.ts'
 import { type Plugin, readPlugins } from './plugins.ts'
 import { pinnedLinesOf } from './queues/pinned-lines.ts'
@@ -29,11 +30,8 @@ type StateWithPlugins = OwnState & { plugins: Record<string, unknown> }
 /** Services that only work together. If a plug-in has one of their names or logs, the whole group is switched off. */
 type OptionalGroup<State> = {
   group: { name: string; services: readonly Service<State>[]; watch?: Watch<State> }
-  /**
-   * A feature level. Services that the group has gained from this level on may be newer than a user's plug-in. So a
-   * plug-in with the name of such a service replaces only that service, and the group stays on.
-   */
-  replaceableSince?: number
+  /** A plug-in with the name of another service of the group replaces only that service. All are essential by default. */
+  essential?: readonly string[]
 }
 
 /** @internal */
@@ -89,9 +87,9 @@ export function assembleApplication<State extends StateWithPlugins>(
 
   const applying = allServices.filter(isWriter).filter((service) => service.apply !== undefined)
   // Servers compare this list to see whether they can work together. It must stay the same across releases, so it has
-  // only the writes of the first feature level. The level in force says which later services a server has.
-  const firstWriters = enabled.filter(isWriter).filter((service) => sinceOf(service) === LEVELS.first)
-  const builtInWrites = [levelEntry(LEVELS.first), ...firstWriters.map(describeWriter)].sort()
+  // only the first services. The level in force says which later services a server has.
+  const firstWriters = enabled.filter(isWriter).filter(({ name }) => FIRST_SERVICES.includes(name))
+  const builtInWrites = [levelEntry(OLDEST_LEVEL), ...firstWriters.map(describeWriter)].sort()
   return {
     services,
     host,
@@ -135,13 +133,10 @@ export function withInternal<State>(app: Application<State>): Application<State>
 
 /** Returns the sentence that tells the operator why a group is switched off, or null if the group is on. */
 function whySwitchedOff<State>(
-  { group, replaceableSince = Number.POSITIVE_INFINITY }: OptionalGroup<State>,
+  { group, essential = group.services.map(({ name }) => name) }: OptionalGroup<State>,
   pluginServices: readonly Service<State>[],
 ): string | null {
-  const essential = group.services.filter(
-    (service) => service.ack === 'stateless' || sinceOf(service) < replaceableSince,
-  )
-  const clashingService = pluginServices.find((service) => essential.some(({ name }) => name === service.name))
+  const clashingService = pluginServices.find(({ name }) => essential.includes(name))
   const clashingLog = logsOf(pluginServices).find((log) => logsOf(group.services).includes(log))
   if (clashingService === undefined && clashingLog === undefined) return null
   const clash = clashingService === undefined ? `the file ${clashingLog}.jsonl` : `the service ${clashingService.name}`

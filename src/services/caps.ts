@@ -8,14 +8,13 @@
 
 import { byPattern, type Cap } from '../protocol/caps.ts'
 import { FROZEN } from '../protocol/frozen.ts'
-import { LEVELS } from '../protocol/levels.ts'
 import { LIMITS } from '../protocol/limits.ts'
-import { capacityOf } from './capacity.ts'
+import { CAPACITY } from './capacity.ts'
 import type { State } from './index.ts'
 import { nonEmptyQueues } from './queues/activity.ts'
 import { countBlocked, countUnparkedTimers, maxDelayed, maxIdle } from './queues/admission.ts'
 import { bytesOf } from './queues/listeners/state.ts'
-import { countReady, fullAt } from './queues/memory-limits.ts'
+import { countReady, urgentFullAt } from './queues/memory-limits.ts'
 import { countIds, countOtherNames, maxIds, maxOtherNames } from './queues/name-keeping.ts'
 import type { Queue, Route } from './queues/types.ts'
 import { senderOf } from './queues/uploads/shares.ts'
@@ -34,14 +33,12 @@ const ofLargestQueue = (amountOf: (queue: Queue) => number): Pick<Cap<State>, 'u
 })
 
 /**
- * Counts the jobs in memory (`entries`). From the feature level `ageing` on, ready jobs count only if they have a
- * priority (`urgent`). When memory fills, a queue leaves its other ready jobs on disk, so they are no reason for a
- * warning.
+ * Counts the jobs in memory (`entries`). Ready jobs count only if they have a priority (`urgent`). When memory fills, a
+ * queue leaves its other ready jobs on disk, so they are no reason for a warning.
  */
-function countInMemory({ queues, level }: State): number {
+function countInMemory({ queues }: State): number {
   let count = queues.entries
-  for (const queue of level < LEVELS.ageing ? [] : nonEmptyQueues(queues))
-    count -= Math.max(0, countReady(queue) - queue.jobs.urgent)
+  for (const queue of nonEmptyQueues(queues)) count -= Math.max(0, countReady(queue) - queue.jobs.urgent)
   return count
 }
 
@@ -55,7 +52,7 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     name: 'jobs',
     what: 'jobs in memory',
     used: countInMemory,
-    limit: fullAt,
+    limit: urgentFullAt,
     users: byQueue(({ jobs }) => jobs.sizeInMemory),
     remedy: 'start workers for that queue, or use compasso queue drop',
   },
@@ -127,7 +124,7 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     name: 'queues',
     what: 'queues',
     used: ({ queues }) => queues.byName.size,
-    limit: (state) => capacityOf(state).queues,
+    limit: () => CAPACITY.queues,
     users: ({ queues }) => byPattern(queues.byName.keys()),
     remedy: 'delete unused ones with compasso queue delete',
   },
@@ -135,7 +132,7 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     name: 'policies',
     what: 'retention policies',
     used: ({ storage }) => storage.policies.channels.size,
-    limit: (state) => capacityOf(state).askedPolicies,
+    limit: () => CAPACITY.askedPolicies,
     users: ({ storage }) => byPattern(storage.policies.channels.keys()),
     remedy: 'remove unused ones with compasso keep CHANNEL --unset',
   },

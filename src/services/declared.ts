@@ -6,9 +6,10 @@
  * operator has replaced. The *listener* is the process that serves AMQP clients. An anonymous client comes from beyond
  * loopback without a login, and stored fields call it `outsider`.
  */
+
 import type { Data } from '../protocol/envelope.ts'
-import { LEVELS } from '../protocol/levels.ts'
 import type { StorageState } from '../protocol/storage.ts'
+import { declaresChannels } from '../upgrade/stored-rules.ts'
 import { isPlain, lookOf, spellingOf } from './look-alikes.ts'
 import type { QueueState } from './queues/types.ts'
 
@@ -37,7 +38,7 @@ export function isDeclared(state: QueueState, name: string): boolean {
 
 /** Records that an existing channel is declared. It stays so until it is removed or erased. */
 export function noteDeclared(state: Pick<QueueState, 'channels'> & StorageState, channel: unknown): void {
-  if (state.level < LEVELS.declaredChannels || typeof channel !== 'string') return
+  if (!declaresChannels(state.level) || typeof channel !== 'string') return
   if (isDeclaredChannel(state, channel) || !state.channels.has(channel)) return
   const { policies } = state.storage
   policies.declared ??= new Set()
@@ -53,7 +54,7 @@ export function noteDeclared(state: Pick<QueueState, 'channels'> & StorageState,
  *   channel. So it is recorded as declared, unless it is in `ofOutsiders`.
  */
 export function noteSetUp(state: QueueState, channel: unknown, { outsider, dead_to, term, keep_ms }: Data): void {
-  if (state.level < LEVELS.declaredChannels || typeof channel !== 'string') return
+  if (!declaresChannels(state.level) || typeof channel !== 'string') return
   const { policies } = state.storage
   if (outsider === true) {
     policies.ofOutsiders ??= new Set()
@@ -72,6 +73,4 @@ export function forgetDeclared({ storage: { policies } }: StorageState, channel:
  * must have no effect (A12).
  */
 export const namesNewlyDeclared = ({ outsider, queue, channel, dead_to }: Data, state: QueueState): boolean =>
-  outsider === true &&
-  state.level >= LEVELS.declaredChannels &&
-  [queue, channel, dead_to].some((name) => typeof name === 'string' && isDeclared(state, name))
+  outsider === true && [queue, channel, dead_to].some((name) => typeof name === 'string' && isDeclared(state, name))

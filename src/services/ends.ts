@@ -15,8 +15,9 @@
  * A channel whose last queue was deleted is in the set `queueless`. A `publish` after that shows that a program uses
  * the channel without a queue. The channel then moves to the set `published`, and never ends.
  */
-import { LEVELS } from '../protocol/levels.ts'
+
 import type { ChannelFacts, PendingCompaction, StorageState } from '../protocol/storage.ts'
+import { endsChannels, keepsPublishedChannels } from '../upgrade/stored-rules.ts'
 import { forgetDeclared } from './declared.ts'
 import { SpeltNames } from './look-alikes.ts'
 import { forgetDedupes } from './queues/dedupe-names.ts'
@@ -52,7 +53,7 @@ export function channelFactsOf({ channels, queues, storage: { policies } }: Queu
 
 /** Whether any channel may be about to end, so that messages must be passed to `noteMessage`. */
 export const mayEndChannels = ({ level, storage }: StorageState): boolean =>
-  level >= LEVELS.ageing &&
+  endsChannels(level) &&
   (storage.pending !== null || storage.policies.ended !== undefined || storage.policies.queueless !== undefined)
 
 export const hasJustEnded = ({ storage }: StorageState, channel: string): boolean =>
@@ -72,7 +73,7 @@ export function forgetEnd(state: StorageState, channel: string): void {
 
 /** Call this when a queue of the channel has been deleted. It does nothing while the channel has other queues. */
 export function noteDeletedQueue({ level, queues, storage: { policies } }: QueueState, channel: string): void {
-  if (level < LEVELS.publishedChannels || queues.channels.has(channel)) return
+  if (!keepsPublishedChannels(level) || queues.channels.has(channel)) return
   policies.queueless ??= new Set()
   policies.queueless.add(channel)
 }
@@ -87,7 +88,7 @@ export function noteUse(state: QueueState, channel: string): void {
 function cancelEnd(state: QueueState, channel: string): void {
   const { pending, policies } = state.storage
   policies.ended?.channels.delete(channel)
-  if (pending === null || state.level < LEVELS.ageing || !state.channels.has(channel)) return
+  if (pending === null || !endsChannels(state.level) || !state.channels.has(channel)) return
   pending.used ??= {}
   pending.used[state.channels.indexOf(channel)] = true
 }

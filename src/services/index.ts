@@ -6,10 +6,11 @@
  * a server runs.
  */
 
-import { LEVELS } from '../protocol/levels.ts'
 import type { Module } from '../protocol/plugin.ts'
 import type { Application, Host } from '../protocol/service.ts'
 import { createStorage, type StorageState } from '../protocol/storage.ts'
+import { FIRST_QUEUE_SERVICES, FIRST_STORAGE_SERVICES } from '../upgrade/first-services.ts'
+import { OLDEST_LEVEL } from '../upgrade/levels.ts'
 import { ACCOUNTS } from './accounts/index.ts'
 import type { AccountState } from './accounts/state.ts'
 import { type ActorChecks, createActorChecks } from './actors.ts'
@@ -71,13 +72,13 @@ const BUILT_INS: BuiltIns<State> = {
   aliases: ALIASES,
   replaceable: [...COURSE.replaceable, ...ACCOUNTS.replaceable],
   optional: [
-    { group: JOBS, replaceableSince: LEVELS.first + 1 },
+    { group: JOBS, essential: FIRST_QUEUE_SERVICES },
     { group: SERVED },
-    { group: STORAGE, replaceableSince: LEVELS.terms },
+    { group: STORAGE, essential: FIRST_STORAGE_SERVICES },
     { group: LISTENERS },
   ],
   createState: (plugins) => ({
-    level: LEVELS.first,
+    level: OLDEST_LEVEL,
     ...ACCOUNTS.createState(),
     ...CHANNELS.createState(),
     ...COURSE.createState(),

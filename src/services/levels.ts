@@ -1,11 +1,10 @@
 /**
- * Refuses requests that need a higher feature level than the cluster has. The feature level is a number in the
- * replicated state, which rises when all servers have been upgraded (protocol/levels.ts). A new service or field may be
- * used only from its level on, because an older server could not apply its events. The refusal is `unavailable`, so
- * clients try again.
+ * Refuses requests that need a higher feature level than the cluster has (protocol/levels.ts). A new service or field
+ * may be used only from its level on, when every server can apply its events. The refusal is `unavailable`, so clients
+ * try again.
  */
 import { type Refusal, refuse } from '../protocol/errors.ts'
-import { LEVELS, type LevelState } from '../protocol/levels.ts'
+import type { LevelState } from '../protocol/levels.ts'
 import type { Service } from '../protocol/service.ts'
 
 /**
@@ -17,13 +16,11 @@ export function untilLevel(state: LevelState, level: number, feature: string): {
   return { refusal: refuse('unavailable', `${why}; compasso status says what the upgrade waits for`) }
 }
 
-/** Returns the feature level that has added a service. */
-export const sinceOf = ({ since }: { since?: number }): number => since ?? LEVELS.first
-
 /** Wraps a service so that it is refused below its level `since`. Other services are returned as they are. */
 export function fromItsLevel<State extends LevelState>(service: Service<State>): Service<State> {
-  if (service.ack === 'stateless' || sinceOf(service) === LEVELS.first) return service
-  const tooEarly = (state: State): { refusal: Refusal } | null => untilLevel(state, sinceOf(service), service.name)
+  if (service.ack === 'stateless' || service.since === undefined) return service
+  const { since, name } = service
+  const tooEarly = (state: State): { refusal: Refusal } | null => untilLevel(state, since, name)
   return service.ack === 'read'
     ? {
         ...service,

@@ -8,7 +8,6 @@
 
 import type { Data } from '../protocol/envelope.ts'
 import { type Refusal, refuse } from '../protocol/errors.ts'
-import { LEVELS } from '../protocol/levels.ts'
 import { isOfPlugin } from '../protocol/plugin.ts'
 import {
   type Caller,
@@ -22,7 +21,6 @@ import {
 import { type Application, checkRequest, firstLine } from '../protocol/service.ts'
 import { checkAnonymous, isOpenToAnonymous, NEEDS_LOGIN } from './anonymous-clients.ts'
 import type { State } from './index.ts'
-import { untilLevel } from './levels.ts'
 import { isPlain, spellingOf } from './look-alikes.ts'
 import { findServed } from './served/state.ts'
 
@@ -65,9 +63,6 @@ export function checkRights(app: Application, caller: Caller, asked: Asked, stat
 
 /** Checks an anonymous client's request. It needs no names from the state, because it is checked again when it runs. */
 function checkWithoutLogin(app: Application, rights: Rights, asked: Asked, state: State): Refusal | null {
-  // Below this feature level, the state does not know which channels belong to AMQP queues, and cannot protect them.
-  const tooEarly = untilLevel(state, LEVELS.declaredChannels, 'a request without a login under ACCESS=passwords')
-  if (tooEarly !== null) return tooEarly.refusal
   const service = app.services.get(asked.service)
   if (service === undefined || isOpenToAnonymous(service)) return null
   if (service.needs === undefined) return NEEDS_LOGIN

@@ -6,9 +6,10 @@
  * change.
  */
 
-import { LEVELS, type LevelState } from '../protocol/levels.ts'
+import type { LevelState } from '../protocol/levels.ts'
 import type { Capture } from '../protocol/snapshot.ts'
 import type { StorageState } from '../protocol/storage.ts'
+import { storesClaims, storesRoutes } from '../upgrade/stored-rules.ts'
 import type { AccountState } from './accounts/state.ts'
 import type { ChannelState } from './channels/state.ts'
 import { playlists, profiles } from './course/music/snapshot.ts'
@@ -21,14 +22,14 @@ import { encodeStorage, readStorage } from './storage/snapshot.ts'
 
 /**
  * The format follows the cluster's feature level and not the release, so that all servers make the same bytes
- * (invariant U4 in protocol/levels.ts). The feature level is the version of behaviour that is in force in the cluster.
+ * (invariant U4 in protocol/levels.ts).
  * Formats count from 1, and each has the fields of `FIELDS` up to `last`. No format is ever removed, because an old
  * snapshot cannot be made again.
  */
-const FORMATS: readonly { since: number; last: keyof OwnState }[] = [
-  { since: LEVELS.first, last: 'storage' },
-  { since: LEVELS.safeDeletion, last: 'claims' },
-  { since: LEVELS.terms, last: 'routeBytes' },
+const FORMATS: readonly { isDue: (level: number) => boolean; last: keyof OwnState }[] = [
+  { isDue: () => true, last: 'storage' },
+  { isDue: storesClaims, last: 'claims' },
+  { isDue: storesRoutes, last: 'routeBytes' },
 ]
 
 export const SNAPSHOT_FORMAT = FORMATS.length
@@ -70,7 +71,7 @@ export const SNAPSHOT_FIELDS = Object.keys(FIELDS) as (keyof OwnState)[]
 
 const LENGTH_BYTES = 4
 
-const formatOf = ({ level }: LevelState): number => FORMATS.findLastIndex(({ since }) => since <= level) + 1
+const formatOf = ({ level }: LevelState): number => FORMATS.findLastIndex(({ isDue }) => isDue(level)) + 1
 
 const fieldsOf = (state: LevelState): (keyof OwnState)[] =>
   SNAPSHOT_FIELDS.slice(0, SNAPSHOT_FIELDS.indexOf(FORMATS[formatOf(state) - 1]!.last) + 1)

@@ -6,18 +6,15 @@
  */
 import type { Data } from '../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../protocol/errors.ts'
-import { LEVELS, type LevelState } from '../protocol/levels.ts'
 import type { Occasion, Prepared, WriteService } from '../protocol/service.ts'
-import { untilLevel } from './levels.ts'
 import { optional } from './schema.ts'
 
-type TermState = LevelState & { term: { n: number } }
+type TermState = { term: { n: number } }
 
 export const termField = optional(1, Number.MAX_SAFE_INTEGER, 'for a listener: its term, which must be the current one')
 
 /** Whether an event names a term that is not the current one. */
-export const isOfOldTerm = ({ term }: Data, state: TermState): boolean =>
-  term !== undefined && state.level >= LEVELS.terms && term !== state.term.n
+export const isOfOldTerm = ({ term }: Data, state: TermState): boolean => term !== undefined && term !== state.term.n
 
 const describeOldTerm = (term: unknown): string => `term ${term} is not the current one; nothing was changed`
 
@@ -31,8 +28,6 @@ export function withTerm<State extends TermState, Service extends WriteService<S
   const prepare = (request: Data, state: State, occasion: Occasion): Prepared => {
     const { term } = request
     if (term == null) return service.prepare(request, state, occasion)
-    const tooEarly = untilLevel(state, LEVELS.terms, 'term')
-    if (tooEarly !== null) return tooEarly
     if (term !== state.term.n) return { refusal: refuse('lease_lost', describeOldTerm(term)) }
     const prepared = service.prepare(request, state, occasion)
     return 'body' in prepared ? { ...prepared, body: { ...prepared.body, term } } : prepared

@@ -4,7 +4,6 @@ import type { ClientRequest } from '../../core/types.ts'
 import { isWeak, type Tokens } from '../../platform/keys/tokens.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { PASSWORDS_LOG, STORE_HASH } from '../../protocol/names.ts'
 import type { Belonging } from '../../protocol/storage.ts'
 import { login } from '../../services/accounts/login.ts'
@@ -45,11 +44,11 @@ export const checkSelfErasure = (tokens: Tokens, engine: Engine, isLogKept: bool
 })
 
 const lacksClaim = (state: State | null, user: string): boolean =>
-  state !== null && state.level >= LEVELS.safeDeletion && state.passwords.has(user) && !state.claims.has(user)
+  state?.passwords.has(user) === true && !state.claims.has(user)
 
 /**
- * The state has no claim (services/claims.ts) for a password that was set at the first feature level. Logins and
- * hashes do not expire then, so the server finds it in its files, and records it before that user's erasure.
+ * A stored password may lack a claim (services/claims.ts). The logins and hashes of such a password
+ * do not expire, so the server finds it in its files, and records it before that user's erasure.
  * @throws {Refused}
  */
 async function recordClaim(engine: Engine, cause: ClientRequest, user: string): Promise<void> {

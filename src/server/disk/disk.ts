@@ -5,7 +5,6 @@ import { measure } from '../../platform/metrics/measure.ts'
 import { DISK_WARNING_MS, type DiskState, type DiskStatus, describeForecast } from '../../protocol/disk.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import type { ServerState } from '../../protocol/status.ts'
 import { NO_NEEDS, type SpaceNeeds, type SpaceWatch, watchSpace } from '../../store/directory/disk-full.ts'
 import type { ServerContext } from '../context.ts'
@@ -79,7 +78,7 @@ export async function watchDisks(context: ServerContext, host: DiskHost): Promis
   }
   /** A server that is starting says nothing, so its last note stands. */
   const ownNote = (): DiskNote | null => {
-    if ((opened()?.state.level ?? 0) < LEVELS.ageing || needs.position < 0) return null
+    if (opened() == null || needs.position < 0) return null
     const state = stateToTell(space, isCompacting(), performance.now())
     if (state === 'full' && !MEMBER_STATES.includes(host.engine()!.status().state)) return null
     return { rank, state, free: space.free, isStuck: host.isStuck() }

@@ -1,5 +1,4 @@
 /** A page of `queue.jobs` that goes on into the backlog, which only the files have. */
-import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
 import { mayBeInBacklog, viewInBacklog, waitsForLoad } from '../../services/queues/backlog.ts'
@@ -12,9 +11,8 @@ import { type Files, MissingLines } from './completion.ts'
 /** Few jobs of a backlog may be delayed, so a page of those takes at most this many queries. */
 const MOST_QUERIES = 10
 
-/** Below level 17, a program could not drop the jobs that such a page lists. */
-export const mayListBacklog = (queue: Queue, { state, parked, diverged }: PageRequest, level: number): boolean =>
-  level >= LEVELS.ageing && state !== 'leased' && state !== 'dead' && !parked && !diverged && isBehind(queue)
+export const mayListBacklog = (queue: Queue, { state, parked, diverged }: PageRequest): boolean =>
+  state !== 'leased' && state !== 'dead' && !parked && !diverged && isBehind(queue)
 
 export async function pageWithBacklog(
   files: Files,

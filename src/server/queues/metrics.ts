@@ -1,7 +1,7 @@
 /** The metrics of job queues. They are made from the state for each scrape, so a job costs nothing extra. */
 import { measure, type Readings } from '../../platform/metrics/measure.ts'
 import { isHidden } from '../../services/anonymous-clients.ts'
-import { fullAt } from '../../services/queues/memory-limits.ts'
+import { urgentFullAt } from '../../services/queues/memory-limits.ts'
 import type { Watch } from '../../services/queues/troubles/watch.ts'
 import type { QueueState } from '../../services/queues/types.ts'
 import { type QueueView, viewQueue } from '../../services/queues/view.ts'
@@ -39,6 +39,6 @@ function readingsOf(state: QueueState, watch: Watch, now: number, hidesAmqp: boo
     jobs_watched: 1,
     hidden_queues: byName.size - shown.length,
     job_entries: entries,
-    job_entries_limit: fullAt(state),
+    job_entries_limit: urgentFullAt(state),
   }
 }

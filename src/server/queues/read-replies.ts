@@ -159,7 +159,7 @@ export function createReadReplies(
         return { failedAt: diverged ? lastLine : failedAt, lease: state === 'leased' ? lease : 0, progressAt }
       })
     const wanted = { ...shown, meta: request.meta === true, head: request.head === true }
-    const lines = wanted.head || !mayListBacklog(queue, request, state.level) ? linesOf(page) : null
+    const lines = wanted.head || !mayListBacklog(queue, request) ? linesOf(page) : null
     const readPage = async (upTo: number): Promise<JobPage> => {
       if (lines !== null) return completion.jobs(page, lines, wanted, upTo)
       const whole = await pageWithBacklog(files, queue, request, time.agreed(), upTo)
@@ -207,7 +207,7 @@ export function createReadReplies(
   ]
 }
 
-/** H6: an older program would take a large result for none. @throws {Refused} */
+/** H6: a request without `large` would take a large result for none. @throws {Refused} */
 export function checkReadsLarge(replyTo: ReplyTo, jobs: readonly Pick<JobHistory, 'n' | 'large'>[]): void {
   const job = fieldsOf(replyTo).large === true ? undefined : jobs.find(({ large }) => large !== undefined)
   if (job === undefined) return

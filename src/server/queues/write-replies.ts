@@ -1,7 +1,6 @@
 /** Completes the answers to `queue.take`, and to the writes of operators. */
 import { DamageError } from '../../platform/disk/damage.ts'
 import type { Data } from '../../protocol/envelope.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { PREFETCH_VALID_MS } from '../../protocol/prefetch.ts'
 import type { Keeps } from '../../protocol/storage.ts'
 import { findQueue } from '../../services/queues/fields.ts'
@@ -91,7 +90,7 @@ export function createWriteReplies(
     const { queue, term } = fieldsOf(replyTo)
     const hasNoCopy = error instanceof DamageError && (host.ranks().length === 1 || host.lacksBlocks())
     // The release is refused if the lease has ended meanwhile.
-    if (hasNoCopy && term == null && state.level >= LEVELS.losses)
+    if (hasNoCopy && term == null)
       await host.ask(finish.name, { queue, lease, released: jobs.map(({ n }) => n) }).catch(() => {})
     throw error
   }
@@ -118,7 +117,7 @@ export function createWriteReplies(
     const fields = fieldsOf(replyTo)
     // A write that reuses the id of another request is answered without a check of its fields.
     if (fields.term != null || ownRequests.has(fields) || typeof fields.queue !== 'string') return false
-    if (!mayHavePrefetched(findQueue(state, fields.queue), state.level)) return false
+    if (!mayHavePrefetched(findQueue(state, fields.queue))) return false
     replyTo.batch.handBack = null
     setTimeout(answer, PREFETCH_VALID_MS, replyTo, { data, stale })
     return true

@@ -15,7 +15,7 @@ import type { State } from '../../services/index.ts'
 import { ACTORS } from '../../services/index.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { channelsWith } from '../../services/queues/schedules/state.ts'
-import { erase, untilErasable } from '../../services/storage/erase.ts'
+import { erase } from '../../services/storage/erase.ts'
 import { offsetAfter, type Readable } from '../../store/files/lines.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
 import { Refused } from '../own-request.ts'
@@ -67,8 +67,6 @@ export async function answerErase(
   const sent = readSubject(data)
   if (engineOf(host.config) === 'rabbitmq' && data.files_only !== true) throw new Refused(STREAM_KEEPS)
   await catchUp(host)
-  const early = untilErasable(requireOpen(host).state, sent)
-  if (early !== null) throw new Refused(early.refusal)
   if (data.preview === true) return preview(host, sent, signal)
   // A repeated request gets the first one's answer, although its subject may be gone by now.
   const isRepeated = findId(requireOpen(host).window, id) !== NO_OUTCOME

@@ -7,7 +7,6 @@ import { showEntry } from '../../platform/keys/exchange.ts'
 import { brokerExchanges, readList } from '../../platform/net/share-keys.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import type { Loss } from '../../protocol/losses.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isCount } from '../../protocol/replica.ts'
@@ -87,7 +86,7 @@ export function createInventories(host: StorageHost): Inventories {
     const { data } = MARK.safeParse(fields)
     if (data === undefined)
       return refuse('bad_request', 'backup needs digest, and may have replaces: 16 hex digits each')
-    if (host.app.compactable === undefined || requireOpen(host).state.level < LEVELS.backupMarks) return {}
+    if (host.app.compactable === undefined) return {}
     const now = given.get(data.digest)
     if (now === undefined) return refuse('not_found', 'this server has given no such inventory since its start')
     await request(host, markBackup.name, { ...data, now }, id)

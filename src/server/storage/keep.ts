@@ -1,7 +1,6 @@
 /** The tool `keep`: sets a policy, or says what it would remove. */
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import {
   createStorage,
   followsDefault,
@@ -13,7 +12,6 @@ import {
 } from '../../protocol/storage.ts'
 import type { AskedLimits, KeepPreview, KeepReply, KeepTarget } from '../../protocol/storage-tools.ts'
 import type { State } from '../../services/index.ts'
-import { untilLevel } from '../../services/levels.ts'
 import { asFallback, keep } from '../../services/storage/keep.ts'
 import { Refused } from '../own-request.ts'
 import { findHeld } from './held.ts'
@@ -36,8 +34,6 @@ export async function answerKeep(
   const { state, snapshots } = requireOpen(host)
   const target = respelt(state, sent)
   const { policies } = state.storage
-  const early = 'fallback' in target && untilLevel(state, LEVELS.ageing, 'a fallback policy')
-  if (early) throw new Refused({ ...early.refusal, code: 'bad_request' })
   const before = ownPolicyOf(policies, target) ?? null
   if (data.preview !== true) {
     signal.throwIfAborted()
@@ -45,7 +41,7 @@ export async function answerKeep(
     return { target, rule: policy, before }
   }
   const fallback = fallbackFor(policies, target)
-  const countsJobs = policy?.bytes && state.level >= LEVELS.ageing && ('channel' in target || 'fallback' in target)
+  const countsJobs = policy?.bytes && ('channel' in target || 'fallback' in target)
   const alone = policyAlone(state, target, countsJobs ? { ...policy, countsJobs } : policy)
   const found = hasLimits(alone) ? await surveyFiles(host, { policies: alone }, signal) : null
   const { lines = 0, bytes = 0 } = found?.goes ?? {}

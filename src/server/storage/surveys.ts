@@ -3,7 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ownLogs } from '../../compaction/build.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { agesAtMost } from '../../protocol/calendar.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { createStorage, type Erasure, type RetentionPolicies, type Storage } from '../../protocol/storage.ts'
 import { pinnedLinesOf } from '../../services/queues/pinned-lines.ts'
 import { Refused } from '../own-request.ts'
@@ -43,8 +42,7 @@ export async function surveyFiles(
     try {
       return await surveyOnce(host, question, signal)
     } catch (error) {
-      const mayPass = error instanceof DamageError && requireOpen(host).state.level >= LEVELS.losses
-      if (!mayPass || performance.now() > until) throw error
+      if (!(error instanceof DamageError) || performance.now() > until) throw error
     }
   }
 }

@@ -3,13 +3,10 @@ import { findJump } from '../../compaction/jumps.ts'
 import { confirmed } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { hasLimits } from '../../protocol/storage.ts'
 import { describeJump, type Jump, type TimePreview, type TimeReply } from '../../protocol/storage-tools.ts'
-import { untilLevel } from '../../services/levels.ts'
 import { confirmTime } from '../../services/storage/time.ts'
-import { Refused } from '../own-request.ts'
 import { catchUp, request, type StorageHost } from './host.ts'
 import type { OpenDirectory } from './open-directory.ts'
 import { checkFields, type ToolCall, wrong } from './requests.ts'
@@ -43,8 +40,6 @@ export async function answerTime(
 ): Promise<TimeReply | TimePreview> {
   checkFields('time', data, ['time'], ['preview'])
   await catchUp(host)
-  const early = untilLevel(requireOpen(host).state, LEVELS.safeDeletion, 'confirming the time')
-  if (early !== null) throw new Refused({ ...early.refusal, code: 'bad_request' })
   const now = host.context.time.agreed()
   if (data.preview === true) return preview(host, now, signal)
   const { time } = data

@@ -4,11 +4,12 @@
  * the hash of a password. The hashing and the checks of tokens are in src/server/accounts, so no password reaches this
  * file or the replicated log.
  */
+
 import { z } from 'zod'
 import { isStoredName } from '../../protocol/frozen.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { PASSWORDS_LOG, STORE_HASH } from '../../protocol/names.ts'
 import { BELONGINGS, type StorageState } from '../../protocol/storage.ts'
+import { recordsClaims } from '../../upgrade/stored-rules.ts'
 import { noteHash } from '../claims.ts'
 import { readService, writeService } from '../define.ts'
 import { skeletonOf } from '../look-alikes.ts'
@@ -76,8 +77,8 @@ export const storeHash = writeService({
     // The second of two racing changes has no effect, but is no error. The losing login then checks its password
     // against the hash that has won.
     if (!state.users.has(user) || (state.passwords.get(user) ?? null) !== replaces) return null
-    // From this feature level on, the state records since when the name has had a password, for the user's own erasure.
-    if (state.level >= LEVELS.safeDeletion) {
+    // The state records since when the name has had a password, for the user's own erasure.
+    if (recordsClaims(state.level)) {
       noteHash(state, event.n, event.body)
       if (hash === replaces) return null
     }

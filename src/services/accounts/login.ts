@@ -7,7 +7,6 @@
 import { z } from 'zod'
 import { refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { noteLogin } from '../claims.ts'
 import { writeService } from '../define.ts'
@@ -59,7 +58,7 @@ export const login = writeService({
   actor: ['user'],
   ack: 'ordered',
   log: 'logins',
-  prepare({ user, claim }, state: AccountState & { level: number }) {
+  prepare({ user, claim }, state: AccountState) {
     const isNew = !state.users.has(user)
     if (isNew && state.users.hasTwin(user)) return { refusal: refuse('already_exists', looksTaken(user)) }
     // `apply` checks the look of a name only if the event is marked `first`, so that the names in older files stay
@@ -67,7 +66,7 @@ export const login = writeService({
     const needsLookCheck = isNew && !isAscii(user) && checkLook(user, state)?.code !== 'bad_request'
     const body: { user: string; first?: true; claim?: true } = needsLookCheck ? { user, first: true } : { user }
     // The mark `claim` says that this login is about to give the name its first password (../claims.ts).
-    if (claim === true && state.level >= LEVELS.safeDeletion) body.claim = true
+    if (claim === true) body.claim = true
     return { body }
   },
   apply(event, state) {

@@ -1,7 +1,7 @@
 /**
  * Admission control: decides which new jobs a server refuses for lack of memory, so that no queue or key uses up what
  * the others need (invariant Q58 in README.md). Ready jobs can wait on disk, so this is about the jobs that must stay
- * in memory: *delayed* jobs, *dead* jobs (failed for good), jobs that are *blocked* behind an earlier job with the same
+ * in memory: *delayed* jobs, *dead* jobs, jobs that are *blocked* behind an earlier job with the same
  * key, and *urgent* jobs, which have a priority and no key. `refuseForMemory` is the entry point.
  *
  * - Urgent jobs stay objects, which `entries` counts for all queues. `hasCapacityForUrgent` limits them.
@@ -10,7 +10,7 @@
  *   has 400,000 dead jobs is refused, while smaller queues go on. So the largest user is refused first.
  *
  * Only requests are checked, so servers may have different limits; `accepted` is this server's setting JOBS_IN_MEMORY.
- * Shares exist from the cluster's feature level 17 on (`LEVELS.ageing`). A job's `line` is its stored message.
+ * A job's `line` is its stored message.
  *
  * A share never falls below a quarter of what is left up to 3,150,000 jobs, nor below 300 jobs, or 20 urgent ones; with
  * more than 1,000 queues, those two fall in proportion. Keys with fewer than 7,500 blocked or 1,000 delayed jobs get an
@@ -20,18 +20,16 @@
 
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { isWithinShare, TOO_MANY_WAITS } from './feed-hooks.ts'
 import { countExhausted, hasJobOfKey } from './job-hooks.ts'
 import type { LineFields } from './job-request.ts'
 import {
   hasCapacityToPack,
-  lackOfCapacity,
   type MemoryState,
   OVERDRAFT,
-  othersFullAt,
   packedBudget,
   SHARE_OF_FREE,
+  urgentFullAt,
 } from './memory-limits.ts'
 import { isUrgentLine, keyOf } from './message.ts'
 import { countIds, hasCapacityForId } from './name-keeping.ts'
@@ -53,10 +51,10 @@ const EXTRA_DELAYED_FRACTION = 1 / 4
 /** A key with less than this part of its queue's limit is small. */
 const SMALL_KEY_FRACTION = 1 / 200
 
-/** How many earlier jobs of the same request are delayed, urgent, or either. They will need memory too. */
-export type Earlier = { delayed: number; urgent: number; either: number }
+/** How many earlier jobs of the same request are delayed or urgent. They will need memory too. */
+export type Earlier = { delayed: number; urgent: number }
 
-export const noneEarlier = (): Earlier => ({ delayed: 0, urgent: 0, either: 0 })
+export const noneEarlier = (): Earlier => ({ delayed: 0, urgent: 0 })
 
 /** The part of a limit that a queue may always have. */
 const guaranteedOf = ({ byName }: Queues, limit: number): number =>
@@ -109,9 +107,9 @@ export const countBlocked = (queue: Queue): number =>
 export function hasCapacityForUrgent(state: MemoryState, channel: string, earlier = 0): boolean {
   const allQueues = state.queues
   const queues = allQueues.channels.get(channel)?.queues ?? []
-  const limit = othersFullAt(state)
+  const limit = urgentFullAt(state)
   const entries = allQueues.entries + earlier * queues.length
-  if (entries < limit || state.level < LEVELS.ageing) return entries < limit
+  if (entries < limit) return true
   // Beyond the limit, queues with few urgent jobs may use a reserve. Loading ignores JOBS_IN_MEMORY, so ready jobs
   // alone may exceed a low setting. The reserve therefore begins no lower than the usual limit.
   const free = Math.max(limit, Math.min(FROZEN.jobsInMemory, allQueues.sizes.entries)) * (1 + RESERVE) - entries
@@ -161,25 +159,6 @@ function describeExcess(
   return null
 }
 
-/** The check for feature levels below 17, at which the queues have one common limit and no shares. */
-function describeCommonShortage(
-  state: MemoryState,
-  queues: readonly Queue[],
-  line: LineFields,
-  isDelayed: boolean,
-  earlier: number,
-): string | null {
-  const memory = { level: state.level, queues: state.queues }
-  if (earlier > 0) memory.queues = { ...state.queues, entries: state.queues.entries + earlier * queues.length }
-  if (line.priority !== undefined && memory.queues.entries >= othersFullAt(state))
-    return 'a job with a priority: too many jobs have one, or are delayed, dead or behind a key'
-  const shortage = lackOfCapacity(memory, queues, isDelayed, keyOf(line.key))
-  return (
-    shortage &&
-    `${shortage}: too many jobs are delayed, dead or behind a key${isDelayed ? ' (see JOBS_IN_MEMORY)' : ''}`
-  )
-}
-
 /**
  * Refuses a new job if any queue of its channel has no memory for it.
  * @param earlier the earlier jobs of its request; this job is added to these counts if it fits
@@ -196,8 +175,7 @@ export function refuseForMemory(
   const isDelayed = (line.due ?? 0) > now
   const isUrgent = isUrgentLine(line)
   let shortage: string | null = null
-  if (state.level < LEVELS.ageing) shortage = describeCommonShortage(state, queues, line, isDelayed, earlier.either)
-  else if (isUrgent && !hasCapacityForUrgent(state, channel, earlier.urgent))
+  if (isUrgent && !hasCapacityForUrgent(state, channel, earlier.urgent))
     shortage = `a job with a priority: too many jobs of channel ${quote(channel)} have one; run or drop some`
   else
     for (const queue of queues)
@@ -205,6 +183,5 @@ export function refuseForMemory(
   if (shortage !== null) return refuse('full', `the servers have no memory for ${shortage}`, 'no_memory')
   earlier.delayed += Number(isDelayed)
   earlier.urgent += Number(isUrgent)
-  earlier.either += Number(isDelayed || isUrgent)
   return null
 }

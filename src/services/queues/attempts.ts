@@ -2,11 +2,11 @@
  * What a failed attempt does to its job: the job waits for its next attempt with exponential back-off, or it becomes
  * *dead* if it has no attempts left. A dead job stays in its queue until somebody retries or drops it.
  *
- * A *lease* is a worker's right to run a job until a certain time. Only a replicated event ends a lease, and without
+ * Only a replicated event ends a lease, and without
  * workers none may come. So a job whose last lease has expired is *dead in its lease*: it counts as dead while its
  * state is still LEASED. Ask `isDead`, which knows both cases.
  */
-import { LEVELS } from '../../protocol/levels.ts'
+import { datesDeaths } from '../../upgrade/stored-rules.ts'
 import { jobsLeasedBy, letWait } from './jobs.ts'
 import { hasRunOut } from './outages.ts'
 import { leaseOf, move } from './transitions.ts'
@@ -41,7 +41,7 @@ export function failAttempt(queue: Queue, job: Job, failure: Failure, now: numbe
   if (job.state !== DEAD) oweReport(queue, job, job.failedAt)
   move(queue, job, DEAD)
   // In a dead job, `due` is the time of its death. A clock that is behind must not date it before the job was due.
-  if (level >= LEVELS.ageing) job.due = Math.max(job.due, job.time, now)
+  if (datesDeaths(level)) job.due = Math.max(job.due, job.time, now)
 }
 
 /**

@@ -7,7 +7,6 @@
 import { z } from 'zod'
 import { isMap } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { DAMAGED, type Gap, isInGap, type WithLosses } from '../../protocol/losses.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { orderedService } from '../define.ts'
@@ -46,7 +45,6 @@ export const isDamaged = ({ state, bytes }: Job): boolean => state === DEAD && b
 export const damage = orderedService({
   name: '(damage jobs)',
   summary: 'Makes the jobs dead whose lines are lost.',
-  since: LEVELS.losses,
   schema: z.custom<{ queue: string; jobs: number[] }>(),
   log: QUEUES_LOG,
   prepare({ queue: name, jobs }, { queues, storage }: QueueState, { now }) {
@@ -62,7 +60,7 @@ export const damage = orderedService({
 /** Every server may make this event, so it ignores the jobs that are closed or have died of damage already. */
 export function applyDamage(event: QueueEvent, queue: Queue, allQueues: Queues, level: number): ErrorCode | null {
   const { n, now, body } = event
-  if (level < LEVELS.losses || !Array.isArray(body.failed) || !body.failed.every(isMap)) return 'bad_request'
+  if (!Array.isArray(body.failed) || !body.failed.every(isMap)) return 'bad_request'
   for (const entry of body.failed) {
     const found = queue.jobs.get(entry.n as number)
     if (found === undefined || isDamaged(found)) continue

@@ -8,10 +8,11 @@
  * *closed*, which means done or dropped (invariant Q45 in README.md). Nothing updates the ring then: `jobUsingName`
  * looks at the job instead. An open job keeps its name when the ring forgets it (name-keeping.ts).
  */
+
 import type { Data } from '../../protocol/envelope.ts'
 import { hashOf } from '../../protocol/hash.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import type { Storage } from '../../protocol/storage.ts'
+import { keepsNames } from '../../upgrade/stored-rules.ts'
 import { isMarkedDropped, retriedAt } from './backlog.ts'
 import { flagsOf, makeEntry, UNTIL_CLOSED, UNTIL_TAKEN, URGENT } from './job-names.ts'
 import { isFollowUpLine, isUrgentLine } from './message.ts'
@@ -36,7 +37,7 @@ export const findDedupe = (allQueues: Queues, channel: string, name: string): nu
  * itself, with the newest job number. `entryOf` ignores the channel's names up to that number.
  */
 export function forgetDedupes({ queues, level }: QueueState, channel: string): void {
-  const tag = level >= LEVELS.records ? tagOf(channel) : 0
+  const tag = keepsNames(level) ? tagOf(channel) : 0
   if (queues.dedupe !== null) addToRing(queues, { hash: hashOf(channel), entry: queues.dedupe.highest }, tag)
 }
 
@@ -45,13 +46,12 @@ export function forgetDedupes({ queues, level }: QueueState, channel: string): v
  * @param fields those of its stored message, which has a `dedupe`
  */
 export function addName({ queues: allQueues, level }: QueueState, n: number, fields: Data): void {
-  const until = level >= LEVELS.fairJobs ? fields.dedupe_until : undefined
+  const until = fields.dedupe_until
   const end = until === 'taken' ? UNTIL_TAKEN : until === 'closed' ? UNTIL_CLOSED : 0
   const channel = allQueues.channels.get(fields.channel as string)!
-  const keepsNames = level >= LEVELS.records
-  const flags = (end !== 0 || keepsNames) && isUrgentLine(fields) ? end | URGENT : end
+  const flags = (end !== 0 || keepsNames(level)) && isUrgentLine(fields) ? end | URGENT : end
   const name = { hash: hashOf(`${channel.name}\n${fields.dedupe}`), entry: makeEntry(n, flags) }
-  addToRing(allQueues, name, keepsNames ? tagOf(channel.name) : 0)
+  addToRing(allQueues, name, keepsNames(level) ? tagOf(channel.name) : 0)
   for (const queue of channel.queues) if (queue.isWorkflow) keepId(allQueues, queue, name, isFollowUpLine(fields))
 }
 

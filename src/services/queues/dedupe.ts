@@ -2,8 +2,8 @@
  * A hash table of fixed size that remembers the latest `dedupe` names, which senders give their jobs so that no job is
  * added twice. It maps the hash of a name to a job's number; dedupe-names.ts uses it. The entries are in a ring buffer,
  * where a new one overwrites the oldest. Each entry links to the previous one of its bucket, so nothing has to be
- * removed: a search ends where the ring has been overwritten. From level 18 on, an entry also has a *tag*, which stands
- * for its channel (name-keeping.ts). Earlier entries have the tag 0.
+ * removed: a search ends where the ring has been overwritten. An entry also has a *tag*, which stands
+ * for its channel (name-keeping.ts). A stored entry may have the tag 0, which is none.
  */
 const BUCKETS = 1 << 18
 

@@ -1,5 +1,5 @@
 /**
- * The service `queue.extend`, with which a worker renews its *lease*, its right to run some jobs until a certain time.
+ * The service `queue.extend`, with which a worker renews its lease.
  * The request may also report the progress of those jobs, or only ask which of them the lease still has.
  *
  * `prepare` checks the request on the server that got it, and makes an event. Every server then applies that event with
@@ -11,7 +11,6 @@
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { checkJson } from '../../protocol/json-values.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { orderedService } from '../define.ts'
 import { ANY_TYPE, omissible, refusing } from '../schema.ts'
@@ -80,9 +79,9 @@ export const extend = orderedService({
     const { lease } = request
     if (request.check) return { data: { ...viewLease(queue, lease), ...closedAmong(queue, lease, request.ask_closed) } }
     if (!queue.leases.has(lease)) return { refusal: refuse('lease_lost', describeLostLease(request)) }
-    // Progress is left out if the cluster's feature level is too low, or if it might quote data whose erasure is under
-    // way (`awaitsSweep`). Refusing the request instead would cost the worker its lease.
-    const mayReport = state.level >= LEVELS.fullJobs && !awaitsSweep(state, lease)
+    // Progress is left out if it might quote data whose erasure is under way. Refusing the request instead would cost
+    // the worker its lease.
+    const mayReport = !awaitsSweep(state, lease)
     const reports = mayReport ? (request.progress ?? []).filter(({ n }) => queue.jobs.get(n)?.lease === lease) : []
     return { body: { op: 'extend', queue: queue.name, now, lease, progress: reports.length > 0 ? reports : undefined } }
   },

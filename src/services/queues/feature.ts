@@ -18,8 +18,8 @@ export type ApplyToState = (event: QueueEvent, state: QueueState) => ErrorCode |
 
 /**
  * A feature's part of a snapshot. `InQueue` are the fields that it adds to the JSON of each queue, and `Shared` those
- * that it adds once. A field must be undefined while the feature is unused, so that the snapshot then has the bytes of
- * earlier releases (invariant Q17 in README.md).
+ * that it adds once. A field must be undefined while the feature is unused, so that the bytes of stored snapshots stay
+ * the same (invariant Q17 in README.md).
  */
 type SnapshotPart<InQueue, Shared> = {
   encodeQueue?(queue: Queue): InQueue

@@ -13,9 +13,9 @@
  */
 
 import type { ErrorCode } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Watch, WatchedLine } from '../../protocol/service.ts'
+import { watchesLateLines } from '../../upgrade/stored-rules.ts'
 import { noteDeclared } from '../declared.ts'
 import { isOfOldTerm } from '../terms.ts'
 import { watch as feed, isAtLimit, isBehind, refill } from './feed.ts'
@@ -28,10 +28,7 @@ import type { Queue, QueueState } from './types.ts'
 export const watch: Watch<QueueState> = {
   log: feed.log,
   isOn: (state) => feed.isOn(state) || mayGetLateLines(state),
-  apply: (line, state) =>
-    line.fields.term === undefined || state.level < LEVELS.handovers
-      ? feed.apply(line, state)
-      : applyListenerLine(line, state),
+  apply: (line, state) => (line.fields.term === undefined ? feed.apply(line, state) : applyListenerLine(line, state)),
 }
 
 /**
@@ -40,7 +37,7 @@ export const watch: Watch<QueueState> = {
  * two other fates of such a channel: it is being erased, or a program has published to it (../ends.ts).
  */
 const mayGetLateLines = ({ level, storage }: QueueState): boolean =>
-  level >= LEVELS.handovers && (storage.open.length > 0 || storage.policies.published !== undefined)
+  watchesLateLines(level) && (storage.open.length > 0 || storage.policies.published !== undefined)
 
 /** The checks are those of the event that begins a listener's list of jobs. */
 function applyListenerLine(line: WatchedLine, state: QueueState): ErrorCode | null {

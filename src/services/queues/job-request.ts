@@ -1,16 +1,14 @@
 /**
  * The fields that a sender can give for a job, and how a server turns them into the fields of the job's *line*, which
  * is its stored event in `publications.jsonl`. `enqueue`, the steps of workflows, and the *follow-ups* that a
- * `queue.finish` sends all use these schemas. A field is refused while the cluster's feature level is too low for it,
- * because servers of an older release would ignore it.
+ * `queue.finish` sends all use these schemas.
  */
 
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { type ExtensionName, SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
-import { checkJson } from '../../protocol/json-values.ts'
-import { LEVELS } from '../../protocol/levels.ts'
+import type { LevelState } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
 import { readTime } from '../../protocol/time.ts'
@@ -102,7 +100,7 @@ export type LineFields = {
 export function lineFieldsOf(
   sent: SentJob & { yields?: number | null | undefined },
   channel: string,
-  state: KeyPriorityState,
+  state: KeyPriorityState & LevelState,
   now: number,
   path = '',
 ): LineFields | Refusal {
@@ -114,13 +112,6 @@ export function lineFieldsOf(
   if (keyRefusal !== null) return keyRefusal
   if (dedupeUntil != null && dedupe == null)
     return refuse('bad_request', `${path}dedupe_until: needs dedupe, the job's name`)
-  if (dedupeUntil != null && state.level < LEVELS.fairJobs)
-    return untilLevel(state, LEVELS.fairJobs, `${path}dedupe_until`)!.refusal
-  const levelTooLow =
-    priority || meta != null ? untilLevel(state, LEVELS.fullJobs, path + (priority ? 'priority' : 'meta')) : null
-  if (levelTooLow !== null) return levelTooLow.refusal
-  if (meta != null && state.level < LEVELS.fences && checkJson('meta', meta, LIMITS.meta) !== null)
-    return untilLevel(state, LEVELS.fences, `${path}meta of more than ${LIMITS.meta.bytes} bytes`)!.refusal
   for (const { name, since } of SENDER_EXTENSIONS)
     if ((sent as Data)[name] && state.level < since) return untilLevel(state, since, path + name)!.refusal
   return {
@@ -129,7 +120,7 @@ export function lineFieldsOf(
     dedupe: dedupe ?? undefined,
     dedupe_until: dedupeUntil ?? undefined,
     priority: priority || undefined,
-    yields: (state.level >= LEVELS.lineups && sent.yields) || undefined,
+    yields: sent.yields || undefined,
     meta: meta == null ? undefined : metaInLine(meta),
   }
 }

@@ -14,7 +14,7 @@ export const TIMED = 1
 export const BLOCKED = 2
 /** A worker has taken it, and may run it until its lease expires. */
 export const LEASED = 3
-/** It has failed for good, and stays until somebody retries or drops it. */
+/** It stays until somebody retries or drops it. */
 export const DEAD = 4
 /** It is done or dropped, and its queue has forgotten it. */
 export const CLOSED = 8

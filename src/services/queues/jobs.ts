@@ -8,9 +8,9 @@
  * queue runs all its jobs in order. To save memory, an idle job may be *packed* into a row of numbers, and it must be
  * unpacked before it is changed.
  *
- * A *lease* is a worker's right to run some jobs until a certain time. A job is *open* until it is done or dropped,
- * which *closes* it. `job.key` is a hash, or 0 for no key, and `job.after` is the next job in memory with that key. A
- * key is *held* while a worker has postponed all its jobs. `wakeKey` marks a key's next packed job for unpacking.
+ * A job is *open* until it is done or dropped, which *closes* it. `job.key` is a hash, or 0 for no key, and `job.after`
+ * is the next job in memory with that key. A key is *held* while a worker has postponed all its jobs. `wakeKey` marks a
+ * key's next packed job for unpacking.
  */
 
 import { noteCreation } from './activity.ts'

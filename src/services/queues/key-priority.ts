@@ -5,22 +5,18 @@
  * event never depends on this.
  */
 import { type Refusal, refuse } from '../../protocol/errors.ts'
-import { LEVELS, type LevelState } from '../../protocol/levels.ts'
 
-export type KeyPriorityState = LevelState & {
+export type KeyPriorityState = {
   queues: { channels: ReadonlyMap<string, { queues: readonly { settings: { per_key?: number } }[] }> }
 }
 
 /**
- * Returns null if the channel accepts such a job. While the cluster's feature level is too low, the refusal is final
- * rather than retriable, so that no worker keeps repeating a `queue.finish` that sends such a job.
+ * Returns null if the channel accepts such a job.
  * @param path where the job is in its request, for the error text
  */
-export function checkKeyPriority({ level, queues }: KeyPriorityState, channel: string, path = ''): Refusal | null {
+export function checkKeyPriority({ queues }: KeyPriorityState, channel: string, path = ''): Refusal | null {
   const hasPerKey = queues.channels.get(channel)?.queues.some(({ settings }) => settings.per_key !== undefined)
-  if (hasPerKey && level >= LEVELS.postponing) return null
-  const why = hasPerKey
-    ? `a job with a key can have a priority only from feature level ${LEVELS.postponing} on`
-    : 'a job with a key keeps its place, so it cannot have a priority unless its queue has per_key'
+  if (hasPerKey) return null
+  const why = 'a job with a key keeps its place, so it cannot have a priority unless its queue has per_key'
   return refuse('bad_request', `${path}priority: ${why}`)
 }

@@ -1,5 +1,5 @@
 /**
- * Decides which jobs a *take* gets, and puts them into a *lease*: a worker's right to run them until a certain time. The
+ * Decides which jobs a *take* gets, and puts them into a lease. The
  * event of a take (take.ts) names no jobs. Every server chooses them in `applyTake`, from the same state, so two takes
  * never compete for a job. The event also ends the leases that have expired. The other functions tell from the state
  * what a take would find, without changing it.
@@ -9,15 +9,13 @@
  * - An event with a `term` comes from the *listener*, the process that serves AMQP clients.
  * - `n` is a *position* in the cluster's order of events. A job has that of its stored message, and a lease has that of
  *   the event that has made it.
- * - `level` is the cluster's feature level. Stored events must keep their effects, so each newer behaviour applies only
- *   from its level on.
  */
 
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { isCount } from '../../protocol/replica.ts'
+import { namesEndedLeases, notesWaits } from '../../upgrade/stored-rules.ts'
 import { endLease, maxAttempts } from './attempts.ts'
 import { findFirst } from './heap.ts'
 import { DELIVERY_ORDER_KINDS, hasBegunWait, isKeyHeld, resume } from './job-hooks.ts'
@@ -138,17 +136,15 @@ type Demand = {
   /** Whether the take is a listener's. */
   isOfTerm: boolean
   waits: boolean
-  /** Whether the lease records `waits`, which depends on the feature level. */
-  notesWaits: boolean
+  /** Whether the lease records that its take had `waits`. */
+  hasWaits: boolean
   isByDue: boolean
 }
 
-/** Ignores the fields that the level does not have. @returns null if the event is malformed */
+/** @returns null if the event is malformed */
 function demandOf(body: Data, level: number): Demand | null {
-  const { max, worker = '' } = body
+  const { max, worker = '', turn: takeSeq, leave, tried, upto = Number.POSITIVE_INFINITY, term } = body
   if (!isCount(max) || max < 1 || max > FROZEN.leaseJobs || typeof worker !== 'string') return null
-  const { turn: takeSeq, leave, tried }: Data = level >= LEVELS.fences ? body : {}
-  const { upto = Number.POSITIVE_INFINITY, term }: Data = level >= LEVELS.terms ? body : {}
   return {
     max,
     worker,
@@ -158,8 +154,8 @@ function demandOf(body: Data, level: number): Demand | null {
     upto,
     isOfTerm: term !== undefined,
     waits: body.waits === true,
-    notesWaits: level >= LEVELS.receivedErrors,
-    isByDue: body.by_due === true && isCount(takeSeq) && level >= LEVELS.takesByDue,
+    hasWaits: body.waits === true && notesWaits(level),
+    isByDue: body.by_due === true && isCount(takeSeq),
   }
 }
 
@@ -172,18 +168,17 @@ export function applyTake(event: QueueEvent, queue: Queue, allQueues: Queues, le
   if (isOvertaken(queue, demand.takeSeq)) return null
   // This records the listener's `turn`, and returns the jobs of a stray lease to the queue first.
   if (isCount(demand.takeSeq)) beginNumberedTake(allQueues, queue, event)
-  const kind = level >= LEVELS.lineups ? DELIVERY_ORDER_KINDS.find((known) => known === body.lineup) : undefined
+  const kind = DELIVERY_ORDER_KINDS.find((known) => known === body.lineup)
   if (kind !== undefined && queue.lineup === undefined) addDeliveryOrder(queue, { kind })
   if (demand.isByDue) queue.lastTake!.isByDue = true
   if (queue.settings.paused) return null
   queue.lastTakeMax = demand.max
   noteWorker(queue, demand.worker, now)
-  const namesEndedLeases = level >= LEVELS.fairAttempts
-  if (namesEndedLeases) endLeases(queue, body.ends, now, level)
+  if (namesEndedLeases(level)) endLeases(queue, body.ends, now, level)
   else while (endLease(queue, queue.deadlines.first, now, level));
   // A worker may have postponed all jobs of a key, which *holds* the key. Only a take notices that this time is over.
   if (queue.keyHolds !== undefined) endExpiredKeyHolds({ queues: allQueues, level }, queue, now)
-  const maxJobs = maxJobsFor(event, queue, demand, level)
+  const maxJobs = maxJobsFor(event, queue, demand)
   if (maxJobs > 0)
     leaseJobs(event, queue, demand, candidates({ queues: allQueues, level }, queue, demand, maxJobs, now), maxJobs)
   // A leased job no longer sleeps or waits, so `resume` unparks it, and ends those of its waits that are due.
@@ -192,8 +187,8 @@ export function applyTake(event: QueueEvent, queue: Queue, allQueues: Queues, le
   return null
 }
 
-function maxJobsFor(event: QueueEvent, queue: Queue, { max, leave }: Demand, level: number): number {
-  const wanted = max + countAhead(event, queue, level)
+function maxJobsFor(event: QueueEvent, queue: Queue, { max, leave }: Demand): number {
+  const wanted = max + countAhead(event, queue)
   const available = leave === undefined ? wanted : countWaiting(queue, event.now) - leave
   // The jobs of a serial lease run one after the other, so they could not each have their time.
   const wouldShareTimeLimit = queue.settings.serial && queue.settings.timeout_ms !== undefined
@@ -212,8 +207,8 @@ function candidates(state: MemoryState, queue: Queue, demand: Demand, maxJobs: n
 function suitsWorker({ body }: QueueEvent, queue: Queue, { tried, upto, waits }: Demand, job: Job): boolean {
   const isUnwanted = (tried !== undefined && job.attempt <= tried) || job.n > Number(upto)
   const needsIdleWorker = body.busy === true && isSuspect(queue, job)
-  const needsNewerWorker = (isLarge(job) && body.large !== true) || (!waits && hasBegunWait(queue, job))
-  return !isUnwanted && !needsIdleWorker && !needsNewerWorker
+  const needsOtherWorker = (isLarge(job) && body.large !== true) || (!waits && hasBegunWait(queue, job))
+  return !isUnwanted && !needsIdleWorker && !needsOtherWorker
 }
 
 /**
@@ -249,11 +244,11 @@ function leaseJobs(event: QueueEvent, queue: Queue, demand: Demand, jobs: Iterab
   lease?.jobs.sort((a, b) => a.n - b.n)
 }
 
-function beginLease({ n, now }: QueueEvent, queue: Queue, { worker, isOfTerm, waits, notesWaits }: Demand): Lease {
+function beginLease({ n, now }: QueueEvent, queue: Queue, { worker, isOfTerm, hasWaits }: Demand): Lease {
   const deadline = now + (queue.settings.timeout_ms ?? Number.POSITIVE_INFINITY)
   const lease = addLease(queue, n, Math.min(now + queue.settings.lease_ms, deadline), worker, deadline)
   lease.isOfTerm = isOfTerm
-  lease.hasWaits = waits && notesWaits
+  lease.hasWaits = hasWaits
   return lease
 }
 

@@ -6,15 +6,13 @@
  * that event on every server. A retry or drop changes all its jobs or none. It may also name jobs of the *backlog*,
  * which are only on disk.
  *
- * A job is *open* until it is done or dropped, and *dead* if it is open but has failed for good. A *position* is an
- * event's number in the cluster's order; `queue.since` is the position at which the queue was created. `level` is the
- * cluster's feature level, below which a newer field is not written or is ignored.
+ * A *position* is an
+ * event's number in the cluster's order; `queue.since` is the position at which the queue was created.
  */
 
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { orderedService } from '../define.ts'
@@ -96,11 +94,9 @@ const describeNotDead = (queue: string): string =>
 const describeDamaged = ({ name }: Queue, n: number): string =>
   `job ${n} of queue ${quote(name)} is damaged: its message is lost, or one of its waits or runs, so it can only be dropped; nothing was changed`
 
-function describeNotOpen(queue: Queue, n: number, level: number, id?: string): string {
+function describeNotOpen(queue: Queue, n: number, id?: string): string {
   const job = `${id === undefined ? `job ${n}` : `workflow ${quote(id)}`} of queue ${quote(queue.name)}`
-  const why =
-    level < LEVELS.ageing && n > queue.loaded && queue.unloaded > 0 ? 'is too far back in the queue' : 'is not open'
-  return `${job} ${why}; nothing was changed`
+  return `${job} is not open; nothing was changed`
 }
 
 /**
@@ -149,12 +145,12 @@ const retryOrDropService = <const Op extends 'retry' | 'drop', Reply extends { s
       const numbers = [...named]
       // An unloaded job can be open only in a backlog. With `dead_since` it is refused, as no job there is dead.
       const backlog = numbers.filter((n) => !queue.jobs.has(n))
-      const reachesBacklog = state.level >= LEVELS.ageing && deadSince == null && isBehind(queue)
+      const reachesBacklog = deadSince == null && isBehind(queue)
       const found = confirmedFor(state.queues, { id, queue, numbers })
       const missing = backlog.find((n) => !reachesBacklog || !mayBeInBacklog(queue, n) || found?.has(n) === false)
       if (missing !== undefined) {
         const missingId = request.ids?.[listed.indexOf(missing)]
-        return { refusal: refuse('not_found', describeNotOpen(queue, missing, state.level, missingId)) }
+        return { refusal: refuse('not_found', describeNotOpen(queue, missing, missingId)) }
       }
       const lost = op === 'retry' ? numbers.find((n) => isLostJob(state.storage, queue, n)) : undefined
       if (lost !== undefined) return { refusal: refuse('bad_request', describeDamaged(queue, lost)) }
@@ -167,11 +163,11 @@ const retryOrDropService = <const Op extends 'retry' | 'drop', Reply extends { s
       // `made` keeps the event from reaching a later queue with this name, for which the files were not checked.
       if (backlog.length > 0) Object.assign(body, { backlog, made: queue.since })
       if (revived.length > 0) body.revived = revived
-      if (op === 'retry' && request.skip_final && state.level >= LEVELS.records) body.skip_final = true
+      if (op === 'retry' && request.skip_final) body.skip_final = true
       if (deadSince == null) return { body }
       if (!jobs.every((job) => isDead(queue, job, now, 'server') && changedAt(queue, job) <= deadSince))
         return { refusal: refuse('not_found', describeNotDead(queue.name)) }
-      return { body: state.level < LEVELS.fairJobs ? body : { ...body, dead_since: deadSince } }
+      return { body: { ...body, dead_since: deadSince } }
     },
     describe(code, { queue, dead_since: since }) {
       if (code === 'bad_request' && op === 'drop') return describePlainQueue(queue, 'ids')
@@ -221,14 +217,14 @@ export const drop = retryOrDropService('drop', 'Closes open jobs without running
  * The loaded jobs and the jobs of the backlog that an event names.
  * @returns null unless all are open, each is named once, and all have stayed dead if the event has `dead_since`
  */
-function jobsOf({ now, body }: QueueEvent, queue: Queue, level: number): { jobs: Job[]; backlog: number[] } | null {
+function jobsOf({ now, body }: QueueEvent, queue: Queue): { jobs: Job[]; backlog: number[] } | null {
   const { jobs: numbers, dead_since: since } = body
   if (!Array.isArray(numbers) || new Set(numbers).size < numbers.length) return null
   const jobs: Job[] = numbers.flatMap((n) => queue.jobs.get(n) ?? [])
   const backlog: number[] = jobs.length === numbers.length ? [] : numbers.filter((n) => !queue.jobs.has(n))
-  const inFiles = new Set(level >= LEVELS.ageing && Array.isArray(body.backlog) ? body.backlog.filter(isCount) : [])
+  const inFiles = new Set(Array.isArray(body.backlog) ? body.backlog.filter(isCount) : [])
   if (!backlog.every((n) => inFiles.has(n) && mayBeInBacklog(queue, n))) return null
-  if (level < LEVELS.fairJobs || !isCount(since)) return { jobs, backlog }
+  if (!isCount(since)) return { jobs, backlog }
   return jobs.every((job) => isDead(queue, job, now, 'event') && changedAt(queue, job) <= since)
     ? { jobs, backlog }
     : null
@@ -239,7 +235,7 @@ export function applyRetry(event: QueueEvent, queue: Queue, allQueues: Queues, l
   if (!Array.isArray(numbers)) return 'not_found'
   // A revived parent may have become done while the event was on its way.
   const others = since === undefined ? numbers.filter((n) => !isDoneSinceRevival(allQueues, queue, n)) : numbers
-  const named = jobsOf({ ...event, body: { ...event.body, jobs: others } }, queue, level)
+  const named = jobsOf({ ...event, body: { ...event.body, jobs: others } }, queue)
   if (named === null) return 'not_found'
   const { jobs, backlog } = named
   // A job may have died, or its parent may have gone on, while the event was on its way. After `unavailable`,
@@ -276,7 +272,7 @@ function forgetUnusedAges(allQueues: Queues, now: number): void {
 }
 
 export function applyDrop(event: QueueEvent, queue: Queue, allQueues: Queues, level: number): ErrorCode | null {
-  const named = jobsOf(event, queue, level)
+  const named = jobsOf(event, queue)
   if (named === null) return 'not_found'
   const { jobs, backlog } = named
   endLeases(queue, event.body.ends, event.now, level)

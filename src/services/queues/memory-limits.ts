@@ -9,18 +9,16 @@
  * 2. `maxReady`: one queue loads up to `sizes.ready` ready jobs (10,000), and fewer as memory fills.
  * 3. `hasCapacityToPack`: all queues share a budget of packed jobs (3,000,000).
  * 4. `maxTail`: a tail has up to `sizes.tail` messages (2,000).
- * 5. `delayedFullAt`, `othersFullAt`: at `accepted` unpacked jobs, this server's setting JOBS_IN_MEMORY (200,000), it
- *    begins to refuse requests for jobs that could not wait on disk. admission.ts makes that decision; from level 17
- *    on, it applies this limit only to jobs with a priority.
+ * 5. `urgentFullAt`: at `accepted` unpacked jobs, this server's setting JOBS_IN_MEMORY (200,000), it begins to refuse
+ *    jobs with a priority, which cannot wait on disk. admission.ts makes that decision.
  *
- * Limits 1 to 4 decide what replicated events do. So they may change only with the cluster's *feature level*, the
- * version of behaviour that all servers have agreed on, and the code for older levels stays. Level 8 brought smaller
- * limits (`hasSmallLimits`), and level 17 (`LEVELS.ageing`) brought packing. Tests in `e2e/overload` measure the cost.
+ * Limits 1 to 4 decide what replicated events do, so they may change only with a new feature level. Tests in
+ * `e2e/overload` measure the cost.
  */
 
 import { FROZEN } from '../../protocol/frozen.ts'
-import { LEVELS } from '../../protocol/levels.ts'
-import { EARLIER_CAPACITY } from '../capacity.ts'
+import { SERVED_LEVEL } from '../../upgrade/levels.ts'
+import { hasSmallLimits, packsJobs } from '../../upgrade/stored-rules.ts'
 import { countExhausted } from './job-hooks.ts'
 import type { Job, Queue, QueueState, Queues } from './types.ts'
 
@@ -47,52 +45,25 @@ export const SHARE_OF_FREE = 4
 /** Jobs that cannot be refused, such as plain publications, may fill this multiple of the budget for packed jobs. */
 export const OVERDRAFT = 1.05
 
-const hasSmallLimits = ({ level }: MemoryState): boolean => level >= LEVELS.fairAttempts
-
-/** Whether there are more than 1,000 queues. Levels below 15 allow no more, so their events keep their effects. */
-export const hasManyQueues = ({ queues }: MemoryState): boolean => queues.byName.size > EARLIER_CAPACITY.queues
+export const hasManyQueues = ({ queues }: MemoryState): boolean => queues.byName.size > 1000
 
 /**
- * Lowers `sizes.entries` from the 2,000,000 of earlier feature levels towards USUAL_LIMIT + HEADROOM. It stays above
+ * Lowers `sizes.entries` from its first value, 2,000,000, towards USUAL_LIMIT + HEADROOM. It stays above
  * the current number of jobs, so that a cluster that was upgraded with more jobs keeps working.
  */
 export function lowerLimit(state: MemoryState): void {
   const { sizes, entries } = state.queues
   const limit = Math.max(USUAL_LIMIT, entries) + HEADROOM
-  if (limit < sizes.entries && hasSmallLimits(state)) state.queues.sizes = { ...sizes, entries: limit }
+  if (limit < sizes.entries && hasSmallLimits(state.level)) state.queues.sizes = { ...sizes, entries: limit }
 }
 
 /**
- * Raises `sizes.entries` by one for a delayed job that a server has accepted beyond USUAL_LIMIT, as a high
- * JOBS_IN_MEMORY allows. Otherwise such jobs would use up the headroom. From level 17 on, they are packed instead.
+ * The value of `entries` at which this server refuses jobs with a priority. They must leave half of the headroom free.
+ * The value is local, so no event may depend on it.
  */
-export function raiseLimit(state: MemoryState): void {
-  const { sizes, entries } = state.queues
-  if (entries >= USUAL_LIMIT && hasSmallLimits(state) && state.level < LEVELS.ageing)
-    state.queues.sizes = { ...sizes, entries: sizes.entries + 1 }
+export function urgentFullAt({ queues: { sizes, accepted } }: MemoryState): number {
+  return sizes.entries >= USUAL_LIMIT ? Math.min(accepted, sizes.entries - HEADROOM / 2) : sizes.entries
 }
-
-/** The value of `entries` at which this server refuses delayed jobs. It is local, so no event may depend on it. */
-function delayedFullAt(state: MemoryState): number {
-  const { sizes, accepted } = state.queues
-  return hasSmallLimits(state) && sizes.entries >= USUAL_LIMIT ? accepted : sizes.entries
-}
-
-/**
- * The value of `entries` at which this server refuses jobs that are not delayed but would stay in memory, such as jobs
- * with a priority. These do not raise `sizes.entries`, so they must leave half of the headroom free.
- */
-export function othersFullAt(state: MemoryState): number {
-  const { sizes } = state.queues
-  if (!hasSmallLimits(state)) return Number.POSITIVE_INFINITY
-  return Math.min(delayedFullAt(state), sizes.entries >= USUAL_LIMIT ? sizes.entries - HEADROOM / 2 : sizes.entries)
-}
-
-/** The limit that the metrics show: `othersFullAt`, or below level 17 `delayedFullAt` until `othersFullAt` is hit. */
-export const fullAt = (state: MemoryState): number =>
-  state.level >= LEVELS.ageing || state.queues.entries >= othersFullAt(state)
-    ? othersFullAt(state)
-    : delayedFullAt(state)
 
 /** The jobs that count as ready. A *serial* queue runs all its jobs in order, so all its loaded jobs count. */
 export const countReady = (queue: Queue): number => (queue.settings.serial ? queue.jobs.loaded.size : queue.ready.size)
@@ -110,7 +81,7 @@ export const countReady = (queue: Queue): number => (queue.settings.serial ? que
 export function maxReady(state: MemoryState, isBusy: boolean): number {
   const { sizes, entries, byName } = state.queues
   const used = entries / Math.min(USUAL_LIMIT, sizes.entries)
-  if (!hasSmallLimits(state) || used <= 1 / 2) return sizes.ready
+  if (!hasSmallLimits(state.level) || used <= 1 / 2) return sizes.ready
   const getsShare = used > 3 / 4 || (!isBusy && hasManyQueues(state))
   return Math.min(sizes.ready, sizes.load, getsShare ? Math.floor(SHARED_READY / byName.size) : sizes.load)
 }
@@ -122,14 +93,14 @@ export const idleInMemory = ({ jobs, ready, leased, urgentTimers }: Queue): numb
 /** How many more jobs the queue may load: what is left of the common limit, or of its own guarantee if that is more. */
 export function freeCapacityFor(state: MemoryState, queue: Queue): number {
   const { sizes, entries, byName } = state.queues
-  const isExtraUsedUp = hasSmallLimits(state) && entries >= sizes.entries + SHORT_QUEUES_EXTRA
+  const isExtraUsedUp = hasSmallLimits(state.level) && entries >= sizes.entries + SHORT_QUEUES_EXTRA
   const guaranteed = isExtraUsedUp
     ? Math.min(MAX_SHORT_SHARE, Math.floor(SHORT_QUEUES_EXTRA / byName.size))
     : sizes.load
   const { jobs, ready, leased, settings } = queue
   // Jobs that cannot run must not keep a queue from loading those that can.
   const counted =
-    state.level < LEVELS.ageing || settings.serial ? jobs.loaded.size : Math.min(jobs.loaded.size, ready.size + leased)
+    !packsJobs(state.level) || settings.serial ? jobs.loaded.size : Math.min(jobs.loaded.size, ready.size + leased)
   return Math.max(sizes.entries - entries, guaranteed - counted)
 }
 
@@ -154,7 +125,7 @@ export function hasCapacityToPack(allQueues: Queues, queue: Queue): boolean {
  * jobs do not keep older ones packed.
  */
 export function hasCapacityToUnpack(allQueues: Queues, queue: Queue, { priority }: Job): boolean {
-  const state = { queues: allQueues, level: LEVELS.ageing }
+  const state = { queues: allQueues, level: SERVED_LEVEL }
   // A job with a priority must overtake the ready jobs, so their number does not keep it packed.
   if (priority > 0 && allQueues.entries < Math.min(USUAL_LIMIT, allQueues.sizes.entries)) return true
   return queue.ready.size < 2 * maxReady(state, true) && freeCapacityFor(state, queue) > 0
@@ -169,24 +140,5 @@ export const mayLoadMore = (state: MemoryState, queue: Queue, isBusy = queue.lea
 /** The maximum number of messages in one channel's tail. */
 export function maxTail(state: MemoryState): number {
   const { sizes, channels } = state.queues
-  return hasSmallLimits(state) ? Math.min(sizes.tail, Math.ceil(ALL_TAILS / channels.size)) : sizes.tail
-}
-
-/** For levels below 17. @returns the kind of job for which memory is lacking, or null if the new job fits */
-export function lackOfCapacity(
-  state: MemoryState,
-  queues: readonly Queue[],
-  isDelayed: boolean,
-  key: number,
-): string | null {
-  const { entries } = state.queues
-  if (isDelayed) return entries < delayedFullAt(state) ? null : 'a delayed job'
-  if (entries < othersFullAt(state)) return null
-  // Memory is full. Refuse a job that would be blocked among many others, or that its stalled queue could never load.
-  for (const queue of queues) {
-    const notReady = queue.jobs.size - countReady(queue)
-    if (notReady >= state.queues.sizes.load && queue.lastOfKey.has(key)) return 'a job behind others with its key'
-    if (countReady(queue) + queue.leased === 0 && !mayLoadMore(state, queue)) return 'another job in this queue'
-  }
-  return null
+  return hasSmallLimits(state.level) ? Math.min(sizes.tail, Math.ceil(ALL_TAILS / channels.size)) : sizes.tail
 }

@@ -4,20 +4,19 @@
  * queue that keeps up with its channel gets each message from the line itself, when the line is applied. A queue that
  * has fallen behind gets it later from a *load row*, a list of numbers in a `load` event (load.ts). This file has both
  * conversions. Lines and rows may contain anything, because a faulty server may have made them, so an invalid value
- * counts as absent. A field also counts as absent below the cluster's feature `level` that has introduced it.
+ * counts as absent. An extension also counts as absent below its feature level.
  */
 
 import type { Data } from '../../protocol/envelope.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { hashOf } from '../../protocol/hash.ts'
 import { type ExtensionOptions, SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { isCount } from '../../protocol/replica.ts'
 
 /**
  * `n` is the position of the line, and `key` is a hash. `key` and `due` are 0 if the line has none. The state file
  * stores messages as JSON. So the priority and the later fields, the *extensions* of protocol/job-fields.ts, are left
- * out while they are 0, and a state without them has the bytes of earlier releases.
+ * out while they are 0, so the bytes of a state without them do not change.
  */
 export type Message = {
   n: number
@@ -67,11 +66,8 @@ export const isUrgentLine = (line: Data): boolean => line.key === undefined && p
  */
 export const isFollowUpLine = (line: Data): boolean => line.with !== undefined && line.index === undefined
 
-/** Earlier feature levels ignore the priority of a job with a key. */
-const priorityCounts = (hasKey: boolean, level: number): boolean => !hasKey || level >= LEVELS.postponing
-
-function withPriority(message: Message, priority: number, level: number): Message {
-  const isValidNegative = priority < 0 && priority >= -FROZEN.priority && message.key === 0 && level >= LEVELS.lineups
+function withPriority(message: Message, priority: number): Message {
+  const isValidNegative = priority < 0 && priority >= -FROZEN.priority && message.key === 0
   return priority > 0 || isValidNegative ? { ...message, priority } : message
 }
 
@@ -79,8 +75,8 @@ function withPriority(message: Message, priority: number, level: number): Messag
 export function messageOfLine(n: number, lineBytes: number, time: number, line: Data, level: number): Message {
   const { key, due } = line
   const bytes = line.large === undefined ? lineBytes : LARGE_BYTES
-  const priority = priorityCounts(key !== undefined, level) ? signedPriorityOf(line) : 0
-  const message = withPriority({ n, bytes, time, key: keyOf(key), due: isCount(due) ? due : 0 }, priority, level)
+  const priority = signedPriorityOf(line)
+  const message = withPriority({ n, bytes, time, key: keyOf(key), due: isCount(due) ? due : 0 }, priority)
   for (const { field, name, max, since } of SENDER_EXTENSIONS)
     if (level >= since && countUpTo(max, line[name]) > 0) Object.assign(message, { [field]: line[name] })
   return message
@@ -101,8 +97,8 @@ export function loadRowTailOf(line: Data): number[] {
 /** A row has its position and time as differences from the row before, so the caller passes the sums. */
 export function messageOfLoadRow(n: number, time: number, row: readonly number[], level: number): Message {
   const [, bytes, , key = 0, due = 0, rowPriority = 0] = row
-  const priority = priorityCounts(key !== 0, level) ? Math.min(rowPriority, FROZEN.priority) : 0
-  const message = withPriority({ n, bytes: bytes!, time, key, due }, priority, level)
+  const priority = Math.min(rowPriority, FROZEN.priority)
+  const message = withPriority({ n, bytes: bytes!, time, key, due }, priority)
   let column = FIRST_EXTENSION_COLUMN
   for (const { field, max, since } of SENDER_EXTENSIONS) {
     const value = countUpTo(max, row[column++])

@@ -75,7 +75,7 @@ function isInBacklog(queue: Queue, entry: number): boolean {
 
 function keepIfOpen(allQueues: Queues, name: JobName & { tag: number }): void {
   const { hash, entry, tag } = name
-  // A name from below level 18 has no tag. So all queues are searched, until those names have left the ring.
+  // For a stored name without a tag, all queues are searched.
   for (const queue of tag === 0 ? nonEmptyQueues(allQueues) : (allQueues.naming.queuesByTag.get(tag) ?? [])) {
     const keeps =
       queue.jobs.has(Math.floor(entry)) ||
@@ -86,7 +86,7 @@ function keepIfOpen(allQueues: Queues, name: JobName & { tag: number }): void {
   }
 }
 
-/** @param tag that of the name's channel; 0 below the feature level from which open jobs keep their names */
+/** @param tag that of the name's channel; 0 if open jobs do not keep their names */
 export function addToRing(allQueues: Queues, { hash, entry }: JobName, tag: number): void {
   allQueues.dedupe ??= new Dedupe(allQueues.sizes.dedupe)
   const forgotten = tag === 0 ? undefined : allQueues.dedupe.nextForgotten

@@ -1,10 +1,9 @@
 /**
- * Keeps leases from expiring because of an outage of the cluster. A *lease* is a worker's right to run some jobs until
- * a certain time, and a worker cannot extend it during an outage. So the clock alone ends no lease (invariant Q13 in
- * README.md). While a lease is near its end, each server *probes* the cluster: it makes a read that needs all servers,
- * and pings its brokers, through which workers reach it. A lease has run out only if a probe has succeeded at about its
- * end. A failed or late probe shows an outage, and the leases that it has touched get a *grace* period in which their
- * workers can reconnect.
+ * Keeps leases from expiring because of an outage of the cluster. A worker cannot extend it during an outage. So the
+ * clock alone ends no lease (invariant Q13 in README.md). While a lease is near its end, each server *probes* the
+ * cluster: it makes a read that needs all servers, and pings its brokers, through which workers reach it. A lease has
+ * run out only if a probe has succeeded at about its end. A failed or late probe shows an outage, and the leases that
+ * it has touched get a *grace* period in which their workers can reconnect.
  *
  * Workers extend after a third of a lease, so a healthy cluster is not probed. These observations are local to a
  * server, so the event of a `take` names the leases that it ends. All times are in ms, by the cluster's agreed clock.

@@ -4,19 +4,17 @@
  * Prefetching is allowed only where that wait cannot harm a job or another worker (invariant Q40 in README.md).
  *
  * The *listener* is the process that serves AMQP clients. It takes jobs as a worker does, but its takes have a `term`.
- * Other programs are *native*. A *lease* is the set of jobs that one take gets, and `level` is the cluster's feature
- * level.
+ * Other programs are *native*.
  */
 
 import { FROZEN } from '../../protocol/frozen.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { isLikeListenerPolicy, type StorageState } from '../../protocol/storage.ts'
 import type { Job, Queue, QueueEvent } from './types.ts'
 
 /** How many jobs the event of a take may lease beyond its `max`. */
-export function countAhead({ body: { ahead, max, term } }: QueueEvent, { settings }: Queue, level: number): number {
-  if (level < LEVELS.fewerCommits || !isCount(ahead)) return 0
+export function countAhead({ body: { ahead, max, term } }: QueueEvent, { settings }: Queue): number {
+  if (!isCount(ahead)) return 0
   // A job in a prefetch buffer would use up its time limit, or a part of the queue's limits that another worker needs.
   const { serial, timeout_ms: timeoutMs, rate, concurrency, attempts } = settings
   if (serial || timeoutMs !== undefined || rate !== undefined || concurrency !== undefined) return 0
@@ -49,5 +47,4 @@ export function allowsPrefetch({ storage }: StorageState, { channel, urgentAt }:
  * Whether the active listener may have prefetched jobs, because it has taken from the queue at some time. The queue's
  * leases cannot tell, because a drop may have ended the lease of a job that is still in the listener's buffer.
  */
-export const mayHavePrefetched = (queue: Queue | undefined, level: number): boolean =>
-  level >= LEVELS.fewerCommits && queue?.lastTake !== undefined
+export const mayHavePrefetched = (queue: Queue | undefined): boolean => queue?.lastTake !== undefined

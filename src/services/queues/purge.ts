@@ -3,12 +3,11 @@
  * however many they are: the queue closes the jobs that it has loaded, and skips those that are only in the files by
  * moving its read position to the purge itself. `prepare` makes the event on the server that got the request, and every
  * server runs `applyPurge`. A request with a `term` comes from the *listener*, the process that serves AMQP clients. A
- * *position* (`n`) is an event's number in the cluster's order. `level` is the cluster's feature level: old events must
- * keep their effects.
+ * *position* (`n`) is an event's number in the cluster's order.
  */
 
 import { z } from 'zod'
-import { LEVELS } from '../../protocol/levels.ts'
+import { marksPurgedLeases } from '../../upgrade/stored-rules.ts'
 import { orderedService } from '../define.ts'
 import { termField } from '../terms.ts'
 import { backlogSize } from './backlog.ts'
@@ -32,7 +31,6 @@ import { DEAD, LEASED, type Queue, type QueueEvent, type QueueState, type Queues
 export const purge = orderedService({
   name: 'queue.purge',
   summary: 'Drops all jobs of a queue that are not leased, however many they are.',
-  since: LEVELS.fullJobs,
   schema: z.object({ queue: queueField, term: termField, made: madeField }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ manage: [queue] }),
@@ -66,11 +64,11 @@ function purgePacked(allQueues: Queues, queue: Queue): void {
 export function applyPurge({ n, now, body }: QueueEvent, queue: Queue, allQueues: Queues, level: number): null {
   // Only a listener sends `made`. A listener that writes is alive, so its overdue leases are extended rather than
   // ended.
-  if (level >= LEVELS.fences && body.made !== undefined) keepLeasesOfTerm(queue, now)
+  if (body.made !== undefined) keepLeasesOfTerm(queue, now)
   endLeases(queue, body.ends, now, level)
   // After anybody else's purge, the listener's prefetched jobs are dropped when it releases them (invariant Q43 in
   // README.md). Before a purge of its own, the listener has released them already.
-  if (level >= LEVELS.fewerCommits && body.term === undefined)
+  if (marksPurgedLeases(level) && body.term === undefined)
     for (const lease of queue.leases.values()) lease.isPurged = lease.isOfTerm
   purgePacked(allQueues, queue)
   // The newest job is closed first, so that no job becomes ready because the one before it with its key is closed.

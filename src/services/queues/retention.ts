@@ -10,11 +10,17 @@
  * - `countsJobs`: the size includes the jobs' results and histories. `deletable`: `channel.delete` may erase the
  *   channel.
  */
+
 import type { ErrorCode } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { shellWord } from '../../protocol/shell.ts'
 import { isLikeListenerPolicy, isOutweighed, type RetentionPolicy } from '../../protocol/storage.ts'
-import { capacityOf } from '../capacity.ts'
+import {
+  countsJobsInSize,
+  lengthensPolicies,
+  marksListenerPolicies,
+  yieldsToDefault,
+} from '../../upgrade/stored-rules.ts'
+import { capacityOf } from '../upgrade/capacity.ts'
 import type { SetRequest } from './set-request.ts'
 import type { QueueState } from './types.ts'
 
@@ -26,17 +32,17 @@ const HOUR_MS = 3_600_000
 
 export const ONLY_OPERATOR = 'keep_ms: the channel exists already, so only an operator can set or change its policy'
 
-/** The policy that a request asks for, if any. Each of its flags exists only from a certain feature level on. */
+/** The policy that a request asks for, if any. */
 export function requestedPolicy(request: SetRequest, level: number): RetentionPolicy | null {
   const { keep_ms: ms, keep_bytes: bytes, deletable, term } = request
   if (ms == null) return null
-  const policy: RetentionPolicy = { ms, bytes: 0, asked: true }
-  if (level >= LEVELS.safeDeletion) policy.yields = true
+  const policy: RetentionPolicy = { ms, bytes: bytes ?? 0, asked: true }
+  if (yieldsToDefault(level)) policy.yields = true
   // Only the AMQP listener sends a `term`.
-  if (level >= LEVELS.workflows && term != null) policy.byListener = true
-  if (level >= LEVELS.ageing && bytes != null) policy.countsJobs = true
-  // With a spread, V8 would give each of thousands of policies a shape of its own.
-  return level < LEVELS.terms ? policy : Object.assign(policy, { bytes: bytes ?? 0 }, deletable ? { deletable } : {})
+  if (marksListenerPolicies(level) && term != null) policy.byListener = true
+  if (countsJobsInSize(level) && bytes != null) policy.countsJobs = true
+  if (deletable) policy.deletable = true
+  return policy
 }
 
 /**
@@ -60,8 +66,6 @@ export function describePolicyRefusal({ storage }: QueueState, channel: string, 
   const current = storage.policies.channels.get(channel)
   const command = keepCommand(channel, requested.ms, requested.bytes)
   if (current === undefined || !areBothOfPrograms(current, requested)) return `${ONLY_OPERATOR}, with ${command}`
-  if (isLonger(current, requested, storage.policies.default))
-    return `${ONLY_OPERATOR} until feature level ${LEVELS.longerRetention} is in force, with ${command}`
   const limits = `${current.ms} ms${current.bytes > 0 ? ` and ${current.bytes} bytes` : ''}`
   return `keep_ms: the channel exists already with a retention of ${limits}, and only an operator can shorten that, with ${command}`
 }
@@ -70,7 +74,7 @@ export function describePolicyRefusal({ storage }: QueueState, channel: string, 
 export function lengthens({ level, storage }: QueueState, channel: string, requested: RetentionPolicy | null): boolean {
   const current = storage.policies.channels.get(channel)
   return (
-    level >= LEVELS.longerRetention &&
+    lengthensPolicies(level) &&
     current !== undefined &&
     requested !== null &&
     isLonger(current, requested, storage.policies.default)
@@ -92,7 +96,7 @@ function areBothOfPrograms(current: RetentionPolicy, requested: RetentionPolicy)
   return !isOfListener && !requested.byListener && current.deletable === requested.deletable
 }
 
-/** Whether the request is the current policy, or an earlier one that an older version of the program still sends. */
+/** Whether the request is the current policy, or an earlier one that the program's previous deployment still sends. */
 function isRepeat(current: RetentionPolicy, requested: RetentionPolicy): boolean {
   const known = [[current.ms, current.bytes], ...(current.earlier ?? [])]
   const isKnown = known.some(([ms, bytes]) => ms === requested.ms && bytes === requested.bytes)

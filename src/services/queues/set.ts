@@ -7,21 +7,22 @@
  * the checks, because other events may have come between. `n` is that position.
  *
  * A *compaction* rewrites the files without their expired or erased messages, and may also remove a channel that
- * nothing uses. `level` is the cluster's feature level; stored events of older levels must keep their effects.
+ * nothing uses.
  */
 
 import { beginPolicy } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import type { Occasion, Prepared, Service } from '../../protocol/service.ts'
 import { ageOf, followsDefault, type Keeps, mayExpire, policyOf } from '../../protocol/storage.ts'
-import { capacityOf, describeCapacity } from '../capacity.ts'
+import { closesErasedChannels, protectsCompactions } from '../../upgrade/stored-rules.ts'
+import { CAPACITY } from '../capacity.ts'
 import { CLOSED, isClosed } from '../closed.ts'
 import { orderedService } from '../define.ts'
 import { hasJustEnded, noteUse } from '../ends.ts'
 import { untilLevel } from '../levels.ts'
 import { markOf } from '../look-alikes.ts'
+import { capacityOf } from '../upgrade/capacity.ts'
 import { findQueue } from './fields.ts'
 import { addQueue } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
@@ -52,9 +53,8 @@ function describe(code: ErrorCode, request: SetRequest): string {
   if (code === 'unknown_channel') return `dead_to: there is no channel ${quote(dead_to)}`
   if (code === 'bad_request' && (per_key || dead_to || serial) && keep_ms == null && !(Number(from) > 0))
     return 'a serial queue cannot have per_key, and dead_to must not lead back to the queue'
-  const policies =
-    keep_ms == null ? '' : `, and programs may add up to ${describeCapacity('askedPolicies', 'retention policies')}`
-  if (code === 'too_large') return `a cluster may have at most ${describeCapacity('queues', 'queues')}${policies}`
+  const policies = keep_ms == null ? '' : `, and programs may add up to ${CAPACITY.askedPolicies} retention policies`
+  if (code === 'too_large') return `a cluster may have at most ${CAPACITY.queues} queues${policies}`
   if (code === 'bad_request') {
     const fromTooHigh = `from: the cluster has not reached position ${from}`
     // Another request has come between the check and the event.
@@ -89,13 +89,10 @@ function checkFields(request: SetRequest, state: QueueState): { refusal: Refusal
   const policyField = request.keep_bytes != null ? 'keep_bytes' : request.deletable ? 'deletable' : undefined
   if (policyField !== undefined && request.keep_ms == null)
     return { refusal: refuse('bad_request', `${policyField}: needs keep_ms`) }
-  if (request.attempts === 0 && state.level < LEVELS.fullJobs) return untilLevel(state, LEVELS.fullJobs, 'attempts: 0')
   if (request.workflow && request.channel != null && request.channel.normalize() !== request.queue.normalize())
     return { refusal: refuse('bad_request', 'channel: a queue of workflows reads the channel of its own name') }
-  if (request.workflow && state.level < LEVELS.records) return untilLevel(state, LEVELS.records, 'workflow')
-  const tooNew = OPTIONAL_SETTINGS.find(({ name, since }) => request[name] != null && state.level < since)
-  if (tooNew !== undefined) return untilLevel(state, tooNew.since, tooNew.name)
-  return policyField === undefined ? null : untilLevel(state, LEVELS.terms, policyField)
+  const tooNew = OPTIONAL_SETTINGS.find(({ name, since = 0 }) => request[name] != null && state.level < since)
+  return tooNew === undefined ? null : untilLevel(state, tooNew.since!, tooNew.name)
 }
 
 /** The channel that a request means, in the spelling with which that channel was created. */
@@ -170,7 +167,7 @@ export const setQueue = orderedService({
       from: from ?? undefined,
       ...settings,
       ...policyFields,
-      workflow: state.level >= LEVELS.records ? (workflow ?? undefined) : undefined,
+      workflow: workflow ?? undefined,
     }
     // `anew` says that this server knew that the unused channel had just been removed, and creates it again.
     const body = {
@@ -231,11 +228,11 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   // without its channel (invariant K23 in compaction/INVARIANTS.md), so the client must retry.
   if (existing === undefined && hasJustEnded(state, channel) && body.anew !== true) return 'unavailable'
   const requested = requestedPolicy(request, state.level)
-  const workflow = state.level >= LEVELS.records ? request.workflow : undefined
+  const { workflow } = request
   const code = checkQueue(state, existing, channel, workflow) ?? checkPolicy(state, channel, requested)
   if (code !== null) return code
   // The channel's erasure began after `prepare`, and the compaction that completes it would delete the queue again.
-  if (state.level >= LEVELS.terms && isClosed(state.storage, QUEUES_LOG, { channel })) return 'unavailable'
+  if (closesErasedChannels(state.level) && isClosed(state.storage, QUEUES_LOG, { channel })) return 'unavailable'
   const settings = mergeSettings(existing?.settings ?? DEFAULTS, settingsOf(request))
   const refusal = checkSettings(state, channel, settings)
   if (refusal !== null) return refusal.code
@@ -263,8 +260,8 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   // A compaction was proposed after `prepare`, and may remove messages that the new queue would need (K6). A queue that
   // begins at 0 is not affected, because it loads nothing until the compaction is over (`mayLoad`).
   if (loaded > 0 && mayExpire(storage, channel, loaded)) {
-    // A client must not cancel a compaction (K13), so it gets a retriable error. Older levels cancel it.
-    if (state.level >= LEVELS.safeDeletion) return 'unavailable'
+    // A client must not cancel a compaction (K13), so it gets a retriable error.
+    if (protectsCompactions(state.level)) return 'unavailable'
     storage.pending = null
   }
   lengthenPolicy(state, channel, requested)

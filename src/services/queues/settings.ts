@@ -2,15 +2,16 @@
  * How the settings of a queue change: which ones a request names, which ones fit together, and what a change does to
  * the queue's jobs. The settings themselves are declared in the table of protocol/queue-settings.ts, and set.ts has the
  * service `queue.set`, which calls these functions. Servers replay stored events with them, so their results may change
- * only with a new *feature level*, the version of behaviour that the cluster has agreed on.
+ * only with a new feature level.
  *
  * Jobs with the same *key* run one at a time and in order. `per_key` lets several run at once, and `serial` puts all
- * jobs into one order. `dead_to` names a channel that gets a *report* for each job that has failed for good.
+ * jobs into one order. `dead_to` names a channel that gets a *report* for each job that dies.
  */
+
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { SETTINGS } from '../../protocol/queue-settings.ts'
+import { findsOvertakers } from '../../upgrade/stored-rules.ts'
 import { findOvertakers } from './feed-hooks.ts'
 import { wakeKey } from './job-hooks.ts'
 import { isWaiting, letWait, rearrange } from './jobs.ts'
@@ -21,8 +22,8 @@ export const DEFAULTS = Object.fromEntries<unknown>(
   SETTINGS.flatMap((setting) => ('default' in setting ? [[setting.name, setting.default]] : [])),
 ) as Settings
 
-/** The settings that a queue may lack. Each has its first feature level, and the `empty` value that removes it. */
-export const OPTIONAL_SETTINGS = SETTINGS.filter((setting) => 'since' in setting)
+/** The settings that a queue may lack. Each has the `empty` value that removes it. */
+export const OPTIONAL_SETTINGS = SETTINGS.filter((setting) => 'empty' in setting)
 
 /** The settings that a request names. The others stay as they are, so a program's start does not undo a pause. */
 export function settingsOf(request: Data): Partial<Settings> {
@@ -31,7 +32,7 @@ export function settingsOf(request: Data): Partial<Settings> {
 
 /** The values that a request with `replace` gives to the settings that it omits. It does not end a pause. */
 export function resetsAt(level: number): Partial<Settings> {
-  const removals = OPTIONAL_SETTINGS.flatMap(({ name, since, empty }) => (level >= since ? [[name, empty]] : []))
+  const removals = OPTIONAL_SETTINGS.flatMap(({ name, since = 0, empty }) => (level >= since ? [[name, empty]] : []))
   return settingsOf({ ...DEFAULTS, paused: null, ...Object.fromEntries(removals) })
 }
 
@@ -80,7 +81,7 @@ export function changeSettings(queue: Queue, settings: Settings, n: number, now:
   // Only these two settings decide which jobs wait for others of their key, so only they require sorting jobs anew.
   if (settings.per_key === old.per_key && settings.serial === old.serial) return
   // Jobs that are running out of their key's new order must end before any other job of that key begins.
-  if (level >= LEVELS.revivals) findOvertakers(queue)
+  if (findsOvertakers(level)) findOvertakers(queue)
   if (settings.per_key !== old.per_key) rearrange(queue, now)
   else for (const job of queue.jobs.inMemory()) if (job.key !== 0 && isWaiting(job)) letWait(queue, job, job.due, now)
   // Blocked jobs that are packed into rows to save memory are marked for unpacking if they can run now.

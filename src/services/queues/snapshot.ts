@@ -7,7 +7,7 @@
  * fields.
  *
  * Equal states have equal bytes, however their heaps are arranged. What later releases have added takes no bytes until
- * it is used, so a state without it has the bytes of earlier releases (invariant Q17 in README.md).
+ * it is used, so a state without it keeps its stored bytes (invariant Q17 in README.md).
  */
 
 import { FROZEN } from '../../protocol/frozen.ts'
@@ -136,7 +136,7 @@ function encodeQueue(queue: Queue): Head['queues'][number] {
     jobs: queue.jobs.sizeInMemory,
     ...(queue.recentTakes.length > 0 && { handed: queue.recentTakes }),
     // The order of keys is part of the stored bytes, so the undefined keys are placeholders, which the features fill in
-    // below at the places that earlier releases have given them. The fields of a new feature need no such place: they
+    // below at the places that stored states give them. The fields of a new feature need no such place: they
     // follow at the end.
     ofTerm: leasesWith(queue, 'isOfTerm'),
     purged: undefined,

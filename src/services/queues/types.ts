@@ -33,7 +33,7 @@ export type { Settings } from '../../protocol/queue-settings.ts'
 export { BLOCKED, CLOSED, DEAD, DETACHED, EXPIRED, type Job, type JobState, LEASED, READY, TIMED } from './job.ts'
 
 /**
- * A worker's right to run some jobs until the time `until`. `n` is the position of its take, or of its job's message
+ * A lease lasts until the time `until`. `n` is the position of its take, or of its job's message
  * if that has leased the job (handover.ts). No extension reaches beyond `deadline`, the time limit of its attempts.
  */
 export type Lease = {
@@ -52,7 +52,7 @@ export type Lease = {
    * Q43 in README.md).
    */
   isPurged: boolean
-  /** From level 18 on: whether its take had `waits`, which no worker before version 0.4.0 sends (Q78). */
+  /** Whether its take had `waits` (Q78). */
   hasWaits: boolean
   heapIndex: number
 }

@@ -1,12 +1,12 @@
 /**
  * Describes queues and jobs for clients: the types of the replies to reads, and the functions that fill them from the
  * state in memory. Clients see an unfinished job as `waiting`, `delayed`, `leased` or `dead`, and `viewJob` derives
- * that from its internal state and the time. A *lease* is a worker's right to run a job until a certain time. One that
- * has expired is shown as ended, even if no event has ended it yet. Nothing here changes a queue.
+ * that from its internal state and the time. One that has expired is shown as ended, even if no event has ended it yet.
+ * Nothing here changes a queue.
  *
- * A job is *dead* if it has failed for good, and *parked* while it sleeps or awaits a signal or a child job (*step*).
- * Jobs with the same *key* run in order, and a *serial* queue runs all its jobs in order. A key is *held* while a
- * worker has postponed all its jobs. `n` is a job's number, and a job is *open* until it is done or dropped.
+ * A job is *parked* while it sleeps or awaits a signal or a child job (*step*). Jobs with the same *key* run in order,
+ * and a *serial* queue runs all its jobs in order. A key is *held* while a worker has postponed all its jobs. `n` is a
+ * job's number, and a job is *open* until it is done or dropped.
  */
 
 import { type ExtensionsInReply, SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'

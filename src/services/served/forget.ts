@@ -5,7 +5,6 @@
  */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { isServedName, SERVED_NAME_FORM, type ServedEntry } from '../../protocol/served.ts'
 import { orderedService } from '../define.ts'
 import { checked } from '../schema.ts'
@@ -31,7 +30,6 @@ const describeUnknown = (name: string): string => `no recorded service matches $
 export const forgetServed = orderedService({
   name: 'service:forget',
   summary: 'Frees the names of RPC services that are no longer used.',
-  since: LEVELS.ageing,
   schema: z.object({ name: pattern.describe('a name, or the beginning of names followed by `*`') }),
   log: 'services',
   prepare: ({ name }, { served }: ServedState) =>

@@ -10,7 +10,6 @@ import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN, isStoredServiceName } from '../../protocol/frozen.ts'
 import { checkJson } from '../../protocol/json-values.ts'
-import { LEVELS, levelOf } from '../../protocol/levels.ts'
 import { isServedName, RECORDED, SERVE, SERVED_LIMITS, SERVED_NAME_FORM } from '../../protocol/served.ts'
 import { NOTHING, orderedService } from '../define.ts'
 import { ANY_TYPE, checked, optional, optionalText, refusing } from '../schema.ts'
@@ -103,9 +102,8 @@ export const serve = orderedService({
     return isSame ? { data: SUCCESS } : { body: { name, summary, schema } }
   },
   apply({ body: { name, summary, schema, forget } }, state) {
-    // `service:forget` writes to the same log, and a log has only one `apply`. Below its feature level, `forget` is
-    // ignored.
-    if (forget !== undefined && levelOf(state) >= LEVELS.ageing) return applyForget(forget, state)
+    // `service:forget` writes to the same log, and a log has only one `apply`.
+    if (forget !== undefined) return applyForget(forget, state)
     if (!isStoredServiceName(name) || typeof summary !== 'string' || summary.length > FROZEN.served.summaryLength)
       return 'bad_request'
     if (schema != null && !isStoredSchema(schema)) return 'bad_request'

@@ -6,7 +6,6 @@
  */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { type ClaimState, CUTS_LOG, type StorageState } from '../../protocol/storage.ts'
 import { ownLinesOf } from '../claims.ts'
 import { orderedService } from '../define.ts'
@@ -49,19 +48,11 @@ export const eraseAccount = orderedService({
   prepare({ user, token }, state: StorageState & ClaimState & { passwords: Map<string, string> }, { now }) {
     if (token == null || !state.passwords.has(user))
       return { refusal: refuse('unauthorised', describe('unauthorised', { user }), 'operator_only') }
-    // From this feature level on, the event has `own`: the positions from which the name's lines are certainly this
-    // user's. Below it, the event is the same as for an operator's erasure of the user.
-    const erasesOnlyOwnLines = state.level >= LEVELS.safeDeletion
-    if (!canOpenErasure(state.storage, erasesOnlyOwnLines)) return { refusal: TOO_MANY_ERASURES }
-    return {
-      body: eraseEvent({ kind: 'user', user, ...(erasesOnlyOwnLines && { own: ownLinesOf(state, user) }) }, now),
-    }
+    if (!canOpenErasure(state.storage, true)) return { refusal: TOO_MANY_ERASURES }
+    // `own` has the positions from which the name's lines are certainly this user's.
+    return { body: eraseEvent({ kind: 'user', user, own: ownLinesOf(state, user) }, now) }
   },
   reasons: { unauthorised: 'operator_only' },
   describe,
-  successAt: (n, _, { level }) => ({
-    status: 'OK' as const,
-    erasure: n,
-    ...(level >= LEVELS.safeDeletion && { note: NOTE }),
-  }),
+  successAt: (n) => ({ status: 'OK' as const, erasure: n, note: NOTE }),
 })

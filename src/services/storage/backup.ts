@@ -7,7 +7,6 @@
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { CUTS_LOG, type StorageState } from '../../protocol/storage.ts'
 import { orderedService } from '../define.ts'
 
@@ -22,15 +21,14 @@ const markEvent = z.object({ digest: z.string(), replaces: z.string().optional()
 export const markBackup = orderedService({
   name: '(backup)',
   summary: 'Notes that a backup is complete.',
-  since: LEVELS.backupMarks,
   schema: z.custom<Data>(),
   log: CUTS_LOG,
   prepare: (request, _: StorageState) => ({ body: { op: 'backup', ...request } }),
 })
 
-export function applyBackup(body: Data, { storage, level }: StorageState): ErrorCode | null {
+export function applyBackup(body: Data, { storage }: StorageState): ErrorCode | null {
   const { data } = markEvent.safeParse(body)
-  if (data === undefined || level < LEVELS.backupMarks) return 'bad_request'
+  if (data === undefined) return 'bad_request'
   const others = (storage.backups ?? []).filter(({ digest }) => digest !== data.replaces && digest !== data.digest)
   storage.backups = [...others, { digest: data.digest, time: data.now }].slice(-MAX_MARKS)
   return null

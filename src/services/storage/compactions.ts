@@ -15,9 +15,9 @@ import { z } from 'zod'
 import { dateCompaction } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { recordLoss } from '../../protocol/losses.ts'
 import { CUTS_LOG, type Storage, type StorageState } from '../../protocol/storage.ts'
+import { fencesErasures } from '../../upgrade/stored-rules.ts'
 import { orderedService } from '../define.ts'
 import { endChannels, settleEnds } from '../ends.ts'
 import { beginCompaction, type ErasableState, forgetAgain } from '../forget.ts'
@@ -85,7 +85,7 @@ export function applyProposal(n: number, body: Data, state: ErasableState): Erro
   // The replaced compaction was not agreed in time. Each such miss gives the next compaction more time.
   if (storage.pending !== null) storage.misses++
   storage.cuts = data.cut
-  const lost = state.level >= LEVELS.losses ? lostField.safeParse(body.lost).data : undefined
+  const lost = lostField.safeParse(body.lost).data
   storage.pending = { ...data, ...(lost && { lost }), n, built: [] }
   // Trim the messages that channels buffer in memory, and forget the removed channels that all servers know are gone.
   beginCompaction(state)
@@ -96,7 +96,7 @@ export function applyProposal(n: number, body: Data, state: ErasableState): Erro
   for (const erasure of storage.open) {
     if (erasure.upTo !== 0 || erasure.n > data.known) continue
     erasure.upTo = n
-    if (state.level >= LEVELS.safeDeletion) state.barrier = Math.max(state.barrier, erasure.n)
+    if (fencesErasures(state.level)) state.barrier = Math.max(state.barrier, erasure.n)
     forgetAgain(state, erasure.subject!, data.now, erasure.byUser === true)
   }
   return null
@@ -122,7 +122,7 @@ export function applyBuilt(position: number, rank: number, body: Data, state: Er
   storage.bases = [...storage.bases, { cut, after, n, sha256, time: Math.max(...times) }].slice(-KEPT_SNAPSHOTS)
   // Record the compaction's time, from which retention policies tell the age of the lines before it.
   dateCompaction(state, pending, times)
-  if (data.ending !== undefined && state.level >= LEVELS.ageing) endChannels(state, pending, data.ending, position)
+  if (data.ending !== undefined) endChannels(state, pending, data.ending, position)
   giveReceipts(state, pending, new Map(data.erasures), new Map(data.kept))
   // A damaged state file is replaced without the loss of any line.
   const loss = pending.lost && lossField.safeParse(body.loss).data
@@ -131,8 +131,8 @@ export function applyBuilt(position: number, rank: number, body: Data, state: Er
 }
 
 /** An operator has taken note of the losses up to the one at the position `upTo`. */
-export function applyAcknowledge({ upTo }: Data, { storage, level }: StorageState): ErrorCode | null {
-  if (level < LEVELS.losses || typeof upTo !== 'number') return 'bad_request'
+export function applyAcknowledge({ upTo }: Data, { storage }: StorageState): ErrorCode | null {
+  if (typeof upTo !== 'number') return 'bad_request'
   // The list is replaced, because a snapshot may be reading it.
   storage.losses &&= storage.losses.map((loss) => (loss.n <= upTo ? { ...loss, isAcknowledged: true } : loss))
   return null

@@ -7,7 +7,6 @@
  */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { CUTS_LOG, isLikeListenerPolicy } from '../../protocol/storage.ts'
 import { orderedService } from '../define.ts'
 import type { ErasableState } from '../forget.ts'
@@ -44,7 +43,6 @@ export const deleteChannel = withTerm(
   orderedService({
     name: 'channel.delete',
     summary: 'Erases a channel that queue.set has made deletable, with its messages and its retention policy.',
-    since: LEVELS.terms,
     schema: z.object({ channel: name('channel', 'the channel'), term: termField }),
     log: CUTS_LOG,
     // A term is easy to guess, so a request with a term needs all rights (null), which a listener has.

@@ -13,9 +13,7 @@ import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { isAnonymous, noRight } from '../../protocol/rights.ts'
-import type { Refused } from '../../protocol/service.ts'
 import {
   CUTS_LOG,
   type Erasure,
@@ -27,7 +25,6 @@ import {
 import { ownLinesOf } from '../claims.ts'
 import { NOTHING, orderedService, readService } from '../define.ts'
 import { type ErasableState, forget } from '../forget.ts'
-import { untilLevel } from '../levels.ts'
 import { whole } from '../schema.ts'
 import { storedWhole } from '../stored-fields.ts'
 import { isOfOldTerm } from '../terms.ts'
@@ -71,21 +68,12 @@ export const describeErase = (code: ErrorCode): string =>
 
 export const eraseEvent = (subject: Subject, now: number): Data => ({ op: 'erase', now, ...subject })
 
-/** Returns a refusal while the cluster's feature level is too low for erasing this subject, and otherwise null. */
-export function untilErasable(state: StorageState, subject: Subject): Refused | null {
-  if (subject.kind !== 'schedule') return null
-  return subject.channel === undefined
-    ? untilLevel(state, LEVELS.workflows, 'erasing a schedule')
-    : untilLevel(state, LEVELS.fairJobs, 'erasing the schedule of one channel')
-}
-
 export const erase = orderedService({
   name: '(erase)',
   summary: 'Erases a message, a key, a channel, a schedule or a user.',
   schema: subjectOfEvent,
   log: CUTS_LOG,
-  prepare: (subject, state: StorageState, { now }) =>
-    untilErasable(state, subject) ?? { body: eraseEvent(subject, now) },
+  prepare: (subject, _: StorageState, { now }) => ({ body: eraseEvent(subject, now) }),
   describe: describeErase,
   successAt: (n) => ({ status: 'OK', erasure: n }),
 })
@@ -110,8 +98,7 @@ export function whyNotDeletable({ channels, queues, storage }: ErasableState, ch
 export function applyErase(n: number, now: number, body: Data, state: ErasableState): ErrorCode | null {
   const { data } = subjectOfEvent.safeParse(body)
   if (data === undefined || (data.kind === 'message' && data.message >= n)) return 'bad_request'
-  if (untilErasable(state, data) !== null) return 'bad_request'
-  const isByProgram = data.kind === 'channel' && body.asked === true && state.level >= LEVELS.terms
+  const isByProgram = data.kind === 'channel' && body.asked === true
   // An AMQP listener that has been replaced since its request (its term is over) must not delete a channel.
   const code = isOfOldTerm(body, state) ? 'lease_lost' : isByProgram ? whyNotDeletable(state, data.channel) : null
   if (code !== null) return code

@@ -5,11 +5,11 @@
  * covers. The event only stores the policy in the replicated state, and later compactions, which rewrite the log files,
  * remove the lines.
  */
+
 import { z } from 'zod'
 import { beginPolicy } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import {
   type ClaimState,
   CUTS_LOG,
@@ -18,13 +18,14 @@ import {
   STORAGE_LIMITS,
   type StorageState,
 } from '../../protocol/storage.ts'
-import { capacityOf, describeCapacity } from '../capacity.ts'
+import { countsJobsInSize } from '../../upgrade/stored-rules.ts'
+import { CAPACITY } from '../capacity.ts'
 import { noteDeclared } from '../declared.ts'
 import { orderedService } from '../define.ts'
-import { untilLevel } from '../levels.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import { name, shown } from '../schema.ts'
 import { storedName, storedWhole } from '../stored-fields.ts'
+import { capacityOf } from '../upgrade/capacity.ts'
 
 type State = StorageState & ClaimState & { channels: SpeltNames; passwords: Map<string, string> }
 
@@ -67,9 +68,8 @@ const event = z
 /** Checks a request, and later its event. Only a channel's first policy needs a free slot below the cluster's limit. */
 function refusalOf(
   { channels, level, storage: { policies } }: State,
-  { channel, fallback, unset }: z.output<typeof event>,
+  { channel, unset }: z.output<typeof event>,
 ): ErrorCode | null {
-  if (fallback && level < LEVELS.ageing) return 'bad_request'
   if (channel === undefined || policies.channels.has(channel)) return null
   if (!channels.has(channel)) return 'unknown_channel'
   return unset || policies.channels.size < capacityOf({ level }).policies ? null : 'too_large'
@@ -77,7 +77,7 @@ function refusalOf(
 
 const describe = (code: ErrorCode, { channel }: z.output<typeof event>): string =>
   code === 'too_large'
-    ? `at most ${describeCapacity('policies', 'channels')} may have a policy of their own; the default covers all others`
+    ? `at most ${CAPACITY.policies} channels may have a policy of their own; the default covers all others`
     : `there is no channel ${quote(channel)}`
 
 export const keep = orderedService({
@@ -86,8 +86,6 @@ export const keep = orderedService({
   schema,
   log: CUTS_LOG,
   prepare(request, state: State, { now }) {
-    const early = request.fallback && untilLevel(state, LEVELS.ageing, 'a fallback policy')
-    if (early) return early
     // The event has the Unicode spelling under which the channel is stored.
     const channel = request.channel && (state.channels.find(request.channel) ?? request.channel)
     const code = refusalOf(state, { ...request, channel })
@@ -114,7 +112,7 @@ export function applyKeep(n: number, now: number, body: Data, state: State): Err
   const { storage } = state
   const { policies } = storage
   // With `countsJobs`, the size also counts the lines that record what became of the channel's jobs.
-  const policy: RetentionPolicy = { ms, bytes, ...(bytes > 0 && state.level >= LEVELS.ageing && { countsJobs: true }) }
+  const policy: RetentionPolicy = { ms, bytes, ...(bytes > 0 && countsJobsInSize(state.level) && { countsJobs: true }) }
   const wasDeclared = channel !== undefined && policies.channels.get(channel)?.byListener
   // If no policy limits anything yet, the record of the lines' ages starts here.
   beginPolicy(state, n, now)

@@ -66,7 +66,7 @@ export function applyClean(rank: number, body: Data, { storage }: StorageState):
     if (!isClean(rank))
       receipt.clean = [...receipt.clean, [rank, data.now] as [number, number]].sort(([a], [b]) => a - b)
     // `reporters` remembers which process made each report. Before the receipt completes, the reports of processes that
-    // have stopped since are dropped. Events of the first feature level have no `instances`.
+    // have stopped since are dropped. A stored event may lack `instances`.
     if (data.instances !== undefined) {
       const instances = new Map(data.instances)
       receipt.reporters = { ...receipt.reporters, [rank]: instances.get(rank) ?? '' }

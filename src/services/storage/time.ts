@@ -6,14 +6,12 @@
  */
 import { z } from 'zod'
 import { confirmed } from '../../protocol/calendar.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { CUTS_LOG, hasLimits, type StorageState } from '../../protocol/storage.ts'
 import { orderedService } from '../define.ts'
 
 export const confirmTime = orderedService({
   name: '(time)',
   summary: 'Confirms that a time has really come.',
-  since: LEVELS.safeDeletion,
   schema: z.object({ time: z.int().min(0) }),
   log: CUTS_LOG,
   prepare: ({ time }, _: StorageState) => ({ body: { op: 'time', now: time } }),

@@ -4,8 +4,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import '../../../sim/virtual/seam.ts'
-import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
-import { capacityOf } from '../../../src/services/capacity.ts'
+import { CAPACITY } from '../../../src/services/capacity.ts'
 import { deadTo, IN_MEMORY, KINDS, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
 const TYPE = 'x-delayed-message'
@@ -145,7 +144,7 @@ for (const [kind, options] of KINDS) {
 
   virtualTest(`a dead letter waits while the cluster has no room for the delay queue (${kind})`, {}, async (first) => {
     await first.declare({ q: {}, spare: {}, work })
-    const capacity = capacityOf({ level: NEWEST_LEVEL })
+    const capacity = CAPACITY
     const { queues } = capacity
     capacity.queues = (await first.client.call('queues', {})).queues.length
     try {

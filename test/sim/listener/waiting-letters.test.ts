@@ -3,8 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import '../../../sim/virtual/seam.ts'
-import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
-import { capacityOf } from '../../../src/services/capacity.ts'
+import { CAPACITY } from '../../../src/services/capacity.ts'
 import {
   AT_LEAST_ONCE,
   deadTo,
@@ -194,7 +193,7 @@ virtualTest('a target without memory delays no replicated one', LITTLE_MEMORY, a
 virtualTest('without waiting queues, held letters stop publishers only', FEW_HELD, async (scene) => {
   await scene.declare({ q: { ...AT_LEAST_ONCE, ...deadTo('dead'), maxLength: 10 } })
   const { queues } = await scene.client.call('queues', {})
-  scene.cluster.override(capacityOf({ level: NEWEST_LEVEL }), { queues: queues.length })
+  scene.cluster.override(CAPACITY, { queues: queues.length })
   await scene.send('q', ...range(50))
   await sleep(1000)
   await assert.rejects(scene.send('q', 'refused'), /nack/)
@@ -260,7 +259,7 @@ virtualTest('deliveries that stop at the cap of queues go on when one is deleted
   const { channel } = scene
   await scene.declare({ spare: {}, q: { ...AT_LEAST_ONCE, ...deadTo('dead') } })
   await scene.send('q', ...range(300))
-  const capacity = capacityOf({ level: NEWEST_LEVEL })
+  const capacity = CAPACITY
   const { queues } = capacity
   capacity.queues = (await scene.client.call('queues', {})).queues.length
   try {

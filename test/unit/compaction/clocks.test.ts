@@ -1,10 +1,12 @@
 /** K14: no clock removes a line early without an operator's consent. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findJump } from '../../../src/compaction/jumps.ts'
 import { createScheduler, endTask, nextTask } from '../../../src/compaction/scheduler.ts'
 import { createStopwatch, followCalendar, readStopwatch } from '../../../src/compaction/stopwatch.ts'
-import { LEVELS, RULES_LOG } from '../../../src/protocol/levels.ts'
+import { RULES_LOG } from '../../../src/protocol/levels.ts'
+import { OLDEST_LEVEL } from '../../../src/upgrade/levels.ts'
 import { History, HOUR } from './history.ts'
 
 const DAY = 24 * HOUR
@@ -80,11 +82,11 @@ test('an operator resets dates in the future, and that removes nothing', () => {
 })
 
 test('lines keep the age that they had when the level rose, also if the clocks jump just then', () => {
-  const { history, orders, pass } = begin(LEVELS.first)
+  const { history, orders, pass } = begin(OLDEST_LEVEL)
   history.cut()
   history.time += 6 * DAY
   assert.equal(history.cut().format, 1)
-  history.add(RULES_LOG, { level: LEVELS.safeDeletion })
+  history.add(RULES_LOG, { level: 7 })
   assert.deepEqual([pass(30 * DAY), history.base!.format], [orders, 2])
   assert.deepEqual([pass(DAY - 1, DAY - 1), pass(1, 1)], [orders, []])
 })
@@ -107,8 +109,8 @@ test('a stopwatch counts from its own proposal, and otherwise from when it sees 
 })
 
 test('a jump removes nothing if the level has risen between the first policy and the first compaction', () => {
-  const { history, orders, pass } = begin(LEVELS.first)
-  history.add(RULES_LOG, { level: LEVELS.safeDeletion })
+  const { history, orders, pass } = begin(OLDEST_LEVEL)
+  history.add(RULES_LOG, { level: 7 })
   assert.deepEqual([pass(30 * DAY), pass(0)], [orders, orders])
 })
 

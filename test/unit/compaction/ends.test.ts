@@ -1,4 +1,5 @@
 /** K22 to K24. */
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,9 +7,9 @@ import { test } from 'node:test'
 import { endingToReport } from '../../../src/compaction/channels.ts'
 import { lowWaterMarkIn } from '../../../src/compaction/manifest.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { channelFactsOf } from '../../../src/services/ends.ts'
 import { encodeStorage, readStorage } from '../../../src/services/storage/snapshot.ts'
+import { OLDEST_LEVEL } from '../../../src/upgrade/levels.ts'
 import { ROOT } from '../../runner/files.ts'
 import { createBench } from '../queues/harness.ts'
 import { History, HOUR } from './history.ts'
@@ -41,14 +42,14 @@ class Queues extends History {
 
 const ROUTINE = { eager: false, piece: 1e5 }
 
-for (const level of [LEVELS.first, LEVELS.fairJobs, LEVELS.ageing])
+for (const level of [OLDEST_LEVEL, 16, 17])
   test(`a queue that was deleted at level ${level} leaves no byte once its lines have expired`, () => {
     const history = new Queues(level).withOldQueue()
     history.pass('passing')
     history.age(DAY - 1, ROUTINE)
-    if (level < LEVELS.ageing) history.age(9 * DAY)
+    if (level < 17) history.age(9 * DAY)
     assert.ok(history.state.channels.has('passing'))
-    while (history.state.level < LEVELS.ageing) history.add('_rules', { level: history.state.level + 1 })
+    while (history.state.level < 17) history.add('_rules', { level: history.state.level + 1 })
     history.time++
     history.age(HOUR, ROUTINE)
     assert.deepEqual(history.traces('passing'), [])
@@ -56,7 +57,7 @@ for (const level of [LEVELS.first, LEVELS.fairJobs, LEVELS.ageing])
   })
 
 test("the names of an ended channel's jobs refuse no job of a new queue", () => {
-  const history = new Queues(LEVELS.ageing)
+  const history = new Queues(17)
   for (const _ of [1, 2]) {
     history.make('q')
     history.add('publications', { channel: 'q', dedupe: 'name', payload: 1 })
@@ -68,7 +69,7 @@ test("the names of an ended channel's jobs refuse no job of a new queue", () => 
 })
 
 test('the marks of an ended channel stay until its lines have left the files', () => {
-  const history = new Queues(LEVELS.ageing, 9000).withOldQueue()
+  const history = new Queues(17, 9000).withOldQueue()
   history.pass('passing')
   history.age(DAY, ROUTINE)
   assert.ok(lowWaterMarkIn(history.age(HOUR, ROUTINE), 'publications', 'passing') > 0)
@@ -92,7 +93,7 @@ test('queues that come and go on one channel leave no spans, unless a late reque
 })
 
 test('channels that somebody has made or uses stay', () => {
-  const history = new Queues(LEVELS.ageing, 1)
+  const history = new Queues(17, 1)
   history.add('channels', { channel: 'made' })
   for (const queue of ['made', 'chat', 'ruled', 'reports', 'unused']) history.pass(queue, {})
   history.cut()
@@ -110,7 +111,7 @@ test('channels that somebody has made or uses stay', () => {
 })
 
 test('a message that has come too late for its queue does not keep the channel at level 17', () => {
-  const history = new Queues(LEVELS.ageing).withOldQueue()
+  const history = new Queues(17).withOldQueue()
   history.pass('replies')
   const [late] = history.publish('replies', 1)
   history.age(DAY - 1, ROUTINE)
@@ -121,7 +122,7 @@ test('a message that has come too late for its queue does not keep the channel a
 })
 
 test('at level 17, a later message keeps the channel a hundred times as long as it was late', () => {
-  const history = new Queues(LEVELS.ageing)
+  const history = new Queues(17)
   history.pass('q')
   history.age(2 * HOUR)
   history.publish('q', 1)
@@ -133,19 +134,19 @@ test('at level 17, a later message keeps the channel a hundred times as long as 
   assert.ok(!history.state.channels.has('q'))
 })
 
-for (const level of [LEVELS.fairJobs, LEVELS.ageing, LEVELS.publishedChannels])
+for (const level of [16, 17, 18])
   test(`a publish at level ${level} keeps its channel for good, however soon after the queue it has come`, () => {
     const history = new Queues(level).withOldQueue()
     for (const queue of ['alerts', 'unused']) history.pass(queue)
     history.publish('alerts', 1)
-    while (history.state.level < LEVELS.publishedChannels) history.add('_rules', { level: history.state.level + 1 })
+    while (history.state.level < 18) history.add('_rules', { level: history.state.level + 1 })
     for (const ms of [DAY, HOUR, 999 * DAY]) history.age(ms)
     assert.deepEqual(history.state.channels.toJSON(), ['old', 'alerts'])
     assert.deepEqual(history.traces('unused'), [])
   })
 
 test('while level 17 is held, a server builds the same manifest, but reports no channel that may have had a publish', () => {
-  const history = new Queues(LEVELS.ageing)
+  const history = new Queues(17)
   for (const queue of ['alerts', 'unused']) history.pass(queue)
   history.publish('alerts', 1)
   history.cut()
@@ -227,7 +228,7 @@ for (const [name, use] of Object.entries(USES))
   })
 
 test('a message from a server that did not know of the end brings the channel back with its policy', () => {
-  const history = new Queues(LEVELS.ageing, 1)
+  const history = new Queues(17, 1)
   history.pass('q')
   history.age(DAY)
   history.cut({ known: 0 })
@@ -250,7 +251,7 @@ test('a queue from such a server is tried again, and has nothing of the old poli
 })
 
 test('a stored state keeps its fallback, its ended channels and their uses', () => {
-  const history = new Queues(LEVELS.ageing, 1)
+  const history = new Queues(17, 1)
   history.pass('q', { keep_ms: HOUR, keep_bytes: 1 << 20 })
   history.add('channels', { channel: 'chat' })
   history.age(DAY)
@@ -263,16 +264,16 @@ test('a stored state keeps its fallback, its ended channels and their uses', () 
 })
 
 for (const [level, target, kept] of [
-  [LEVELS.ageing, { channel: 'q' }, 7],
-  [LEVELS.ageing, { fallback: true }, 7],
-  [LEVELS.ageing, { default: true }, 25],
-  [LEVELS.fairJobs, { channel: 'q' }, 25],
+  [17, { channel: 'q' }, 7],
+  [17, { fallback: true }, 7],
+  [17, { default: true }, 25],
+  [16, { channel: 'q' }, 25],
 ] as const)
   test(`the size of a ${Object.keys(target)} from level ${level} leaves the newest ${kept} of 25 jobs`, () => {
     const history = new Queues(level)
     history.make('q', {})
     history.event('keep', { ...target, bytes: 30_000 })
-    history.add('_rules', { level: LEVELS.ageing })
+    history.add('_rules', { level: 17 })
     const jobs = Array.from({ length: 25 }, (_, i) => {
       const [n] = history.publish('q', 1)
       const lease = history.change('take', 'q', { max: 1 })

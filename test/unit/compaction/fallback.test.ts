@@ -1,12 +1,14 @@
 /** K20 and K21. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { stateFileName } from '../../../src/compaction/manifest.ts'
 import { readStateFile } from '../../../src/compaction/state-file.ts'
 import { encodeWindow } from '../../../src/core/writes/window.ts'
-import { commonFallback, firstFallbackOf, inCluster, LEVELS, makeCluster } from '../../../src/protocol/levels.ts'
+import { commonFallback, firstFallbackOf, inCluster, makeCluster } from '../../../src/protocol/levels.ts'
 import { isCluster } from '../../../src/protocol/replica.ts'
 import { foundOn, isFoundedOn, pastOf, restoredIdentity } from '../../../src/protocol/restored.ts'
+import { OLDEST_LEVEL } from '../../../src/upgrade/levels.ts'
 import { History, HOUR, WINDOW } from './history.ts'
 
 /** @returns a function that names the lines that are left */
@@ -28,7 +30,7 @@ function writeAllKinds(history: History): () => string[] {
 }
 
 test('the fallback of a new cluster removes only what has no policy, and not early', () => {
-  const history = new History(LEVELS.ageing, 2)
+  const history = new History(17, 2)
   const left = writeAllKinds(history)
   history.age(HOUR, { piece: 1e5 })
   assert.equal(left().length, 8)
@@ -47,12 +49,12 @@ test('the default and the policies of files come before the fallback', () => {
 })
 
 test('after an upgrade, a default removes nothing new', () => {
-  const history = new History(LEVELS.fairJobs)
+  const history = new History(16)
   const left = writeAllKinds(history)
   history.event('keep', { default: true, ms: HOUR })
   history.age(99 * HOUR)
   const before = left()
-  history.add('_rules', { level: LEVELS.ageing })
+  history.add('_rules', { level: 17 })
   history.cut()
   assert.deepEqual(left(), before)
   history.event('keep', { fallback: true, ms: HOUR })
@@ -74,17 +76,17 @@ test('the record of a refusal expires without a change of the id window', () => 
 })
 
 test('the fallback spares logins while a password has its claim only in the files', () => {
-  const history = new History(LEVELS.first)
+  const history = new History(OLDEST_LEVEL)
   const login = history.add('logins', { user: 'ana' })
   history.add('passwords', { user: 'ana', hash: 'h', replaces: null })
-  while (history.state.level < LEVELS.ageing) history.add('_rules', { level: history.state.level + 1 })
+  while (history.state.level < 17) history.add('_rules', { level: history.state.level + 1 })
   history.event('keep', { fallback: true, ms: HOUR })
   history.age(9 * HOUR)
   assert.equal(history.stored('logins')[0], login)
 })
 
 test('founders get the longest of their fallbacks, and none if one of them has none or holds the rules', () => {
-  const offer = { knows: LEVELS.ageing, holds: false }
+  const offer = { knows: 17, holds: false }
   const withOther = (other: object) =>
     commonFallback([
       { ...offer, fallback: 5 },
@@ -96,11 +98,11 @@ test('founders get the longest of their fallbacks, and none if one of them has n
 
 test('a restored cluster begins with the fallback of the old one, and a removed fallback does not return', () => {
   const past = { position: 1e12, views: 99_999 }
-  const restored = restoredIdentity(makeCluster('old', LEVELS.ageing, 876_000), '3fa9c01d77', past)
+  const restored = restoredIdentity(makeCluster('old', 17, 876_000), '3fa9c01d77', past)
   const cluster = foundOn(restored, '5e1f09c2d7ab')
   assert.ok(isCluster(cluster) && isFoundedOn(cluster, restored))
   assert.deepEqual([firstFallbackOf(cluster), pastOf(cluster)], [876_000, past])
-  const history = new History(LEVELS.ageing, 2)
+  const history = new History(17, 2)
   history.event('keep', { fallback: true, unset: true })
   assert.equal(inCluster(history.state, history.cluster).storage.policies.fallback, undefined)
 })

@@ -8,9 +8,10 @@ import type { SchedulerInputs } from '../../../src/compaction/scheduler.ts'
 import { readHead } from '../../../src/core/records/head.ts'
 import { BlockSums } from '../../../src/core/records/sums.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { inCluster, LEVELS, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
+import { inCluster, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import type { Origin } from '../../../src/protocol/replica.ts'
 import { createApplication } from '../../../src/services/index.ts'
+import { OLDEST_LEVEL } from '../../../src/upgrade/levels.ts'
 
 export const HOUR = 3_600_000
 export const WINDOW = 200
@@ -123,7 +124,7 @@ export class History {
   cut(terms: Data = {}, meanwhile = (): unknown => null): Manifest {
     const cut = this.state.storage.cuts + 1
     const usual = { ranks: [1], known: this.all.length, room: 1 << 30, piece: 2000, eager: true }
-    const measured = this.state.level > LEVELS.first && { elapsed: this.#elapsed(this.time) }
+    const measured = this.state.level > OLDEST_LEVEL && { elapsed: this.#elapsed(this.time) }
     const position = this.event('cut', { cut, after: this.base?.cut ?? 0, ...usual, ...measured, ...terms })
     const options = {
       cluster: this.cluster,

@@ -7,7 +7,6 @@ import { createScheduler, nextTask, type SchedulerInputs } from '../../../src/co
 import { PACES } from '../../../src/compaction/timing.ts'
 import { positionAt, spans } from '../../../src/core/records/lines.ts'
 import { packageFile } from '../../../src/platform/base/installation.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import type { ByteRange } from '../../../src/protocol/losses.ts'
 import { isDamaged } from '../../../src/services/queues/damage.ts'
 import { encodeStorage, readStorage } from '../../../src/services/storage/snapshot.ts'
@@ -130,7 +129,7 @@ test('a result goes with any erasure if neither its queue nor its message can te
   assert.deepEqual(history.traces('secret'), [])
 })
 
-test('a server proposes a loss only after it has waited, while all servers run, and from its level on', () => {
+test('a server proposes a loss only after it has waited, and while all servers run', () => {
   const proposes = (waitedMs: number, more: Partial<SchedulerInputs> = {}): boolean => {
     const history = new History()
     const scheduler = createScheduler()
@@ -141,7 +140,6 @@ test('a server proposes a loss only after it has waited, while all servers run, 
   }
   assert.ok(proposes(PACES.givingUp))
   assert.ok(!proposes(PACES.givingUp - 1))
-  assert.ok(!proposes(PACES.givingUp, { level: LEVELS.losses - 1 }))
   assert.ok(proposes(2 * PACES.givingUp, { ranks: [1, 2, 3], live: [1, 2, 3] }))
   assert.ok(!proposes(2 * PACES.givingUp - 1, { ranks: [1, 2, 3], live: [1, 2, 3] }))
   assert.ok(!proposes(100 * PACES.givingUp, { ranks: [1, 2, 3], live: [1, 2] }))

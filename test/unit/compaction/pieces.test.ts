@@ -8,7 +8,6 @@ import { archivedOf } from '../../../src/compaction/manifest.ts'
 import { createScheduler, nextTask, type SchedulerInputs } from '../../../src/compaction/scheduler.ts'
 import { PACES } from '../../../src/compaction/timing.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { History, HOUR } from './history.ts'
 
 const PIECES = '_pieces'
@@ -45,7 +44,7 @@ function isDueAfter(h: History, ms: number, more: Partial<SchedulerInputs> = {})
 }
 
 test('below level 14, the manifest has none of the new fields', () => {
-  const { format, uploads, piecesDueAt } = new History(LEVELS.largeValues - 1).cut()
+  const { format, uploads, piecesDueAt } = new History(13).cut()
   assert.deepEqual([format, uploads, piecesDueAt], [2, undefined, undefined])
 })
 
@@ -65,9 +64,9 @@ test('a limit by size counts pieces, and a steady stream of them is neither copi
 })
 
 for (const [level, isSplit, hours] of [
-  [LEVELS.releasedLines, false, 0],
-  [LEVELS.releasedLines, true, 0],
-  [LEVELS.ageing, false, 24],
+  [18, false, 0],
+  [18, true, 0],
+  [17, false, 24],
 ] as const)
   test(`at level ${level}, closed jobs leave a ${isSplit ? 'split ' : ''}segment with a large message after ${hours} h`, () => {
     const h = new History(level)

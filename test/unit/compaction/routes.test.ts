@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { History } from './history.ts'
 
 /** Erases a message after a binding was removed, and while another stays. */
@@ -18,12 +17,12 @@ function eraseAt(level: number): History {
 }
 
 test('an erasure leaves nothing of a removed route, and the snapshot keeps the others', () => {
-  const history = eraseAt(LEVELS.workflows)
+  const history = eraseAt(12)
   assert.deepEqual(history.traces('ana@example.org'), [])
   assert.deepEqual([history.stored('routes'), history.traces('still.bound').length], [[], 1])
   assert.equal(history.state.storage.receipts[0]!.lines, 1)
 })
 
 test('below level 12, the lines of routes stay, as on older servers', () => {
-  assert.equal(eraseAt(LEVELS.fences).stored('routes').length, 3)
+  assert.equal(eraseAt(11).stored('routes').length, 3)
 })

@@ -3,12 +3,11 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { encodeManifest, readManifest } from '../../../src/compaction/manifest.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { ROOT } from '../../runner/files.ts'
 import { History, HOUR } from './history.ts'
 
 test('the same history gives the stored manifest, with all fields of level 17', () => {
-  const history = new History(LEVELS.ageing, 9000)
+  const history = new History(17, 9000)
   const change = (op: string, queue: string, more = {}) =>
     history.add('queues', { op, queue, now: history.time, ...more })
   for (const [queue, hours, jobs] of [

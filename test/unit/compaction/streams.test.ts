@@ -5,7 +5,6 @@ import { createRandom } from '../../../sim/random.ts'
 import { linesIn } from '../../../src/compaction/file-access.ts'
 import type { Segment } from '../../../src/compaction/manifest.ts'
 import { Tally } from '../../../src/compaction/tally.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { History } from './history.ts'
 
 const LIMIT = 100_000
@@ -46,15 +45,15 @@ function stream(history: History, terms: object = {}): { copies: number; most: n
 
 test('a channel at its limit loses whole segments, from level 17 on', () => {
   for (const bytes of [0.9 * LIMIT, LIMIT]) {
-    const { copies, most } = stream(limited(LEVELS.wholeSegments, bytes))
+    const { copies, most } = stream(limited(17, bytes))
     assert.equal(copies, 0)
     assert.ok(most <= 1.25 * bytes, `${most} bytes`)
   }
-  assert.ok(stream(limited(LEVELS.fairJobs, LIMIT)).copies > 0)
+  assert.ok(stream(limited(16, LIMIT)).copies > 0)
 })
 
 test('a mostly expired segment is copied when the stream has ended, or the disk has little room', () => {
-  const history = limited(LEVELS.wholeSegments, 0.9 * LIMIT)
+  const history = limited(17, 0.9 * LIMIT)
   const hasMostlyExpired = (): boolean => segmentsOf(history).some(({ dead, bytes }) => 2 * dead >= bytes)
   stream(history)
   assert.ok(hasMostlyExpired())
@@ -71,12 +70,12 @@ test('the lines that have gathered become one segment, from level 17 on', () => 
     history.cut(ROUTINE)
     return segmentsOf(history).length
   }
-  assert.equal(countSegments(LEVELS.wholeSegments), 1)
-  assert.ok(countSegments(LEVELS.fairJobs) > 1)
+  assert.equal(countSegments(17), 1)
+  assert.ok(countSegments(16) > 1)
 })
 
 test('K26: a build reads a long part only where lines expire, and its summary stays exact', () => {
-  const history = limited(LEVELS.wholeSegments, 1 << 30)
+  const history = limited(17, 1 << 30)
   const random = createRandom(1)
   const terms = { piece: 32 << 20, eager: false }
   const add = (channel: string, bytes: number) =>

@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { Growth } from '../../../src/compaction/growth.ts'
 import { createScheduler, nextTask, type SchedulerInputs } from '../../../src/compaction/scheduler.ts'
 import { PACES } from '../../../src/compaction/timing.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LISTENER_POLICY } from '../../../src/protocol/storage.ts'
 import { History, HOUR } from './history.ts'
 
@@ -81,13 +80,7 @@ test('K18: while nothing can go, lines gather within the bounds of size, free sp
     return [0, 20_000].some((now) => nextTask(scheduler, history.schedulerInputs(now, inputs)) !== null)
   }
   assert.ok(!isDue({}))
-  const bounds = [
-    { grown: 8 * PACES.piece },
-    { free: 2 ** 30 },
-    { isFull: true },
-    { position: 600_000 },
-    { level: LEVELS.fairJobs },
-  ]
+  const bounds = [{ grown: 8 * PACES.piece }, { free: 2 ** 30 }, { isFull: true }, { position: 600_000 }]
   for (const more of bounds) assert.ok(isDue(more), JSON.stringify(more))
 })
 

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { encodeQueues } from '../../../src/services/queues/snapshot.ts'
 import { createAheadBench } from './ahead-state.ts'
 import { createBench } from './harness.ts'
@@ -17,11 +16,8 @@ function setUp(settings: Data = {}, level?: number) {
   return { bench, add, take: (more: Data = {}) => bench.call('queue.take', { queue, ahead: 3, ...more }) }
 }
 
-test('jobs ahead join the lease from their level on, up to the limit of a lease', () => {
+test('jobs ahead join the lease up to the limit of a lease', () => {
   assert.equal(setUp().take({ max: 2 }).jobs.length, 5)
-  const old = setUp({}, LEVELS.workflows)
-  assert.equal(old.take().jobs.length, 1)
-  assert.doesNotMatch(old.bench.lines.at(-1)!, /ahead/)
   const { add, take } = setUp()
   for (let i = 0; i < 1000; i++) add()
   assert.equal(take({ max: 5, ahead: 1000 }).jobs.length, 1000)
@@ -69,11 +65,11 @@ test('a listener hears how many jobs are left, unless a key, a delay or a native
 test('the stored lines of level 13 give the stored state', () => {
   const pathOf = (ending: string) => new URL(`../../../../test/vectors/ahead-level-13.${ending}`, import.meta.url)
   if (process.env.UPDATE) {
-    const { lines, state } = createAheadBench(LEVELS.fewerCommits)
+    const { lines, state } = createAheadBench(13)
     writeFileSync(pathOf('jsonl'), lines.map((line) => `${line.trimEnd()}\n`).join(''))
     writeFileSync(pathOf('bin'), Buffer.concat(encodeQueues(state.queues)))
   }
-  const { apply, state } = createBench({}, LEVELS.fewerCommits)
+  const { apply, state } = createBench({}, 13)
   for (const line of readFileSync(pathOf('jsonl'), 'utf8').trimEnd().split('\n')) {
     const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
     const log = 'queue' in body ? 'queues' : 'op' in body ? 'routes' : 'payload' in body ? 'publications' : 'channels'

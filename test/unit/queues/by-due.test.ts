@@ -3,14 +3,13 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 
 const FIXTURE = new URL('../../../../test/vectors/by-due-level-17.bin', import.meta.url)
 
 test('the jobs of a stored lease keep their due times when they come back', () => {
-  const bench = createBench({}, LEVELS.takesByDue)
+  const bench = createBench({}, 17)
   const { call, state } = bench
   const { term } = call('listener.hold', { name: 'a' })
   const take = (turn: number, max: number): number[] =>
@@ -26,7 +25,7 @@ test('the jobs of a stored lease keep their due times when they come back', () =
 })
 
 test('a queue that cannot load for its own leases hands out no job ahead of an earlier one in its backlog', () => {
-  const bench = createBench({}, LEVELS.takesByDue)
+  const bench = createBench({}, 17)
   const { call, state } = bench
   const { term } = call('listener.hold', { name: 'a' })
   const add = (...delays: number[]) =>

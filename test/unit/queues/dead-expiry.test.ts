@@ -1,7 +1,6 @@
 /** Dead jobs that outlive their channel's history, and their expiry (Q60). */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { NO_RIGHTS } from '../../../src/protocol/rights.ts'
 import { type Ages, lastCountOf, withCount } from '../../../src/services/queues/ages.ts'
 import { expiredIn } from '../../../src/services/queues/dead-expiry.ts'
@@ -26,7 +25,7 @@ function withDeadJob() {
   return { bench, n }
 }
 
-for (const level of [LEVELS.fairJobs, LEVELS.ageing])
+for (const level of [16, 17])
   test(`a job that dies at level ${level} ages from its death, or from the rise to level 17`, () => {
     const bench = createBench({}, level)
     bench.call('queue.set', { queue: 'q', attempts: 1, lease_ms: 5000 })
@@ -35,11 +34,11 @@ for (const level of [LEVELS.fairJobs, LEVELS.ageing])
     const [{ lease }] = [1, 2].map(() => bench.call('queue.take', { queue: 'q' }))
     bench.call('queue.finish', { queue: 'q', lease, failed: [{ n: failing, error: 'no' }] })
     bench.now += 1000
-    bench.call('(rules)', { level: LEVELS.ageing })
+    bench.call('(rules)', { level: 17 })
     bench.call('queue.set', { queue: 'q', dead_keep_ms: KEEP_MS })
     for (const elapsed of [0, KEEP_MS]) count(bench, elapsed)
     const by = (ms: number) => expiredAt(bench, KEEP_MS + ms)
-    const death = level === LEVELS.ageing ? 1000 : 2000
+    const death = level === 17 ? 1000 : 2000
     assert.deepEqual([death - 1, death, 5999, 6000].map(by), [[], [failing], [failing], [failing, crashing]])
   })
 

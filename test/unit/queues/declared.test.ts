@@ -4,7 +4,6 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { ANONYMOUS_CALLER } from '../../../src/protocol/rights.ts'
 import { checkRequest, type ReadService, type WriteService } from '../../../src/protocol/service.ts'
 import { LISTENER_POLICY } from '../../../src/protocol/storage.ts'
@@ -94,7 +93,7 @@ test('no spelling or twin of a hashed name is free, and other names with its pre
 })
 
 test("a channel stays declared under an operator's policy and without its queue, until it is erased", () => {
-  const { state, call, declare } = setUp(LEVELS.declaredChannels)
+  const { state, call, declare } = setUp(17)
   declare()
   call('(keep)', { channel: queue, unset: true })
   call('queue.delete', { queue })
@@ -108,7 +107,7 @@ test("a channel stays declared under an operator's policy and without its queue,
 })
 
 test('the mark of a channel ends with its lines', () => {
-  const history = new History(LEVELS.declaredChannels)
+  const history = new History(17)
   const now = history.time
   history.add('queues', { op: 'set', queue, now, keep_ms: HOUR })
   history.add('channels', { channel: queue, with: 'id' })
@@ -119,14 +118,14 @@ test('the mark of a channel ends with its lines', () => {
   assert.equal(history.state.storage.policies.declared, undefined)
 })
 
-test('anonymous clients wait for the level, whose rise marks the native queues that AMQP shares', () => {
-  const { state, call, term, caller } = setUp(LEVELS.declaredChannels - 1)
+test('the rise to level 17 marks the native queues that AMQP shares', () => {
+  const { state, call, term, caller } = setUp(16)
   call('queue.set', { queue })
   call('routes.set', { term, channel: queue, routes: [{ name: 'route', value: 1 }] })
   const ask = (): unknown => checkRights(app, caller, { service: 'queue.purge', data: { queue } }, state)?.code
-  assert.deepEqual([ask(), state.storage.policies.declared], ['unavailable', undefined])
-  call('(rules)', { level: LEVELS.declaredChannels })
-  assert.equal(ask(), 'unauthorised')
+  assert.equal(state.storage.policies.declared?.size, undefined)
+  call('(rules)', { level: 17 })
+  assert.deepEqual([ask(), state.storage.policies.declared], ['unauthorised', new Set([queue])])
 })
 
 test("an anonymous client's schedule depends on no key", () => {

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
@@ -11,7 +10,7 @@ import { createBench } from './harness.ts'
 
 const VECTORS = new URL('../../../../test/vectors/', import.meta.url)
 
-function benchOf(sizes: Partial<Sizes> = {}, level: number = LEVELS.exhaustedJobs) {
+function benchOf(sizes: Partial<Sizes> = {}, level = 18) {
   const bench = createBench(sizes, level)
   const { call, state } = bench
   const { term } = call('listener.hold', { name: 'a' })
@@ -109,8 +108,7 @@ test('another dead job still keeps a queue from counting as empty', () => {
   assert.equal(call('queue.delete', { queue: 'q', term, if_empty: true }).code, 'already_exists')
 })
 
-test('the field needs level 18, a term, and jobs that are done', () => {
-  assert.equal(benchOf({}, LEVELS.lineups).exhaust('q').code, 'unavailable')
+test('the field needs a term, and jobs that are done', () => {
   const { call, term } = benchOf()
   const request = { queue: 'q', done: [{ n: 5 }], exhausted: [{ n: 5, bytes: 1 }] }
   for (const changes of [{ lease: 1 }, { term, done: [{ n: 6 }] }])

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { hiddenBy } from '../../../src/protocol/erasure.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { stepPrefix } from '../../../src/protocol/steps.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
 import { pinnedLinesOf } from '../../../src/services/queues/pinned-lines.ts'
@@ -224,15 +223,6 @@ test('mistakes are refused with their cause', () => {
   assert.equal(set({ dead_to: 'alarm' }).reason, 'unknown_dead_to')
 })
 
-test('below level 16, the new fields wait, and replace leaves them out', () => {
-  const { call, lines } = createBench({}, LEVELS.manyQueues)
-  assert.equal(call('queue.set', { queue: 'q', replace: true }).status, 'OK')
-  assert.doesNotMatch(lines.join(), /per_key|dead_to|replace/)
-  const settings = [{ per_key: 1 }, { dead_to: 'q' }].map((one) => call('queue.set', { queue: 'r', ...one }))
-  for (const { description } of [...settings, call('enqueue', { channel: 'q', payload: 1, ...TAKEN })])
-    assert.match(description, /needs level 16/)
-})
-
 /** A `retry` and a `drop` that have both `ends` and `dead_since`. */
 function manageExpiredJobs(level: number) {
   const bench = createBench({}, level)
@@ -252,11 +242,11 @@ for (const [name, make] of Object.entries({ 'fair-level-16': createFairBench, 'm
   test(`the stored lines of ${name} give the stored state, also from a snapshot after each`, () => {
     const pathOf = (ending: string) => new URL(`../../../../test/vectors/${name}.${ending}`, import.meta.url)
     if (process.env.UPDATE) {
-      const { lines, state } = make(LEVELS.fairJobs)
+      const { lines, state } = make(16)
       writeFileSync(pathOf('jsonl'), lines.map((line) => `${line.trimEnd()}\n`).join(''))
       writeFileSync(pathOf('bin'), Buffer.concat(encodeQueues(state.queues)))
     }
-    const bench = createBench({}, LEVELS.fairJobs)
+    const bench = createBench({}, 16)
     for (const line of readFileSync(pathOf('jsonl'), 'utf8').trimEnd().split('\n')) {
       const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
       bench.now = time

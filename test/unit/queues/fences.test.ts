@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { encodeExactly } from '../../../src/protocol/msgpack/codec.ts'
 import { withinFrame } from '../../../src/server/queues/completion.ts'
@@ -16,7 +15,7 @@ const queue = 'q'
 const LEASE_MS = 1000
 
 /** A queue with four jobs, and an active listener. With `restores`, a snapshot replaces the state after each step. */
-function withListener(restores = false, level: number = LEVELS.fences) {
+function withListener(restores = false, level = 11) {
   const bench = createBench({}, level)
   const step = <Result>(result: Result): Result => {
     if (!restores) return result
@@ -263,8 +262,8 @@ fenced("a listener's view counts a worker's overdue jobs, and not the term's", (
   assert.deepEqual([view().ready, view().head], [1, jobs[3]])
 })
 
-test('each condition needs a term, and level 11', () => {
-  const { write, jobs } = withListener(false, LEVELS.terms)
+test('each condition needs a term', () => {
+  const { write, jobs } = withListener()
   for (const [name, fields, more] of [
     ['queue.take', { made: 1, turn: 1, known: 0, leave: 0, tried: 0, peek: true }, {}],
     ['queue.finish', { made: 1, held: [jobs[0]] }, { lease: 1, released: [jobs[1]] }],
@@ -274,21 +273,18 @@ test('each condition needs a term, and level 11', () => {
   ] as const)
     for (const [field, value] of Object.entries(fields)) {
       const data = { ...more, [field]: value }
-      assert.match(write(name, data).description, /needs level 11 of the rules/, `${name} ${field}`)
       assert.equal(write(name, { ...data, term: null }).code, 'bad_request', `${name} ${field}`)
     }
 })
 
-test('a larger meta needs a term and level 11, and fits beside the largest payload', () => {
+test('a larger meta needs a term, and fits beside the largest payload', () => {
   const [small, large] = [LIMITS.meta.bytes, LIMITS.listenerMeta.bytes]
-  for (const [level, hasTerm, bytes, code] of [
-    [LEVELS.fences, true, large, undefined],
-    [LEVELS.fences, true, large + 1, 'too_large'],
-    [LEVELS.fences, false, small + 1, 'too_large'],
-    [LEVELS.terms, true, small, undefined],
-    [LEVELS.terms, true, small + 1, 'unavailable'],
+  for (const [hasTerm, bytes, code] of [
+    [true, large, undefined],
+    [true, large + 1, 'too_large'],
+    [false, small + 1, 'too_large'],
   ] as const) {
-    const given = withListener(true, level)
+    const given = withListener(true)
     const { call, jobs } = given
     const term = hasTerm ? given.term : null
     const job = { meta: { a: 'x'.repeat(bytes - '{"a":""}'.length) }, payload: 'x'.repeat(LIMITS.payloadBytes - 2) }
@@ -297,7 +293,7 @@ test('a larger meta needs a term and level 11, and fits beside the largest paylo
       call('enqueue', { channel: queue, term, jobs: [job] }),
       call('queue.finish', { queue, term, lease, done: [{ n: jobs[0] }], send: [{ channel: queue, ...job }] }),
     ]
-    for (const reply of replies) assert.equal(reply.code, code, `${bytes} bytes at level ${level}`)
+    for (const reply of replies) assert.equal(reply.code, code, `${bytes} bytes`)
   }
 })
 

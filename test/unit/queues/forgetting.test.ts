@@ -1,9 +1,9 @@
 /** Queues beside retention policies and erasures, in the state. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { mayCompact } from '../../../src/compaction/scheduler.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { STORAGE_LIMITS } from '../../../src/protocol/storage.ts'
 import { checkBeginning } from '../../../src/server/queues/beginning.ts'
 import { createApplication, NO_HOST } from '../../../src/services/index.ts'
@@ -12,6 +12,7 @@ import { mayLoad } from '../../../src/services/queues/erased.ts'
 import { isBehind } from '../../../src/services/queues/feed.ts'
 import { loadOf, queryOf } from '../../../src/services/queues/load.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
+import { OLDEST_LEVEL } from '../../../src/upgrade/levels.ts'
 import { createBench } from './harness.ts'
 
 const HOUR = 3_600_000
@@ -106,7 +107,7 @@ test('a new queue waits for a compaction that may remove its jobs, and is not lo
   // Its server did not know of the compaction yet.
   assert.equal(apply('queues', { op: 'set', now, ...exact }), 'unavailable')
   assert.notEqual(state.storage.pending, null)
-  state.level = LEVELS.first
+  state.level = OLDEST_LEVEL
   apply('queues', { op: 'set', now, ...exact })
   assert.equal(state.storage.pending, null)
   const base = cut()

@@ -1,12 +1,11 @@
 /** A listener that hands messages over, for the tests of handovers, the digests of the rules and the fixtures. */
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
 import { createBench } from './harness.ts'
 
 export const QUEUE = 'mail'
 
-export function createListenerBench(settings: Data = {}, sizes: Partial<Sizes> = {}, level: number = LEVELS.handovers) {
+export function createListenerBench(settings: Data = {}, sizes: Partial<Sizes> = {}, level = 18) {
   const bench = createBench(sizes, level)
   const { call, state } = bench
   const { term } = call('listener.hold', { name: 'listener' })
@@ -24,7 +23,7 @@ export function createListenerBench(settings: Data = {}, sizes: Partial<Sizes> =
 }
 
 /** Its lines have every field of a handover, and each of them decides about a lease. */
-export function createHandoverBench(level: number = LEVELS.handovers) {
+export function createHandoverBench(level = 18) {
   const bench = createListenerBench({ concurrency: 4 }, {}, level)
   const { call, hand, finish, term } = bench
   const take = (turn: number, known: number) => call('queue.take', { queue: QUEUE, term, turn, known, max: 5 }).lease

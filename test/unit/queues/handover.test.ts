@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { enqueue } from '../../../src/services/queues/enqueue.ts'
 import { freesJob } from '../../../src/services/queues/shared-commit.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
@@ -142,14 +141,6 @@ test('only a listener of the current term can write these fields, and subscriber
   const { body } = prepare('enqueue', { ...request, lineup: 'fair' })
   const native = prepare('enqueue', { channel: QUEUE, payload: request.payload })
   assert.deepEqual(enqueue.publication!.map(body), enqueue.publication!.map(native.body))
-})
-
-test('below its level, the request is unavailable, and the fields of a line mean nothing', () => {
-  const { hand, apply, request, queue, now } = createListenerBench({}, {}, LEVELS.handovers - 1)
-  assert.match(hand().description, /^term without jobs needs level 18/)
-  const { payload, ...fields } = request
-  assert.equal(apply('publications', { ...fields, term: 99, now, payload }), null)
-  assert.deepEqual([queue.ready.size, queue.leased], [1, 0])
 })
 
 test('the lines and the state are those of the fixtures', () => {

@@ -1,9 +1,8 @@
 /** Held keys, packed jobs with priorities and an inherited step, for the digests of the rules and a fixture. */
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { createRevivalBench } from './revival-state.ts'
 
 /** `top` has inherited the step `first`. Queue `calls` holds the key of all its jobs for a second. */
-export function createHeldBench(level: number = LEVELS.postponing) {
+export function createHeldBench(level = 17) {
   const bench = createRevivalBench(level)
   const { call, middle } = bench
   bench.retry(bench.first)

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { encodeStorage, readStorage } from '../../../src/services/storage/snapshot.ts'
@@ -19,14 +18,14 @@ function setUp(level?: number) {
 }
 
 test('a done job drops its dead steps from level 17 on, and their deaths are still reported', () => {
-  for (const level of [LEVELS.inheritance - 1, LEVELS.inheritance]) {
+  for (const level of [16, 17]) {
     const { call, retry, kill, take, finish, first, middle, leaves } = setUp(level)
     call('channel', { channel: 'reports' })
     call('queue.set', { queue: 'leaves', dead_to: 'reports' })
     retry(first)
     kill(take('leaves'), 'no')
     finish(middle)
-    const counts = level < LEVELS.inheritance ? [2, 0, 1] : [0, 2, 1]
+    const counts = level < 17 ? [2, 0, 1] : [0, 2, 1]
     assert.deepEqual([leaves.dead, leaves.dropped, leaves.deaths!.unreported.length], counts)
   }
 })
@@ -81,7 +80,7 @@ function withSteps(steps: object[], priority = 0, level?: number, waits = false)
 
 test('a step that is dead in its lease goes with its done parent, unless an outage may explain that', () => {
   for (const hadOutage of [false, true]) {
-    const { bench, n, lease, steps } = withSteps([{}], 0, LEVELS.inheritance)
+    const { bench, n, lease, steps } = withSteps([{}], 0, 17)
     bench.call('queue.take', { queue: 's' })
     if (hadOutage) bench.state.queues.uptime.provenAt = bench.now
     bench.now += 2000
@@ -128,10 +127,9 @@ test('a worker that names no steps drops all if it takes with waits, and otherwi
   }
 })
 
-test('level 17 refuses the list, and a lease from that level drops nothing after the rise', () => {
-  const { call, finish, left, dead } = withDeadSteps([{}], LEVELS.inheritance, true)
-  assert.match(finish({ received: [] }).description, /^received needs level 18/)
-  call('(rules)', { level: LEVELS.receivedErrors })
+test('a lease from level 17 drops nothing after the rise', () => {
+  const { call, finish, left, dead } = withDeadSteps([{}], 17, true)
+  call('(rules)', { level: 18 })
   assert.deepEqual([finish({}).status, left()], ['OK', dead])
 })
 
@@ -147,7 +145,7 @@ test('a step that is dead in its lease goes only if the handler has received tha
 
 test('a dead step that stays passes to the heir, goes with its drop, and outlives its result', () => {
   for (const isDropped of [false, true]) {
-    const { state, call, drop, first, middle, top } = setUp(LEVELS.receivedErrors)
+    const { state, call, drop, first, middle, top } = setUp(18)
     const finish = ({ queue, lease, n }: Running, received: number[]) =>
       call('queue.finish', { queue, lease, done: [{ n }], received })
     finish(middle, [first.n])
@@ -198,7 +196,7 @@ test('the stored lines of level 18 give the stored state, which still knows its 
     'policies-level-18.bin': Buffer.concat(encodeStorage(state.storage)),
   }
   if (process.env.UPDATE) for (const [name, bytes] of Object.entries(files)) writeFileSync(fixture(name), bytes)
-  const replay = createBench({}, LEVELS.receivedErrors)
+  const replay = createBench({}, 18)
   for (const line of readFileSync(fixture('received-level-18.jsonl'), 'utf8').trimEnd().split('\n')) {
     const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
     replay.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 
@@ -14,7 +13,7 @@ const PLAIN = {}
 const LOW = { yields: 4 }
 
 /** A queue with these jobs, in this order. Its functions take and return the jobs' names. */
-function queueOf(lineup: string, jobsByName: Record<string, Data>, level: number = LEVELS.lineups) {
+function queueOf(lineup: string, jobsByName: Record<string, Data>, level = 17) {
   const names = Object.keys(jobsByName)
   const jobs = Object.values(jobsByName)
   const { call, state } = createBench({}, level)
@@ -76,9 +75,4 @@ test('a delivery order outlasts per_key, and forgets the jobs that have left', (
   for (const name of ['low', 'plain', 'high']) requeue(name)
   call('queue.purge', { queue: 'q' })
   assert.deepEqual(queue().lineup!.store().returns, [])
-})
-
-test('an earlier level has no delivery order, and no low priorities', () => {
-  const { take, queue } = queueOf('strict', { low: LOW, plain: PLAIN }, LEVELS.fairJobs)
-  assert.deepEqual([take(1), queue().lineup], [['low'], undefined])
 })

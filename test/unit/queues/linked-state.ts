@@ -1,8 +1,7 @@
 /** A state with links of every kind, for the digests of the rules and the fixture of level 12. */
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { createBench } from './harness.ts'
 
-export function createLinkedBench(level: number = LEVELS.workflows) {
+export function createLinkedBench(level = 12) {
   const bench = createBench({ ready: 8, tail: 100, load: 2 }, level)
   const { call } = bench
   for (const queue of ['parents', 'steps']) call('queue.set', { queue })

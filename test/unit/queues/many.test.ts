@@ -1,20 +1,19 @@
 /** Thousands of queues. The jobs of other queues are played by raising the count of all. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { leasingQueues, nonEmptyQueues, takeChanged } from '../../../src/services/queues/activity.ts'
 import { queryOf } from '../../../src/services/queues/load.ts'
 import { freeCapacityFor } from '../../../src/services/queues/memory-limits.ts'
 import { createBench } from './harness.ts'
 
-function withQueues(count: number, level: number = LEVELS.manyQueues) {
+function withQueues(count: number, level = 15) {
   const bench = createBench({}, level)
   for (let i = 0; i < count; i++) assert.equal(bench.call('queue.set', { queue: `q${i}` }).status, 'OK')
   return bench
 }
 
 test('the limits of earlier releases hold until level 15', () => {
-  const { call, state } = withQueues(999, LEVELS.largeValues)
+  const { call, state } = withQueues(999, 14)
   const [{ channels }, ms] = [state.storage.policies, 3_600_000]
   const codeWith = (policies: number, service: string, data: Record<string, unknown>) => {
     while (channels.size < policies) channels.set(`c${channels.size}`, { ms, bytes: 0 })
@@ -26,7 +25,7 @@ test('the limits of earlier releases hold until level 15', () => {
     ...['last', 'more'].map((queue) => call('queue.set', { queue }).code),
   ]
   assert.deepEqual(ask(), ['too_large', 'too_large', undefined, 'too_large'])
-  call('(rules)', { level: LEVELS.manyQueues })
+  call('(rules)', { level: 15 })
   assert.deepEqual(ask(), Array(4).fill(undefined))
 })
 

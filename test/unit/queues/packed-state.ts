@@ -1,10 +1,9 @@
 /** A state with rows in every table, for the digests of the rules and the fixture of level 17. */
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { lastCountOf } from '../../../src/services/queues/ages.ts'
 import { createBench } from './harness.ts'
 
 /** Queue `q` has three delayed jobs in its `backlog`. The first is dropped, and the second is retried. */
-export function createPackedBench(level: number = LEVELS.ageing) {
+export function createPackedBench(level = 17) {
   const bench = createBench({ ready: 4, load: 4 }, level)
   const { call, apply, now } = bench
   const add = (channel: string, length: number, more = (_: number) => ({})): number[] =>

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { forgetMessage } from '../../../src/services/queues/forget.ts'
 import { forgetKey } from '../../../src/services/queues/keys/erasure.ts'
 import { Table } from '../../../src/services/queues/packing/table.ts'
@@ -56,7 +55,7 @@ test('a table has the rows of a sorted list, and a snapshot does not change with
 for (let seed = 1; seed <= 4; seed++)
   test(`random requests get the same answers with and without packing (${seed})`, () => {
     const random = createRandom(seed)
-    const [plain, packing] = [createBench({}, LEVELS.fairJobs), createBench()]
+    const [plain, packing] = [createBench({}, 16), createBench()]
     // So many queues leave each only one idle job in memory.
     const crowd = () => Object.defineProperty(packing.state.queues.byName, 'size', { value: 9999 })
     const both = (service: string, data: object) => {
@@ -194,9 +193,9 @@ for (const every of [1, 2, 20])
   })
 
 test('the rise of the level packs the jobs of a queue that has no further events', () => {
-  const { bench, add } = small(LEVELS.fairJobs)
+  const { bench, add } = small(16)
   const jobs = add(() => ({ key: 'k' }))
-  bench.call('(rules)', { level: LEVELS.ageing })
+  bench.call('(rules)', { level: 17 })
   assert.deepEqual([bench.state.queues.entries, drain(bench)], [1, jobs])
 })
 

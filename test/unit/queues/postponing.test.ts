@@ -4,7 +4,6 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { forgetKey } from '../../../src/services/queues/keys/erasure.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
@@ -88,7 +87,7 @@ test('the longest hold counts, until a retry or the erasure of the key ends it',
   assert.deepEqual([q.queue().keyHolds, q.queue().jobs.size], [undefined, 0])
 })
 
-test('a postponement revives no dead job, and needs its level', () => {
+test('a postponement revives no dead job', () => {
   const q = setUp({ lease_ms: 1000 })
   q.add('a')
   const job = q.take()!
@@ -97,9 +96,6 @@ test('a postponement revives no dead job, and needs its level', () => {
   assert.equal(q.postpone(job).code, 'lease_lost')
   q.take()
   assert.deepEqual([q.bench.apply(late.log, late.body), q.queue().dead], ['lease_lost', 1])
-  const old = setUp({ per_key: 1 }, LEVELS.postponing - 1)
-  old.add('a')
-  assert.deepEqual([old.postpone(old.take()!).code, old.add('a', { priority: 1 })], ['unavailable', undefined])
 })
 
 test('with per_key, a priority overtakes the ready and packed jobs of its key; without it, the order holds', () => {

@@ -4,7 +4,6 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { readHead } from '../../../src/core/records/head.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
 import { nextChange } from '../../../src/services/queues/leasing.ts'
@@ -220,27 +219,6 @@ test('each limit is refused just above it, with the field that is wrong', () => 
     assert.match(`${code} ${description}`, refusal)
   }
   assert.equal(bench.lines.length, lines)
-})
-
-test('below its level, each addition is unavailable, and progress is left out', () => {
-  const { call, lines } = createBench({}, LEVELS.fairAttempts)
-  const job = { channel: queue, payload: 1 }
-  call('queue.set', { queue })
-  const { n } = call('enqueue', job)
-  const { lease } = call('queue.take', { queue })
-  const requests: [string, object][] = [
-    ...[{ priority: 1 }, { meta: {} }].map((more): [string, object] => ['enqueue', { ...job, ...more }]),
-    ...[{ attempts: 0 }, { concurrency: 1 }, { timeout_ms: 0 }, { rate: { max: 0 } }].map((more): [string, object] => [
-      'queue.set',
-      { queue, ...more },
-    ]),
-    ['enqueue', { channel: queue, jobs: [{ payload: 1 }] }],
-    ['queue.finish', { queue, lease, done: [{ n }], send: [{ ...job, dedupe: 'a' }] }],
-    ['queue.purge', { queue }],
-  ]
-  for (const [service, request] of requests) assert.match(call(service, { ...request }).description, /needs level 9/)
-  assert.equal(call('queue.extend', { queue, lease, progress: [{ n, value: 1 }] }).status, 'OK')
-  assert.doesNotMatch(lines.at(-1)!, /progress/)
 })
 
 test('a stored state with priorities, a rate and a time limit is read, and written alike', () => {

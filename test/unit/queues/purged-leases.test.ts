@@ -3,14 +3,13 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 
 const queue = 'q'
 
 /** A listener holds the job `held`, and a native worker the job `native`, when the queue is purged. */
-function purged(level: number = LEVELS.fewerCommits, by: 'program' | 'listener' = 'program') {
+function purged(level = 13, by: 'program' | 'listener' = 'program') {
   const { call, state } = createBench({}, level)
   const { term } = call('listener.hold', { name: 'listener' })
   call('queue.set', { queue, attempts: 0 })
@@ -27,7 +26,7 @@ function purged(level: number = LEVELS.fewerCommits, by: 'program' | 'listener' 
 }
 
 test("a released job stays below level 13, and after the listener's own purge", () => {
-  for (const { held, release, isOpen } of [purged(LEVELS.workflows), purged(LEVELS.fewerCommits, 'listener')]) {
+  for (const { held, release, isOpen } of [purged(12), purged(13, 'listener')]) {
     release(held)
     assert.ok(isOpen(held))
   }

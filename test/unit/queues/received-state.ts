@@ -1,10 +1,9 @@
 /** What level 18 adds to the state and the lines of queues, for the digests of the rules and the fixtures. */
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { createRevivalBench } from './revival-state.ts'
 
 const HOUR = 3_600_000
 
-export function createReceivedBench(level: number = LEVELS.receivedErrors) {
+export function createReceivedBench(level = 18) {
   const bench = createRevivalBench(level)
   const { call, take, kill, killParents, retry, first, middle } = bench
   // `middle` is revived, and is then done with one dead step that it names, and one that `top` inherits.

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { forget } from '../../../src/services/forget.ts'
 import { backlogQuestionIn } from '../../../src/services/queues/backlog-question.ts'
@@ -46,7 +45,6 @@ test('Q98: a queue keeps its kind, and refuses the requests of the other', () =>
     call('workflow:skip', { queue: 'orders', n: job.n }),
   ])
     assert.equal(reason, 'wrong_kind')
-  assert.match(createBench({}, 17).call('queue.set', { queue: 'a', workflow: true }).description, /needs level 18/)
 })
 
 test('Q99: an id outlasts the ring, also in a backlog, and is remembered after the end', () => {
@@ -83,7 +81,7 @@ test('Q99: the ids of an erased channel are free, although an old one was the la
 })
 
 test('Q99: an open job of a plain queue keeps its name from level 18 on, until it closes', () => {
-  for (const level of [17, LEVELS.records]) {
+  for (const level of [17, 18]) {
     const { call, state } = createBench({ dedupe: 4 }, level)
     for (const queue of ['subs', 'others']) call('queue.set', { queue })
     const { n } = call('enqueue', { channel: 'subs', payload: 0, dedupe: 'ana', dedupe_until: 'closed' })
@@ -134,7 +132,7 @@ test('Q99: a plain job keeps its name in a backlog, also through a snapshot, and
 test('Q99: a name from below level 18 stays if its job is loaded', () => {
   const { state, add, flood, known } = createBacklogBench({ ready: 3 }, 17)
   for (const name of ['loaded', 'in the backlog']) add(name)
-  state.level = LEVELS.records
+  state.level = 18
   add('later')
   state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
   flood()
@@ -503,12 +501,12 @@ test('Q109: a retry of all dead jobs that is overtaken by their parent is repeat
 test('the stored lines of level 18 give the stored state, in which a workflow goes on', () => {
   const fixture = (ending: string): URL =>
     new URL(`../../../../test/vectors/records-level-18.${ending}`, import.meta.url)
-  const { bench, state, endless, order, outcomes, signal, take } = createFilledRecordBench(LEVELS.records)
+  const { bench, state, endless, order, outcomes, signal, take } = createFilledRecordBench(18)
   if (process.env.UPDATE) {
     writeFileSync(fixture('jsonl'), bench.lines.join(''))
     writeFileSync(fixture('bin'), Buffer.concat(encodeQueues(state.queues)))
   }
-  const replay = createBench(SMALL, LEVELS.records)
+  const replay = createBench(SMALL, 18)
   const stored = readFileSync(fixture('bin'))
   for (const line of readFileSync(fixture('jsonl'), 'utf8').trimEnd().split('\n')) {
     const { clock, origin, seq, id, time, ...body } = JSON.parse(line)

@@ -1,7 +1,6 @@
 /** What a `queue.set` may do to the retention policy of a channel that exists. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { createBench } from './harness.ts'
 
 const HOUR = 3_600_000
@@ -74,11 +73,10 @@ test("no program changes an operator's policy, or shares one with the listener",
   assert.deepEqual(set({ keep_ms: 2 * HOUR }).keeps, { ms: HOUR, bytes: 0, by: 'operator' })
 })
 
-test('a policy from an earlier level can be lengthened from level 18 on, and its size counts what it has counted', () => {
-  const { call, set, policy, state } = setUp({ keep_ms: HOUR, keep_bytes: MIB }, LEVELS.fairJobs)
+test('a policy from an earlier level can be lengthened, and its size counts what it has counted', () => {
+  const { call, set, policy, state } = setUp({ keep_ms: HOUR, keep_bytes: MIB }, 16)
   const longer = { keep_ms: 2 * HOUR, keep_bytes: MIB }
   call('(rules)', { level: state.level + 1 })
-  assert.match(set(longer).description, /level 18.*compasso keep c 2h --size 1048576B$/)
   call('(rules)', { level: state.level + 1 })
   assert.deepEqual([set(longer).keeps.ms, policy().countsJobs], [2 * HOUR, undefined])
 })

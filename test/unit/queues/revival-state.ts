@@ -1,5 +1,4 @@
 /** A workflow of three tiers, for the tests of revivals, the digests of the rules and the fixture of level 17. */
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { createBench } from './harness.ts'
 
 export type Running = { queue: string; n: number; lease: number }
@@ -7,7 +6,7 @@ export type Running = { queue: string; n: number; lease: number }
 export const deathOf = ({ n, queue }: Running): string => `step "s": job ${n} of queue "${queue}" is dead: no`
 
 /** `top` and its step `middle` run. The steps of `middle`, `first` and `second`, are dead. */
-export function createRevivalBench(level: number = LEVELS.revivals) {
+export function createRevivalBench(level = 17) {
   const bench = createBench({}, level)
   const { call } = bench
   const take = (queue: string): Running => {

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import type { QueueState } from '../../../src/services/queues/types.ts'
 import { noteRevival } from '../../../src/services/queues/workflows/first-retry.ts'
@@ -81,17 +80,6 @@ for (const isDone of [false, true])
     assert.deepEqual(dead(state), [0, 1, 1])
   })
 
-test('a parent that has died below level 17 needs a retry of its own', () => {
-  const { state, call, lines, first, top, killParents, retry } = createRevivalBench(LEVELS.fairJobs)
-  killParents()
-  assert.doesNotMatch(lines.join(), /dead_steps/)
-  call('(rules)', { level: LEVELS.revivals })
-  retry(first)
-  assert.deepEqual(dead(state), [1, 1, 1])
-  retry(top)
-  assert.deepEqual(dead(state), [0, 0, 0])
-})
-
 test('the search for steps covers the running attempt of a revived parent', () => {
   const spans = new LeasedSpans(1)
   spans.add({ n: 5, op: 'finish', lease: 2, failed: [{ n: 1, attempt: 1 }] })
@@ -107,7 +95,7 @@ test('the stored lines of level 17 give the stored state, in which a retry reviv
     writeFileSync(fixture('jsonl'), lines.join(''))
     writeFileSync(fixture('bin'), Buffer.concat(encodeQueues(state.queues)))
   }
-  const [replay, stored] = [createBench({}, LEVELS.revivals), readFileSync(fixture('bin'))]
+  const [replay, stored] = [createBench({}, 17), readFileSync(fixture('bin'))]
   for (const line of readFileSync(fixture('jsonl'), 'utf8').trimEnd().split('\n')) {
     const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
     replay.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
@@ -119,7 +107,7 @@ test('the stored lines of level 17 give the stored state, in which a retry reviv
 })
 
 /** `middle` and `top` have died of `first`, whose retry has revived both. */
-function withRevivedParents(level: number = LEVELS.revivedParents) {
+function withRevivedParents(level = 18) {
   const bench = createRevivalBench(level)
   const { call, first, second } = bench
   const finish = ({ queue, lease, n }: Running) => call('queue.finish', { queue, lease, done: [{ n }] }).status
@@ -132,11 +120,11 @@ function withRevivedParents(level: number = LEVELS.revivedParents) {
 }
 
 test('from level 18 on, the first retry of a revived parent that is done is answered OK, and runs nothing', () => {
-  for (const level of [LEVELS.revivals, LEVELS.revivedParents]) {
+  for (const level of [17, 18]) {
     const { state, take, finish, retry, middle, top } = withRevivedParents(level)
     for (const queue of ['leaves', 'middle', 'top']) finish(take(queue))
     state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
-    const first = level < LEVELS.revivedParents ? 'not_found' : 'OK'
+    const first = level < 18 ? 'not_found' : 'OK'
     assert.equal(retry(top, { dead_since: Number.MAX_SAFE_INTEGER }), 'not_found')
     assert.deepEqual([retry(top), retry(middle), retry(top)], [first, first, 'not_found'])
     for (const queue of ['middle', 'top']) assert.equal(state.queues.byName.get(queue)!.jobs.size, 0)
@@ -165,7 +153,7 @@ test('that retry starts the parent anew if it has died again, or may have seen a
   again.retry(again.middle)
   assert.deepEqual(dead(again.state), [0, 0, 0])
 
-  const { state, call, killParents, retry, take, first } = createRevivalBench(LEVELS.revivedParents)
+  const { state, call, killParents, retry, take, first } = createRevivalBench(18)
   killParents()
   retry(first)
   const { queue, lease, n } = take('middle')

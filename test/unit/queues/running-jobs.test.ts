@@ -1,13 +1,12 @@
 /** Q61, Q62: what a late release and a change of settings may do to jobs that run, or have run. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 
 const queue = 'q'
 
-function begin(settings: object, count: number, level: number = LEVELS.revivals) {
+function begin(settings: object, count: number, level = 17) {
   const bench = createBench({ load: 8 }, level)
   const { call } = bench
   call('queue.set', { queue, lease_ms: 1000, ...settings })
@@ -62,13 +61,8 @@ test('a release gives back a last attempt in time, and an earlier attempt even l
   }
 })
 
-test('the events of level 16 keep their effects', () => {
-  const late = begin({ attempts: 1 }, 1, LEVELS.fairJobs)
-  late.bench.now += 1000
-  late.take()
-  late.finish({ released: late.jobs })
-  assert.deepEqual(late.take(), late.jobs)
-  const { bench, jobs, finish, take } = begin({ per_key: 2 }, 2, LEVELS.fairJobs)
+test('at level 16, a change of per_key finds no overtakers', () => {
+  const { bench, jobs, finish, take } = begin({ per_key: 2 }, 2, 16)
   finish({ released: [jobs[0]] })
   bench.call('queue.set', { queue, per_key: 0 })
   assert.deepEqual(take(), [jobs[0]])

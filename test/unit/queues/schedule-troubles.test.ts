@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { hiddenBy } from '../../../src/protocol/erasure.ts'
-import { LEVELS, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
+import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { lineageBelow } from '../../../src/protocol/lineage.ts'
 import { type Caller, NO_RIGHTS } from '../../../src/protocol/rights.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
@@ -153,7 +153,7 @@ for (const [cron, local, next] of [
     assert.deepEqual([at(HOUR), view().next - START], [[[HOUR, 0]], next])
   })
 
-for (const level of [LEVELS.fullJobs, NEWEST_LEVEL]) {
+for (const level of [9, NEWEST_LEVEL]) {
   test(`a schedule goes on after its clock was 400 days ahead at level ${level}`, () => {
     const { set, at, state, warnings } = setUp(level)
     set()
@@ -211,7 +211,6 @@ test('without overlap, a schedule waits for its last job, makes no events meanwh
   assert.deepEqual([at(4000), view().problem], [[[2000, 2]], undefined])
   work('done')
   assert.deepEqual(at(5000), [[5000, 0]])
-  assert.match(setUp(LEVELS.fences).set({ overlap: false }).description, /overlap needs level 12/)
 })
 
 test('behind a backlog, a job that is not loaded counts as open, and an urgent one that is done does not', () => {
@@ -300,16 +299,15 @@ test("a schedule stops with its key's right, and goes on when that returns or an
   assert.deepEqual([at(3000), view().owner.key], [[[3000, 0]], 'bb'])
 })
 
-test('a schedule of a lower level belongs to the first key that sets it again', () => {
-  const { set, view, state } = setUp(LEVELS.fences)
-  set({}, keyOf('aa'))
-  state.level = NEWEST_LEVEL
+test('a stored schedule without an owner belongs to the first key that sets it again', () => {
+  const { set, view } = setUp()
+  set()
   assert.deepEqual([view().owner, set({}, keyOf('aa')).status, view().owner?.key], [undefined, 'OK', 'aa'])
 })
 
 test('payloads count in bytes, and stored ones above the limit can still be set again', () => {
   const large = (index: number) => ({ schedule: `s${index}`, payload: '語'.repeat(86_000) })
-  const [fresh, old] = [setUp(), setUp(LEVELS.fences)]
+  const [fresh, old] = [setUp(), setUp(11)]
   const accepted = [fresh, old].map(
     ({ set }) => seconds(39).filter((index) => set(large(index)).status === 'OK').length,
   )
@@ -325,11 +323,10 @@ test('an erased schedule is gone at once, and its name is closed until the compa
   assert.deepEqual([view(), set().code], [undefined, 'unavailable'])
   cut()
   assert.equal(set().status, 'OK')
-  assert.match(setUp(LEVELS.fences).call('(erase)', subject).description, /needs level 12/)
 })
 
 test('a stored schedule with an owner, a last job and a place that it has left is read, and written alike', () => {
-  const { set, at, state } = setUp(LEVELS.workflows)
+  const { set, at, state } = setUp(12)
   set({ ...DAILY, timezone: 'Asia/Tokyo', overlap: false }, keyOf('aa'))
   at(0, 400 * DAY, 0)
   const bytes = Buffer.concat(encodeQueues(state.queues))
@@ -354,7 +351,7 @@ test('from level 16 on, schedules with one name have their own times, jobs and o
     ({ job, owner }: { job: number; owner: Data }) => `${JSON.parse(lines[job - 1]!).channel} ${owner.key}`,
   )
   assert.deepEqual(seen, ['q aa', 'r bb'])
-  const old = withNamesakes(LEVELS.manyQueues)
+  const old = withNamesakes(15)
   old.apply('publications', { channel: 'q', schedule: 's', payload: 1 })
   assert.deepEqual([old.second.code, old.view().job], ['already_exists', old.lines.length])
 })
@@ -401,7 +398,6 @@ test("the erasure of one channel's schedule leaves its namesake, and that one's 
   assert.deepEqual([...hidden('q'), ...hidden('r')], [true, true, false, false])
   call('(erase)', { kind: 'schedule', schedule: 's' })
   assert.deepEqual([listed(), hidden('r')], [[], [true, true]])
-  assert.match(setUp(LEVELS.manyQueues).call('(erase)', subject).description, /needs level 16/)
 })
 
 for (const until of ['taken', 'closed'])
@@ -425,11 +421,10 @@ for (const until of ['taken', 'closed'])
     assert.deepEqual([at(4000), view().problem], [[[2000, 2]], undefined])
     call('queue.delete', { queue: 'q' })
     assert.deepEqual([at(5000), view().problem.reason], [[], 'no_queue'])
-    assert.match(setUp(LEVELS.manyQueues).set({ dedupe_until: until }).description, /dedupe_until needs level 16/)
   })
 
 test('if another job takes the name just after a fire, the next job counts its times, also from a stored state', () => {
-  const { set, at, apply, call, work, state } = withNamesakes(LEVELS.fairJobs)
+  const { set, at, apply, call, work, state } = withNamesakes(16)
   const naming = { dedupe: 'd', dedupe_until: 'closed' }
   const fire = (missed: number, next: number) => {
     const follows = state.queues.schedules.byId.get('s\nq')!.n

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Manifest } from '../../../src/compaction/manifest.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { showPayload } from '../../../src/protocol/payload/shown.ts'
 import { createCompletion, type Files } from '../../../src/server/queues/completion.ts'
 import { readDeadGroups } from '../../../src/server/queues/dead-groups.ts'
@@ -191,14 +190,6 @@ test('an action on a group touches no job that has lived since it was counted', 
     bench.now += 3_600_000
   }
   assert.equal(call('queue.retry', { ...counted, dead_since: (await groups()).dead_since }).status, 'OK')
-})
-
-test('below its level, the condition stays out of the event', () => {
-  const { add, bench, call, kill } = setUp({}, LEVELS.fairJobs - 1)
-  const counted = { queue: 'q', jobs: [add(1)], dead_since: 99 }
-  assert.equal(call('queue.drop', counted).code, 'not_found')
-  kill(1, () => 'no')
-  assert.ok(!('dead_since' in bench.prepare('queue.drop', counted).body))
 })
 
 test('only a JSON body from AMQP loses its quotes', () => {

@@ -8,7 +8,6 @@ import { ReplicatedQueues } from '../../../src/amqp/listener/queues/replicated.t
 import { SavedRoutes } from '../../../src/amqp/listener/saved.ts'
 import type { Term } from '../../../src/amqp/listener/term.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { restoreState, stateBytes } from '../../../src/services/snapshot.ts'
 import { plainProperties } from '../../support/plain-properties.ts'
 import { createBench, START } from './harness.ts'
@@ -21,13 +20,13 @@ const linesOf = (name: string) =>
     .map((line) => JSON.parse(line))
 
 test('the stored events of level 11 give the stored state', () => {
-  const { apply, state } = createBench({}, LEVELS.fences)
+  const { apply, state } = createBench({}, 11)
   for (const { log, body, code } of linesOf('fences-level-11.jsonl')) assert.equal(apply(log, body), code)
   assert.deepEqual(stateBytes(state), read('fences-level-11.bin'))
 })
 
 test('a stored state keeps its last take, its watch and its closing channel', () => {
-  const { call, state } = createBench({}, LEVELS.fences)
+  const { call, state } = createBench({}, 11)
   restoreState(read('fences-level-11.bin'), state)
   assert.deepEqual(stateBytes(state), read('fences-level-11.bin'))
   const { term } = call('listener', {})
@@ -37,7 +36,7 @@ test('a stored state keeps its last take, its watch and its closing channel', ()
 })
 
 test('a stored state keeps its earlier peeks', () => {
-  const { call, state } = createBench({}, LEVELS.fences)
+  const { call, state } = createBench({}, 11)
   restoreState(read('peeks-level-11.bin'), state)
   assert.deepEqual(stateBytes(state), read('peeks-level-11.bin'))
   const { term } = call('listener.hold', { name: 'a' })

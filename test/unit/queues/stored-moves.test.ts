@@ -3,14 +3,13 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { encodeQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 
 const read = (name: string) => readFileSync(join(import.meta.dirname, '../../../../test/vectors', name))
 
 test('the stored lines of a schedule that has gone back with the clocks, and returned, give the stored state', () => {
-  const bench = createBench({}, LEVELS.fairJobs)
+  const bench = createBench({}, 16)
   const lines = `${read('moves-level-16.jsonl')}`
     .trimEnd()
     .split('\n')

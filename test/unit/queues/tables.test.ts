@@ -73,9 +73,9 @@ for (const setting of SETTINGS) {
     assert.equal(reported(), initial)
   })
 
-  if ('since' in setting)
+  if ('since' in setting && setting.since !== undefined)
     test(`the setting ${name} is refused below its level`, () => {
-      const bench = createBenchWithQueue({}, setting.since - 1)
+      const bench = createBenchWithQueue({}, setting.since! - 1)
       assert.equal(bench.call('queue.set', { queue: QUEUE, [name]: samplesOf(setting)[0] }).code, 'unavailable')
     })
 }
@@ -177,13 +177,4 @@ test('the Python package takes every setting, and every field that a sender can 
   const settings = [...SETTINGS.map(({ name }) => name), 'from_', 'keep_ms']
   assert.deepEqual(pythonMembersOf('Settings').sort(), settings.sort())
   for (const { name } of SENT_NUMBERS) assert.ok(pythonMembersOf('StepOptions').includes(name), name)
-})
-
-test('the Python package knows the level that each setting and each new field needs', () => {
-  const features = [...pythonSource('_features.py').matchAll(/Feature\(\s*(\d+), r"(.+)"/g)]
-  const levelOf = (name: string): number => Number(features.find((row) => new RegExp(`^(${row[2]})$`).test(name))?.[1])
-  for (const setting of SETTINGS)
-    if ('since' in setting) assert.equal(levelOf(`queue.set ${setting.name}`), setting.since, setting.name)
-  for (const { name, since } of SENDER_EXTENSIONS)
-    for (const request of ['enqueue', 'send']) assert.equal(levelOf(`${request} ${name}`), since, name)
 })

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { createApplication, NO_HOST, type State } from '../../../src/services/index.ts'
 import type { Kit } from '../../../src/services/kit.ts'
@@ -185,7 +184,7 @@ test("a program deletes no channel that was made otherwise, or to which an opera
 })
 
 test("only a listener deletes a listener's channel, also when no route names it", () => {
-  const { bench, call, term } = withListener(LEVELS.workflows)
+  const { bench, call, term } = withListener(12)
   const policy = { keep_ms: 24 * HOUR, keep_bytes: 100_000_000, deletable: true }
   call('queue.set', { queue: 'amqp', ...policy, term })
   call('queue.set', { queue: 'native', ...policy })
@@ -214,21 +213,6 @@ test('keep_bytes can be repeated but not changed, and yields to a default that m
     'default',
   ])
   assert.deepEqual(call('queue.set', asked).keeps, { ms: 2 * HOUR, bytes: 0, by: 'default' }, 'its age still holds')
-})
-
-test('below level 10, each of its requests is unavailable', () => {
-  const { call } = createBench({}, LEVELS.fullJobs)
-  call('queue.set', { queue })
-  for (const [name, data] of [
-    ['listener.hold', { name: 'a' }],
-    ['routes', {}],
-    ['channel.delete', { channel: queue }],
-    ['queue.take', { queue, upto: 1 }],
-    ['queue.take', { queue, term: 1 }],
-    ['queue.set', { ...DELETABLE, queue: 'other' }],
-    ['queue.set', { queue: 'other', keep_ms: HOUR, keep_bytes: 1 << 20 }],
-  ] as const)
-    assert.match(call(name, data).description, /needs level 10 of the rules/, name)
 })
 
 test('a plug-in with the file routes.jsonl or the service channel.delete keeps queues and erasures', () => {

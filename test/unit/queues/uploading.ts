@@ -1,10 +1,9 @@
 /** A queue, and uploads for it. */
 import assert from 'node:assert/strict'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { createBench } from './harness.ts'
 
-export function createUploadBench(level: number = LEVELS.largeValues) {
+export function createUploadBench(level = 14) {
   const bench = createBench({}, level)
   bench.call('queue.set', { queue: 'q' })
   let count = 0
@@ -20,7 +19,7 @@ export function createUploadBench(level: number = LEVELS.largeValues) {
 }
 
 /** Has every kind of line, and leaves uploads that are incomplete, claimed and abandoned. */
-export function createFilledUploadBench(level: number = LEVELS.largeValues) {
+export function createFilledUploadBench(level = 14) {
   const bench = createUploadBench(level)
   const { call, upload, apply, prepare } = bench
   call('queue.set', { queue: 'steps' })

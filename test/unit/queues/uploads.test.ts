@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { restorePiece, storePiece } from '../../../src/protocol/piece.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
@@ -89,10 +88,6 @@ test('queues names a large job that no worker takes', () => {
   assert.equal(after(5000), call('queue.jobs', { queue }).jobs[0].n)
   call('queue.set', { queue, paused: true })
   assert.equal(after(5000), undefined, 'the queue is paused')
-})
-
-test('uploads wait for level 14', () => {
-  assert.match(createUploadBench(LEVELS.fewerCommits).call('upload:begin', BEGIN).description, /needs level 14/)
 })
 
 test('the lines and the state of level 14 are written alike, and a stored upload can be completed', () => {

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import type { EndedSteps } from '../../../src/protocol/steps.ts'
 import { forget } from '../../../src/services/forget.ts'
@@ -295,7 +294,7 @@ test('at its share, a queue refuses new workflows, but the begun ones finish, an
   assert.equal(state.queues.waiting.rows, 2)
 })
 
-test('bad input and the limits of one job get clear errors, and an earlier level stores nothing', () => {
+test('bad input and the limits of one job get clear errors', () => {
   const { bench, begin, wait, signal } = createWaitingBench()
   const job = begin()
   assert.match(wait(job, { kind: 'sleep', name: 'a' }).description, /a sleep needs ms/)
@@ -308,21 +307,16 @@ test('bad input and the limits of one job get clear errors, and an earlier level
   const waits = Array.from({ length: LIMITS.waits.ofJob - 1 }, (_, index) => sleep(1, index))
   bench.apply('queues', { op: 'wait', queue: 'orders', now: START, lease: job.lease, jobs: [job.n], waits })
   assert.match(wait(job, waitFor('b')).description, /at most 10000 waits/)
-  const old = createWaitingBench({}, {}, LEVELS.fairJobs)
-  const held = old.begin()
-  for (const { description } of [old.wait(held, sleep(1)), old.park(held), old.signal(held.n, 'a')])
-    assert.match(description, /needs level 17/)
-  assert.doesNotMatch(old.bench.lines.join(), /waits/)
 })
 
 test('the stored lines of level 17 give the stored state, in which a signal wakes its job', () => {
   const fixture = (ending: string): URL => new URL(`../../../../test/vectors/waits-level-17.${ending}`, import.meta.url)
-  const { bench, state, approved, take, read, signal } = createFilledWaitingBench(LEVELS.waits)
+  const { bench, state, approved, take, read, signal } = createFilledWaitingBench(17)
   if (process.env.UPDATE) {
     writeFileSync(fixture('jsonl'), bench.lines.join(''))
     writeFileSync(fixture('bin'), Buffer.concat(encodeQueues(state.queues)))
   }
-  const replay = createBench(SMALL, LEVELS.waits)
+  const replay = createBench(SMALL, 17)
   const stored = readFileSync(fixture('bin'))
   for (const line of readFileSync(fixture('jsonl'), 'utf8').trimEnd().split('\n')) {
     const { clock, origin, seq, id, time, ...body } = JSON.parse(line)

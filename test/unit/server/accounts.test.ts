@@ -81,7 +81,10 @@ function eraseAna(hash: string | null, token: string, isLogKept = false): Promis
   const app = createApplication()
   const state = app.create()
   state.users.add('ana')
-  if (hash !== null) state.passwords.set('ana', hash)
+  if (hash !== null) {
+    state.passwords.set('ana', hash)
+    state.claims.set('ana', {} as never)
+  }
   return new Promise((resolve) => {
     const onRequests = (requests: ClientRequest[]): void => {
       for (const { service, data, replyTo } of requests)

@@ -5,7 +5,6 @@ import { fitMemory } from '../../../src/platform/base/memory.ts'
 import { createCapWarnings } from '../../../src/platform/metrics/caps.ts'
 import { describeUse, fillingCaps } from '../../../src/protocol/caps.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 import { STATE_CAPS } from '../../../src/services/caps.ts'
 import { createBench } from '../queues/harness.ts'
 
@@ -65,5 +64,4 @@ test('names of RPC services can be freed', () => {
   const forget = (name: string): string => call('service:forget', { name }).code ?? `${state.served.length}`
   assert.deepEqual(['test-1', 'test-1', '*'].map(forget), ['999', 'not_found', 'bad_request'])
   assert.deepEqual([call('serve', { name: 'resize' }).status, forget('test-*')], ['OK', '1'])
-  assert.equal(createBench({}, LEVELS.fairJobs).apply('services', { forget: 'a' }), 'bad_request')
 })

@@ -1,6 +1,7 @@
 /**
  * At each feature level, every version must decide alike, or servers in one view would get different files. What the
- * services decide is therefore kept here as digests. Those of a released level never change.
+ * services decide at the levels that serve requests is therefore kept here as digests. Those of a released level never
+ * change. `unit/upgrade/frozen` replays the events of all stored levels.
  */
 
 import assert from 'node:assert/strict'
@@ -8,13 +9,16 @@ import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
 import { isMap } from '../../../src/protocol/envelope.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
+import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { NO_RIGHTS } from '../../../src/protocol/rights.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
 import { createApplication } from '../../../src/services/index.ts'
+import { fromItsLevel } from '../../../src/services/levels.ts'
 import { SIZES } from '../../../src/services/queues/snapshot.ts'
 import { stateBytes } from '../../../src/services/snapshot.ts'
+import { confirmTime } from '../../../src/services/storage/time.ts'
+import { SERVED_LEVEL } from '../../../src/upgrade/levels.ts'
 import { PLACED } from '../../support/occasion.ts'
 import { createAheadBench } from '../queues/ahead-state.ts'
 import { createFairBench } from '../queues/fair-state.ts'
@@ -32,23 +36,12 @@ import { createFilledWaitingBench } from '../queues/waiting-state.ts'
 const app = createApplication()
 
 const KNOWN: Record<number, object> = {
-  6: { effects: '51dd030515c06833', erasures: 'b3930fb3b7726bd1' },
-  7: { effects: '51dd030515c06833', erasures: 'bf4df7eb60a3f6d6' },
-  8: { effects: '4d9a3f1458b94e86', erasures: 'd7dc42a1e808853d' },
-  9: { effects: '8c2da87220fdcad1', erasures: '1d7e975bacbb2f82' },
-  10: { effects: '7168954e4b92a31b', erasures: '81df020bb5ba19a1' },
-  11: { effects: '4ffdbd60b951caa6', erasures: '9f858d023b5d2e97' },
-  12: { effects: '6d0bbb819d253305', erasures: '31d3816913eb201c' },
-  13: { effects: 'ca75e72cdeac9921', erasures: '9612fbebfd4765e8' },
-  14: { effects: 'e15ce009d4c49e3d', erasures: 'f73fbc210e8e41a1' },
-  15: { effects: 'c17b38dd3dc8c18e', erasures: '7ed4aa897b8326bc' },
-  16: { effects: '9c81f9bc7635536d', erasures: '44ff03e1e6f7873b' },
-  17: { effects: 'bfa2c708cd05865e', erasures: '46588462d6a779c3' },
   18: { effects: '02e20a9a05e4f924', erasures: 'd45a617fa7914f84' },
+  19: { effects: '3ee6e3830f57ed92', erasures: '544d04e381c68cb1' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in docs/internals/levels.md'
 
-for (const level of new Set(Object.values(LEVELS)))
+for (let level = SERVED_LEVEL; level <= NEWEST_LEVEL; level++)
   test(`the decisions of the services match the digests recorded for level ${level}`, () => {
     assert.deepEqual({ effects: digest(effects(level)), erasures: digest(erasures(level)) }, KNOWN[level], CHANGED)
   })
@@ -69,13 +62,16 @@ test('the limits, the requests and the list of write services are those that oth
 })
 
 test('a service of a later level is unavailable until an event has raised the level by one', () => {
-  const { call, state } = createBench({}, LEVELS.first)
-  call('(rules)', { level: LEVELS.first + 2 })
-  const { code, description } = call('(time)', { time: 1 })
-  assert.equal(code, 'unavailable')
-  assert.match(description, /needs level 7 of the rules, and level 6 is in force/)
-  for (const _ of [1, 2]) call('(rules)', { level: LEVELS.first + 1 })
-  assert.deepEqual([state.level, call('(time)', { time: 1 })], [LEVELS.first + 1, { status: 'OK' }])
+  const { call, state } = createBench({}, SERVED_LEVEL)
+  const later = fromItsLevel({ ...confirmTime, since: SERVED_LEVEL + 1 }) as typeof confirmTime
+  const prepare = () => later.prepare({ time: 1 }, state, { id: 'a', now: 1 })
+  call('(rules)', { level: SERVED_LEVEL + 2 })
+  const early = prepare()
+  assert.ok('refusal' in early)
+  assert.equal(early.refusal.code, 'unavailable')
+  assert.match(early.refusal.description, /needs level 19 of the rules, and level 18 is in force/)
+  for (const _ of [1, 2]) call('(rules)', { level: SERVED_LEVEL + 1 })
+  assert.deepEqual([state.level, prepare()], [SERVED_LEVEL + 1, { body: { op: 'time', now: 1 } }])
 })
 
 const digest = (value: unknown): string => createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16)
@@ -125,26 +121,26 @@ function effects(level: number): unknown {
   apply('profiles', { user: 'ana', about: 'x', city: 'y', genre: 'samba' })
   apply('profiles', { user: 'ana', about: null, city: 'z' })
   for (const name of ['resize', 'resize', 'Resize']) apply('services', { name, summary: '', schema: null })
-  if (level >= LEVELS.ageing) apply('services', { forget: 'res*' })
+  apply('services', { forget: 'res*' })
   logs.add('queues').add('cuts').add('_rules').add('routes').add('_pieces')
   outcomes.push(queues(level))
-  if (level >= LEVELS.fairAttempts) outcomes.push(suspects(level), jobsInMemory(level))
-  if (level >= LEVELS.fullJobs) outcomes.push(priorities(level), schedules(level))
-  if (level >= LEVELS.workflows) outcomes.push(ownedSchedules(level))
-  if (level >= LEVELS.terms) outcomes.push(terms(level))
-  if (level >= LEVELS.fences) outcomes.push(fences(level))
-  if (level >= LEVELS.workflows) outcomes.push(links(level))
-  if (level >= LEVELS.fewerCommits) outcomes.push(stateBytes(createAheadBench(level).state).toString('hex'))
-  if (level >= LEVELS.largeValues) outcomes.push(stateBytes(createFilledUploadBench(level).state).toString('hex'))
-  if (level >= LEVELS.fairJobs) outcomes.push(stateBytes(createFairBench(level).state).toString('hex'))
-  if (level >= LEVELS.ageing) outcomes.push(stateBytes(createPackedBench(level).bench.state).toString('hex'))
-  if (level >= LEVELS.waits) outcomes.push(stateBytes(createFilledWaitingBench(level).state).toString('hex'))
-  if (level >= LEVELS.revivals) outcomes.push(revivals(level))
-  if (level >= LEVELS.postponing) outcomes.push(stateBytes(createHeldBench(level).state).toString('hex'))
-  if (level >= LEVELS.receivedErrors) outcomes.push(received(level))
-  if (level >= LEVELS.handovers) outcomes.push(stateBytes(createHandoverBench(level).state).toString('hex'))
-  if (level >= LEVELS.losses) outcomes.push(losses(level))
-  if (level >= LEVELS.records) outcomes.push(stateBytes(createFilledRecordBench(level).state).toString('hex'))
+  outcomes.push(suspects(level), jobsInMemory(level))
+  outcomes.push(priorities(level), schedules(level))
+  outcomes.push(ownedSchedules(level))
+  outcomes.push(terms(level))
+  outcomes.push(fences(level))
+  outcomes.push(links(level))
+  outcomes.push(stateBytes(createAheadBench(level).state).toString('hex'))
+  outcomes.push(stateBytes(createFilledUploadBench(level).state).toString('hex'))
+  outcomes.push(stateBytes(createFairBench(level).state).toString('hex'))
+  outcomes.push(stateBytes(createPackedBench(level).bench.state).toString('hex'))
+  outcomes.push(stateBytes(createFilledWaitingBench(level).state).toString('hex'))
+  outcomes.push(revivals(level))
+  outcomes.push(stateBytes(createHeldBench(level).state).toString('hex'))
+  outcomes.push(received(level))
+  outcomes.push(stateBytes(createHandoverBench(level).state).toString('hex'))
+  outcomes.push(losses(level))
+  outcomes.push(stateBytes(createFilledRecordBench(level).state).toString('hex'))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
@@ -363,8 +359,7 @@ function erasures(level: number): unknown {
   call('(keep)', { default: true, bytes: 1000 })
   for (const subject of [{ message: jobs[2] }, { key: 'k4', channel: 'a' }, { channel: 'b' }, { user: 'Zoé' }])
     call('(erase)', { kind: Object.keys(subject)[0], ...subject })
-  if (level >= LEVELS.backupMarks)
-    for (let now = 0; now < 200; now++) call('(backup)', { digest: `${now}`, replaces: `${now - (now % 3)}`, now })
+  for (let now = 0; now < 200; now++) call('(backup)', { digest: `${now}`, replaces: `${now - (now % 3)}`, now })
   cut()
   return stateBytes(state).toString('hex')
 }

@@ -5,7 +5,7 @@
  * example, `made` identifies the queue, `turn` is the take's sequence number, and `known` is the newest lease that the
  * listener has received.
  *
- * A *take* is a request for jobs, and gets a *lease*, the right to run them for some time. Leases and queues are
+ * Leases and queues are
  * numbered by the *position* of the event that created them, in the order that all servers share. A *term* is the time
  * for which one listener is active, and a *native* worker is one that uses Compasso's own protocol. The end of this
  * file computes the view of a queue from which the listener decides.
@@ -14,9 +14,7 @@
 import { z } from 'zod'
 import type { Data } from '../../../protocol/envelope.ts'
 import { refuse } from '../../../protocol/errors.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import type { Occasion, Prepared, WriteService } from '../../../protocol/service.ts'
-import { untilLevel } from '../../levels.ts'
 import { omissible, optional } from '../../schema.ts'
 import { withTerm } from '../../terms.ts'
 import { backlogSize } from '../backlog.ts'
@@ -69,8 +67,6 @@ export function withFences<Service extends WriteService<QueueState>>(service: Se
     const givenFences = FENCE_FIELDS.filter((field) => request[field] != null)
     if (givenFences.length === 0) return service.prepare(request, state, occasion)
     if (request.term == null) return { refusal: refuse('bad_request', `${givenFences[0]}: needs term`) }
-    const levelRefusal = untilLevel(state, LEVELS.fences, givenFences[0]!)
-    if (levelRefusal !== null) return levelRefusal
     const queue = findQueue(state, request.queue as string)
     if (queue !== undefined && isOtherQueue(request, queue)) return lacksQueue(queue.name)
     const prepared = service.prepare(request, state, occasion)

@@ -16,11 +16,10 @@ import { z } from 'zod'
 import { type ErrorCode, refuse } from '../../../protocol/errors.ts'
 import { FROZEN } from '../../../protocol/frozen.ts'
 import { hashOf } from '../../../protocol/hash.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { MARKS } from '../../../protocol/stored-definitions.ts'
+import { knowsDefinitions } from '../../../upgrade/stored-rules.ts'
 import { orderedService, readService } from '../../define.ts'
-import { untilLevel } from '../../levels.ts'
 import { name as nameField, omissible, optional, optionalText } from '../../schema.ts'
 import { termField, withTerm } from '../../terms.ts'
 import { noteChange } from '../activity.ts'
@@ -50,12 +49,11 @@ function mayBegin({ n, name, challengedAt }: Term, asker: unknown, now: number):
   return n === 0 || name === asker || isUnanswered
 }
 
-const TOO_OLD =
-  'the cluster has stored users, virtual hosts or policies, which this listener would ignore; upgrade it to 0.5.0 or later'
+const TOO_OLD = 'the cluster has stored users, virtual hosts or policies, which this listener would ignore; upgrade it'
 
 /** Whether the asking listener would admit deleted users, and run queues without their policies (D44 of the listener). */
-const isTooOld = ({ level, routes }: ListenerState, knows: unknown): boolean =>
-  level >= LEVELS.storedDefinitions && routes.has(MARKS.provisioned) && !(Number(knows) >= LEVELS.storedDefinitions)
+const isTooOld = ({ routes }: ListenerState, knows: unknown): boolean =>
+  routes.has(MARKS.provisioned) && !knowsDefinitions(Number(knows))
 
 const schema = z
   .object({
@@ -115,13 +113,9 @@ export const hold = withTerm(
   orderedService({
     name: 'listener.hold',
     summary: 'Makes a listener the active one, or renews or ends its term.',
-    since: LEVELS.terms,
     schema,
     log: ROUTES_LOG,
     prepare({ name, address, knows, term, release, watch, closing }, state: ListenerState, { now }) {
-      const levelRefusal =
-        (watch ?? closing) == null ? null : untilLevel(state, LEVELS.fences, watch ? 'watch' : 'closing')
-      if (levelRefusal !== null) return levelRefusal
       // The stored event has hashes in place of the channels' names, so erasing a channel need not remove it.
       const fences = {
         watch: watch ?? undefined,
@@ -132,8 +126,7 @@ export const hold = withTerm(
       // A challenge is already recorded and has not timed out, so another event would change nothing.
       if (state.term.challengedAt !== 0 && !mayBegin(state.term, name, now))
         return { data: { status: 'OK', held: false, ...viewOf(state.term) } }
-      const known = state.level >= LEVELS.storedDefinitions && knows != null ? { knows } : {}
-      return { body: { op: 'hold', now, name, address: address ?? '', ...known } }
+      return { body: { op: 'hold', now, name, address: address ?? '', knows: knows ?? undefined } }
     },
     successAt: (n, { term }, state) => ({ status: 'OK', held: state.term.n === (term ?? n), ...viewOf(state.term) }),
   }),
@@ -147,7 +140,6 @@ export const hold = withTerm(
 export const readListener = readService({
   name: 'listener',
   summary: 'Reports which listener is active, and whether another one has challenged it.',
-  since: LEVELS.terms,
   schema: z.object({}),
   read: (_, { term, level }: QueueState) => ({ data: { ...viewOf(term), level } }),
 })
@@ -167,7 +159,6 @@ export function applyHold(event: QueueEvent, state: ListenerState): ErrorCode | 
 export function applyRenew({ n, rank, now, body }: QueueEvent, state: QueueState): null {
   extendLeasesOfTerm(state, now)
   state.term = { ...state.term, challengedAt: 0 }
-  if (state.level < LEVELS.fences) return null
   const { watch, closing } = body
   for (const queue of watch === undefined ? [] : state.queues.byName.values()) {
     if (queue.since !== watch) continue

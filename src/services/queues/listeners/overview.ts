@@ -4,7 +4,6 @@
  * by the position of the event that created it (`since` in the state, `n` in replies).
  */
 import { z } from 'zod'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { readService } from '../../define.ts'
 import { nonEmptyQueues } from '../activity.ts'
 import { isBehind } from '../feed.ts'
@@ -31,7 +30,6 @@ export type Overview = {
 export const readOverview = readService({
   name: 'listener:queues',
   summary: 'All queues in brief.',
-  since: LEVELS.manyQueues,
   largeReplies: true,
   schema: z.object({ due: flag('only those in which a take may find a job within a second') }),
   read: ({ due }, state: QueueState, now) => ({ data: due ? listDue(state, now) : listAll(state.queues, now) }),

@@ -1,10 +1,11 @@
 /**
- * The service `listener:rise`, which finds the event that raised the cluster to a feature level. A *feature level* is a
- * version of the behaviour on which all servers agree. The AMQP listener compares the position of that event with those
- * at which its queues were created, to tell which queues are older than a feature.
+ * The service `listener:rise`, which finds the event that raised the cluster to a feature level. The AMQP listener
+ * compares that position with those at which its queues were created, to tell which queues are older than a feature.
  */
+
 import { z } from 'zod'
-import { LEVELS, type LevelState, RULES_LOG } from '../../../protocol/levels.ts'
+import { type LevelState, RULES_LOG } from '../../../protocol/levels.ts'
+import { OLDEST_LEVEL } from '../../../upgrade/levels.ts'
 import { readService } from '../../define.ts'
 import { untilLevel } from '../../levels.ts'
 import { whole } from '../../schema.ts'
@@ -17,7 +18,7 @@ import { whole } from '../../schema.ts'
 export const readRise = readService({
   name: 'listener:rise',
   summary: 'The event that raised the cluster to a feature level.',
-  schema: z.object({ level: whole(LEVELS.first, Number.MAX_SAFE_INTEGER, 'the feature level') }),
+  schema: z.object({ level: whole(OLDEST_LEVEL, Number.MAX_SAFE_INTEGER, 'the feature level') }),
   read: ({ level }, state: LevelState) =>
     untilLevel(state, level, 'this request') ?? {
       query: { log: RULES_LOG, anyOf: [{ level }], limit: 1, before: null, after: 0 },

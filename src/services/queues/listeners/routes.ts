@@ -9,7 +9,6 @@ import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../../protocol/errors.ts'
 import { FROZEN } from '../../../protocol/frozen.ts'
 import { checkJson } from '../../../protocol/json-values.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { bytesOfJson } from '../../../protocol/payload/text.ts'
 import { noteDeclared } from '../../declared.ts'
@@ -60,7 +59,6 @@ export const setRoutes = withTerm(
   orderedService({
     name: 'routes.set',
     summary: 'Sets or removes routes of the active listener, all or none.',
-    since: LEVELS.terms,
     schema: z.object({
       term: whole(1, Number.MAX_SAFE_INTEGER, "the listener's term"),
       channel: omissible(name('channel', 'the channel that these routes name; they go when it is erased or deleted')),
@@ -104,14 +102,10 @@ const ROW_BYTES = 100
 export const listRoutes = readService({
   name: 'routes',
   summary: 'The routes of the listeners, oldest first, in pages.',
-  since: LEVELS.terms,
   largeReplies: true,
   schema: z.object({
     after: optional(0, Number.MAX_SAFE_INTEGER, 'the value of `next` in the previous page'),
-    prefix: optionalText(
-      LIMITS.nameLength,
-      'only the routes whose names begin with this; servers before 0.5.0 list all',
-    ),
+    prefix: optionalText(LIMITS.nameLength, 'only the routes whose names begin with this'),
   }),
   read({ after, prefix }, state: RouteState): { data: { routes: Data[]; next: number | null } } {
     const routes: Data[] = []

@@ -1,7 +1,7 @@
 /**
  * The packed jobs of one queue. A job that cannot run now may be *packed*: it is then a row of a few bytes in a sorted
  * table instead of an object, so a server can keep millions. There is one table for each such state: *timed* jobs wait
- * for their due time, *blocked* ones wait behind other jobs of their key, and *dead* ones have failed for good. Further
+ * for their due time, *blocked* ones wait behind other jobs of their key, and *dead* ones wait for a retry. Further
  * tables index them by key and by due time, and list the *woken* jobs, which are blocked but may be able to run now.
  * Reads return copies; policy.ts decides which jobs are packed and unpacked.
  *
@@ -28,7 +28,7 @@ export const isPacked = (job: Job): boolean => job.heapIndex === PACKED_COPY
 
 /**
  * The row has the fixed fields of protocol/job-fields.ts, and the later ones only up to the last that is not 0. So
- * tables without such a job have the bytes of earlier releases.
+ * tables without such a job keep their stored bytes.
  * @param minColumns the width of the table that gets the row
  */
 function rowOf(job: Job, minColumns: number): Row {

@@ -5,11 +5,11 @@
  * (delayed job) that is due first, and the *woken* jobs, which are blocked but may be able to run now. All servers make
  * these decisions alike while they apply an event, so a change needs a new feature level.
  *
- * Packing saves memory, so that a server can keep millions of jobs. A *take* is a worker's request for jobs, and a
- * *feature level* is the version of behaviour on which all servers agree. Begin with `repack`.
+ * Packing saves memory, so that a server can keep millions of jobs. Begin with `repack`.
  */
 
-import { LEVELS } from '../../../protocol/levels.ts'
+import { SERVED_LEVEL } from '../../../upgrade/levels.ts'
+import { packsJobs } from '../../../upgrade/stored-rules.ts'
 import { pack, unpack } from '../jobs.ts'
 import { freeCapacityFor, hasCapacityToUnpack, idleInMemory, type MemoryState, maxReady } from '../memory-limits.ts'
 import { isUrgent } from '../message.ts'
@@ -46,7 +46,7 @@ export function unpackTimer(queues: Queues, queue: Queue): boolean {
   if (!hasEarlierPackedTimer(queue)) return false
   // A queue above its memory limit unpacks nothing, or each take would add one more job to memory (Q10). Such a queue
   // has ready or leased jobs, so later events will try again.
-  if (freeCapacityFor({ queues, level: LEVELS.ageing }, queue) < 0) return false
+  if (freeCapacityFor({ queues, level: SERVED_LEVEL }, queue) < 0) return false
   // Only a take makes a timer ready, so the job is unpacked as if its time had not come.
   unpack(queues, queue, queue.jobs.packed!.firstTimer!.n, Number.NEGATIVE_INFINITY)
   return true
@@ -90,22 +90,11 @@ function unpackOldest(queues: Queues, queue: Queue, now: number): void {
  * (Q56) and the earliest timer (Q57) are there, as far as the memory limits allow.
  */
 export function repack({ queues, level }: MemoryState, queue: Queue, now: number): void {
-  if (level < LEVELS.ageing) return
+  if (!packsJobs(level)) return
   if (queue.settings.serial) unpackOldest(queues, queue, now)
   else {
     do packIfCrowded(queues, queue)
     while (unpackWoken(queues, queue, now) || unpackTimer(queues, queue))
   }
   if (queue.jobs.packed?.size === 0) queue.jobs.packed = undefined
-}
-
-/**
- * Call this when the feature level has risen to `ageing`, the first with packing. Earlier levels do not record when a
- * job has died, so the dead jobs count as having died now.
- */
-export function beginPacking(state: MemoryState, now: number): void {
-  for (const queue of state.queues.byName.values()) {
-    for (const job of queue.jobs.inMemory()) if (job.state === DEAD) job.due = Math.max(job.due, job.time, now)
-    repack(state, queue, now)
-  }
 }

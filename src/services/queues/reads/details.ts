@@ -1,7 +1,7 @@
 /**
  * Explains why the jobs of a queue do not move, for the reply of the service `queues`. A setting may limit the queue,
  * no worker may be asking for jobs, or an old lease may still be running. Most of these fields are sent only if the
- * request has `details`. A *lease* is a worker's right to run some jobs, and a *take* is its request for them.
+ * request has `details`. A *take* is its request for them.
  */
 
 import { jobsLeasedBy } from '../jobs.ts'
@@ -21,7 +21,7 @@ export function detailsOf(queue: Queue, view: QueueView, now: number): QueueDeta
 }
 
 /**
- * Names the next job if its payload is large and no worker takes it. Some older workers stop at such a job without a
+ * Names the next job if its payload is large and no worker takes it. A worker without `large` may stop at such a job without a
  * warning, and their refused takes leave no trace in the state.
  */
 export function untakenLarge(queue: Queue, view: QueueView, now: number): Pick<QueueView, 'untaken_large'> {

@@ -4,9 +4,9 @@
  * then calls `completeHistory`. Some outcomes have no line, such as a lease that ran out; they are inferred from gaps
  * in the numbers of the attempts. The file also declares the types of the replies about single jobs.
  *
- * A *lease* is a worker's right to run the job for some time. A line's `op` is its kind: `finish` reports outcomes,
- * `extend` renews a lease and may report progress, and `wait` and `signal` concern a job that sleeps. Such a job is
- * *parked* while it has no worker. For example, if the only line is a `finish` of attempt 3, attempts 1 and 2 expired.
+ * A line's `op` is its kind: `finish` reports outcomes, `extend` renews a lease and may report progress, and `wait` and
+ * `signal` concern a job that sleeps. Such a job is *parked* while it has no worker. For example, if the only line is a
+ * `finish` of attempt 3, attempts 1 and 2 expired.
  */
 
 import type { Data } from '../../../protocol/envelope.ts'

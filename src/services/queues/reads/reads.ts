@@ -7,7 +7,6 @@
 
 import { z } from 'zod'
 import { quote, refuse } from '../../../protocol/errors.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { allows, noRight, type Rights } from '../../../protocol/rights.ts'
 import type { Refused } from '../../../protocol/service.ts'
@@ -49,7 +48,7 @@ export type QueuePage = {
   entries: number
   /** With `details`: the feature level in force. */
   level?: number
-  /** With `details`: whether the level is at least 9. The libraries of version 0.2.0 read this in place of `level`. */
+  /** With `details`: always true, because an error may have a stack trace. */
   stacks?: boolean
 }
 
@@ -108,7 +107,7 @@ export const listQueues = readService({
       return Object.assign(view, untakenLarge(queue, view, now), details ? detailsOf(queue, view, now) : {})
     })
     const data = { queues, next: names.length > page.length ? page.at(-1)! : null, entries: allQueues.entries }
-    return { data: details ? { ...data, level: state.level, stacks: state.level >= LEVELS.fullJobs } : data }
+    return { data: details ? { ...data, level: state.level, stacks: true } : data }
   },
 })
 

@@ -6,7 +6,6 @@
 
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { orderedService } from '../../define.ts'
 import { payloadField } from '../../schema.ts'
 import { noQueue } from '../fields.ts'
@@ -34,7 +33,6 @@ import { returnUnheard } from './signals.ts'
 export const beginAgain = orderedService({
   name: 'workflow:again',
   summary: 'Lets a running workflow begin again, with a new payload and an empty record.',
-  since: LEVELS.records,
   schema: z.object({ ...RUNNING_FIELDS, payload: payloadField('payload', 'any value'), withdraw: withdrawField }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ work: [queue] }),

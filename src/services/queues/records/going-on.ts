@@ -7,12 +7,12 @@
  * `wait:add` and `workflow:run` have these fields in their own events. The event of `step:add` belongs to the steps'
  * channel, and has them in the map `went_on`.
  */
+
 import { type Data, isMap } from '../../../protocol/envelope.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { isCount } from '../../../protocol/replica.ts'
 import type { Refused } from '../../../protocol/service.ts'
-import { untilLevel } from '../../levels.ts'
+import { SERVED_LEVEL } from '../../../upgrade/levels.ts'
 import { omissible, optional } from '../../schema.ts'
 import { nonEmptyQueues } from '../activity.ts'
 import { endLease } from '../attempts.ts'
@@ -40,11 +40,9 @@ export const caughtField = omissible(
 
 type GoingOn = { after?: number | null | undefined; received?: number[] | null | undefined }
 
-/** Refuses these fields where they would have no effect. */
-export function checkGoingOn({ after, received }: GoingOn, queue: Queue, state: QueueState): Refused | null {
-  if (after != null && !queue.isWorkflow) return needsWorkflows(queue, 'after')
-  return received?.length ? untilLevel(state, LEVELS.records, 'received') : null
-}
+/** Refuses `after` where it would have no effect. */
+export const checkGoingOn = ({ after }: GoingOn, queue: Queue): Refused | null =>
+  after != null && !queue.isWorkflow ? needsWorkflows(queue, 'after') : null
 
 /** The fields for an event. Steps that are caught already are left out, because a worker names them every time. */
 export function goingOnOf({ after, received }: GoingOn, queue: Queue, { workflows }: Queues): Data {
@@ -56,7 +54,7 @@ export function goingOnOf({ after, received }: GoingOn, queue: Queue, { workflow
 /** Call this for the queue of a step that has changed, because the event need not name that queue. */
 function noteStepChange(allQueues: Queues, queue: Queue, { n: position, rank, now }: QueueEvent): void {
   Object.assign(queue, { lastEventAt: position, lastEventBy: rank })
-  refill({ queues: allQueues, level: LEVELS.records }, queue, now)
+  refill({ queues: allQueues, level: SERVED_LEVEL }, queue, now)
 }
 
 /** Closes a dead step, whose link keeps its failure. */
@@ -70,7 +68,7 @@ function closeDeadStep(allQueues: Queues, { queue: name, n }: Step, event: Queue
 /** A plain parent learns that a step's last lease has run out before any event has ended that lease. */
 function endLastLease(allQueues: Queues, { queue: name, n }: Step, event: QueueEvent): void {
   const queue = allQueues.byName.get(name)!
-  endLease(queue, queue.leases.get(queue.jobs.get(n)!.lease), event.now, LEVELS.records)
+  endLease(queue, queue.leases.get(queue.jobs.get(n)!.lease), event.now, SERVED_LEVEL)
   noteStepChange(allQueues, queue, event)
 }
 
@@ -130,7 +128,7 @@ export function wentOnOf(request: NewSteps, queue: Queue, state: QueueState): Da
 
 export function applyWentOn(event: QueueEvent, state: QueueState): void {
   const { went_on: wentOn } = event.body
-  if (!isMap(wentOn) || state.level < LEVELS.records) return
+  if (!isMap(wentOn)) return
   const allQueues = state.queues
   const { made, parent, lease, frees } = wentOn
   let queue: Queue | undefined

@@ -16,7 +16,6 @@ type StoredRecords = { isWorkflow?: true | undefined; hasRecords?: true | undefi
 /** @internal */
 export const RECORDS = {
   services: [withUploads(strict(storeRun)), withUploads(strict(beginAgain)), strict(skipDeadline), readRecord],
-  // These events need no check of the level, because only a queue of workflows takes them.
   queueEvents: { run: applyRun, again: applyAgain, skip: applySkip },
   snapshot: {
     encodeQueue: ({ isWorkflow, waits }) => ({

@@ -20,7 +20,7 @@ export const needsWorkflows = ({ name }: Queue, what: string): Refused => ({
   refusal: refuse('bad_request', describePlainQueue(name, what), 'wrong_kind'),
 })
 
-/** Why a take is for the other kind of queue (invariant Q98). An older worker can only show this text. */
+/** Why a take is for the other kind of queue (invariant Q98). */
 export const describeWrongTake = ({ queue, workflow }: { queue: string; workflow?: unknown }): string =>
   workflow
     ? describePlainQueue(queue, 'a worker of workflows')

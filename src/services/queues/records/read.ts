@@ -5,7 +5,6 @@
  */
 import { z } from 'zod'
 import { refuse } from '../../../protocol/errors.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { RecordEntry, RecordPage } from '../../../protocol/records.ts'
 import { allows, type Rights } from '../../../protocol/rights.ts'
@@ -102,7 +101,6 @@ export const readRecord = readService({
   // `completeRecord` in server/queues/records/entries.ts adds the names and values from the files.
   name: 'workflow:record',
   summary: 'The runs, steps and waits of an open job, with their outcomes, in pages.',
-  since: LEVELS.records,
   largeReplies: true,
   schema: z
     .object({

@@ -7,7 +7,6 @@
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { StoredRun } from '../../../protocol/records.ts'
 import type { Occasion, Prepared } from '../../../protocol/service.ts'
@@ -129,7 +128,6 @@ function prepare(request: Request, state: QueueState, { now }: Occasion): Prepar
 export const storeRun = orderedService({
   name: 'workflow:run',
   summary: 'Stores the value or the failure of a function that a running workflow has called.',
-  since: LEVELS.records,
   schema,
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ work: [queue] }),

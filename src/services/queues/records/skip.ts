@@ -5,7 +5,6 @@
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { orderedService } from '../../define.ts'
 import { omissible } from '../../schema.ts'
 import { findQueue, jobField, lacksQueue, queueField, waitNameField } from '../fields.ts'
@@ -50,7 +49,6 @@ function describe(code: ErrorCode, request: z.output<typeof schema>): string {
 export const skipDeadline = orderedService({
   name: 'workflow:skip',
   summary: 'Lets one deadline of a workflow pass now.',
-  since: LEVELS.records,
   schema,
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ manage: [queue] }),

@@ -15,7 +15,6 @@
 import { z } from 'zod'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import type { ErrorCode } from '../../../protocol/errors.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { type Inherited, lineageBelow } from '../../../protocol/lineage.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
 import { isCount } from '../../../protocol/replica.ts'
@@ -73,10 +72,9 @@ export function fatalLeases(queue: Queue, now: number): number[] {
 export const reportDeaths = orderedService({
   name: '(report deaths)',
   summary: "Adds a message to a queue's dead_to for each of its next dead jobs.",
-  since: LEVELS.fairJobs,
   schema: z.custom<ReportRequest>(),
   log: QUEUES_LOG,
-  prepare({ queue: name, follows, readAt, reports }, { queues, storage, level }: QueueState, { id, now }) {
+  prepare({ queue: name, follows, readAt, reports }, { queues, storage }: QueueState, { id, now }) {
     const queue = queues.byName.get(name)
     // An erasure after `readAt` may concern one of the jobs, so the server must read them again.
     const isOutdated = [storage.open, storage.receipts].some((list) => list.some(({ n }) => n > readAt))
@@ -85,7 +83,7 @@ export const reportDeaths = orderedService({
     if (reports.length + ends.length === 0) return { data: {} }
     const lineOf = ({ n, error, lineage, trace }: Report): FollowUp => {
       const payload = new Payload(JSON.stringify({ queue: name, n, error }))
-      const meta = trace !== undefined && level >= LEVELS.inheritance ? metaInLine(trace) : undefined
+      const meta = trace === undefined ? undefined : metaInLine(trace)
       const body = { channel: queue.settings.dead_to, lineage, with: id, meta, payload }
       return { log: PUBLICATIONS, body, service: enqueue }
     }

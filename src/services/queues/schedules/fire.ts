@@ -13,7 +13,6 @@
  */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
 import { isCount } from '../../../protocol/replica.ts'
 import { orderedService } from '../../define.ts'
@@ -28,7 +27,6 @@ import { mayFire, standingOf } from './owners.ts'
 import { cursorAt, cursorToReturnTo, JUMP_MS } from './rewind.ts'
 import { awaitedQueue, dedupeOf, queuesOf } from './runs.ts'
 import {
-  type Cursor,
   findSchedule,
   namesOf,
   putSchedule,
@@ -38,7 +36,7 @@ import {
   type Span,
   UNPLANNED,
 } from './state.ts'
-import { nextTime, type Time, timesAfter } from './times.ts'
+import { nextTime, timesAfter } from './times.ts'
 
 /** Whether a reading is newer than the schedule's last change, and has reached the schedule's next time. */
 export const confirmsDue = ({ n, next }: Schedule, reading: Reading | undefined): reading is Reading =>
@@ -68,15 +66,14 @@ export function majorityFor(
 export const readClock = orderedService({
   name: '(read clock)',
   summary: "Says what this server's clock shows, for a schedule that is due or ahead.",
-  since: LEVELS.fullJobs,
   schema: z.object({ channel: z.string(), since: z.int().optional(), elapsed: z.int().optional() }),
   log: QUEUES_LOG,
   prepare: (request, _: QueueState, { now }) => ({ body: { op: 'clock', now, ...request } }),
 })
 
-export function applyClock({ n, rank, now, body }: QueueEvent, { queues, level }: QueueState): null {
+export function applyClock({ n, rank, now, body }: QueueEvent, { queues }: QueueState): null {
   // Of several servers that have measured the same time, only the first counts.
-  if (level >= LEVELS.ageing && body.since === lastCountOf(queues.ages) && isCount(body.elapsed))
+  if (body.since === lastCountOf(queues.ages) && isCount(body.elapsed))
     queues.ages = withCount(queues.ages, n, body.elapsed)
   queues.schedules.readings.set(rank, { n, time: now })
   return null
@@ -116,7 +113,6 @@ const spanOf = ({ owed }: Schedule, due: number, missed: number): Span =>
 export const fire = orderedService({
   name: '(fire)',
   summary: "Adds a schedule's job, and says its next time.",
-  since: LEVELS.fullJobs,
   schema: z.object({ schedule: z.string(), channel: z.string(), ranks: z.array(z.int()) }),
   log: QUEUES_LOG,
   prepare({ ranks, ...named }, state: QueueState, { id, now }) {
@@ -127,15 +123,12 @@ export const fire = orderedService({
     const { name, channel, key, until, timing, json, n: follows, local } = schedule
     const due = schedule.next!
     const { time } = majority
-    const head = { op: 'fire', now, ...namesOf(schedule, state.level), follows }
-    // The *cursor* is the schedule's place in time. Events of a lower feature level (version) store only its `next`.
-    const cursorFor = (next: Time | null, since: number): Cursor =>
-      state.level < LEVELS.workflows ? { next: next?.time ?? null } : cursorAt(next, since)
+    const head = { op: 'fire', now, ...namesOf(schedule), follows }
     // The server that set the schedule may have had a wrong clock, so the majority's time limits `setAt`. A clock that
     // was behind still gives one job too early.
     const from = Math.max(schedule.last ?? 0, Math.min(schedule.setAt, time))
     // A new schedule's first `fire` adds no job, and only computes its first time.
-    if (due === UNPLANNED) return { body: { ...head, due, ...cursorFor(nextTime(timing, from), from) } }
+    if (due === UNPLANNED) return { body: { ...head, due, ...cursorAt(nextTime(timing, from), from) } }
     // If the schedule was set back after a clock correction and the clocks are ahead again, it returns to its former
     // cursor without adding a job (rewind.ts).
     const left = cursorToReturnTo(schedule, time)
@@ -150,15 +143,14 @@ export const fire = orderedService({
     const dedupeFields = until && { dedupe: dedupeOf(schedule), dedupe_until: until }
     const job = { channel, key, ...dedupeFields, priority, with: id, schedule: name, meta, payload: new Payload(json) }
     return {
-      body: { ...head, due, missed, ...cursorFor(next, since) },
+      body: { ...head, due, missed, ...cursorAt(next, since) },
       followUps: [{ log: PUBLICATIONS, body: job, service: enqueue }],
     }
   },
 })
 
 export function applyFire({ n, rank, body }: QueueEvent, state: QueueState): ErrorCode | null {
-  const { queues, level } = state
-  const { schedules } = queues
+  const { schedules } = state.queues
   const schedule = findSchedule(schedules, body)
   // Another server has fired first, or the schedule has been changed or deleted.
   if (schedule === undefined || schedule.n !== body.follows) return 'already_exists'
@@ -166,9 +158,8 @@ export function applyFire({ n, rank, body }: QueueEvent, state: QueueState): Err
   const { next, missed } = body
   if (due === null || !(next === null || (isCount(next) && next > due))) return 'bad_request'
   if (due !== UNPLANNED && awaitsJobs(state, schedule)) return 'full'
-  const hasFullCursor = level >= LEVELS.workflows
-  const local = hasFullCursor && isCount(body.local) ? body.local : undefined
-  const since = hasFullCursor && isCount(body.since) ? body.since : undefined
+  const local = isCount(body.local) ? body.local : undefined
+  const since = isCount(body.since) ? body.since : undefined
   // The cursor from before a rewind (`left`) is kept only until the schedule has caught up with it.
   const left = due < (schedule.left?.since ?? 0) ? schedule.left : undefined
   // With `dedupe_until`, the job may still be refused. So its times count as owed until its message is applied.

@@ -9,7 +9,6 @@
  * in after 0.7 s in which the first has fired nothing, the third after 1.4 s, and so on.
  */
 import type { Data } from '../../../protocol/envelope.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import type { QueueState } from '../types.ts'
 import { confirmsDue, fire, majorityFor, mustNotFire, readClock } from './fire.ts'
 import { type Problem, problemOf } from './problems.ts'
@@ -90,7 +89,7 @@ export function createFiring({ rank, state, ranks, ask, warn }: FiringHost): (no
     if (monotonic >= warned.until) warned = { of: new Set(), until: monotonic + WARN_AGAIN_MS }
     if (unreviewed.length === 0) unreviewed = [...byId.keys()]
     for (const schedule of unreviewed.splice(-REVIEW.schedules).flatMap((id) => byId.get(id) ?? [])) {
-      if (state.level >= LEVELS.workflows && isInFuture(schedule, now)) inFuture.add(schedule)
+      if (isInFuture(schedule, now)) inFuture.add(schedule)
       const problem = problemOf(state, schedule, now)
       if (problem === undefined || warned.of.has(`${problem.reason} ${idOf(schedule)}`)) continue
       if (monotonic < settledAt && problem.reason !== 'clock') continue

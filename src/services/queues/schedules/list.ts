@@ -4,7 +4,6 @@
  * keeps its jobs from running. A client sees only the schedules of channels that its key may read.
  */
 import { z } from 'zod'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { checkName } from '../../../protocol/names.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
@@ -83,7 +82,6 @@ const cursorField = checked((value) => {
 export const listSchedules = readService({
   name: 'schedules',
   summary: 'The schedules, with their next and last times, in pages.',
-  since: LEVELS.fullJobs,
   largeReplies: true,
   schema: z.object({
     limit: optional(1, LIMITS.historyItems, `the maximum number of schedules; a page has at most ${PAGE.items}`),

@@ -11,7 +11,6 @@
  * without that right may only repeat the current settings.
  */
 import { z } from 'zod'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { allows, type Caller, isAnonymous } from '../../../protocol/rights.ts'
 import type { QueueState } from '../types.ts'
 import type { Owner, Schedule, Schedules, Standing } from './state.ts'
@@ -19,7 +18,7 @@ import type { Owner, Schedule, Schedules, Standing } from './state.ts'
 const owner = z.object({ name: z.string(), key: z.string().optional() })
 
 export const authorSchema = z.object({
-  /** The request's key, or null if it had none. Events from lower feature levels lack this field. */
+  /** The request's key, or null if it had none. A stored event may lack this field. */
   by: owner.nullish(),
   /** Set if that key is only a sender, which may not manage the channel. */
   sender: z.literal(true).optional(),
@@ -41,7 +40,6 @@ export const mayFire = (standing: Standing): standing is 'allowed' | 'retired' =
   standing === 'allowed' || standing === 'retired'
 
 export function authorOf(state: QueueState, caller: Caller | undefined, channel: string, old?: Schedule): Author {
-  if (state.level < LEVELS.workflows) return {}
   const standing = old && standingOf(state.queues.schedules, old)
   const replacesRetiredKey = standing === 'retired' && caller?.key === old!.owner!.name
   return {

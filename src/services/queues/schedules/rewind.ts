@@ -16,7 +16,6 @@
  */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { orderedService } from '../../define.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import type { QueueEvent, QueueState } from '../types.ts'
@@ -45,7 +44,7 @@ export function isInFuture(schedule: Schedule, now: number): boolean {
   const { paused, next, since, timing } = schedule
   if (paused || (next !== null && next <= now) || next === UNPLANNED) return false
   if (since !== undefined) return now + JUMP_MS < since
-  // Events of older releases store no `since`. Such a schedule is ahead if it would skip a time that is still to come.
+  // A stored schedule may lack `since`. Such a schedule is ahead if it would skip a time that is still to come.
   if (now >= (notAheadFrom.get(schedule) ?? Number.POSITIVE_INFINITY) || whyUnreadable(timing) !== null) return false
   const sooner = nextTime(timing, now + JUMP_MS)
   // The server that stored `next` may have had other time zone data, which is no reason for a rewind.
@@ -97,10 +96,9 @@ function guessSince({ timing, last, setAt, next }: Schedule): number {
 export const rewind = orderedService({
   name: '(rewind)',
   summary: 'Takes a schedule back to the time that a majority has read.',
-  since: LEVELS.workflows,
   schema: z.object({ schedule: z.string(), channel: z.string(), ranks: z.array(z.int()) }),
   log: QUEUES_LOG,
-  prepare({ ranks, ...named }, { queues: { schedules }, level }: QueueState, { now }) {
+  prepare({ ranks, ...named }, { queues: { schedules } }: QueueState, { now }) {
     const schedule = findSchedule(schedules, named)
     if (schedule === undefined || !mayRewind(schedules, schedule, ranks, now)) return { data: {} }
     const { timing, last, next, local, since = guessSince(schedule) } = schedule
@@ -109,16 +107,16 @@ export const rewind = orderedService({
     const hasRunEarly = typeof last === 'number' && last > now && (first?.time === last || last <= now + JUMP_MS)
     const cursor = cursorAt(hasRunEarly ? nextTime(timing, last) : first, now)
     const left = { next, local, since }
-    return { body: { op: 'move', now, ...namesOf(schedule, level), follows: schedule.n, ...cursor, left } }
+    return { body: { op: 'move', now, ...namesOf(schedule), follows: schedule.n, ...cursor, left } }
   },
 })
 
 const cursorSchema = z.object({ next: z.int().min(1).nullable(), local: z.int().optional(), since: z.int() })
 const moveSchema = cursorSchema.extend({ left: cursorSchema.optional() })
 
-export function applyMove({ n, body }: QueueEvent, { queues: { schedules }, level }: QueueState): ErrorCode | null {
+export function applyMove({ n, body }: QueueEvent, { queues: { schedules } }: QueueState): ErrorCode | null {
   const { data } = moveSchema.safeParse(body)
-  if (data === undefined || level < LEVELS.workflows) return 'bad_request'
+  if (data === undefined) return 'bad_request'
   const schedule = findSchedule(schedules, body)
   if (schedule === undefined || schedule.n !== body.follows) return 'already_exists'
   const { next, local, since, left } = data

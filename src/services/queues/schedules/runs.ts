@@ -4,12 +4,12 @@
  * only while too many of its jobs have not been begun by a worker. The times that pass meanwhile are counted as
  * `missed` in its next job.
  *
- * A job is *closed* once it is done or dropped, and *dead* if it has failed for good. Its number `n` is the position of
+ * A job's number `n` is the position of
  * its message in the cluster's order. A schedule remembers only its last job, and a `count` of jobs since `runs.first`.
  */
 
 import type { Data } from '../../../protocol/envelope.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
+import { countsScheduledJobs, sharesScheduleNames } from '../../../upgrade/stored-rules.ts'
 import { isMarkedDropped } from '../backlog.ts'
 import { DEAD, type Queue, type QueueState, type Queues } from '../types.ts'
 import { channelsWith, findSchedule, type Run, type Schedule } from './state.ts'
@@ -38,14 +38,11 @@ function stageOf(queue: Queue, { n, isUrgent }: Run): 'waiting' | 'begun' | 'ove
 export const backlogIn = (queue: Queue, { runs }: Schedule): number =>
   runs !== undefined && stageOf(queue, runs.first) === 'waiting' ? runs.count : 0
 
-/**
- * The schedule that has added a message. Lower feature levels find it by its name alone, even if that name has moved to
- * another channel meanwhile, and their stored events must keep their effect (Q17).
- */
+/** The schedule that has added a message. */
 export function scheduleOfJob({ queues: { schedules }, level }: QueueState, fields: Data): Schedule | undefined {
   const { schedule } = fields
   if (typeof schedule !== 'string') return undefined
-  const channel = level < LEVELS.fairJobs ? channelsWith(schedules, schedule)[0] : fields.channel
+  const channel = sharesScheduleNames(level) ? fields.channel : channelsWith(schedules, schedule)[0]
   return findSchedule(schedules, { schedule, channel })
 }
 
@@ -63,7 +60,7 @@ export function settleOwed(schedule: Schedule, n: number): void {
 export function noteRun({ queues, level }: Pick<QueueState, 'queues' | 'level'>, schedule: Schedule, last: Run): void {
   schedule.job = last.n
   settleOwed(schedule, last.n)
-  if (level < LEVELS.workflows) return
+  if (!countsScheduledJobs(level)) return
   const backlog = Math.max(0, ...queuesOf(queues, schedule).map((queue) => backlogIn(queue, schedule)))
   schedule.runs = { first: backlog > 0 ? schedule.runs!.first : last, last, count: backlog + 1 }
 }

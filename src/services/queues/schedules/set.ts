@@ -6,19 +6,17 @@
  * can set its schedules at every start.
  *
  * A *channel* is the stream of messages from which queues get their jobs. A schedule's *owner* is the client key that
- * set it (owners.ts). A *feature level* is the version of behaviour on which all servers agree; `untilLevel` refuses a
- * field that the cluster's level lacks. `next` is UNPLANNED until the servers have computed the first time.
+ * set it (owners.ts). `next` is UNPLANNED until the servers have computed the first time.
  */
 
 import { z } from 'zod'
 import type { Data } from '../../../protocol/envelope.ts'
 import { describeNamesakes, type ErrorCode, quote, type Reason, refuse } from '../../../protocol/errors.ts'
 import { FROZEN } from '../../../protocol/frozen.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { allows, noRight, type Rights } from '../../../protocol/rights.ts'
+import { countsPayloadBytes, sharesScheduleNames } from '../../../upgrade/stored-rules.ts'
 import { orderedService } from '../../define.ts'
-import { untilLevel } from '../../levels.ts'
 import { name, omissible, optional, optionalText } from '../../schema.ts'
 import { checkChain } from '../chain.ts'
 import { flag } from '../fields.ts'
@@ -126,16 +124,14 @@ const isSameWork = (a: Plan, b: Plan): boolean =>
 /** Why the event must be refused, or null. It runs both for the request and when the event is applied. */
 function check({ queues: { channels, schedules }, level }: QueueState, line: Line, plan: Plan): ErrorCode | null {
   const old = findSchedule(schedules, line)
-  // Below this feature level, a schedule's name must be unique across all channels.
-  if (old === undefined && level < LEVELS.fairJobs && schedules.channelsByName.has(line.schedule))
+  if (old === undefined && !sharesScheduleNames(level) && schedules.channelsByName.has(line.schedule))
     return 'already_exists'
   if (old === undefined && !channels.has(plan.channel)) return 'not_found'
   if (old === undefined && schedules.byId.size >= MAX_SCHEDULES) return 'too_large'
   // Another owner's schedule may still be set to its current plan, as programs with different keys do at their starts.
   if (old !== undefined && !mayChange(line, old) && !(isSameWork(old, plan) && old.paused === plan.paused))
     return 'unauthorised'
-  // Lower feature levels measure payloads in UTF-16 units.
-  const countsBytes = level >= LEVELS.workflows
+  const countsBytes = countsPayloadBytes(level)
   const sizeOf = (json: string): number => (countsBytes ? Buffer.byteLength(json) : json.length)
   const used = countsBytes ? schedules.bytes : schedules.size
   const growth = sizeOf(plan.json) - sizeOf(old?.json ?? '')
@@ -144,8 +140,6 @@ function check({ queues: { channels, schedules }, level }: QueueState, line: Lin
 
 function describe(code: ErrorCode, { schedule, channel }: { schedule: string; channel: string }): string {
   if (code === 'unauthorised') return notYours(schedule)
-  if (code === 'already_exists')
-    return `schedule ${quote(schedule)} exists for another channel; schedule.delete removes it, and channels can share a name from feature level ${LEVELS.fairJobs} on`
   if (code === 'not_found') return `channel ${quote(channel)} has no queue; queue.set makes one`
   if (code === 'too_large')
     return `a cluster may have at most ${MAX_SCHEDULES} schedules, with ${scheduleBytes >> 20} MiB of payloads together`
@@ -180,16 +174,11 @@ function comingTimes({ paused, timing, next, local, last, setAt }: Schedule): nu
 export const setSchedule = orderedService({
   name: 'schedule.set',
   summary: 'Creates or changes a schedule, which adds a job at each of its times.',
-  since: LEVELS.fullJobs,
   schema,
   log: QUEUES_LOG,
   needs: ({ channel }, state: QueueState) => ({ send: [channelOf(state, channel)] }),
   prepare(request, state: QueueState, { now, caller }) {
     const { payload, owner: _, problem: __, ...given } = request
-    const levelRefusal =
-      (given.dedupe_until == null ? null : untilLevel(state, LEVELS.fairJobs, 'dedupe_until')) ??
-      (given.overlap === false ? untilLevel(state, LEVELS.workflows, 'overlap') : null)
-    if (levelRefusal !== null) return levelRefusal
     const schedule = request.schedule.normalize()
     const channel = channelOf(state, request.channel)
     const old = findRequested(state, schedule, channel)
@@ -265,7 +254,6 @@ const noSchedule = (name: string): string => `there is no schedule ${quote(name)
 export const deleteSchedule = orderedService({
   name: 'schedule.delete',
   summary: 'Deletes a schedule. The jobs that it has added stay.',
-  since: LEVELS.fullJobs,
   schema: z.object({
     schedule: scheduleField,
     channel: omissible(name('channel', 'its channel; needed if several have a schedule with this name')),
@@ -283,7 +271,7 @@ export const deleteSchedule = orderedService({
     if (found === undefined) return { refusal: refuse('not_found', noSchedule(request.schedule)) }
     const author = authorOf(state, caller, found.channel, found)
     if (!mayChange(author, found)) return { refusal: noRight(notYours(request.schedule)) }
-    return { body: { op: 'unschedule', now, ...namesOf(found, state.level), ...author } }
+    return { body: { op: 'unschedule', now, ...namesOf(found), ...author } }
   },
   reasons: { unauthorised: 'no_right' },
   describe: (code, { schedule }) => (code === 'unauthorised' ? notYours(schedule) : noSchedule(schedule)),

@@ -5,7 +5,6 @@
  * reached its time. Events in `queues.jsonl` change all this; a *position* (`n`) is an event's number in their order.
  */
 import type { Data } from '../../../protocol/envelope.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { Heap } from '../heap.ts'
 import type { Timing } from './times.ts'
 
@@ -26,7 +25,7 @@ export type Plan = {
   paused: boolean
 }
 
-/** The client key that has set a schedule. `key` is the public key in hex, which an older broker does not pass on. */
+/** The client key that has set a schedule. `key` is the public key in hex, which a stored owner may lack. */
 export type Owner = { name: string; key?: string | undefined }
 
 /** What a server's list of keys says of an owner's right to send to a channel. A `retired` key still has it. */
@@ -38,7 +37,7 @@ export type Run = { n: number; isUrgent: boolean }
 /** The times that a job stands for: the first, and how many more. */
 export type Span = { due: number; missed: number }
 
-/** Where a schedule is in the sequence of its times. Lower feature levels store only `next`. */
+/** Where a schedule is in the sequence of its times. A stored event may have only `next`. */
 export type Cursor = {
   /** Null if it has no further time. */
   next: number | null
@@ -82,9 +81,7 @@ export type Schedules = {
   channelsByName: Map<string, Set<string>>
   /** @internal The schedules that are not paused and have a next time, earliest first. */
   coming: Heap<Schedule>
-  /**
-   * The total length of the payloads: `bytes` in bytes, and `size` in UTF-16 units, which lower feature levels limit.
-   */
+  /** The total length of the payloads: `bytes` in bytes, and `size` in UTF-16 units. */
   bytes: number
   size: number
   /** Each server's last reading, by the server's rank (its number in the cluster). */
@@ -111,10 +108,10 @@ export const createSchedules = (): Schedules => ({
 })
 
 /** The fields that a schedule's stored events carry, so that retention and the erasure of data can find them. */
-export const namesOf = ({ name, channel, key }: Schedule, level: number): Data => ({
+export const namesOf = ({ name, channel, key }: Schedule): Data => ({
   schedule: name,
   channel,
-  ...(level >= LEVELS.workflows && key !== undefined && { key }),
+  ...(key !== undefined && { key }),
 })
 
 const hasNextTime = ({ paused, next }: Schedule): boolean => !paused && next !== null

@@ -79,7 +79,7 @@ export const nextTime = (timing: Timing, after: number): Time | null => timesOf(
 function localOf(timing: Timing, { time, local }: Time): number | undefined {
   if ('every_ms' in timing || timing.timezone === 'UTC' || fieldsOf(timing.cron).hour === '*') return undefined
   if (local !== undefined) return local
-  // An event of an older release has no `local`, so it is recomputed, if this server's data gives about the same time.
+  // A stored event may lack `local`, which is then recomputed, if this server's data gives about the same time.
   const nearest = nextTime(timing, time - 1)
   return nearest !== null && nearest.time <= time + ZONE_CHANGE_MS ? nearest.local : undefined
 }

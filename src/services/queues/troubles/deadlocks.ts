@@ -1,9 +1,9 @@
 /**
- * Watches for deadlocks among *parked* jobs, which wait for their steps (child jobs) without a worker. A parked job
- * still blocks the later jobs of its key, or of its serial queue, so it never wakes if its steps depend on one of
- * those. A running job learns of a deadlock through `step:wait`, but a parked one has no worker to tell, so the queue
- * reports a *trouble* to operators (invariant Q73 in ../waits/README.md). The search visits only jobs with steps in
- * memory, so sleeping jobs cost nothing.
+ * Watches for deadlocks among *parked* jobs, which wait for their steps without a worker. A parked job still blocks the
+ * later jobs of its key, or of its serial queue, so it never wakes if its steps depend on one of those. A running job
+ * learns of a deadlock through `step:wait`, but a parked one has no worker to tell, so the queue reports a *trouble* to
+ * operators (invariant Q73 in ../waits/README.md). The search visits only jobs with steps in memory, so sleeping jobs
+ * cost nothing.
  */
 
 import { isParked } from '../job-hooks.ts'
@@ -14,8 +14,8 @@ import type { Queue, Queues } from '../types.ts'
 const MAX_PARENTS_VISITED = 500
 
 /**
- * A deadlock of `job`, first seen at the time `since`. `lease` is the newest lease (a worker's right to run a job) that
- * the search has met, and so changes when one of the jobs in the cycle has moved.
+ * A deadlock of `job`, first seen at the time `since`. `lease` is the newest lease that the search has met, and so
+ * changes when one of the jobs in the cycle has moved.
  */
 type Finding = { job: number; lease: number; since: number }
 

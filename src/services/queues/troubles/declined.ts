@@ -1,6 +1,6 @@
 /**
  * Remembers when this server last declined a worker's take although the queue had a ready job, for example because the
- * worker is too old for that job. Such a take makes no event, so the replicated state does not show it. watch.ts needs
+ * worker cannot run that job. Such a take makes no event, so the replicated state does not show it. watch.ts needs
  * the time, to tell operators of a job that the workers leave untaken.
  */
 import type { Queue } from '../types.ts'

@@ -5,7 +5,6 @@
  * that would be refused, or has only duplicates (invariant H9 in README.md).
  */
 import { z } from 'zod'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
 import { readService } from '../../define.ts'
 import { name, omissible } from '../../schema.ts'
@@ -33,8 +32,6 @@ const schema = z
   )
 
 function isNeeded(request: z.output<typeof schema>, state: QueueState, now: number): boolean {
-  // Below this feature level, the sender goes on to `upload:begin`, whose refusal explains that there are no uploads.
-  if (state.level < LEVELS.largeValues) return true
   const channel = state.channels.spelt(request.channel)
   const occasion = { id: '', now }
   // A `publish` is refused if any queue of its channel has reached its `limit`.

@@ -10,10 +10,8 @@
 import type { Data } from '../../../protocol/envelope.ts'
 import { type ErrorCode, type Refusal, refuse } from '../../../protocol/errors.ts'
 import { type Large, noticeOf, PIECES_LOG } from '../../../protocol/large.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { IN_REQUESTS, placesOf } from '../../../protocol/payload/fields.ts'
 import type { FollowUp, Occasion, Prepared, WriteService } from '../../../protocol/service.ts'
-import { untilLevel } from '../../levels.ts'
 import { checkChain } from '../chain.ts'
 import type { QueueState, Upload } from '../types.ts'
 import { takingLarge, Uploaded } from './request.ts'
@@ -28,7 +26,7 @@ export function withUploads<Service, State>(service: Service & WriteService<Stat
     code === 'expired' ? ENDED : (service.describe?.(code, request) ?? code)
   const prepare = (request: Data, state: State & QueueState, occasion: Occasion): Prepared => {
     if (request.hasUploads !== true) return service.prepare(request, state, occasion)
-    const prepared = untilLevel(state, LEVELS.largeValues, 'large') ?? service.prepare(request, state, occasion)
+    const prepared = service.prepare(request, state, occasion)
     if (!('body' in prepared)) return prepared
     // Only a single message has its payload in its first event. Other writes begin with an event that can claim.
     const events =

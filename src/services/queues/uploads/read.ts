@@ -6,7 +6,6 @@
 
 import { z } from 'zod'
 import { quote, refuse } from '../../../protocol/errors.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { allows } from '../../../protocol/rights.ts'
 import type { Refused } from '../../../protocol/service.ts'
 import { readService } from '../../define.ts'
@@ -25,7 +24,6 @@ export const readPiece = readService({
   // `createPieceReader` in server/queues/uploads/pieces.ts adds the bytes.
   name: 'upload:read',
   summary: 'A piece of a large payload or result.',
-  since: LEVELS.largeValues,
   largeReplies: true,
   schema: z
     .object({

@@ -6,15 +6,14 @@
  * the positions of the pieces; their bytes stay in the file.
  *
  * A *position* is an event's number in the order that all servers share, and `began` is the position of an upload's
- * first event. A *lease* is a worker's right to run a job. Each `prepare` checks a request on one server; the `apply`
- * functions run on all servers, and check again, because other events may have come between.
+ * first event. Each `prepare` checks a request on one server; the `apply` functions run on all servers, and check
+ * again, because other events may have come between.
  */
 import { z } from 'zod'
 import type { Data } from '../../../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../../protocol/errors.ts'
 import { FROZEN } from '../../../protocol/frozen.ts'
 import { describeTooLarge, LARGE_FORMS, PIECES_LOG } from '../../../protocol/large.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { asBuffer } from '../../../protocol/msgpack/values.ts'
 import { storePiece } from '../../../protocol/piece.ts'
@@ -78,7 +77,6 @@ function refuseForJob(state: QueueState, { queue: name, job: n, lease }: Partial
 export const beginUpload = orderedService({
   name: 'upload:begin',
   summary: 'Begins to store a large payload or result in pieces.',
-  since: LEVELS.largeValues,
   schema: beginSchema
     .refine(({ channel, queue }) => (channel ?? queue) != null, 'give channel, queue or both')
     .refine(
@@ -139,7 +137,6 @@ function whyNoPiece(upload: Upload | undefined, index: number, size: number): Er
 export const addPiece = orderedService({
   name: 'upload:piece',
   summary: 'Stores a piece of a large payload or result.',
-  since: LEVELS.largeValues,
   schema: z.object({
     upload: uploadField,
     index: whole(0, LIMITS.large.pieces - 1, "the piece's place in the value"),
@@ -165,7 +162,6 @@ export const addPiece = orderedService({
 export const endUpload = orderedService({
   name: 'upload:end',
   summary: 'Abandons an upload, so that its pieces are removed.',
-  since: LEVELS.largeValues,
   schema: z.object({ upload: uploadField }),
   log: PIECES_LOG,
   needs: NOTHING,
@@ -179,11 +175,7 @@ export const endUpload = orderedService({
   },
 })
 
-export function applyToUploads(
-  { n, body }: AppliedEvent,
-  { level, queues: { uploads } }: QueueState,
-): ErrorCode | null {
-  if (level < LEVELS.largeValues) return 'bad_request'
+export function applyToUploads({ n, body }: AppliedEvent, { queues: { uploads } }: QueueState): ErrorCode | null {
   if (body.op === 'begin') return applyBegin(uploads, n, body)
   if (body.op === 'piece') return applyPiece(uploads, n, body)
   if (body.op === 'claim') return withClaims(uploads, body.uploads, () => null)

@@ -1,17 +1,15 @@
 /**
  * The service `wait:add`, with which a running job begins *waits*: sleeps, and waits for named signals. A job's handler
  * runs again from its start after each wait, so a request for a wait that exists only returns that wait's state. The
- * waits and steps (child jobs) of a job are numbered in the order in which they end; that number is called their `end`,
- * and makes every run see the same order. This file only records waits; parking.ts sets the job aside.
+ * waits and steps of a job are numbered in the order in which they end; that number is called their `end`, and makes
+ * every run see the same order. This file only records waits; parking.ts sets the job aside.
  *
- * A *lease* is a worker's right to run the job. `prepare` checks a request on one server and builds its event, and
- * `applyWait` then runs on every server.
+ * `prepare` checks a request on one server and builds its event, and `applyWait` then runs on every server.
  */
 
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { type AddedWaits, WAIT_KINDS, type WaitKind } from '../../../protocol/steps.ts'
 import { orderedService } from '../../define.ts'
@@ -117,7 +115,6 @@ function describe(code: ErrorCode, request: Request): string {
 export const addWaits = orderedService({
   name: 'wait:add',
   summary: 'Begins sleeps and waits for signals in a running job, or finds those that an earlier run has begun.',
-  since: LEVELS.waits,
   schema,
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ work: [queue] }),
@@ -128,7 +125,7 @@ export const addWaits = orderedService({
     if (!isJobInLease(queue, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
     // The job may have been erased without this server having dropped it yet, and nothing more may be stored for it.
     if (awaitsSweep(state, lease)) return { refusal: SWEEPING }
-    const misplaced = checkGoingOn(request, queue, state)
+    const misplaced = checkGoingOn(request, queue)
     if (misplaced !== null) return misplaced
     const withdraw = request.withdraw?.length ? request.withdraw : undefined
     if (withdraw !== undefined && !queue.isWorkflow) return needsWorkflows(queue, 'withdraw')
@@ -152,15 +149,15 @@ export const addWaits = orderedService({
   successAt: (_, request, state) => replyOf(request, findQueue(state, request.queue)),
 })
 
-export function applyWait(event: QueueEvent, queue: Queue, allQueues: Queues, level: number): ErrorCode | null {
+export function applyWait(event: QueueEvent, queue: Queue, allQueues: Queues): ErrorCode | null {
   const { n: line, now, body } = event
   const { data } = waitEvent.safeParse(body)
-  if (level < LEVELS.waits || data === undefined) return 'bad_request'
+  if (data === undefined) return 'bad_request'
   const [job] = data.jobs
   if (!isJobInLease(queue, job, data.lease)) return 'lease_lost'
   const before = waitsById(queue, job)
   const beginsAny = data.waits.some((asked) => !isStored(before.get(idOfAsked(asked))))
-  if (level >= LEVELS.records && beginsAny) goOn(allQueues, queue, job, body, event)
+  if (beginsAny) goOn(allQueues, queue, job, body, event)
   queue.waits ??= new Waits()
   const { waits } = queue
   // This also marks the job as one that has waited.

@@ -1,8 +1,8 @@
 /**
  * Ends the *waits* of a job, which are its sleeps and its waits for signals. A wait ends by its signal or by its
- * deadline, and then gets the next number, or `end`, in an order that it shares with the job's steps (child jobs). A
- * *parked* job is one that waits without a worker. This file also has what a take, a retry and a death do to a job's
- * waits. It moves no job within its queue; parking.ts does that.
+ * deadline, and then gets the next number, or `end`, in an order that it shares with the job's steps. A *parked* job is
+ * one that waits without a worker. This file also has what a take, a retry and a death do to a job's waits. It moves no
+ * job within its queue; parking.ts does that.
  */
 import { DEAD, type Job, type Queue, type Queues } from '../types.ts'
 import { countEnds, voidIfLost } from '../workflows/links.ts'

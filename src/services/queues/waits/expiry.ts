@@ -6,7 +6,6 @@
  */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { orderedService } from '../../define.ts'
 import { deadInLeases } from '../dead-expiry.ts'
@@ -28,7 +27,6 @@ export function leasesToExpire({ byName, waiting }: Queues, queue: Queue, now: n
 export const expireLeases = orderedService({
   name: '(end leases)',
   summary: 'Ends the last leases of steps that have run out, so that their parents wake.',
-  since: LEVELS.waits,
   schema: z.custom<{ queue: string }>(),
   log: QUEUES_LOG,
   prepare({ queue: name }, { queues: allQueues }: QueueState, { now }) {
@@ -39,7 +37,6 @@ export const expireLeases = orderedService({
 })
 
 export function applyExpire({ now, body }: QueueEvent, queue: Queue, _: Queues, level: number): ErrorCode | null {
-  if (level < LEVELS.waits) return 'bad_request'
   endLeases(queue, body.ends, now, level)
   return null
 }

@@ -1,8 +1,8 @@
 /**
- * Stores the closed *steps* (child jobs) of waiting jobs as compact rows of numbers. A job may sleep for days and still
- * needs its steps afterwards; as objects, two steps and their parent's record take about a kilobyte. Each queue with
- * waiting jobs has one `PackedSteps`, and step-packing.ts moves steps in and out. A row cannot contain text, so it
- * refers to the step's queue by an index into `targets`.
+ * Stores the closed *steps* of waiting jobs as compact rows of numbers. A job may sleep for days and still needs its
+ * steps afterwards; as objects, two steps and their parent's record take about a kilobyte. Each queue with waiting jobs
+ * has one `PackedSteps`, and step-packing.ts moves steps in and out. A row cannot contain text, so it refers to the
+ * step's queue by an index into `targets`.
  */
 import { Table } from '../packing/table.ts'
 

@@ -1,8 +1,8 @@
 /**
  * Parks jobs, and wakes them. A worker *parks* a job when it gives the job back until one of the job's waits (sleeps,
- * or waits for signals) or steps (child jobs) ends. The queue treats a parked job as a delayed one that is due at its
- * first deadline, so only signals and steps need to wake it. The job counts how many of its waits and steps have ended,
- * its *ends*. The worker sends the count that it has seen, and the job stays awake if that is outdated.
+ * or waits for signals) or steps ends. The queue treats a parked job as a delayed one that is due at its first
+ * deadline, so only signals and steps need to wake it. The job counts how many of its waits and steps have ended, its
+ * *ends*. The worker sends the count that it has seen, and the job stays awake if that is outdated.
  *
  * A `finish` is the event with a worker's report, and a *take* is a worker's request for jobs. While a job has no
  * worker, `packSteps` stores its finished steps as compact rows to save memory.

@@ -11,7 +11,6 @@
 import { z } from 'zod'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { allows, noRight } from '../../../protocol/rights.ts'
 import type { Occasion, Prepared } from '../../../protocol/service.ts'
@@ -180,7 +179,6 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
 export const signal = orderedService({
   name: 'queue:signal',
   summary: 'Gives an open job a value for which it waits, or will wait.',
-  since: LEVELS.waits,
   schema,
   log: QUEUES_LOG,
   needs: ({ queue }, state: QueueState) => ({ send: [findQueue(state, queue)?.channel.name ?? queue] }),
@@ -190,9 +188,9 @@ export const signal = orderedService({
   successAt: replyAt,
 })
 
-export function applySignal(event: QueueEvent, queue: Queue, allQueues: Queues, level: number): ErrorCode | null {
+export function applySignal(event: QueueEvent, queue: Queue, allQueues: Queues): ErrorCode | null {
   const { data } = signalEvent.safeParse(event.body)
-  if (level < LEVELS.waits || data === undefined) return 'bad_request'
+  if (data === undefined) return 'bad_request'
   const [n] = data.jobs
   const name = hashOf(data.name)
   const isLoaded = queue.jobs.has(n)

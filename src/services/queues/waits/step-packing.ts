@@ -1,12 +1,11 @@
 /**
- * Packs and unpacks the *steps* (child jobs) of a job that waits without a worker. A parent's steps are normally
- * objects in its `Workflow`. While no lease could finish the parent and all its steps are closed, they are *packed*
- * into compact rows (packed-steps.ts), and the parent's next take unpacks them. Either all steps of a job are packed or
- * none is, and packing changes no step (invariant Q70 in README.md). The lookups at the end of this file search both
- * forms.
+ * Packs and unpacks the *steps* of a job that waits without a worker. A parent's steps are normally objects in its
+ * `Workflow`. While no lease could finish the parent and all its steps are closed, they are *packed* into compact rows
+ * (packed-steps.ts), and the parent's next take unpacks them. Either all steps of a job are packed or none is, and
+ * packing changes no step (invariant Q70 in README.md). The lookups at the end of this file search both forms.
  *
- * Packing saves memory, because a job may sleep for days. A *lease* is a worker's right to run a job, a *take* is the
- * request that gets one, and a step is *closed* once it is done or dropped.
+ * Packing saves memory, because a job may sleep for days. A *take* is the request that gets one, and a step is *closed*
+ * once it is done or dropped.
  */
 import type { Job, Queue, Queues, Step, Workflow } from '../types.ts'
 import { isClosed, link, setState, unlink, workflowOf } from '../workflows/links.ts'

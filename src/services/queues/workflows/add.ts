@@ -6,15 +6,13 @@
  * erased before its parent's retry, and may be added again.
  *
  * `prepare` checks a request on one server and builds an `add` event, followed by one message (*line*) for each step.
- * Every server then applies them. A job's number `n` is its message's position in the cluster's order of events, and a
- * *lease* is a worker's right to run the parent.
+ * Every server then applies them. A job's number `n` is its message's position in the cluster's order of events.
  */
 
 import { z } from 'zod'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { LINEAGE, lineageBelow } from '../../../protocol/lineage.ts'
 import { isCount } from '../../../protocol/replica.ts'
@@ -117,7 +115,7 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
   if (!isJobInLease(parentQueue, n, lease)) return { refusal: refuse('lease_lost', describeLostParent(request)) }
   // The parent may have been erased without this server having dropped it yet. Its steps could quote the erased data.
   if (awaitsSweep(state, lease)) return { refusal: SWEEPING }
-  const misplaced = checkGoingOn(request, parentQueue, state)
+  const misplaced = checkGoingOn(request, parentQueue)
   if (misplaced !== null) return misplaced
   if (to === parentQueue.channel.name)
     return { refusal: refuse('bad_request', 'to: a step needs another queue than its parent') }
@@ -155,8 +153,7 @@ const NO_LINKS = refuse('full', 'open jobs have too many steps to link more (see
 
 /** Gives steps without a priority that of their parent, unless they would be refused for it (Q81). */
 function withPriority(steps: SentJob[], priority: number, channel: string, state: QueueState): SentJob[] {
-  if (priority <= 0 || state.level < LEVELS.inheritance || !hasCapacityForUrgent(state, channel, steps.length))
-    return steps
+  if (priority <= 0 || !hasCapacityForUrgent(state, channel, steps.length)) return steps
   const allowsKeys = checkKeyPriority(state, channel) === null
   const inherits = (step: SentJob): boolean => step.priority == null && (step.key == null || allowsKeys)
   return steps.map((step) => (inherits(step) ? { ...step, priority } : step))
@@ -253,7 +250,6 @@ function describe(code: ErrorCode, request: Request): string {
 const service = orderedService<'step:add', typeof schema, QueueState, AddedSteps>({
   name: 'step:add',
   summary: 'Adds steps to a running job, or finds those that an earlier attempt has added.',
-  since: LEVELS.workflows,
   schema,
   log: QUEUES_LOG,
   needs: ({ queue, to }, { channels }) => ({ work: [queue], send: [channels.spelt(to)] }),
@@ -283,7 +279,7 @@ export const addSteps: typeof service = {
 export function applyAddOrAdopt(event: QueueEvent, state: QueueState): ErrorCode | null {
   const code = applyAdd(event, state)
   const { adopts, channel } = event.body
-  const target = code === null && state.level >= LEVELS.workflows && queueOfSteps(state.queues, channel)
+  const target = code === null && queueOfSteps(state.queues, channel)
   if (target) applyWentOn(event, state)
   if (target && isMap(adopts)) adopt(state, target, adopts, event.now)
   return code

@@ -1,7 +1,7 @@
 /**
- * Detects a deadlock in a workflow: a *parent* job waits for its *steps* (child jobs), while one of them needs
- * something that the parent occupies (invariant Q33 in ../README.md). That is a *slot* in a worker (`place` in
- * replies), the parent's key, or its position in a serial queue.
+ * Detects a deadlock in a workflow: a *parent* job waits for its *steps*, while one of them needs something that the
+ * parent occupies (invariant Q33 in ../README.md). That is a *slot* in a worker (`place` in replies), the parent's key,
+ * or its position in a serial queue.
  *
  * The search goes depth first through what each job depends on. A leased job depends on its open steps, as does a
  * *parked* one, which waits without a worker, unless a deadline will wake it. A job behind its key, or in a serial

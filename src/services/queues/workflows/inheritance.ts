@@ -1,16 +1,16 @@
 /**
- * Decides what becomes of the unfinished *steps* (child jobs) of a job that is done. The dead steps whose errors the
- * job's handler has received are dropped, because the job has succeeded without them (invariant Q78 in ../README.md).
- * If the job is itself a step, its parent, the *heir*, inherits the other dead steps and the open ones, so that
- * dropping any open ancestor still drops them (Q79). A step is *dead* if it has failed for good, and *open* if it may
- * still run. A `finish` is the stored event with a worker's report; the server that makes it computes two fields for it
- * here, by which all servers then decide alike.
+ * Decides what becomes of the unfinished *steps* of a job that is done. The dead steps whose errors the job's handler
+ * has received are dropped, because the job has succeeded without them (invariant Q78 in ../README.md). If the job is
+ * itself a step, its parent, the *heir*, inherits the other dead steps and the open ones, so that dropping any open
+ * ancestor still drops them (Q79). A step is *open* if it may still run. A `finish` is the stored event with a worker's
+ * report; the server that makes it computes two fields for it here, by which all servers then decide alike.
  *
  * No line records such a drop, so `queue.job` answers `not_found` for the step if anything has been erased since it was
  * added. Its history keeps the error, and `dead_to` still reports the death.
  */
+
 import type { Data } from '../../../protocol/envelope.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
+import { dropsOnlyReceivedSteps } from '../../../upgrade/stored-rules.ts'
 import { isDead } from '../attempts.ts'
 import type { Lease, Queue, QueueEvent, Queues, Step } from '../types.ts'
 import { inheritedBy, isClosed, link } from './links.ts'
@@ -36,8 +36,7 @@ export function expiredStepsOf(allQueues: Queues, queue: Queue, done: readonly {
 
 /**
  * Computes the field `received` of a `finish` event: the dead steps whose errors the handler has received, or `true`
- * for all. A worker of version 0.4.0, which takes with `waits`, names none, but its programs expect the dead steps to
- * be dropped. The programs of earlier workers expect them to stay.
+ * for all. A worker that takes with `waits` and names none drops all, and any other drops none.
  */
 export function receivedField(
   named: number[] | null | undefined,
@@ -49,9 +48,7 @@ export function receivedField(
 
 /** @returns a function that says whether this `finish` event drops a dead step together with its done parent */
 export function droppableBy({ received }: Data, level: number): (step: Step) => boolean {
-  // Lower feature levels (versions of the cluster's behaviour) drop all dead steps, and their events must keep doing
-  // so.
-  if (level < LEVELS.receivedErrors || received === true) return () => true
+  if (!dropsOnlyReceivedSteps(level) || received === true) return () => true
   if (!Array.isArray(received)) return () => false
   const named = new Set(received)
   return ({ n }) => named.has(n)

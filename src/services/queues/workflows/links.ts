@@ -5,9 +5,9 @@
  * The functions here are called when jobs die, close or are erased, and change no job themselves. `mayLink` limits the
  * memory that links use.
  *
- * A job is *open* until it is *closed*, which means done or dropped. A *dead* job has failed for good, but stays open
- * so that it can be retried. A step *ends* when it dies or closes. A job's number `n` is the *position* of its message
- * in the cluster's order of events.
+ * A job is *open* until it is *closed*, which means done or dropped. A dead job stays open so that it can be retried. A
+ * step *ends* when it dies or closes. A job's number `n` is the *position* of its message in the cluster's order of
+ * events.
  *
  * The endings are ordered because a parent's handler may run again, and a race of steps must then have the same winner.
  * When a parent that is itself a step is done, its own parent *inherits* its unfinished steps, so that dropping any

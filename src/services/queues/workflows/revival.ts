@@ -1,8 +1,8 @@
 /**
- * Restarts a dead parent job when the *step* (child job) that caused its death is retried; this is called *reviving*
- * the parent. For example, A awaits B, B awaits C, and C's death makes B and then A die. Retrying C revives B and A,
- * and no other job (invariants Q53 and Q54 in ../README.md). A job is *dead* when it has failed for good, and a
- * `finish` is the event with a worker's report. A *position* is an event's number in the order that all servers share.
+ * Restarts a dead parent job when the *step* that caused its death is retried; this is called *reviving* the parent.
+ * For example, A awaits B, B awaits C, and C's death makes B and then A die. Retrying C revives B and A, and no other
+ * job (invariants Q53 and Q54 in ../README.md). A `finish` is the event with a worker's report. A *position* is an
+ * event's number in the order that all servers share.
  *
  * A dead step does not show why its parent has died, because the handler may have caught its error; only the parent's
  * own error does. The server that makes the `finish` event reads that text, and writes the job numbers that it finds
@@ -13,7 +13,7 @@
  */
 
 import { splitError } from '../../../protocol/job-error.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
+import { notesRevivals } from '../../../upgrade/stored-rules.ts'
 import { isDead } from '../attempts.ts'
 import { type Job, LEASED, type Queue, type QueueEvent, type Queues, type Step } from '../types.ts'
 import { restartLinked } from './cascade.ts'
@@ -75,8 +75,8 @@ export function reviveAncestors(allQueues: Queues, n: number, event: QueueEvent,
     const queue = allQueues.byName.get(step.workflow.queue)!
     const parent = queue.jobs.get(step.workflow.parent)!
     restartLinked(allQueues, queue, parent, event)
-    // From this feature level (version of the cluster's behaviour) on, the revival is remembered for a later retry.
-    if (level >= LEVELS.revivedParents) noteRevival(allQueues, queue, parent.n)
+    // The revival is remembered for a later retry.
+    if (notesRevivals(level)) noteRevival(allQueues, queue, parent.n)
     step = queue.steps.get(parent.n)
   }
 }

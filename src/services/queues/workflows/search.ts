@@ -1,10 +1,10 @@
 /**
- * Helps the server to find a job's *steps* (child jobs) in the files, for `queue.job`. The state forgets the steps when
- * their parent is closed, but each step's message names the parent in its `dedupe`. Steps are added only while the
- * parent is leased, so `LeasedSpans` works out from the parent's history which ranges of positions must be searched.
+ * Helps the server to find a job's *steps* in the files, for `queue.job`. The state forgets the steps when their parent
+ * is closed, but each step's message names the parent in its `dedupe`. Steps are added only while the parent is leased,
+ * so `LeasedSpans` works out from the parent's history which ranges of positions must be searched.
  *
- * A *position* is an event's number in the cluster's order. A *lease*, a worker's right to run the job, is numbered by
- * the position at which it was taken. If job 10 was taken at 500 and done at 520, only 500 to 520 is searched.
+ * A *position* is an event's number in the cluster's order. A lease is numbered by the position at which it was taken.
+ * If job 10 was taken at 500 and done at 520, only 500 to 520 is searched.
  */
 
 import type { Data } from '../../../protocol/envelope.ts'

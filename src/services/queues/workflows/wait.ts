@@ -1,17 +1,14 @@
 /**
- * The service `step:wait`, a long poll with which a running job learns which of its *steps* (child jobs) and *waits*
- * (sleeps, or waits for signals) have ended. They are numbered in the order in which they have ended; that number is
- * called `end`, and the request's cursor `after` refers to it. The state has no results or errors, so this file notes
- * for each entry where the server finds them in its files. A reply without newly ended entries reports a deadlock, if
- * there is one.
+ * The service `step:wait`, a long poll with which a running job learns which of its *steps* and *waits* (sleeps, or
+ * waits for signals) have ended. They are numbered in the order in which they have ended; that number is called `end`,
+ * and the request's cursor `after` refers to it. The state has no results or errors, so this file notes for each entry
+ * where the server finds them in its files. A reply without newly ended entries reports a deadlock, if there is one.
  *
- * A *lease* is a worker's right to run a job for some time. A step is *dead* when it has failed for good. A *position*
- * is an event's number in the cluster's order, and a field `line` is the position of a stored event.
+ * A *position* is an event's number in the cluster's order, and a field `line` is the position of a stored event.
  */
 
 import { z } from 'zod'
 import { type ErrorCode, refuse } from '../../../protocol/errors.ts'
-import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { allows } from '../../../protocol/rights.ts'
 import type { Refused } from '../../../protocol/service.ts'
@@ -107,7 +104,6 @@ export const waitForSteps = readService({
   // `replyToParent` in server/queues/workflows/index.ts adds the results from the files, or parks the request.
   name: 'step:wait',
   summary: 'The steps of a running job that have ended, with their results, in the order in which they have ended.',
-  since: LEVELS.workflows,
   largeReplies: true,
   schema: z.object({
     ...PARENT_FIELDS,
@@ -162,19 +158,13 @@ export const waitForSteps = readService({
 export const loseSteps = orderedService({
   name: '(lose steps)',
   summary: 'Tells all servers that closed steps have no results.',
-  since: LEVELS.workflows,
   schema: z.custom<{ queue: string; steps: number[] }>(),
   log: QUEUES_LOG,
   prepare: ({ queue, steps }, _: QueueState, { now }) => ({ body: { op: 'lose', queue, now, steps } }),
 })
 
-export function applyLose(
-  { body: { steps } }: QueueEvent,
-  _: Queue,
-  allQueues: Queues,
-  level: number,
-): ErrorCode | null {
-  if (level < LEVELS.workflows || !Array.isArray(steps)) return 'bad_request'
+export function applyLose({ body: { steps } }: QueueEvent, _: Queue, allQueues: Queues): ErrorCode | null {
+  if (!Array.isArray(steps)) return 'bad_request'
   for (const n of steps) {
     const step = allQueues.workflows.steps.get(n)
     if (step?.state === 'done') setState(step, 'erased')
