@@ -5,14 +5,12 @@ import { CONNECTIONS } from './connections.ts'
 import { FILES } from './files.ts'
 import { MESSAGES } from './messages.ts'
 import { PAYLOADS } from './payloads.ts'
-import { RAW } from './raw.ts'
 import { REQUESTS } from './requests.ts'
 import { SERVED } from './served.ts'
 
 export const TARGETS: Targets = {
   ...CONNECTIONS,
   ...REQUESTS,
-  ...RAW,
   ...SERVED,
   ...PAYLOADS,
   ...MESSAGES,

@@ -25,15 +25,7 @@ export function overgrown(r: Replica): string | null {
     return `${r.requests.writes.size} waiting requests for ${unordered} unordered events and ${refused.length} refusals`
   const waiting = r.requests.refusals.length + r.requests.reads.filter((item) => 'refused' in item).length
   if (waiting > refused.length) return `${waiting} refusals without a waiting client`
-  return overgrownRaws(r)
-}
-
-/** A fast-path batch is kept only until it is answered and ordered; `rawSeqs` has exactly the keys of those batches. */
-function overgrownRaws({ requests: { raws, rawSeqs, undurable }, own }: Replica): string | null {
-  const old = raws.filter((waiter) => own === null || (waiter.seq <= own.orderedSeq && !undurable.includes(waiter)))
-  if (old.length > 0) return `${old.length} raw batches that are answered and ordered`
-  const keys = raws.reduce((sum, waiter) => sum + waiter.keys.length, 0)
-  return rawSeqs.size === keys ? null : `${rawSeqs.size} ids for ${keys} requests in raw batches`
+  return null
 }
 
 /** Events made here that a member may still have to fetch. */
@@ -52,8 +44,6 @@ export function addedTooMuch(r: Replica, before: Kept | undefined): string | nul
 /** Looks for data that a server at rest must not keep. @returns a description, or null */
 export function leftOver(r: Replica): string | null {
   if (r.requests.writes.size > 0 || r.requests.undurable.length > 0) return `${r.requests.writes.size} waiting requests`
-  const { raws, rawSeqs } = r.requests
-  if (raws.length > 0 || rawSeqs.size > 0) return `${raws.length} raw batches and ${rawSeqs.size} of their ids`
   if (r.requests.refusals.length > 0) return `${r.requests.refusals.length} refusals`
   if (r.requests.reads.length > 0) return `${r.requests.reads.length} reads`
   if (r.journal.records.length > 0) return `${r.journal.records.length} pieces for the journal`

@@ -11,7 +11,7 @@ import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
 import { CATALOGUE } from '../../src/services/course/music/tracks.ts'
 import type { Operation } from '../checks/operation.ts'
 import { Violation } from '../checks/violation.ts'
-import { drawCopy, type Message, MOST_IN_BATCH, TEXTS } from '../weather/batches.ts'
+import { drawCopy, MOST_IN_BATCH, TEXTS } from '../weather/batches.ts'
 import { nextId } from '../weather/keys.ts'
 import { carry } from '../weather/network.ts'
 import { countFault } from '../world.ts'
@@ -23,7 +23,7 @@ const GIVE_UP_MS = 15_000
 const REQUEST_MS = 20
 /** Publications go to these channels. Others are created during the run, so that reads always have something new to see. */
 const CHANNELS = ['bossa', 'choro', 'fado', 'forro', 'frevo', 'lundu', 'maxixe', 'morna', 'samba', 'xote']
-/** A batch stays bytes only if all its channels exist. With fewer channels, that is soon the case. */
+/** With fewer channels, those of a batch soon all exist. */
 const FEW_CHANNELS = CHANNELS.slice(0, 3)
 const MUSIC = ['playlist.create', 'playlist.delete', 'playlist.add', 'playlist.add', 'playlist.remove', 'play'] as const
 const MORE_CHANNELS = Array.from({ length: 80 }, (_, i) => `${CHANNELS[i % 10]}-${i}`)
@@ -179,17 +179,17 @@ function perform(cluster: Cluster, client: Client, batch: readonly Operation[], 
     client.current = null
     done()
   }
-  const sendMessage = ({ operations, mayBeRaw }: Message): void => {
+  const sendMessage = (operations: readonly Operation[]): void => {
     client.clock = tick(client.clock)
     const envelopes = operations.map(({ service, id, data: fields }) => {
       const data = { ...fields, clock: client.clock, timestamp: world.schedule.now }
-      return mayBeRaw ? { service, id: sentId(id), data } : { id: sentId(id), service, data }
+      return { service, id: sentId(id), data }
     })
     const body = encode(envelopes.length === 1 ? envelopes[0] : envelopes)
     carry(world, client.name, 'broker', 'request', () => broker.request(client.name, body))
   }
   const send = (): void => {
-    if (copies++ === 0 || batch[0]!.batch === undefined) sendMessage({ operations: batch, mayBeRaw: true })
+    if (copies++ === 0 || batch[0]!.batch === undefined) sendMessage(batch)
     else for (const message of drawCopy(world.random, batch)) sendMessage(message)
   }
   const attempt = (): void => {

@@ -73,7 +73,6 @@ export function createServer({ random, weather }: World, rank: Rank, wanted: boo
     fullUntil: 0,
     fullness: 'exhausted',
     inbox: [],
-    readRaw: null,
     replies: null,
     scheduler: null,
     unanswered: 0,

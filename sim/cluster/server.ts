@@ -1,7 +1,6 @@
 /** A simulated server: the real replica on a simulated disk, with the real recovery at every start. */
 
 import { shortPauseOf } from '../../src/core/acks.ts'
-import { createRawReader } from '../../src/core/raw/batch.ts'
 import { createReplica, step } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
 import { levelOf, NEWEST_LEVEL, type Offer } from '../../src/protocol/levels.ts'
@@ -76,7 +75,6 @@ function run(cluster: Cluster, server: SimServer): void {
   cluster.check.restarted(server.host, server.disk, server.suspect)
   const instance = `i${server.host}-${world.random.text()}` as Instance
   server.replica = createReplica(server.rank, instance, app, restored, world.weather.options)
-  server.readRaw = world.weather.batches ? createRawReader(app) : null
   server.replies = world.weather.queues === null ? null : createQueueReplies(cluster, server)
   server.scheduler = cluster.cuts?.attach(server) ?? null
   server.unanswered = 0
@@ -183,8 +181,7 @@ function work(world: World, server: SimServer, inputs: readonly Input[]): void {
   const isLong = raging && random.chance(LONG_STEPS)
   if (isLong) countFault(world, 'long step')
   const weights = inputs.map((input) => {
-    if (input.type === 'requests')
-      return input.requests.reduce((sum, one) => sum + ('raw' in one ? one.raw.count : 1), 0)
+    if (input.type === 'requests') return input.requests.length
     return input.type === 'message' && input.message.type === 'events' ? countOf(input.message.logs) : 1
   })
   const sum = weights.reduce((a, b) => a + b, 0)

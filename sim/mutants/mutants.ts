@@ -19,7 +19,6 @@ import { LIST_MUTANTS } from './lists.ts'
 import { LOSS_MUTANTS } from './losses.ts'
 import type { Mutant } from './mutant.ts'
 import { QUEUE_MUTANTS } from './queues.ts'
-import { RAW_MUTANTS } from './raw.ts'
 import { RECORD_MUTANTS } from './records.ts'
 import { REFUSAL_MUTANTS } from './refusals.ts'
 import { RESULT_MUTANTS } from './results.ts'
@@ -349,7 +348,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...BELONGING_MUTANTS,
   ...SALVAGE_MUTANTS,
   ...REFUSAL_MUTANTS,
-  ...RAW_MUTANTS,
   ...DISK_MUTANTS,
   ...CUT_MUTANTS,
   ...CAPTURE_MUTANTS,

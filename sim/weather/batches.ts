@@ -1,7 +1,4 @@
-/**
- * Clients that publish in batches. A server keeps a batch as bytes if it can (core/raw), and takes its requests one by
- * one if not. Further copies come in every form, so that fast-path and ordinary copies of an id meet.
- */
+/** Clients that publish in batches. Further copies come in every form, so that copies of an id meet. */
 import type { Operation } from '../checks/operation.ts'
 import type { Random } from '../random.ts'
 
@@ -16,17 +13,10 @@ export const SPLITTING_BYTES = 300
 
 export const TEXTS = ['olá', 'disse "não"', 'uma linha\ne outra\\', '\u0001\u2028 🎵', '']
 
-/**
- * The requests that travel together.
- * @param mayBeRaw if false, the envelopes have their keys in another order, which rules out the fast path
- */
-export type Message = { operations: readonly Operation[]; mayBeRaw: boolean }
-
 /** The messages for a further copy of a batch: all of it, a part, or its unanswered requests one by one. */
-export function drawCopy(random: Random, batch: readonly Operation[]): Message[] {
-  const message = (operations: readonly Operation[]): Message => ({ operations, mayBeRaw: random.chance(0.6) })
+export function drawCopy(random: Random, batch: readonly Operation[]): (readonly Operation[])[] {
   const form = random.next()
-  if (form < 0.5) return [message(batch)]
+  if (form < 0.5) return [batch]
   const open = batch.filter(({ answeredAt }) => answeredAt === 0)
-  return form < 0.75 ? [message(open.slice(random.between(0, open.length - 1)))] : open.map((one) => message([one]))
+  return form < 0.75 ? [open.slice(random.between(0, open.length - 1))] : open.map((one) => [one])
 }

@@ -5,7 +5,7 @@
 import { encodeDigest, type Hash, hashText } from './hash.ts'
 
 const PREFIX = /^~[0-9a-f]{16}-K/
-export const PREFIX_LENGTH = 19
+const PREFIX_LENGTH = 19
 
 /** It follows from the name, so a retry is still recognised after its key has been replaced. */
 export function scopeOfKey(name: string): string {

@@ -1,5 +1,5 @@
 /** The contract between a server and its engine, which orders the events and keeps the directory. */
-import type { ClientRequest, RawRequest } from '../core/types.ts'
+import type { ClientRequest } from '../core/types.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import type { DiskState } from '../protocol/disk.ts'
 import type { Data } from '../protocol/envelope.ts'
@@ -50,8 +50,6 @@ export type Engine = Required<Tools> &
     /** @returns a function that says whether every current server that can write has the state that this one has now */
     trackReplication(): () => boolean
     onRequests(requests: readonly ClientRequest[]): void
-    /** Without it, no batch stays bytes. */
-    onRaw?(request: RawRequest): void
     /** Receives the data of an answer from ref. */
     onRef(data: Data): void
     /** See `PeersOptions`. */

@@ -1,7 +1,6 @@
 /** Tells the world what an engine has decided: replies to clients, publications to subscribers. */
 
-import { byTopic, noticeAt } from '../core/raw/publications.ts'
-import type { Effect, Notice, Outcome, RawNotice } from '../core/types.ts'
+import type { Effect, Notice, Outcome } from '../core/types.ts'
 import { createTokens } from '../platform/keys/tokens.ts'
 import { type Data, extend } from '../protocol/envelope.ts'
 import { refuse } from '../protocol/errors.ts'
@@ -40,7 +39,6 @@ export type Outcomes = {
   /** @param position the last position that the answer to a query may contain */
   reply(effect: Extract<Effect, { type: 'reply' }>, position: number): void
   notify(effect: Extract<Effect, { type: 'notify' }>): void
-  notifyRaw(notice: RawNotice): void
 }
 
 export type EngineOutcomes = Outcomes & {
@@ -162,13 +160,6 @@ export function createOutcomes(
     notify({ event, origin, replyTo, n }) {
       chat.tell(event)
       notify(event, origin, (replyTo as ReplyTo | undefined)?.batch, n)
-    },
-    notifyRaw(notice) {
-      chat.tellRaw(notice)
-      for (const [topic, indexes] of byTopic(notice, publisher.wanted)) {
-        if (publisher.publishRaw(topic, notice, indexes)) continue
-        for (const index of indexes) notify(noticeAt(notice, index), notice.origin, notice)
-      }
     },
   }
 }

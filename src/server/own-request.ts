@@ -39,7 +39,6 @@ export async function ask(
   const answered = await new Promise<Answer>((resolve) => {
     const batch: Batch = {
       requests: [{ service, id, data, clock: cause.clock, wrong: null }],
-      raw: null,
       isArray: false,
       answers: [null],
       missing: 1,

@@ -215,7 +215,6 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
     anonymousRights: anonymousRights(() => engine?.state() ?? null),
     app,
     onRequests: (requests) => authorise?.onRequests(requests),
-    onRaw: config.logAddress === null ? (request) => authorise?.onRaw(request) : undefined,
     onExchange: (count) => engine?.onExchange?.(count),
     beforeReply: () => engine?.beforeReply?.(),
   })

@@ -10,12 +10,6 @@ const kept: Kept[] = JSON.parse(readFileSync(new URL('../../../sim/seeds.json', 
 for (const { seed, profile, found } of kept)
   test(`kept seed ${seed} (${profile}): ${found}`, () => check(seed, profile))
 
-test('batches are kept as bytes or declined, also under faults', () => {
-  const { failures, faults } = runSeed(1, { profile: 'pauses, batches' })
-  assert.deepEqual(failures, [])
-  for (const kind of ['answered', 'declined']) assert.ok(faults.has(`raw batch ${kind}`), kind)
-})
-
 test('the same seed gives the same run', () => {
   const once = runSeed(7, { profile: 'storm', trace: true })
   assert.ok(once.shiviz.length > 100)

@@ -61,7 +61,7 @@ export async function runBot(options: BotOptions): Promise<void> {
 }
 
 /** Sends ten messages to a channel, `rate` per second. */
-async function chat(options: BotOptions, channel: string, logQuota: (time: number) => number): Promise<void> {
+async function chat(options: BotOptions, channel: string, logQuota: (time: number) => boolean): Promise<void> {
   const { logger, name, rate, random, signal } = options
   let sent = 0
   for (; sent < MESSAGES_PER_ROUND && !signal.aborted; sent++) {
@@ -72,7 +72,7 @@ async function chat(options: BotOptions, channel: string, logQuota: (time: numbe
       return
     }
     logger.debug({ channel, message }, 'published')
-    if (logQuota(Date.now()) > 0) logger.tell('info', 'sent a message', { user: name, channel, text: message })
+    if (logQuota(Date.now())) logger.tell('info', 'sent a message', { user: name, channel, text: message })
     await pause(1000 / rate, signal)
   }
   logger.info({ channel, messages: sent }, 'published')
@@ -150,7 +150,7 @@ function createReceiveLog(logger: Logger): (publication: Data) => void {
     const user = direct ? (publication.src ?? publication.from) : publication.user
     const channel = direct ? undefined : publication.channel
     const fields: LogFields['received'] = { user, channel, text: publication.message, sent, received }
-    if (logQuota(now) === 0) logger.debug(fields, 'received')
+    if (!logQuota(now)) logger.debug(fields, 'received')
     else logger.tell('info', direct ? 'received a direct message' : 'received', fields)
   }
 }

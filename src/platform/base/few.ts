@@ -4,9 +4,9 @@ const SHOWN_A_SECOND = 5
 
 /**
  * @param onMore called after a second that had too many, with the number of those that were not shown
- * @returns a function that counts some things (one by default) at a time in ms, and says how many of them to log
+ * @returns a function that counts a thing at a time in ms, and says whether to log it
  */
-export function createFew(onMore: (more: number) => void): (time: number, things?: number) => number {
+export function createFew(onMore: (more: number) => void): (time: number) => boolean {
   let second = 0
   let counted = 0
   let timer: NodeJS.Timeout | undefined
@@ -15,14 +15,12 @@ export function createFew(onMore: (more: number) => void): (time: number, things
     if (counted > SHOWN_A_SECOND) onMore(counted - SHOWN_A_SECOND)
     counted = 0
   }
-  return (time, things = 1) => {
+  return (time) => {
     const current = Math.floor(time / 1000)
     if (current !== second) sumUp()
     second = current
-    const room = SHOWN_A_SECOND - counted
-    counted += things
     // The last second of a burst is summed up too.
-    if (room >= 0 && things > room) timer = setTimeout(sumUp, 1000).unref()
-    return Math.max(0, Math.min(things, room))
+    if (counted === SHOWN_A_SECOND) timer = setTimeout(sumUp, 1000).unref()
+    return ++counted <= SHOWN_A_SECOND
   }
 }

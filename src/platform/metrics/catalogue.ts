@@ -288,7 +288,6 @@ export type MetricName = keyof typeof METRICS
 export const BUFFERS: Readonly<Record<string, string>> = {
   requests: 'Unanswered requests.',
   request_bytes: 'The bytes of unanswered requests.',
-  raw_bytes: 'The bytes of unanswered requests on the fast path.',
   unsent: 'Messages for which the broker has no free server.',
   parked: 'Long polls that wait in the broker.',
   parked_bytes: 'The bytes of long polls that wait in the broker.',

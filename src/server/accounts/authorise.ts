@@ -1,13 +1,12 @@
 /** Checks requests before the engine gets them. A request that is allowed passes at once. */
 
-import type { ClientRequest, RawRequest } from '../../core/types.ts'
+import type { ClientRequest } from '../../core/types.ts'
 import { createTokens } from '../../platform/keys/tokens.ts'
 import { auditRefusal } from '../../platform/logger/audit.ts'
 import { type Data, isAboutPassword } from '../../protocol/envelope.ts'
 import { noWorkerFor, type Refusal, refuse } from '../../protocol/errors.ts'
 import { isInternal } from '../../protocol/names.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'
-import { isAnonymous } from '../../protocol/rights.ts'
 import { type Application, unknownService } from '../../protocol/service.ts'
 import type { State } from '../../services/index.ts'
 import { type Asked, checkRights } from '../../services/rights.ts'
@@ -22,7 +21,7 @@ import { createLogin } from './login.ts'
 
 const NO_STATE = refuse('unavailable', 'this server is still loading its files; try again')
 
-export type Authoriser = Pick<Required<Engine>, 'onRequests' | 'onRaw'>
+export type Authoriser = Pick<Engine, 'onRequests'>
 
 export function createAuthoriser(
   { clusterKey, audit }: ServerContext,
@@ -132,21 +131,5 @@ export function createAuthoriser(
     }
     engine.onRequests(passed)
   }
-
-  /** A batch stays bytes only if all its requests are allowed as they are spelled. */
-  const onRaw = (request: RawRequest): void => {
-    const { name, service, heads } = request.raw
-    const state = engine.isCurrent() ? engine.state() : null
-    const isFromOutside = isAnonymous((request.replyTo as ReplyTo).batch.caller?.rights)
-    const isAllowed = (head: Data): boolean => {
-      // A12: bytes are not checked again, and a channel that is missing now may be a declared one by then.
-      if (isFromOutside && !state?.channels.has(String(head.channel))) return false
-      if (lackOfRights(request.replyTo as ReplyTo, { service: name, data: head }) !== null) return false
-      const data = { ...head }
-      return check(name, data, state) === null && (service.actor ?? []).every((field) => data[field] === head[field])
-    }
-    if (engine.onRaw !== undefined && heads.every(isAllowed)) engine.onRaw(request)
-    else onRequests(request.open())
-  }
-  return { onRequests, onRaw }
+  return { onRequests }
 }

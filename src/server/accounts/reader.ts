@@ -13,7 +13,6 @@ import { checkToken } from './acting-user.ts'
 /** @param proven receives the queries for direct messages whose reader has shown a token, with that reader */
 export function createReaderCheck(tokens: Tokens, state: AccountState, proven: WeakMap<Query, string>) {
   return ({ batch, index }: ReplyTo, outcome: Outcome): Outcome => {
-    if (batch.raw) return outcome
     const { service, data } = batch.requests[index]!
     if (service === account.name && 'data' in outcome) {
       const user = data.user as string

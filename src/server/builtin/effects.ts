@@ -92,9 +92,6 @@ export function createEffects(
           lines.beforeTelling()
         return outcomes.notify(effect)
       }
-      case 'notifyRaw':
-        lines.beforeTelling()
-        return outcomes.notifyRaw(effect.notice)
       case 'report':
         return options.report()
       case 'stop':

@@ -2,32 +2,22 @@
  * Logs the messages that this server has taken, so that each is in the cluster's log output once: a few per second, and
  * how many more there were.
  */
-import { noticeAt } from '../../core/raw/publications.ts'
-import type { Notice, RawNotice } from '../../core/types.ts'
+import type { Notice } from '../../core/types.ts'
 import { createFew } from '../../platform/base/few.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { sentId } from '../../protocol/id-scope.ts'
 import type { Chat } from '../../protocol/log-messages.ts'
 
-export type ChatLog = { tell(event: Notice): void; tellRaw(notice: RawNotice): void }
+export type ChatLog = { tell(event: Notice): void }
 
 export function createChat(logger: Pick<Logger, 'tell'>): ChatLog {
-  const shownOf = createFew((messages) => logger.tell('info', 'said more', { messages }))
-  const show = ({ id, clock }: Notice, fields: Chat): void =>
-    logger.tell('info', 'said', { id: sentId(id), ...fields, event_clock: clock })
+  const isShown = createFew((messages) => logger.tell('info', 'said more', { messages }))
   return {
     tell(event) {
       const fields = chatFields(event.service.name, event.body)
-      if (fields !== null && shownOf(event.time) > 0) show(event, fields)
-    },
-    tellRaw(notice) {
-      const { name } = notice.raw.service
-      const shown = chatFields(name, notice.bodies[0]!) === null ? 0 : shownOf(notice.time, notice.raw.count)
-      for (let index = 0; index < shown; index++) {
-        const event = noticeAt(notice, index)
-        show(event, chatFields(name, event.body)!)
-      }
+      if (fields !== null && isShown(event.time))
+        logger.tell('info', 'said', { id: sentId(event.id), ...fields, event_clock: event.clock })
     },
   }
 }

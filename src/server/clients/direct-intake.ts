@@ -86,7 +86,6 @@ export class DirectIntake implements DirectServer {
     const cameAt = performance.now()
     const batch: Batch = {
       requests: [{ service, id, data, clock: carried, wrong: null, isBuiltIn: true }],
-      raw: null,
       isArray: false,
       answers: [null],
       missing: 1,

@@ -2,7 +2,7 @@
  * Gives requests back to the broker. If more requests are waiting than the next step takes, another server may have
  * time for them. The broker passes them to the next server, and limits how often a request may be handed back.
  */
-import type { ClientRequest, RawRequest } from '../../core/types.ts'
+import type { ClientRequest } from '../../core/types.ts'
 import { type Batch, giveBack, type ReplyTo } from './replies.ts'
 
 /**
@@ -13,15 +13,15 @@ import { type Batch, giveBack, type ReplyTo } from './replies.ts'
  * @param isWrite whether a service makes events
  * @returns the requests that stay
  */
-export function handBack<Request extends ClientRequest | RawRequest>(
-  requests: readonly Request[],
+export function handBack(
+  requests: readonly ClientRequest[],
   share: number,
   isWrite: (service: string) => boolean,
-): Request[] {
+): ClientRequest[] {
   const waiting = new Map<Batch, number>()
   for (const request of requests) {
     const batch = batchOf(request.replyTo)
-    waiting.set(batch, (waiting.get(batch) ?? 0) + countOf(request))
+    waiting.set(batch, (waiting.get(batch) ?? 0) + 1)
   }
   const given = new Set<Batch>()
   let room = share
@@ -34,8 +34,5 @@ export function handBack<Request extends ClientRequest | RawRequest>(
   for (const batch of given) giveBack(batch)
   return requests.filter(({ replyTo }) => !given.has(batchOf(replyTo)))
 }
-
-/** How many requests an entry of the queue stands for. */
-export const countOf = (request: ClientRequest | RawRequest): number => ('raw' in request ? request.raw.count : 1)
 
 const batchOf = (replyTo: unknown): Batch => (replyTo as ReplyTo).batch

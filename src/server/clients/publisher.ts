@@ -3,9 +3,6 @@
  * so that publications without a subscriber are neither made nor sent.
  */
 
-import { idAt } from '../../core/raw/batch.ts'
-import { encodeRawPublications } from '../../core/raw/publications.ts'
-import type { RawNotice } from '../../core/types.ts'
 import { trace } from '../../platform/logger/trace.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
 import { lastClock, setLastClock, WIDE } from '../../protocol/msgpack/carried.ts'
@@ -34,11 +31,6 @@ export type Publisher = {
    */
   gather(topic: string, service: string, map: Data, batch: object | undefined): void
   flush(): void
-  /**
-   * Sends some publications of a raw batch, after those that were gathered.
-   * @returns false if they need another form, and must be gathered one by one
-   */
-  publishRaw(topic: string, notice: RawNotice, indexes: readonly number[]): boolean
   /** Sets the receiver of the signals of the second route between servers (protocol/route.ts). */
   onSignal(listener: (topic: string) => void): void
   /** Replaces the proxies' addresses. Connections to those that stay are not disturbed. */
@@ -108,14 +100,6 @@ export function createPublisher(
       else runs.push({ batch, maps: [map] })
     },
     flush,
-    publishRaw(topic, notice, indexes) {
-      if (form.publicationEnvelope || form.publicationSeconds) return false
-      flush()
-      const most = { maps: indexes.length < ARRAY_FROM ? 1 : ARRAY_MAPS, bytes: ARRAY_BYTES }
-      const bodies = encodeRawPublications(notice, indexes, most).map((body) => sealed(body, clock.tick))
-      publishAll(topic, bodies, trace.isRead ? indexes.map((index) => ({ id: idAt(notice.raw, index) })) : [])
-      return true
-    },
     onSignal(listener) {
       onSignal = listener
     },

@@ -5,8 +5,6 @@
  * Most answers in a batch are the same constant (`{status: "OK"}`), so its data is encoded once per message.
  */
 
-import type { RawBatch } from '../../core/raw/batch.ts'
-import { encodeRawReply } from '../../core/raw/reply.ts'
 import type { Outcome } from '../../core/types.ts'
 import { type Data, errorReply, extend, type Request } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
@@ -29,8 +27,6 @@ export type Answer = (Exclude<Outcome, { query: unknown }> | { found: EncodedAns
 /** The requests of one message, and their answers so far. */
 export type Batch = {
   requests: readonly Request[]
-  /** While the message stays bytes, `requests` is empty, and `answers` has one answer for all. */
-  raw: RawBatch | null
   /** Whether the message was an array; then the reply is an array too. */
   isArray: boolean
   answers: (Answer | null)[]
@@ -102,12 +98,7 @@ const ERROR_BYTES = 512
  * Lamport clock. It has a fixed width, because brokers replace it (protocol/msgpack/carried.ts).
  */
 export function encodeReply(batch: Batch, timestamp: number, clock: number): Uint8Array {
-  const { requests, raw, answers } = batch
-  if (raw !== null) {
-    const all = answers[0] as { data: Data } | { refusal: Refusal }
-    const data = 'data' in all ? extend(all.data, { timestamp }) : errorReply(all.refusal, timestamp, clock)
-    return encodeRawReply(raw, data, clock)
-  }
+  const { requests, answers } = batch
   const constants = new Map<Data, Encoded>()
   let room: number = LIMITS.frameBytes - 8
   for (const { service, id } of requests) room -= headerRoom(service, id) + ERROR_BYTES

@@ -18,14 +18,13 @@ export function createTally({ services }: Application): (batch: Batch, ms: numbe
     refusals_total: refusals,
     request_seconds: durations,
   }))
-  return ({ requests, raw, answers }, ms) => {
-    observe(durations, ms, raw?.count ?? requests.length)
-    if (raw !== null) byService.get(raw.name)!.count += raw.count
+  return ({ requests, answers }, ms) => {
+    observe(durations, ms, requests.length)
     for (const { service } of requests) (byService.get(service) ?? unknown).count++
     for (const answer of answers) {
       if (answer === null || !('refusal' in answer)) continue
       const { code } = answer.refusal
-      refusals[code] = (refusals[code] ?? 0) + (raw?.count ?? 1)
+      refusals[code] = (refusals[code] ?? 0) + 1
     }
   }
 }

@@ -75,7 +75,5 @@ export const publish = writeService({
   },
   describe: (_, { channel }) => describeUnknown(channel),
   success: { status: 'OK' },
-  // The text is only passed on, so the server may copy its bytes without decoding them.
-  verbatim: 'message',
   publication: { topic: ({ channel }) => channel, map: publicationOf },
 })

@@ -1,4 +1,4 @@
-/** Batches of publications that are large enough to stay bytes in the servers, on a real cluster. */
+/** Large batches of publications, on a real cluster. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'

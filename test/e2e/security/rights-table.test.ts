@@ -131,7 +131,6 @@ function waysOf(name: string, rights: object | null): Record<string, (service: s
     HTTP: async (service, data) => [
       await callOverHttp(`http://127.0.0.1:${cluster.config.httpPort}`, token, service, data),
     ],
-    // So many publications take the fast path.
     batch(service, data) {
       const envelopes = Array.from({ length: service === 'publish' ? 40 : 2 }, () => envelope(service, data))
       return exchange(encode(envelopes), decode)

@@ -138,7 +138,6 @@ export async function checkBroker(port: number, target: Target): Promise<void> {
     client.call(service, data).catch((error) => ({ ...error }))
   await client.call('queue.set', { queue: 'open' })
   await checkServices(target, call)
-  // So many publications stay bytes on their way.
   const many = Array.from({ length: 60 }, () =>
     call('publish', { user: 'ana', channel: target.queues[0], message: 'hi' }),
   )

@@ -5,7 +5,10 @@ import { createFew } from '../../../src/platform/base/few.ts'
 function setUp(t: TestContext) {
   t.mock.timers.enable({ apis: ['setTimeout'] })
   const more: number[] = []
-  return { more, shownOf: createFew((count) => more.push(count)) }
+  const isShown = createFew((count) => more.push(count))
+  const shownOf = (time: number, things = 1) =>
+    Array.from({ length: things }, () => isShown(time)).filter(Boolean).length
+  return { more, shownOf }
 }
 
 test('five things of a second are shown and the others are counted, however they are grouped', (t) => {

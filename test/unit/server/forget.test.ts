@@ -5,13 +5,11 @@ import { test } from 'node:test'
 import * as fc from 'fast-check'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { STORE_HASH } from '../../../src/protocol/names.ts'
-import type { WriteService } from '../../../src/protocol/service.ts'
 import { CATALOGUE } from '../../../src/services/course/music/tracks.ts'
 import { forget } from '../../../src/services/forget.ts'
 import { SpeltNames } from '../../../src/services/look-alikes.ts'
 import { captureState, stateBytes } from '../../../src/services/snapshot.ts'
-import { OCCASION } from '../../support/occasion.ts'
-import { app, createBench } from '../queues/harness.ts'
+import { createBench } from '../queues/harness.ts'
 
 type Bench = ReturnType<typeof createBench>
 const track = CATALOGUE[0]!.id
@@ -129,8 +127,6 @@ test('writes that name a closed subject are unavailable until a compaction has t
   for (const [service, data] of [...closed, ...more])
     assert.match(Object.values(call(service, data)).join(), /^unavailable,.* is being erased/, service)
   assert.equal(lines.length, written)
-  const ofRawBatch = app.services.get('publish') as WriteService<unknown>
-  assert.ok('refusal' in ofRawBatch.prepare({ user: 'eva', channel: 'jobs', message: '' }, state, OCCASION))
   assert.equal(call('enqueue', { user: 'ana', channel: 'jobs', key: 'l', payload: 1 }).status, 'OK')
   cut()
   for (const [service, data] of closed) assert.equal(call(service, data).code, undefined, service)

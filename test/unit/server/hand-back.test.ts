@@ -1,8 +1,7 @@
 /** Which requests stay when there are more than fit into the next step, and how large the next step is. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { RawBatch } from '../../../src/core/raw/batch.ts'
-import type { ClientRequest, RawRequest } from '../../../src/core/types.ts'
+import type { ClientRequest } from '../../../src/core/types.ts'
 import type { Application } from '../../../src/protocol/service.ts'
 import { handBack } from '../../../src/server/clients/hand-back.ts'
 import { answerFound, type Batch, type ReplyTo } from '../../../src/server/clients/replies.ts'
@@ -24,7 +23,6 @@ function body(
   const requests = Array.from({ length: count }, () => ({ service, id: null, data: {}, clock: 0, wrong: null }))
   const batch: Batch = {
     requests,
-    raw: null,
     isArray: count > 1,
     answers: requests.map(() => null),
     missing: left,
@@ -72,29 +70,22 @@ test('a body that the broker forbids handing back stays', () => {
   assert.deepEqual(split(1, body('a', 3, { fixed: true }), body('b', 1)), { stays: ['a'], goes: ['b'] })
 })
 
-function rawBatch(name: string, count: number): RawRequest {
-  const replyTo = body(name, 1)[0]!.replyTo as ReplyTo
-  const raw = { count } as RawBatch
-  Object.assign(replyTo.batch, { raw, requests: [] })
-  return { raw, replyTo, stamp: 0, open: assert.fail }
-}
-
-test('a batch on the fast path counts as its requests in a step, and is taken or handed back whole', async () => {
+test('a step takes 2,000 requests, and the batches that do not fit into the next one are handed back', async () => {
   given = []
-  const counts: number[][] = []
-  const steps = createSteps<never, never, RawRequest>(
+  const counts: number[] = []
+  const steps = createSteps<never, never>(
     (_, inputs) => {
-      for (const { requests } of inputs) counts.push(requests.map(({ raw }) => raw.count))
+      for (const { requests } of inputs) counts.push(requests.length)
       return []
     },
     createApplication() as Application,
     createTime(),
     { announce: () => {}, carryOut: () => null, stepDone() {} },
   )
-  steps.request([900, 901, 902, 903, 904].map((count) => rawBatch(`of ${count}`, count)))
-  await waitFor(() => counts.flat().length + given.length === 5, 'all batches')
-  assert.deepEqual(counts[0], [900, 901])
-  assert.equal(given.at(-1), 'of 904')
+  steps.request(['a', 'b', 'c', 'd', 'e'].flatMap((name) => body(name, 1000)))
+  await waitFor(() => given.length > 0, 'a batch to be handed back')
+  steps.stop()
+  assert.deepEqual([counts[0], given.at(-1)], [2000, 'e'])
 })
 
 test('a step takes as many requests as it can finish in time, and soon takes all again', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import type { ClientRequest, RawRequest } from '../../../src/core/types.ts'
+import type { ClientRequest } from '../../../src/core/types.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { clusterGate } from '../../../src/platform/net/gates.ts'
 import { listen, type Peer } from '../../../src/platform/net/zmtp/zmtp.ts'
@@ -58,7 +58,6 @@ async function setUp(t: TestContext) {
   })
   t.after(() => broker.close())
   const counted = { exchanged: 0 }
-  const raws: RawRequest[] = []
   const context: ServerContext = {
     ...owner,
     name: 'server',
@@ -75,7 +74,6 @@ async function setUp(t: TestContext) {
     urls: [broker.endpoint],
     app: { ...app, services },
     onRequests: (requests) => passedOn.push(...requests),
-    onRaw: (request) => raws.push(request),
     onExchange: (messages) => {
       counted.exchanged += messages
     },
@@ -85,7 +83,7 @@ async function setUp(t: TestContext) {
   await waitFor(() => server !== null, 'the server')
   const ask = (body: unknown, at: number, stamp = writeStamp(Buffer.alloc(8), 1, at)): void =>
     server!.send([Buffer.from('client'), stamp, EMPTY, Buffer.from(encode(body))])
-  return { ask, intake, passedOn, raws, replies, waiting, counted }
+  return { ask, intake, passedOn, replies, waiting, counted }
 }
 
 test('a quick request that needs no replica is answered on arrival, and still advances the clock', async (t) => {
@@ -116,7 +114,7 @@ test('a quick request that needs no replica is answered on arrival, and still ad
 })
 
 test('reading stops at 2 MiB of unanswered requests, and goes on when a batch is answered', async (t) => {
-  const { ask, intake, raws, replies } = await setUp(t)
+  const { ask, intake, passedOn, replies } = await setUp(t)
   const data = { user: 'ana', channel: 'samba', message: 'x'.repeat(60_000) }
   for (let batch = 0; batch < 6; batch++)
     ask(
@@ -124,11 +122,11 @@ test('reading stops at 2 MiB of unanswered requests, and goes on when a batch is
       1,
     )
   const hasRead = async (batches: number): Promise<void> => {
-    await waitFor(() => raws.length >= batches, `${batches} batches`)
-    assert.deepEqual([raws.length, intake.unanswered], [batches, 12 * (batches - replies.length)])
+    await waitFor(() => passedOn.length >= 12 * batches, `${batches} batches`)
+    assert.deepEqual([passedOn.length, intake.unanswered], [12 * batches, 12 * (batches - replies.length)])
   }
   await hasRead(3)
-  answer(raws[1]!.replyTo as ReplyTo, { data: { status: 'OK' } })
+  for (const { replyTo } of passedOn.slice(12, 24)) answer(replyTo as ReplyTo, { data: { status: 'OK' } })
   await waitFor(() => replies.length === 1, 'the reply')
   await hasRead(4)
 })

@@ -20,7 +20,6 @@ function batchOf(requests: { service: string; id: string | null }[], answers: An
   const full: Request[] = requests.map((request) => ({ ...request, data: {}, clock: 0, wrong: null }))
   return {
     requests: full,
-    raw: null,
     isArray,
     answers,
     missing: 0,

@@ -69,7 +69,6 @@ export function labelNamed(label: string): string {
     request_bytes: t('size of open requests', 'tamanho dos pedidos abertos'),
     parked: t('parked requests', 'pedidos estacionados'),
     parked_bytes: t('size of parked requests', 'tamanho dos pedidos estacionados'),
-    raw_bytes: t('size of requests on the fast path', 'tamanho dos pedidos na via rápida'),
     served_calls: t('open calls to RPC workers', 'chamadas abertas a workers RPC'),
     served_bytes: t('size of those calls', 'tamanho dessas chamadas'),
     served_polls: t('RPC workers’ open polls', 'consultas abertas de workers RPC'),
