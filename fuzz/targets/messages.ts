@@ -9,11 +9,9 @@ import { withTell } from '../../src/platform/logger/logger.ts'
 import { type Data, isMap, readBody } from '../../src/protocol/envelope.ts'
 import { refuse } from '../../src/protocol/errors.ts'
 import { createClock } from '../../src/protocol/lamport.ts'
-import { readAlike } from '../../src/protocol/msgpack/alike.ts'
 import { firstClock, lastClock, WIDE } from '../../src/protocol/msgpack/carried.ts'
 import { decode, encode, MalformedError } from '../../src/protocol/msgpack/codec.ts'
 import { scan } from '../../src/protocol/msgpack/scan.ts'
-import { readSimilar } from '../../src/protocol/msgpack/similar.ts'
 import { readPark, readWakes, writePark, writeWakes } from '../../src/protocol/park.ts'
 import { type Instance, isCount } from '../../src/protocol/replica.ts'
 import { absentTopic, callTopic, readSealed, readSignal } from '../../src/protocol/route.ts'
@@ -117,33 +115,6 @@ export const MESSAGES: Targets = {
       },
     }
   },
-
-  'equal-replies': () => ({
-    format: MESSAGEPACK,
-    samples: [encode(Array(16).fill({ service: 'publish', id: 'a', data: { status: 'OK', clock: 300 } }))],
-    read(input) {
-      const read = unless(MalformedError, () => readAlike(input))
-      if (!read) return false
-      // Services and ids are not read, so they may be texts that the decoder refuses.
-      const replies = unless(MalformedError, () => decode(input) as { data: Data }[])
-      if (replies)
-        assert.deepEqual(
-          read,
-          replies.map(({ data }) => data),
-        )
-      return true
-    },
-  }),
-
-  publications: () => ({
-    format: MESSAGEPACK,
-    samples: [encode(Array.from({ length: 16 }, (_, i) => ({ user: 'ana', message: `olá ${i}`, seq: 120 + i })))],
-    read(input) {
-      const read = unless(MalformedError, () => readSimilar(input))
-      if (read) assert.deepEqual(read, decode(input))
-      return Boolean(read)
-    },
-  }),
 
   servers: () => ({
     format: MESSAGEPACK,

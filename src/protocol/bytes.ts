@@ -30,16 +30,6 @@ export function after(from: DataView, at: number, { length, view }: Fixed): numb
   return wrong === 0 ? at + length : -1
 }
 
-/** @returns where the bytes from `start` to `end` end if they stand at `at` again, or -1 */
-export function afterSame(from: DataView, at: number, start: number, end: number): number {
-  const length = end - start
-  if (at < 0 || at + length > from.byteLength) return -1
-  let i = 0
-  for (; i + 4 <= length; i += 4) if (from.getInt32(at + i, true) !== from.getInt32(start + i, true)) return -1
-  for (; i < length; i++) if (from.getUint8(at + i) !== from.getUint8(start + i)) return -1
-  return at + length
-}
-
 /** Whether some bytes stand at a place. Unlike `after`, it needs no view, and takes any number of bytes. */
 export function isAt(from: Uint8Array, at: number, bytes: Uint8Array): boolean {
   for (let i = 0; i < bytes.length; i++) if (from[at + i] !== bytes[i]) return false

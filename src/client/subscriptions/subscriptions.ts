@@ -16,7 +16,6 @@ import { quote } from '../../protocol/errors.ts'
 import { scopedId } from '../../protocol/id-scope.ts'
 import { firstClock, lastClock } from '../../protocol/msgpack/carried.ts'
 import { decode } from '../../protocol/msgpack/codec.ts'
-import { readSimilar } from '../../protocol/msgpack/similar.ts'
 import { decodeAround, mayHavePayloads } from '../../protocol/msgpack/split-payloads.ts'
 import { PUBLICATIONS } from '../../protocol/payload/fields.ts'
 import { TOPIC_BYTES } from '../../protocol/topics.ts'
@@ -100,10 +99,10 @@ export function createSubscriptions(
     if (frames.length !== 2) return
     let body: unknown
     try {
-      // Payloads are decoded in the form that the client wants. `readSimilar` is a fast path for similar publications.
+      // Payloads are decoded in the form that the client wants.
       body = mayHavePayloads(frames[1]!)
         ? decodeAround(frames[1]!, PUBLICATIONS, readPayload, decode)
-        : (readSimilar(frames[1]!) ?? decode(frames[1]!))
+        : decode(frames[1]!)
     } catch (error) {
       warn('a publication could not be read', { topic: name, error: String(error) })
       return
