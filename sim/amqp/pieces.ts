@@ -20,7 +20,7 @@ export function usePieces(stage: Stage): void {
   const [part, onLine] = [random.pick([0.1, 0.5]), cluster.log.onLine]
   let left = MOST_LARGE
   ledger.reshape = (body) => {
-    const isLarge = !stage.isUpgrading && (body.length > LINE_BYTES || random.chance(part)) && left-- > 0
+    const isLarge = (body.length > LINE_BYTES || random.chance(part)) && left-- > 0
     if (!isLarge) return body.subarray(0, LINE_BYTES)
     // No two pieces are equal. The last byte keeps a binary body binary.
     const words = Array.from({ length: random.between(150, 400) }, (_, index) => `"é${100 + index}\n`)

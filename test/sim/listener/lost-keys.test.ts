@@ -88,6 +88,16 @@ keysTest(
   FEW,
 )
 
+keysTest('the channel of the copies stays if a native program has written its last message', async (scene, keys) => {
+  await publish(await lose(scene, keys), range(1))
+  const { channel } = (await copyQueuesOf(scene))[0]!
+  await scene.client.call('enqueue', { channel, payload: 'native' })
+  await keys.decide('app', 'remove')
+  await sleep(LATER_MS)
+  assert.deepEqual(await copyQueuesOf(scene), [])
+  assert.equal((await scene.client.call('history', { channel })).items.at(-1)!.payload, 'native')
+})
+
 keysTest('each copy follows the route that it has matched', async (scene, keys) => {
   await scene.declare({ old: {} })
   for (const key of ['a', 'b', 'c', 'd']) await (await keys.set(key)).channel.bindQueue('old', 'amq.topic', key)

@@ -26,6 +26,7 @@ import { Refusal } from '../wire/refusal.ts'
 export const LINE_BYTES = 300
 /** The most that the field `large` adds to a line. */
 export const REFERENCE_BYTES = 4096
+const META_LIMITS = LIMITS.listenerMeta
 /** Up to this size, `meta` has the headers as a map. The rest of its limit is for `withNotes`. */
 const PLAIN_BYTES = 200 * 1024
 /** MessagePack's types for bytes. */
@@ -52,7 +53,7 @@ export function jobOf(message: Message): Data | string {
 function convert(message: Message): Data | string {
   const { body, payload } = message
   const meta = metaOf(message)
-  if (meta === null) return `the properties do not fit into ${LIMITS.listenerMeta.bytes} bytes`
+  if (meta === null) return `the properties do not fit into ${META_LIMITS.bytes} bytes`
   if (payload !== undefined) return { meta, payload }
   if (isLargeBody(body.length)) return { meta, payload: new LargeValue(isUtf8(body) ? 'text' : 'bytes', body) }
   if (!isUtf8(body)) return { meta, payload: body }
@@ -92,11 +93,11 @@ function metaOf({ exchange, routingKey, properties, raw }: Head): Data | null {
   const meta: Data = { exchange, routing_key: routingKey }
   const isExact = addPlainProperties(meta, properties)
   if (!isExact) meta.raw = raw.toString('base64')
-  if (checkJson('meta', meta, { ...LIMITS.listenerMeta, bytes: PLAIN_BYTES }) === null) return meta
+  if (checkJson('meta', meta, { ...META_LIMITS, bytes: Math.min(META_LIMITS.bytes, PLAIN_BYTES) }) === null) return meta
   // Headers that are too deep, or too large to be there twice.
   const { headers: _, ...rest } = meta
   rest.raw = raw.toString('base64')
-  return checkJson('meta', rest, LIMITS.listenerMeta) === null ? rest : null
+  return checkJson('meta', rest, META_LIMITS) === null ? rest : null
 }
 
 /**
