@@ -116,6 +116,11 @@ groups:
         for: 1m
         annotations:
           summary: A worker or AMQP consumer has leased a job for unusually long, and may hang.
+      - alert: CompassoUnconverted
+        expr: queue_kind:compasso_jobs_trouble:majority{kind="unconverted"}
+        for: 1m
+        annotations:
+          summary: A plain queue keeps jobs with steps or waits until compasso queue convert makes workflows of them.
       - alert: CompassoHiddenNamesake
         expr: queue_kind:compasso_jobs_trouble:majority{kind="hidden_namesake"}
         for: 1m

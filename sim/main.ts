@@ -172,6 +172,7 @@ function describeWeather(seed: number, options: RunOptions): string {
 async function casesOf(plan: Plan): Promise<readonly string[]> {
   if (plan.profile === 'amqp jobs') return JOB_CASES
   if (plan.profile === 'amqp records') return (await import('./amqp/records/ledger.ts')).RECORD_CASES
+  if (plan.profile === 'amqp conversion') return (await import('./amqp/conversion/ledger.ts')).CONVERSION_CASES
   if (plan.profile === 'amqp losses') return (await import('./amqp/losses/ledger.ts')).LOSS_CASES
   if (isAmqp(plan.profile)) return (await import('./amqp/run.ts')).AMQP_CASES
   // Jobs are erased only in weather without queues of its own (cuts/guests.ts).
@@ -222,7 +223,7 @@ async function many(plan: Plan): Promise<number> {
   console.log(`${virtual} virtual seconds in ${seconds.toFixed(1)} s: ${Math.round(virtual / seconds)} per second`)
   const never = [...faults].filter(([, times]) => times === 0).map(([kind]) => kind)
   const lacking =
-    [undefined, 'amqp', 'amqp jobs', 'amqp records'].includes(plan.profile) &&
+    [undefined, 'amqp', 'amqp jobs', 'amqp records', 'amqp conversion'].includes(plan.profile) &&
     sum.seeds >= ENOUGH_SEEDS &&
     never.length > 0
   if (lacking) console.log(`these faults never happened: ${never.join(', ')}`)

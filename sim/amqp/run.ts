@@ -1,4 +1,5 @@
 /** One seed: programs work under faults, then in calm, and at last all queues are drained. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { SLICE } from '../../src/amqp/listener/slices.ts'
 import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
@@ -7,6 +8,7 @@ import { Violation } from '../checks/violation.ts'
 import type { Random } from '../random.ts'
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts'
 import type { Line } from './cluster/log.ts'
+import { CONVERSION_PROFILE, runConversion } from './conversion/run.ts'
 import { disturbDirectLinks, FAULTS, injectFaults, setClockWrong, skipAhead, upgrade } from './faults.ts'
 import { Ledger } from './ledger/ledger.ts'
 import { LineJudge } from './ledger/lines.ts'
@@ -82,6 +84,7 @@ export const AMQP_CASES: readonly string[] = [
 
 export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs?: number): Promise<AmqpOutcome> {
   if (profile === LOSSES_PROFILE) return runLosses(seed)
+  if (profile === CONVERSION_PROFILE) return runConversion(seed)
   if (profile === RECORDS_PROFILE) return runRecords(seed, busyMs)
   const [cluster, ledger] = [new Cluster(seed), new Ledger()]
   const [stage, judge] = [new Stage(cluster, ledger), new LineJudge(ledger)]

@@ -6,6 +6,7 @@
 import { BELONGING_MUTANTS } from './belonging.ts'
 import { CAPTURE_MUTANTS } from './captures.ts'
 import { CARELESS_MUTANTS } from './careless.ts'
+import { CONVERSION_MUTANTS } from './conversion.ts'
 import { CUT_MUTANTS } from './cuts.ts'
 import { DIRECT_MUTANTS } from './direct.ts'
 import { DISK_MUTANTS } from './disk.ts'
@@ -359,6 +360,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LIST_MUTANTS,
   ...LOSS_MUTANTS,
   ...RECORD_MUTANTS,
+  ...CONVERSION_MUTANTS,
   ...LISTENER_MUTANTS,
   ...STORED_MUTANTS,
   ...WORKFLOW_MUTANTS,

@@ -341,6 +341,31 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual([isWorkflow, settings.attempts], [true, 7])
   },
 
+  async 'D4: after a loss a queue is converted, and its leases end'(folder) {
+    const lost = folder.add('channels', { channel: 'news' })
+    const { parent, lease } = withParent(folder)
+    folder.work('steps', [folder.addStep(parent, lease, 'charge')])
+    folder.event('convert', 'q', { now: NOW + 1e6 })
+    await folder.stop()
+    folder.zero(lost)
+    await folder.salvage()
+    const { isWorkflow, leased, waits } = (await folder.state()).queues.byName.get('q')!
+    assert.deepEqual([isWorkflow, leased, waits?.hasWaited(parent)], [true, 0, true])
+  },
+
+  async 'D3: a queue whose conversion is lost keeps the runs of its workflows'(folder) {
+    const { parent, lease } = withParent(folder)
+    folder.work('steps', [folder.addStep(parent, lease, 'charge')])
+    folder.event('finish', 'q', { lease, released: [parent] })
+    const lost = folder.event('convert', 'q', {})
+    folder.event('run', 'q', { jobs: [parent], lease: takeWorkflow(folder), name: 'book', index: 0, result: 1 })
+    await folder.stop()
+    folder.zero(lost)
+    await folder.salvage()
+    const { isWorkflow, waits } = (await folder.state()).queues.byName.get('q')!
+    assert.deepEqual([isWorkflow, waits?.records?.countRuns(parent)], [true, 1])
+  },
+
   async 'D4: after a loss a sleep has ended if its job was taken again'(folder) {
     const lost = folder.add('channels', { channel: 'news' })
     const { parent, lease } = withParent(folder)

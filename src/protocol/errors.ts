@@ -113,7 +113,10 @@ export const REASONS = [
   'too_many_waits',
   /** With `not_found`: The job for a signal or a record is done, dropped or erased, or has never existed. */
   'not_open',
-  /** With `bad_request`: The request is for a queue of workflows, and the queue is plain; or the other way round. */
+  /**
+   * With `bad_request`, or `already_exists` for a step or wait: The request is for a queue of workflows, and the queue
+   * is plain; or the other way round.
+   */
   'wrong_kind',
   /** With `bad_request`: The retry would change a failure from which a workflow has gone on. */
   'final',

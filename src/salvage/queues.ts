@@ -3,9 +3,11 @@
  * may get other jobs than it did. Takes are therefore left out, and each event that names jobs is given the lease that
  * it needs. A job is *absent* if its message is known to have existed, and has no line in the new folder.
  */
+
 import type { Line } from '../compaction/file-access.ts'
 import type { ParsedLine } from '../core/records/lines.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
+import { LEVELS } from '../protocol/levels.ts'
 import { jobsIn } from '../protocol/logs.ts'
 import { type Gap, isInGap } from '../protocol/losses.ts'
 import type { Application } from '../protocol/service.ts'
@@ -147,7 +149,8 @@ export class QueueRepair {
     const numbers = jobsIn(JOB_LINES, body) as number[]
     const queue = this.#state.queues.byName.get(name) ?? this.#makeAgain(line, name, numbers[0])
     if (queue === undefined) return false
-    this.#noteKind(queue, body)
+    if (op === 'convert') return this.#convert(queue, line)
+    this.#noteKind(queue, line)
     if (op === 'expire') this.#doubts.set(queue, line.n)
     if (op === 'take') {
       if (body.ends !== undefined) this.#doubts.set(queue, line.n)
@@ -249,7 +252,7 @@ export class QueueRepair {
     const old = queues.byName.get(name)
     // No queue changes its channel, so its deletion is lost.
     if (old !== undefined && body.channel !== undefined && body.channel !== old.channel.name) applyDelete(old, queues)
-    else if (old !== undefined) this.#noteKind(old, body)
+    else if (old !== undefined) this.#noteKind(old, line)
     const isNew = !queues.byName.has(name)
     // A lost line may have made the channel of `dead_to`, or allowed the policy.
     this.keepChannel(body.dead_to || undefined)
@@ -262,10 +265,22 @@ export class QueueRepair {
     return true
   }
 
-  /** The lost line that has made a queue has said whether it has workflows. Some later events show that too. */
-  #noteKind(queue: Queue, { op, workflow, dedupe }: Data): void {
+  /** The lost line that has made or converted a queue has said that it has workflows. Some later events show that too. */
+  #noteKind(queue: Queue, line: ParsedLine): void {
+    const { op, workflow, dedupe } = line.body
     const isOfWorkflow = workflow === true || op === 'run' || op === 'again' || dedupe !== undefined
-    if (isOfWorkflow && this.#madeAgain.has(queue)) queue.isWorkflow = true
+    if (!isOfWorkflow || queue.isWorkflow) return
+    if (this.#madeAgain.has(queue)) queue.isWorkflow = true
+    else this.#convert(queue, line)
+  }
+
+  /** No lease was running at a conversion, so those that are left have ended in takes or lost lines. */
+  #convert(queue: Queue, line: ParsedLine): boolean {
+    if (this.#state.level < LEVELS.conversions) return false
+    for (const job of [...queue.leases.values()].flatMap(jobsLeasedBy))
+      releaseJob(this.#state.queues, queue, job, line.time)
+    const { expired_steps } = line.body
+    return this.#apply(line, { op: 'convert', queue: queue.name, now: line.time, expired_steps })
   }
 
   /** @param job one of its jobs, whose line shows the channel */

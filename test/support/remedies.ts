@@ -48,6 +48,7 @@ export const COMMANDS: Readonly<Record<string, string>> = {
   'compasso queue purge': 'spare --yes',
   'compasso schedule set': 'tick spare --every 1h',
   'compasso schedule delete': 'tick --channel spare',
+  'compasso queue convert': 'spare',
   'compasso queue delete': 'spare --yes',
   'compasso keep': 'mail --size 1kB --yes',
   'compasso keep --fallback': '7d --yes',

@@ -177,7 +177,17 @@ test('only the lists of modules and the entry points import the course', () => {
 
 test('the heart of the queues reaches its features only through their entries and the hooks', () => {
   const folders = ['src/services/queues', 'src/server/queues']
-  const features = ['keys', 'reports', 'waits', 'workflows', 'schedules', 'uploads', 'listeners', 'records']
+  const features = [
+    'keys',
+    'reports',
+    'waits',
+    'workflows',
+    'schedules',
+    'uploads',
+    'listeners',
+    'records',
+    'conversion',
+  ]
   const isOfFeature = (path: string): boolean =>
     folders.some((heart) => features.some((feature) => isBelow(path, `${heart}/${feature}`)))
   const mayImport = (file: string, target: string): boolean =>

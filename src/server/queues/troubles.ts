@@ -50,7 +50,8 @@ export function watchTroubles(
         if (lease !== undefined && ms !== undefined) watch.noteTaken(lease, now() - ms)
         // While the servers are in trouble, no worker can get or finish a job.
         view.troubles = (queue ? watch.troublesOf(queue, now()) : []).filter(
-          ({ kind }) => !stale || kind === 'dead_jobs' || kind === 'damaged_jobs' || kind === 'diverged',
+          ({ kind }) =>
+            !stale || kind === 'dead_jobs' || kind === 'damaged_jobs' || kind === 'diverged' || kind === 'unconverted',
         )
       }
       return page

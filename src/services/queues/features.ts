@@ -4,6 +4,7 @@
  * order of this list, so add a new feature at its end.
  */
 
+import { CONVERSION } from './conversion/index.ts'
 import type { Feature } from './feature.ts'
 import { KEYS } from './keys/index.ts'
 import { LISTENER_QUEUES } from './listeners/index.ts'
@@ -24,6 +25,7 @@ export const FEATURES = {
   reports: REPORTS,
   listeners: LISTENER_QUEUES,
   records: RECORDS,
+  conversion: CONVERSION,
 }
 
 /** The same entries for loops, without their individual types. */

@@ -32,7 +32,8 @@ export { deliverSignals, moveSignals } from './records/signals.ts'
 // The fields of a stored event that say who has set a schedule.
 export { authorSchema } from './schedules/owners.ts'
 // Whether a job sleeps or waits for a signal, and what a take or a retry does to those waits.
-export { hasBegunWait, hasDiverged, isParked, noteRestart, parkingAt, resume } from './waits/ending.ts'
+export { hasBegunWait, hasDiverged, isParked, parkingAt, restartWorkflow, resume } from './waits/ending.ts'
+export { restartPlainParent } from './waits/plain-parents.ts'
 // The links between a parent and its steps, which follow a job when it dies or closes.
 export { findLink, hasLink, visitLinks } from './waits/step-packing.ts'
 export { isJobInLease, isPastFinishing } from './workflows/line.ts'

@@ -25,7 +25,8 @@ import {
   KeySlots,
   linkToKey,
   noteClosed,
-  noteRestart,
+  restartPlainParent,
+  restartWorkflow,
   unlinkFromKey,
   wakeKey,
 } from './job-hooks.ts'
@@ -284,7 +285,8 @@ export function makeDue(
 /** Makes a job due at once, with all its attempts. */
 export function restartJob(allQueues: Queues, queue: Queue, found: Job, { n, now }: QueueEvent): void {
   makeDue(allQueues, queue, found, 0, now, { attempt: 0, lease: 0, failedAt: 0, lastLine: n })
-  noteRestart(allQueues, queue, found.n, now)
+  if (queue.isWorkflow) restartWorkflow(queue, found.n)
+  else restartPlainParent(allQueues, queue, found.n, now)
 }
 
 /**

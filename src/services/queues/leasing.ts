@@ -14,12 +14,14 @@
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { namesEndedLeases, notesWaits } from '../../upgrade/stored-rules.ts'
 import { endLease, maxAttempts } from './attempts.ts'
 import { findFirst } from './heap.ts'
+import { NEVER } from './job.ts'
 import { DELIVERY_ORDER_KINDS, hasBegunWait, isKeyHeld, resume } from './job-hooks.ts'
-import { addDeliveryOrder, addLease, isWaiting, noteWorker, stateWhenDue } from './jobs.ts'
+import { addDeliveryOrder, addLease, isWaiting, letWait, noteWorker, stateWhenDue } from './jobs.ts'
 import type { MemoryState } from './memory-limits.ts'
 import { isLarge } from './message.ts'
 import { overdueLeases, PROBE_MS } from './outages.ts'
@@ -32,6 +34,7 @@ import {
   beginNumberedTake,
   countWaiting,
   endExpiredKeyHolds,
+  isKept,
   isOvertaken,
   jobsByDue,
   triedJobs,
@@ -139,6 +142,8 @@ type Demand = {
   /** Whether the lease records that its take had `waits`. */
   hasWaits: boolean
   isByDue: boolean
+  /** Whether the take sets aside the jobs that a plain queue keeps for its conversion. */
+  setsAside: boolean
 }
 
 /** @returns null if the event is malformed */
@@ -156,6 +161,7 @@ function demandOf(body: Data, level: number): Demand | null {
     waits: body.waits === true,
     hasWaits: body.waits === true && notesWaits(level),
     isByDue: body.by_due === true && isCount(takeSeq),
+    setsAside: level >= LEVELS.conversions,
   }
 }
 
@@ -200,7 +206,8 @@ function candidates(state: MemoryState, queue: Queue, demand: Demand, maxJobs: n
   const { tried } = demand
   if (queue.settings.serial) return freeSerialJobs(queue, now)
   if (demand.isByDue && allowsByDue(queue)) return jobsByDue(state, queue, now)
-  return tried === undefined ? freeJobs(state, queue, demand, maxJobs, now) : triedJobs(queue, tried, now)
+  const ability = { waits: demand.waits || demand.setsAside }
+  return tried === undefined ? freeJobs(state, queue, ability, maxJobs, now) : triedJobs(queue, tried, now)
 }
 
 /** Whether the worker may get this job, whatever else its lease has. */
@@ -222,6 +229,12 @@ function leaseJobs(event: QueueEvent, queue: Queue, demand: Demand, jobs: Iterab
   let first: Job | undefined
   let takesAhead = true
   for (const job of jobs) {
+    if (demand.setsAside && isKept(queue, job.n)) {
+      // Only the conversion lets it run (Q111 in conversion/README.md).
+      letWait(queue, job, NEVER, event.now)
+      if (queue.settings.serial) break
+      continue
+    }
     // A job's last attempt has a lease to itself, so that it cannot die because another job crashes the worker (Q7).
     const isAlone = job.attempt + 1 >= maxAttempts(queue)
     bytes += HEAD_BYTES + job.bytes

@@ -42,6 +42,7 @@ import {
   runsSinceRevival,
   wasRevived,
   whyFinal,
+  whyKept,
 } from './request-hooks.ts'
 import type { Job, Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
@@ -72,10 +73,13 @@ type Request = z.output<typeof schema>
 const numbersIn = (allQueues: Queues, queue: Queue, { jobs, ids }: Request): number[] =>
   jobs ?? ids!.map((id) => numberOf(allQueues, queue, { id }))
 
+const whyNotRetried = (state: QueueState, queue: Queue, n: number, skipsCaught: boolean): string | null =>
+  whyFinal(state.queues, queue, n, skipsCaught) ?? whyKept(state, queue, n)
+
 /** The jobs that a retry with `skip_final` has left dead. */
 function skippedIn(state: QueueState, request: Request): { skipped?: number[] } {
   const queue = request.skip_final ? findQueue(state, request.queue) : undefined
-  const skipped = queue && numbersIn(state.queues, queue, request).filter((n) => whyFinal(state.queues, queue, n, true))
+  const skipped = queue && numbersIn(state.queues, queue, request).filter((n) => whyNotRetried(state, queue, n, true))
   return skipped?.length ? { skipped } : {}
 }
 
@@ -131,7 +135,7 @@ const retryOrDropService = <const Op extends 'retry' | 'drop', Reply extends { s
       }
       const named = new Set(listed)
       for (const n of op === 'retry' ? named : []) {
-        const why = whyFinal(state.queues, queue, n, request.skip_final === true)
+        const why = whyNotRetried(state, queue, n, request.skip_final === true)
         if (why !== null && !request.skip_final)
           return { refusal: refuse('bad_request', `${why}; nothing was changed`, 'final') }
         if (why !== null) named.delete(n)
@@ -191,8 +195,8 @@ const retryOrDropService = <const Op extends 'retry' | 'drop', Reply extends { s
  *
  * The retry of a dead [workflow](protocol.md#workflows) repeats the failures from which it has not gone on. If it has
  * died of another one, the answer is `bad_request` with the reason `final`, and so it is for a workflow's dead step.
- * The retry of a living workflow only replays it. With `skip_final`, such jobs stay dead, and so do the steps that a
- * plain parent has named in `received`; the reply lists them in `skipped`.
+ * A job that a plain queue [keeps](converting.md) is refused alike, and so are its dead steps. The retry of a living
+ * workflow only replays it. With `skip_final`, all such jobs stay as they are, and the reply lists them in `skipped`.
  */
 export const retry = retryOrDropService(
   'retry',

@@ -33,6 +33,12 @@ export function countRestoredNames({ naming }: Queues, queue: Queue): void {
   naming[kindOf(queue)] += countNames(queue)
 }
 
+/** Call this for a plain queue that is converted. */
+export function countNamesAsIds({ naming }: Queues, queue: Queue): void {
+  naming.others -= countNames(queue)
+  naming.ids += countNames(queue)
+}
+
 /** Call this for a queue that is deleted. */
 export function forgetNamesOf({ naming }: Queues, queue: Queue): void {
   const tag = tagOf(queue.channel.name)

@@ -12,6 +12,19 @@ import { wakeParents } from './waits/parking.ts'
 import { dropOrphans } from './workflows/cascade.ts'
 import { reviveAncestors } from './workflows/revival.ts'
 
+// The jobs that a plain queue keeps until it is converted, and what it refuses.
+export {
+  checkBeginning,
+  checkSignal,
+  checkTake,
+  describeKeptJobs,
+  describePlainOperation,
+  isKept,
+  keepsJobs,
+  needsConversion,
+  upgradeStepFor,
+  whyKept,
+} from './conversion/kept.ts'
 // A worker postpones jobs, and may hold their keys.
 export { endExpiredKeyHolds, postpone, postponedField, postponementsIn } from './keys/postpone.ts'
 // A listener's fields, and its fences: the conditions that make a late request of a listener harmless.

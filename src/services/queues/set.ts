@@ -26,6 +26,7 @@ import { capacityOf } from '../upgrade/capacity.ts'
 import { findQueue } from './fields.ts'
 import { addQueue } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
+import { upgradeStepFor } from './request-hooks.ts'
 import {
   checkPolicy,
   describePolicyRefusal,
@@ -101,8 +102,8 @@ const channelOf = ({ queue, channel }: SetRequest, state: QueueState): string =>
 
 /**
  * @contract queue.set
- * Only the settings in the request change; the defaults apply to a new queue. A queue cannot change its channel or
- * its kind; a request with another one is refused with `already_exists`. If the
+ * Only the settings in the request change; the defaults apply to a new queue. A request with another channel
+ * or [kind](converting.md) is refused with `already_exists`. If the
  * request has `keep_ms`, the reply's `keeps` describes the channel's current retention policy, which the request
  * may have [lengthened](queues.md#removing-old-jobs). A limited key needs its
  * right for the channel even if the request omits `channel`. For `dead_to`, it also needs `--send` for that channel,
@@ -132,10 +133,10 @@ export const setQueue = orderedService({
     const requested = requestedPolicy(request, state.level)
     const { workflow } = request
     if (existing !== undefined && workflow != null && workflow !== existing.isWorkflow) {
-      const kind = existing.isWorkflow ? 'has workflows' : 'is a plain queue'
-      return {
-        refusal: refuse('already_exists', `queue ${quote(queue)} ${kind}, which cannot change; use another name`),
-      }
+      const why = existing.isWorkflow
+        ? 'has workflows, which cannot change; use another name'
+        : `is a plain queue; use another name, or ${upgradeStepFor(queue)}`
+      return { refusal: refuse('already_exists', `queue ${quote(queue)} ${why}`) }
     }
     const code = checkQueue(state, existing, channel, workflow) ?? checkPolicy(state, channel, requested)
     if (code === 'bad_request') return { refusal: refuse(code, describePolicyRefusal(state, channel, requested!)) }

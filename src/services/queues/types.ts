@@ -106,7 +106,7 @@ export type Queue = Counts & {
   uptime: Uptime
   channel: Channel
   settings: Settings
-  /** Whether its jobs are workflows (records/README.md). This never changes. */
+  /** Whether its jobs are workflows (records/README.md). Only a conversion changes this. */
   isWorkflow: boolean
   /** @internal Only while an open job keeps its `dedupe` name here (name-keeping.ts). */
   names: JobNames | undefined

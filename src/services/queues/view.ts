@@ -59,6 +59,7 @@ export type Trouble = {
     | 'hidden_namesake'
     | 'damaged_jobs'
     | 'diverged'
+    | 'unconverted'
   /** When it began, as far as the server has seen, in Unix ms. */
   since?: number
   /**

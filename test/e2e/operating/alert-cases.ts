@@ -153,6 +153,7 @@ export const CASES: Readonly<Record<string, readonly Case[]>> = {
   CompassoUntakenJob: troubleCases('untaken_job', 2),
   CompassoDeadlock: troubleCases('deadlock', 2),
   CompassoOldLease: troubleCases('old_lease', 2),
+  CompassoUnconverted: troubleCases('unconverted', 2),
   CompassoHiddenNamesake: troubleCases('hidden_namesake', 2),
   CompassoQueuesHidden: [
     { when: 'one scrape lacks the token', series: servers('hidden_queues', '0 2x8', '0x9', '0x9'), firesAt: 2 },

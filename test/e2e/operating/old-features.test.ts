@@ -10,6 +10,7 @@ import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { succeeds, unpackBackup } from '../../support/backup.ts'
 import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { convertQueue } from '../../support/fixtures/converting.ts'
 import { type Known, oldData, unpackData } from '../../support/fixtures/old-data.ts'
 import {
   AMQP_BODY,
@@ -54,7 +55,8 @@ for (const name of [...oldData().filter((one) => one.startsWith('level-')), BACK
       steps?.found.map(({ name }) => name),
       ['charge', 'ship to São Paulo'],
     )
-    client.work('orders', workflowOf(client))
+    await convertQueue(client, 'orders')
+    client.workflow('orders').work(workflowOf(client))
     for (const queue of ['payments', 'parcels']) client.work(queue, () => 'done now')
     const signal = AbortSignal.timeout(60_000)
     assert.deepEqual(await client.result('orders', order, { signal }), ['charged earlier', 'done now'])

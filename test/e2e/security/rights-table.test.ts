@@ -29,6 +29,7 @@ const REQUESTS: Record<string, Data> = {
   'queue:signal': { queue: 'mine', n: 1, name: 'a' },
   'workflow:run': { queue: 'mine-flows', n: 1, lease: 1, name: 'a' },
   'workflow:again': { queue: 'mine-flows', n: 1, lease: 1, payload: 1 },
+  'queue:convert': { queue: 'mine-flows' },
   'workflow:skip': { queue: 'mine-flows', n: 1 },
   'workflow:record': { queue: 'mine-flows', n: 1 },
   'upload:begin': { upload: 'u'.repeat(16), as: 'text', bytes: 1, channel: 'mine' },

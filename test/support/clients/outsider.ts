@@ -94,7 +94,7 @@ const requestsFor = (queue: string, channel = queue): Record<string, Data[]> => 
   ],
   'schedule.set': [{ schedule: 's', channel, payload: 1, every_ms: 60_000 }],
   'schedule.delete': [{ schedule: 's', channel }],
-  ...each('queue.take queue.jobs queue:dead queue.purge queue.delete', { queue }),
+  ...each('queue.take queue.jobs queue:dead queue.purge queue:convert queue.delete', { queue }),
   ...each('queue.retry queue.drop queue:results', { queue, jobs: [1] }),
   ...each('listener listener.hold listener:queues listener:rise routes routes.set', {}),
 })

@@ -14,8 +14,8 @@ import { stateBytes } from '../../../src/services/snapshot.ts'
 import { createFairBench } from './fair-state.ts'
 import { createBench } from './harness.ts'
 
-function begin(settings: object = {}, sizes: object = {}) {
-  const bench = createBench({ dedupe: 100, ...sizes })
+function begin(settings: object = {}, sizes: object = {}, level?: number) {
+  const bench = createBench({ dedupe: 100, ...sizes }, level)
   const { call, state } = bench
   call('queue.set', { queue: 'alarms' })
   const set = (fields: object) => call('queue.set', { queue: 'q', ...fields })
@@ -125,7 +125,7 @@ test('per_key can be set, lowered and removed while jobs run', () => {
 })
 
 test("parents that have all places of their steps' key are in a deadlock, whatever other keys do", () => {
-  const { add, take, step, set, state, queue, now } = begin({ per_key: 2 })
+  const { add, take, step, set, state, queue, now } = begin({ per_key: 2 }, {}, 18)
   const [a, b] = ['k', 'k', 'other'].map((key) => add({ key }))
   const needs = () => findDeadlock(state.queues, queue, queue.jobs.get(a!)!, now)?.needs
   take()
@@ -142,7 +142,7 @@ test('a job that is retried or dropped just after its last lease ran out is repo
     ['queue.drop', 60_000, 2],
     ['queue.retry', 60_000, 2],
   ] as const) {
-    const bench = begin({ attempts: 1, dead_to: 'alarms' })
+    const bench = begin({ attempts: 1, dead_to: 'alarms' }, {}, 18)
     const { add, take, step, call, queue } = bench
     const n = add()
     call('queue.set', { queue: 'alarms', attempts: 1 })

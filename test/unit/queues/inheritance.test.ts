@@ -67,7 +67,7 @@ test('a step that dies after its root is done stays dead', () => {
   assert.deepEqual([leaves.dead, links.size], [1, 0])
 })
 
-function withSteps(steps: object[], priority = 0, level?: number, waits = false) {
+function withSteps(steps: object[], priority = 0, level = 18, waits = false) {
   const bench = createBench({}, level)
   bench.call('queue.set', { queue: 'p' })
   bench.call('queue.set', { queue: 's', attempts: 1, lease_ms: 1000 })

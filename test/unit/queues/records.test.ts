@@ -317,7 +317,7 @@ test('Q103: a dead child workflow goes on from its record, unless its failure is
 })
 
 test("Q102: the retry of a plain step's own step does not revive it under a workflow", () => {
-  const { begin, addStep, take, failStep, finish, retry } = createRecordBench()
+  const { begin, addStep, take, failStep, finish, retry } = createRecordBench({}, {}, 18)
   addStep(begin(), 'order', { to: 'orders' })
   const order = take('orders')
   const charge = failStep(order, 'charge')
@@ -413,7 +413,7 @@ test('a retry ends no sleep of a workflow, and workflow:skip lets one deadline p
 })
 
 test('the record comes in pages, and a take says which jobs have one', () => {
-  const { call, start, begin, run, wait, finish } = createRecordBench()
+  const { call, start, begin, run, wait, finish } = createRecordBench({}, {}, 18)
   const job = begin()
   for (let index = 0; index < LIMITS.historyItems - 1; index++) run(job, 'turn', { index })
   wait(job, [sleep(1), sleep(1, 1), sleep(1, 2)])
@@ -458,7 +458,7 @@ test('Q108: the lines of a record are pinned, and no row stays of a workflow tha
 })
 
 test('Q109: a plain parent keeps a failure that it has caught, which only a retry by number changes', () => {
-  const { call, begin, failStep, addStep, take, finish, retry, outcomes } = createRecordBench()
+  const { call, begin, failStep, addStep, take, finish, retry, outcomes } = createRecordBench({}, {}, 18)
   const job = begin('a', 'orders')
   const [dropped, retried, unheard] = ['a', 'b', 'c'].map((name) => failStep(job, name)) as [number, number, number]
   const blocking = failStep(job, 'charge', { key: 'ana' })
@@ -476,7 +476,7 @@ test('Q109: a plain parent keeps a failure that it has caught, which only a retr
 })
 
 test('Q109: a failure is also kept if it is a last lease that has run out, and no take has ended that lease', () => {
-  const { call, bench, begin, addStep, take, finish, retry, outcomes } = createRecordBench()
+  const { call, bench, begin, addStep, take, finish, retry, outcomes } = createRecordBench({}, {}, 18)
   const job = begin('a', 'orders')
   const charge = addStep(job, 'charge', {}, { key: 'ana' })
   const crashed = take('steps')
@@ -489,7 +489,7 @@ test('Q109: a failure is also kept if it is a last lease that has run out, and n
 })
 
 test('Q109: a retry of all dead jobs that is overtaken by their parent is repeated, and then skips the step', () => {
-  const { bench, begin, failStep, addStep, retry } = createRecordBench()
+  const { bench, begin, failStep, addStep, retry } = createRecordBench({}, {}, 18)
   const job = begin('a', 'orders')
   const charge = failStep(job, 'charge')
   const late = bench.prepare('queue.retry', { queue: 'steps', jobs: [charge], skip_final: true })

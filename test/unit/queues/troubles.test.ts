@@ -15,7 +15,7 @@ function watched(settings: Data = {}, isDelaying = false) {
   const call = (service: string, data: Data) => bench.call(service, { queue: 'q', ...data })
   assert.equal(call('queue.set', { lease_ms: HOUR_MS, ...settings }).code, undefined)
   const [queue, watch] = [bench.state.queues.byName.get('q')!, createWatch(() => isDelaying)]
-  const take = (max = 1): Held => call('queue.take', { max })
+  const take = (max = 1): Held => call('queue.take', { max, ...(queue.isWorkflow && { waits: true, workflow: true }) })
   const finish = ({ lease, jobs }: Held, failure?: Data): void =>
     lease && call('queue.finish', { lease, [failure ? 'failed' : 'done']: jobs.map(({ n }) => ({ n, ...failure })) })
   const troubles = () => watch.troublesOf(queue, bench.now)
@@ -169,7 +169,7 @@ test('a job that workers ask past for a minute is untaken', () => {
 })
 
 test('a waiting parent is no trouble by itself, but no progress for the jobs behind it', () => {
-  const q = watched()
+  const q = watched({ workflow: true })
   q.call('queue.set', { queue: 'steps' })
   q.add(1)
   const { lease, jobs } = q.take()

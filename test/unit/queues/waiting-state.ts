@@ -9,7 +9,8 @@ export type Held = { queue: string; n: number; lease: number }
 export const sleep = (ms: number, index = 0): Data => ({ kind: 'sleep', name: 'nap', index, ms })
 export const waitFor = (name: string, ms?: number, index = 0): Data => ({ kind: 'signal', name, index, ms })
 
-export function createWaitingBench(settings: Data = {}, sizes: Partial<Sizes> = {}, level?: number) {
+/** By default, `orders` is plain, at the last level at which such a queue begins waits. */
+export function createWaitingBench(settings: Data = {}, sizes: Partial<Sizes> = {}, level = 18) {
   const bench = createBench(sizes, level)
   const { call } = bench
   call('queue.set', { queue: 'orders', backoff_ms: 0, ...settings })
@@ -17,7 +18,8 @@ export function createWaitingBench(settings: Data = {}, sizes: Partial<Sizes> = 
   const add = (job: Data = {}): number => call('enqueue', { channel: 'orders', payload: 0, ...job }).n
   /** `n` is undefined if there is no job. */
   const take = (queue = 'orders'): Held => {
-    const { lease, jobs } = call('queue.take', { queue, waits: true })
+    const workflow = bench.state.queues.byName.get(queue)?.isWorkflow
+    const { lease, jobs } = call('queue.take', { queue, waits: true, workflow })
     return { queue, lease, n: jobs[0]?.n }
   }
   const begin = (job: Data = {}): Held => {

@@ -250,7 +250,7 @@ function troublesDuring({ bench, state }: Tools, act: () => unknown = () => {}):
 }
 
 test('neither parked jobs nor a backlog that is being parked are a trouble', () => {
-  const tools = createWaitingBench()
+  const tools = createWaitingBench({ workflow: true })
   for (let left = 24; left > 0; left--) tools.add()
   assert.deepEqual(
     troublesDuring(tools, () => tools.park(tools.take(), waitFor('a'))),
@@ -261,7 +261,7 @@ test('neither parked jobs nor a backlog that is being parked are a trouble', () 
 
 for (const serial of [false, true])
   test(`parked jobs that wait for each other by ${serial ? 'order' : 'key'} are a trouble`, () => {
-    const tools = createWaitingBench({ serial })
+    const tools = createWaitingBench({ serial, workflow: true })
     const { call, begin, take, park, read, addStep } = tools
     const job = begin({ key: 'k' })
     addStep(job)

@@ -39,10 +39,10 @@ test('H8: open uploads stop only their own channel or key', () => {
 test("dead parents do not take the links of other queues' steps, and a drop frees theirs", () => {
   const { call, state } = createBench()
   state.queues.accepted = 100
-  for (const queue of ['hog', 'other', 'steps']) call('queue.set', { queue })
+  for (const queue of ['hog', 'other', 'steps']) call('queue.set', { queue, workflow: queue !== 'steps' })
   const runParent = (queue: string, length: number): Data => {
     const { n } = call('enqueue', { channel: queue, payload: 1 })
-    const { lease } = call('queue.take', { queue })
+    const { lease } = call('queue.take', { queue, waits: true, workflow: true })
     const jobs = Array.from({ length }, (_, payload) => ({ payload, dedupe: `${n}/${queue}/${payload}` }))
     const reason = call('step:add', { queue, n, lease, to: 'steps', jobs }).reason
     call('queue.finish', { queue, lease, failed: [{ n, error: 'no', final: true }] })

@@ -49,11 +49,22 @@ const running = (random: Random, state: State): Data => openJob(random, state, '
 export const WORKFLOW_WRITES: Write[] = [
   ...Array<Write>(NEWEST_LEVEL).fill(['(rules)', (_, { level }) => ({ level: Math.min(NEWEST_LEVEL, level + 1) })]),
   ['queue.set', () => ({ queue: 'w', workflow: true })],
+  ['queue.set', () => ({ queue: 'v' })],
   ['enqueue', () => ({ channel: 'w', payload: 1, dedupe: 'order' })],
   ['queue.take', () => ({ queue: 'w', max: 1, worker: 'ana', workflow: true, waits: true })],
   ['workflow:run', (random, state) => ({ ...running(random, state), name: 'a', result: text(random) })],
   ['workflow:run', (random, state) => ({ ...running(random, state), name: 'b', error: 'no', delay_ms: 60_000 })],
   ['workflow:skip', () => ({ queue: 'w', id: 'order' })],
+  [
+    'step:add',
+    (random, state) => {
+      const parent = running(random, state)
+      return { ...parent, to: 'v', jobs: [{ dedupe: `${parent.n}/w/a`, payload: 1 }] }
+    },
+  ],
+  ['wait:add', (random, state) => ({ ...running(random, state), waits: [{ kind: 'signal', name: 'go' }] })],
+  ['queue:signal', (random) => ({ queue: 'w', id: 'order', name: 'go', value: text(random) })],
+  ['queue:convert', () => ({ queue: 'v' })],
   ['workflow:again', (random, state) => ({ ...running(random, state), payload: text(random) })],
 ]
 

@@ -10,6 +10,7 @@ import { misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, say } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
 import { amqpNames, quotedName, shownName } from '../../terminal/queue-names.ts'
+import { addConvert } from './convert.ts'
 import { addDead } from './dead.ts'
 import { countOpen, dropAll } from './empty.ts'
 import { examples } from './examples.ts'
@@ -23,7 +24,9 @@ import { addSignal } from './signal.ts'
 export function addQueue(program: Command): void {
   const queue = program
     .command('queue')
-    .description('Create, change, empty, purge or delete a queue; list, search, signal, retry or drop its jobs.')
+    .description(
+      'Create, change, convert, empty, purge or delete a queue; list, search, signal, retry or drop its jobs.',
+    )
     .addHelpText('after', examples('set emails', 'jobs emails --state dead', 'retry emails --dead', 'delete emails'))
   addSet(queue)
   addJobs(queue)
@@ -31,6 +34,7 @@ export function addQueue(program: Command): void {
   addDead(queue)
   addSignal(queue)
   addRetryAndDrop(queue)
+  addConvert(queue)
   addEmpty(queue)
   addPurge(queue)
   addDelete(queue)

@@ -17,6 +17,7 @@ export function troubleNamed({ kind }: Trouble): string {
     hidden_namesake: t('hidden namesake', 'homônima oculta'),
     damaged_jobs: t('damaged jobs', 'tarefas danificadas'),
     diverged: t('diverged workflows', 'workflows divergentes'),
+    unconverted: t('unconverted', 'não convertida'),
   }
   return names[kind] ?? kind
 }
@@ -76,6 +77,10 @@ function explain({ kind }: Trouble, { dead }: SeenQueue): string {
     diverged: t(
       'The code of some workflows no longer follows their recorded path. Deploy code that does, and retry them.',
       'O código de alguns workflows não segue mais o caminho registrado. Implante um código que o siga e repita-os.',
+    ),
+    unconverted: t(
+      'Its jobs with steps or waits go on only as workflows. Stop its workers, run compasso queue convert, and start them with client.workflow.',
+      'Suas tarefas com etapas ou esperas só continuam como workflows. Pare os workers, execute compasso queue convert e inicie-os com client.workflow.',
     ),
     dead_jobs:
       dead === 1

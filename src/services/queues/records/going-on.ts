@@ -66,7 +66,7 @@ function closeDeadStep(allQueues: Queues, { queue: name, n }: Step, event: Queue
 }
 
 /** A plain parent learns that a step's last lease has run out before any event has ended that lease. */
-function endLastLease(allQueues: Queues, { queue: name, n }: Step, event: QueueEvent): void {
+export function endLastLease(allQueues: Queues, { queue: name, n }: Step, event: QueueEvent): void {
   const queue = allQueues.byName.get(name)!
   endLease(queue, queue.leases.get(queue.jobs.get(n)!.lease), event.now, SERVED_LEVEL)
   noteStepChange(allQueues, queue, event)

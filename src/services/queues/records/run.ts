@@ -20,7 +20,7 @@ import { unpack } from '../jobs.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { runEvent } from '../stored-events.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
-import { endDueWaits, nextEnd } from '../waits/ending.ts'
+import { endDueWaits, nextEndPosition } from '../waits/ending.ts'
 import type { Run } from '../waits/record-tables.ts'
 import { mayPackMoreSteps, refuseForShare } from '../waits/shares.ts'
 import { describeLostParent, isJobInLease } from '../workflows/line.ts'
@@ -163,7 +163,7 @@ export function applyRun(event: QueueEvent, queue: Queue, allQueues: Queues): Er
   const failures = (known?.failures ?? 0) + (attempt === undefined ? 0 : 1)
   const state = attempt === undefined ? 'done' : data.final || failures >= maxAttempts(queue) ? 'failed' : 'open'
   const until = state === 'open' ? Math.max(1, Math.min(now + pauseOf(queue, job, failures, data.delay_ms), NEVER)) : 0
-  const end = state === 'open' ? 0 : nextEnd(queue, job)
+  const end = state === 'open' ? 0 : nextEndPosition(queue, job)
   records.setRun({ job, name, index, began: known?.began ?? line, line, state, failures, until, end })
   // The watch for troubles takes this as a sign of life.
   unpack(allQueues, queue, job, now).lastLine = line

@@ -35,7 +35,8 @@ export function withTroubles(view: QueueView & QueueDetails, isStale: boolean, n
 function countAffectedJobs({ troubles, waiting, delayed, leased, dead, held_by: deadBlocker }: JudgedQueue): number {
   if (troubles.length === 0) return 0
   const isOnlyDead = troubles[0]!.kind === 'dead_jobs' && deadBlocker === undefined
-  return 1 + dead + (isOnlyDead ? 0 : waiting + leased + (troubles[0]!.kind === 'no_progress' ? delayed : 0))
+  const countsDelayed = troubles[0]!.kind === 'no_progress' || troubles[0]!.kind === 'unconverted'
+  return 1 + dead + (isOnlyDead ? 0 : waiting + leased + (countsDelayed ? delayed : 0))
 }
 
 /** Sorts the queues whose troubles affect the most jobs first. */

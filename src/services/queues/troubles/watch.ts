@@ -16,6 +16,7 @@
  * - `dead_jobs`, `deadlock` (deadlocks.ts), and `hidden_namesake`: an AMQP queue gets this queue's messages.
  * - `damaged_jobs`: jobs are dead because their messages are lost (damage.ts).
  * - `diverged`: the replays of workflows have left their recorded paths (records/outcomes.ts).
+ * - `unconverted`: a plain queue has jobs with steps, waits or signals (conversion/kept.ts).
  */
 
 import { nonEmptyQueues } from '../activity.ts'
@@ -23,7 +24,7 @@ import { inMemoryOfKey } from '../job-hooks.ts'
 import { blocksDueJob, jobsLeasedBy } from '../jobs.ts'
 import { nextJobOf } from '../leasing.ts'
 import { nextAllowed } from '../rate-limits.ts'
-import { countWaiting } from '../request-hooks.ts'
+import { countWaiting, needsConversion } from '../request-hooks.ts'
 import { BLOCKED, type Lease, type Queue, type Queues } from '../types.ts'
 import { freeSince, type Trouble, viewQueue } from '../view.ts'
 import { createDeadlockWatch } from './deadlocks.ts'
@@ -218,7 +219,7 @@ export function createWatch(
       // Jobs may be slow by design: allow the queue's time limit, or twice the shorter of the last two silences.
       const toleratedMs = Math.max(LASTING_MS, queue.settings.timeout_ms ?? 0, 2 * Math.min(...silences))
       const silentAt = silent === undefined ? NEVER : leaseObservations.get(silent)!.aliveAt
-      const troubles: Trouble[] = []
+      const troubles: Trouble[] = needsConversion(queue) ? [{ kind: 'unconverted' }] : []
       const cycle = deadlocks.findingIn(queue, now)
       if (cycle !== undefined && now - cycle.since >= DEADLOCK_MS)
         troubles.push({ kind: 'deadlock', since: cycle.since, job: cycle.job })

@@ -1,10 +1,14 @@
 /**
- * The service `wait:add`, with which a running job begins *waits*: sleeps, and waits for named signals. A job's handler
- * runs again from its start after each wait, so a request for a wait that exists only returns that wait's state. The
- * waits and steps of a job are numbered in the order in which they end; that number is called their `end`, and makes
- * every run see the same order. This file only records waits; parking.ts sets the job aside.
+ * The service `wait:add`, with which a running job begins sleeps and waits for signals. A replay asks for each wait
+ * again, so a request for one that exists only returns its state. parking.ts then sets the job aside.
  *
- * `prepare` checks a request on one server and builds its event, and `applyWait` then runs on every server.
+ * A request also says what the handler has done since its last one:
+ * - `after` is the number of the last outcome that it has had. A new wait makes the failures up to there final.
+ * - `received` is the same for a plain parent, as a list of its dead steps.
+ * - `withdraw` names waits that have taken a signal after they had lost a race. They give it to the first wait asked for.
+ *
+ * A wait is `void` if it was cancelled, as a time-out is by the retry of the job that has died of it. It keeps its row,
+ * and counts as not begun.
  */
 
 import { z } from 'zod'
@@ -33,7 +37,9 @@ import { QUEUES_LOG } from '../logs.ts'
 import {
   afterField,
   caughtField,
+  checkBeginning,
   checkGoingOn,
+  describePlainOperation,
   goingOnOf,
   goOn,
   needsWorkflows,
@@ -43,7 +49,8 @@ import { waitEvent } from '../stored-events.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 import { describeLostParent, isJobInLease } from '../workflows/line.ts'
 import { countEnds } from '../workflows/links.ts'
-import { endDueWaits, endWait, openWaitsOf } from './ending.ts'
+import { endDueWaits, openWaitsOf } from './ending.ts'
+import { endSignalledWaits } from './plain-parents.ts'
 import { mayWait, refuseForShare } from './shares.ts'
 import { type Wait, Waits } from './tables.ts'
 
@@ -73,7 +80,6 @@ const idOfAsked = ({ kind, name, index }: Asked): string => idOf({ kind, name: h
 const waitsById = ({ waits }: Queue, n: number): Map<string, Wait> =>
   new Map(waits?.waitsOf(n).map((wait) => [idOf(wait), wait]))
 
-/** A `void` wait is a time-out that was cancelled so that the job's retry waits anew. It counts as not begun. */
 const isStored = (wait: Wait | undefined): wait is Wait & Pick<AddedWaits['waits'][number], 'state'> =>
   wait !== undefined && wait.state !== 'void'
 
@@ -88,6 +94,7 @@ function replyOf({ n, waits: asked }: Request, queue: Queue | undefined): AddedW
 function describe(code: ErrorCode, request: Request): string {
   const { queue, n } = request
   if (code === 'not_found') return noQueue(queue)
+  if (code === 'already_exists') return describePlainOperation(queue)
   if (code === 'full') return refuseForShare(queue).description
   if (code !== 'too_large') return describeLostParent(request)
   return `job ${n} of queue ${quote(queue)} may have at most ${LIMITS.waits.ofJob} waits; let a follow-up go on instead, or a workflow begin again`
@@ -103,7 +110,7 @@ function describe(code: ErrorCode, request: Request): string {
  * Read the outcomes and values with `step:wait`. While a wait is open, [park](#queuefinish) the job. A deadline ends a
  * wait only with the job's next take, signal, ended step or `wait:add`.
  *
- * If a wait is new, `after` and `received` count as in `step:add`.
+ * If a wait is new, `after` and `received` count as in `step:add`, and a plain queue refuses it as it does a step.
  *
  * With `withdraw`, a workflow moves signals to the first wait of the request. The listed waits of that name are open
  * again, and so are those that have taken a signal with an `end` above `after`. Their signals are given out anew, the
@@ -131,6 +138,8 @@ export const addWaits = orderedService({
     if (withdraw !== undefined && !queue.isWorkflow) return needsWorkflows(queue, 'withdraw')
     const known = waitsById(queue, n)
     const toBegin = request.waits.filter((askedFor) => !isStored(known.get(idOfAsked(askedFor))))
+    const plain = toBegin.length > 0 ? checkBeginning(state, queue) : null
+    if (plain !== null) return plain
     // Only an event can end a wait, so a deadline that has passed needs an event even if no wait is new.
     const isAnyDue = openWaitsOf(queue, n).some(({ until }) => until <= now)
     if (toBegin.length === 0 && !isAnyDue && withdraw === undefined) return { data: replyOf(request, queue) }
@@ -144,7 +153,12 @@ export const addWaits = orderedService({
     const fields = { waits, ...(withdraw && { withdraw }), ...goingOnOf(request, queue, state.queues) }
     return { body: { op: 'wait', queue: queue.name, now, lease, jobs: [n], ...fields } }
   },
-  reasons: { not_found: 'unknown_queue', too_large: 'too_many_waits', full: 'too_many_waits' },
+  reasons: {
+    already_exists: 'wrong_kind',
+    not_found: 'unknown_queue',
+    too_large: 'too_many_waits',
+    full: 'too_many_waits',
+  },
   describe,
   successAt: (_, request, state) => replyOf(request, findQueue(state, request.queue)),
 })
@@ -180,11 +194,4 @@ export function applyWait(event: QueueEvent, queue: Queue, allQueues: Queues): E
   else moveSignals(queue, heir, data.after ?? Number.POSITIVE_INFINITY, data.withdraw)
   endDueWaits(queue, job, now)
   return null
-}
-
-/** In a plain queue, a signal ends every wait for its name. */
-function endSignalledWaits(queue: Queue, job: number): void {
-  const signalOf = ({ kind, name }: Wait): number => (kind === 'signal' ? queue.waits!.signalOf(job, name) : 0)
-  const signalled = openWaitsOf(queue, job).filter((wait) => signalOf(wait) > 0)
-  for (const wait of signalled.sort((a, b) => signalOf(a) - signalOf(b))) endWait(queue, wait, 'done')
 }

@@ -7,6 +7,7 @@
  * A `finish` is the event with a worker's report, and a *take* is a worker's request for jobs. While a job has no
  * worker, `packSteps` stores its finished steps as compact rows to save memory.
  */
+
 import type { Data } from '../../../protocol/envelope.ts'
 import { noteChange } from '../activity.ts'
 import { NEVER } from '../job.ts'
@@ -15,7 +16,8 @@ import type { MemoryState } from '../memory-limits.ts'
 import { repack } from '../packing/policy.ts'
 import { EXPIRED, type Job, type Queue, type Queues, type Step, type Workflow } from '../types.ts'
 import { countEnds, setState } from '../workflows/links.ts'
-import { endDueWaits, openWaitsOf, voidFatalTimeout } from './ending.ts'
+import { endDueWaits, openWaitsOf } from './ending.ts'
+import { voidFatalTimeout } from './plain-parents.ts'
 import { recountWaits } from './shares.ts'
 import { packSteps } from './step-packing.ts'
 import { Waits } from './tables.ts'

@@ -24,7 +24,8 @@ import { findQueue, jobField, lacksQueue, queueField, waitNameField } from '../f
 import { deliverSignals } from '../job-hooks.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import {
-  describePlainQueue,
+  checkSignal,
+  describePlainOperation,
   GIVE_N_OR_ID,
   idField,
   labelOf,
@@ -75,7 +76,7 @@ const mayBeUnloaded = (queue: Queue, n: number): boolean => isBehind(queue) && m
 
 function describe(code: ErrorCode, request: Request): string {
   const job = labelOf(request)
-  if (code === 'bad_request') return describePlainQueue(request.queue, request.dedupe == null ? 'id' : 'dedupe')
+  if (code === 'bad_request') return describePlainOperation(request.queue)
   if (code === 'full') return refuseForShare(request.queue).description
   if (code === 'too_large')
     return `${job} has ${LIMITS.waits.signalsOfJob} signals, and takes only those that it awaits`
@@ -139,6 +140,8 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
   const isConfirmed = confirmedFor(allQueues, question)?.has(n)
   if (isConfirmed === false || (!isLoaded && !mayBeUnloaded(queue, n)))
     return { refusal: refuse('not_found', describe('not_found', request), 'not_open') }
+  const plain = checkSignal(state, queue, n)
+  if (plain !== null) return plain
   // After an erasure, a job in memory may be erased but not yet dropped. A value for it would stay in the files.
   const needsFiles = !isLoaded || lastSweptErasure(state) > n
   if (needsFiles && !isConfirmed) return askFiles(allQueues, question, [n])
@@ -166,11 +169,8 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
  * and `taken` if that wait was open; otherwise the next one takes the signal. It has `duplicate` if one of the
  * workflow's last 1,000 signals with a `dedupe` had the same `name` and `dedupe`.
  *
- * In a plain queue, the signal ends the job's open waits with this name, and all later ones. It is kept for as long as
- * the job is open, also if that is still in a backlog, or dead. A wait whose deadline has passed stays timed out. Only
- * the first value of a name counts; the reply to a further one has `duplicate`. Once the job has closed, `duplicate`
- * may wrongly be false if the request is repeated after the server has restarted or loaded a snapshot, or a thousand
- * duplicates later.
+ * A plain queue takes a signal only for a job that it [keeps](converting.md#until-it-is-converted), and otherwise
+ * answers `bad_request`. There, only the first value of a name counts; the reply to a further one has `duplicate`.
  *
  * For a job that is closed or unknown, the answer is `not_found` with the reason `not_open`. A limited key needs
  * `--send` for the queue's channel. A signal that its job awaits is never refused for lack of memory, and may use the

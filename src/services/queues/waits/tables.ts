@@ -99,6 +99,11 @@ export class Waits {
     return [this.#waits.values(COLUMNS.line), this.#signals.values(2), ...(this.records?.lines ?? [])]
   }
 
+  /** The jobs that have waited or have a signal. A job may be listed several times. */
+  get jobs(): number[] {
+    return [...this.#jobs.values(0), ...this.#signals.values(0)]
+  }
+
   /** Whether the job has begun a wait, or has been parked. */
   hasWaited(job: number): boolean {
     return this.#jobs.find([job]) !== undefined

@@ -31,7 +31,7 @@ import { findQueue, jobField, lacksQueue, leaseField, listOf, mapOf } from '../f
 import { jobFields, type SentJob } from '../job-request.ts'
 import { checkKeyPriority } from '../key-priority.ts'
 import { QUEUES_LOG } from '../logs.ts'
-import { afterField, applyWentOn, caughtField, checkGoingOn, wentOnOf } from '../request-hooks.ts'
+import { afterField, applyWentOn, caughtField, checkBeginning, checkGoingOn, wentOnOf } from '../request-hooks.ts'
 import { DEAD, type Queue, type QueueEvent, type QueueState, type Step } from '../types.ts'
 import { digestOf } from './digest.ts'
 import { describeLostParent, isJobInLease, mayBeStep, queueOfSteps } from './line.ts'
@@ -132,6 +132,8 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
   }
   // A handler that runs again usually asks only for existing steps, which needs no event.
   if (asked.every(({ known }) => isStored(known))) return { data: replyOf(asked, () => true) }
+  const plain = checkBeginning(state, parentQueue)
+  if (plain !== null) return plain
   if (queueOfSteps(allQueues, to) === undefined)
     return allQueues.channels.has(to) ? lacksQueue(to) : { refusal: noQueueOn(to, allQueues) }
   // Both are limits on memory: for the links, and for the compact rows that replace links while a parent sleeps.
@@ -230,8 +232,9 @@ function describe(code: ErrorCode, request: Request): string {
 
 /**
  * @contract step:add
- * The running job is the parent of a [workflow](steps.md). If the parent has lost its lease, the answer is
- * `lease_lost`. The queue `to` must read the channel of its own name. The limits of `enqueue` apply, and each `dedupe`
+ * The running job is a [workflow](workflows.md); in a [plain queue](converting.md), a new step is refused with
+ * `already_exists`. If the parent has lost its lease, the answer is `lease_lost`.
+ * The queue `to` must read the channel of its own name. The limits of `enqueue` apply, and each `dedupe`
  * must have [the form for steps](protocol.md#steps).
  *
  * `ns` has the steps' numbers. A `dedupe` that the parent has used before gives the existing step, unless the queue or

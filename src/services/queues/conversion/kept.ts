@@ -1,0 +1,87 @@
+/**
+ * The jobs with steps, waits or signals that a plain queue *keeps* until it is converted, and the requests that it
+ * refuses meanwhile (invariants Q110 and Q111 in README.md).
+ */
+import { type ErrorCode, quote, type Reason, refuse } from '../../../protocol/errors.ts'
+import { LEVELS, type LevelState } from '../../../protocol/levels.ts'
+import type { Refused } from '../../../protocol/service.ts'
+import { shellWord } from '../../../protocol/shell.ts'
+import type { Queue, QueueState, Queues } from '../types.ts'
+import { isInherited, withAncestors } from '../workflows/links.ts'
+
+export const needsConversion = ({ isWorkflow, workflows, waits }: Queue): boolean =>
+  !isWorkflow && (workflows.size > 0 || waits !== undefined)
+
+/** Whether a job of a plain queue has begun a step or wait. */
+const isPlainParent = ({ isWorkflow, workflows, waits }: Queue, n: number): boolean =>
+  !isWorkflow && (workflows.has(n) || waits?.hasWaited(n) === true)
+
+export const isKept = (queue: Queue, n: number): boolean =>
+  needsConversion(queue) && (isPlainParent(queue, n) || (queue.waits?.signalsOf(n).length ?? 0) > 0)
+
+/** Whether the queue now holds any job back from its workers. */
+export const keepsJobs = ({ level }: LevelState, queue: Queue): boolean =>
+  level >= LEVELS.conversions && needsConversion(queue)
+
+export const upgradeStepFor = (queue: string): string =>
+  `stop its workers, run compasso queue convert ${shellWord(queue)}, and write client.workflow for client.queue and start for add (see CHANGELOG.md#steps-in-plain-queues)`
+
+export const describeKeptJobs = (queue: string): string =>
+  `queue ${quote(queue)} keeps its jobs with steps, waits or signals until it is converted; ${upgradeStepFor(queue)}`
+
+export const describePlainOperation = (queue: string): string =>
+  `only workflows have steps, waits and signals, and ${quote(queue)} is a plain queue; ${upgradeStepFor(queue)}`
+
+const refusal = (code: ErrorCode, description: string, reason: Reason): Refused => ({
+  refusal: refuse(code, description, reason),
+})
+
+/**
+ * Refuses a new step or wait in a plain queue. With this code, the job is dead at once even if its handler catches the
+ * error, so it is not done without that step.
+ */
+export const checkBeginning = ({ level }: LevelState, queue: Queue): Refused | null =>
+  queue.isWorkflow || level < LEVELS.conversions
+    ? null
+    : refusal('already_exists', describePlainOperation(queue.name), 'wrong_kind')
+
+/** A kept job still gets its signals, because its senders cannot know when its queue is converted. */
+export const checkSignal = ({ level }: LevelState, queue: Queue, n: number): Refused | null =>
+  queue.isWorkflow || level < LEVELS.conversions || isKept(queue, n)
+    ? null
+    : refusal('bad_request', describePlainOperation(queue.name), 'wrong_kind')
+
+/** Until takes pass over kept jobs, a worker that says that it cannot replay a job gets none while there are such. */
+export const checkTake = ({ level }: LevelState, queue: Queue, { waits }: { waits?: unknown }): Refused | null =>
+  waits === false && level < LEVELS.conversions && needsConversion(queue)
+    ? refusal('unavailable', describeKeptJobs(queue.name), 'needs_waits')
+    : null
+
+/** The queue of a plain parent that the retry of this job would restart: the job itself, or a dead descendant. */
+function findRestartedParent(allQueues: Queues, jobQueue: Queue, job: number): Queue | undefined {
+  const restarted = [{ queue: jobQueue, n: job }]
+  for (const { queue, n } of restarted) {
+    if (isPlainParent(queue, n)) return queue
+    for (const step of queue.workflows.get(n)?.steps.values() ?? [])
+      if (step.state === 'dead' && step.n > n && !isInherited(step))
+        restarted.push({ queue: allQueues.byName.get(step.queue)!, n: step.n })
+  }
+  return undefined
+}
+
+function findPlainAncestor(allQueues: Queues, queue: Queue, n: number): Queue | undefined {
+  if (queue.steps.get(n)?.state !== 'dead') return undefined
+  return [...withAncestors(allQueues, queue, n)].find((job) => isPlainParent(job.queue, job.n))?.queue
+}
+
+/**
+ * Only the conversion decides which failures of a plain parent are final, so no retry may repeat one before that.
+ * @returns why a request may not retry this job, or null
+ */
+export function whyKept({ level, queues: allQueues }: QueueState, queue: Queue, n: number): string | null {
+  if (level < LEVELS.conversions) return null
+  const plain = findRestartedParent(allQueues, queue, n) ?? findPlainAncestor(allQueues, queue, n)
+  return plain === undefined
+    ? null
+    : `job ${n} of queue ${quote(queue.name)} cannot be retried yet: ${describeKeptJobs(plain.name)}`
+}

@@ -1,0 +1,90 @@
+/**
+ * Makes a workflow's record of the steps, waits and signals of a plain parent (invariants Q114 and Q115 in README.md).
+ * No line says that a handler has gone on from an outcome. So this file compares positions: the handler may have gone
+ * on if it has begun a step or wait after that outcome.
+ */
+import { NEVER } from '../job.ts'
+import { endLastLease, makeFinal } from '../records/going-on.ts'
+import { recordsFor } from '../records/rows.ts'
+import type { Queue, QueueEvent, Queues, Step } from '../types.ts'
+import { wake } from '../waits/parking.ts'
+import { isDeadInLease } from '../workflows/inheritance.ts'
+import { isInherited, keepFailure } from '../workflows/links.ts'
+
+/**
+ * The job's steps must not be packed.
+ * @param expired the steps whose last lease has run out
+ */
+export function makeRecord(allQueues: Queues, queue: Queue, n: number, expired: Set<unknown>, event: QueueEvent): void {
+  const records = recordsFor(queue, n)
+  const waits = queue.waits!.waitsOf(n)
+  const workflow = queue.workflows.get(n)
+  const steps = [...(workflow?.steps.values() ?? [])].filter((step) => !isInherited(step))
+  const beginnings = [...steps.map((step) => step.n), ...waits.map(({ line }) => line)]
+  const lastBegunAt = beginnings.reduce((last, at) => Math.max(last, at), 0)
+
+  if (spendSignals(queue, n, lastBegunAt)) wake(allQueues, queue, n, event.now)
+  voidSurplusWaits(queue, n)
+
+  const mayHaveGoneOn = (step: Step): boolean => earliestFailureOf(allQueues, step) < lastBegunAt
+  for (const step of steps)
+    if (expired.has(step.n) && isDeadInLease(allQueues, step, event.now, 'event') && mayHaveGoneOn(step))
+      endLastLease(allQueues, step, event)
+  const failed = steps.filter(({ state }) => state === 'dead' || state === 'dropped' || state === 'failed')
+  const caught = [
+    ...failed.filter((step) => step.isCaught || step.state === 'failed' || mayHaveGoneOn(step)),
+    ...waits.filter(({ state, line }) => state === 'timeout' && line < lastBegunAt),
+  ]
+  const dead = failed.filter(({ state }) => state === 'dead')
+  for (const step of dead) {
+    step.isCaught = false
+    keepFailure(step, allQueues.byName.get(step.queue)!.jobs.get(step.n)!)
+  }
+  const causes = failed.filter((step) => workflow!.diedOf?.includes(step.n))
+  if (causes.length > 0) records.changeHead(n, { cause: Math.min(...causes.map(({ end }) => end)) })
+  if (workflow !== undefined) workflow.diedOf = undefined
+  const final = caught.reduce((last, { end }) => Math.max(last, end), 0)
+  makeFinal(allQueues, queue, n, final, event)
+}
+
+/** The position of a step's failure or, if the state does not have that, the latest one that is known to be earlier. */
+function earliestFailureOf({ byName }: Queues, step: Step): number {
+  const job = step.state === 'dead' || step.state === 'open' ? byName.get(step.queue)!.jobs.get(step.n) : undefined
+  return job === undefined ? step.n : Math.max(step.n, job.failedAt, job.lease)
+}
+
+/**
+ * Gives each signal to the waits that it has ended. In a plain queue, it has ended all of its name. So those after the
+ * first are open again, unless the handler may have gone on from them.
+ * @returns whether a wait is open again
+ */
+function spendSignals(queue: Queue, n: number, lastBegunAt: number): boolean {
+  const waits = queue.waits!
+  const answered = waits.waitsOf(n).filter(({ kind, state }) => kind === 'signal' && state === 'done')
+  const spent = new Map<number, number>()
+  let hasReopened = false
+  for (const wait of answered) {
+    const position = spent.get(wait.name) ?? waits.signalOf(n, wait.name)
+    const staysDone = !spent.has(wait.name) || Math.max(wait.line, position) < lastBegunAt
+    if (staysDone) waits.records!.setTaken(n, wait.order, position)
+    else waits.setWait({ ...wait, state: 'open', end: 0 })
+    hasReopened ||= !staysDone
+    spent.set(wait.name, position)
+  }
+  for (const [name, position] of spent) waits.deleteSignal(n, name, position)
+  return hasReopened
+}
+
+/**
+ * A loop that races a wait without a time-out has left one open wait for each turn, where a workflow uses the first one
+ * again. A replay that does need the others begins them anew.
+ */
+function voidSurplusWaits(queue: Queue, n: number): void {
+  const waits = queue.waits!
+  const endless = waits.waitsOf(n).filter(({ kind, until }) => kind === 'signal' && until === NEVER)
+  const names = new Set<number>()
+  for (const wait of endless) {
+    if (names.has(wait.name) && wait.state === 'open') waits.setWait({ ...wait, state: 'void' })
+    names.add(wait.name)
+  }
+}

@@ -1,0 +1,107 @@
+/** The plain parents of 0.5.0 end as workflows. `support/fixtures/plain-parents-main.ts` has made them. */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { test } from 'node:test'
+import { connect } from '../../../src/client/client.ts'
+import { succeeds } from '../../support/backup.ts'
+import { planNodes } from '../../support/cluster/nodes.ts'
+import { convertQueue } from '../../support/fixtures/converting.ts'
+import { CROWD, handlerOf, PLAIN_PARENTS } from '../../support/fixtures/plain-parents.ts'
+import { waitFor } from '../../support/wait.ts'
+
+test('converted jobs repeat no step, and each approval needs its own signal', async (t) => {
+  const { nodes, folder, start, remove } = await planNodes(1)
+  t.after(remove)
+  const { env, broker } = nodes[0]!
+  execFileSync('tar', ['-xzf', PLAIN_PARENTS, '--no-same-owner', '-C', folder])
+  await start()
+  const client = connect({ broker })
+  t.after(() => client.close(0))
+  const run = (...words: string[]): Promise<string> => succeeds(words, env)
+  const orders = client.workflow('orders')
+  const within = { signal: AbortSignal.timeout(120_000) }
+  const isUnconverted = async (name: string): Promise<boolean> => {
+    const { queues } = await client.call('queues', { details: true })
+    return queues.find(({ queue }) => queue === name)!.troubles!.some(({ kind }) => kind === 'unconverted')
+  }
+  await convertQueue(client, 'prints')
+
+  // A plain worker gets only the new job, although a signal has woken the kept one.
+  const parcels = client.queue('parcels')
+  const [parcel] = (await client.call('queue.jobs', { queue: 'parcels' })).jobs
+  await run('queue', 'signal', 'parcels', String(parcel!.n), 'collected', '"at noon"')
+  const plain = parcels.work(({ payload }) => `plain ${payload}`)
+  assert.equal(await (await parcels.add('new')).result(within), 'plain new')
+  await plain.stop()
+  assert.equal(await isUnconverted('parcels'), true)
+  assert.match(await run('doctor'), /queue parcels: unconverted[\s\S]*queue convert parcels/)
+
+  for (const name of ['orders', 'parcels', 'audits'])
+    assert.equal(await run('queue', 'convert', name), `queue ${name} now has workflows\n`)
+  assert.equal(await run('queue', 'convert', 'orders'), 'queue orders has workflows already\n')
+  assert.equal(await isUnconverted('parcels'), false)
+
+  const effects: unknown[] = []
+  const options = { concurrency: 50, onError() {} }
+  for (const name of ['effects', 'slow'])
+    client.queue(name).work(({ payload }) => {
+      effects.push(payload)
+      return `${payload}, now`
+    })
+  const handler = handlerOf((name) => client.queue(name))
+  for (const name of ['orders', 'parcels', 'audits', 'prints']) client.workflow(name).work(options, handler)
+
+  const { n: named } = (await orders.get('approvals'))!
+  const { n: unnamed } = (await client.call('queue.jobs', { queue: 'orders' })).jobs.find(({ id }) => id === undefined)!
+  await run('queue', 'signal', 'orders', '--number', String(unnamed), 'approval', '"ana"')
+  for (const n of [named, unnamed])
+    await waitFor(async () => {
+      const { entries } = await client.call('workflow:record', { queue: 'orders', n })
+      return entries.some(({ kind, index, state }) => kind === 'signal' && index === 1 && state === 'open')
+    }, 'the second wait for an approval')
+  assert.equal(effects.includes('pay 1000000 of approvals'), false)
+  for (const n of [named, unnamed]) {
+    await client.call('queue:signal', { queue: 'orders', n, name: 'approval', value: 'bia' })
+    assert.deepEqual(await client.result('orders', n, within), [
+      ...['reserve of approvals, earlier', 'ana', 'pay 100 of approvals, now', 'bia', 'pay 1000000 of approvals, now'],
+    ])
+  }
+
+  const declined = (await client.call('workflow:record', { queue: 'orders', id: 'cards' })).entries[0]!
+  await assert.rejects(client.queue('effects').retry(declined.n!), { code: 'not_found' })
+  await orders.signal('cards', 'shipped', 'today')
+  await orders.skipWait('early')
+  await orders.signal('timed out', 'approval', 'late')
+  await orders.retry(['died', 'timed out'])
+  await orders.signal('subscription', 'cancel', 'enough')
+  const results = {
+    cards: ['second card of cards, earlier', 'today'],
+    early: ['slept', 'ana'],
+    died: ['reserve of died, earlier', 'declined card of died, now'],
+    'timed out': ['reserve of timed out, earlier', 'late'],
+    nested: ['reserve of nested, earlier', ['label of parcel of nested, earlier', 'at noon']],
+    unlinked: ['reserve of unlinked, earlier', 'ship of unlinked, now'],
+    subscription: [3, 'enough'],
+  }
+  for (const [id, result] of Object.entries(results)) assert.deepEqual(await orders.result(id, within), result, id)
+  assert.deepEqual(await client.workflow('prints').result('leased', within), [
+    'reserve of leased, earlier',
+    'print of leased, now',
+  ])
+
+  const crowd = Array.from({ length: CROWD }, (_, index) => [orders, `crowd ${index}`] as const)
+  await Promise.all(
+    [...crowd, [client.workflow('audits'), 'audit'] as const].map(async ([workflow, id]) => {
+      await workflow.signal(id, 'approval', id)
+      assert.deepEqual(await workflow.result(id, within), ['reserve of crowd, earlier', id])
+    }),
+  )
+
+  await orders.signal('twice', 'shipped')
+  await waitFor(async () => (await client.call('queue.job', { queue: 'orders', dedupe: 'twice' })).diverged, 'doubt')
+  assert.deepEqual(effects.sort(), [
+    ...['declined card of died', 'pay 100 of approvals', 'pay 100 of approvals', 'pay 1000000 of approvals'],
+    ...['pay 1000000 of approvals', 'print of leased', 'ship of unlinked'],
+  ])
+  await client.close(0)
+})
