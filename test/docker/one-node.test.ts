@@ -115,7 +115,7 @@ test('the page leads through a start, an upgrade, a backup, a salvage and a rest
   await assert.rejects(connect(`amqp://guest:guest@127.0.0.1:${PORTS[5672]}`), /ACCESS.REFUSED/)
   await publish(MESSAGES.slice(0, 200))
 
-  await follow('backup-0.4.0.tar')
+  await follow('docker exec compasso compasso backup --tar')
   await follow('compasso:previous')
   await follow('docker stop compasso && docker rm compasso')
   assert.match(await start(), /keeps 7 days/)

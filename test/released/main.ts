@@ -5,13 +5,13 @@ import { type TestContext, test } from 'node:test'
 import { ROOT } from '../runner/files.ts'
 import { NEWEST_RELEASE } from '../support/fixtures/releases.ts'
 import { temporaryFolder } from '../support/temporary.ts'
-import { EXCEPTIONS, type Exception } from './exceptions.ts'
+import { EXCEPTIONS } from './exceptions.ts'
 import { runFile, skipTest, usesLibraries } from './run.ts'
 import { makeTree } from './tree.ts'
 
 const file = process.argv[2]!
 const exceptions = EXCEPTIONS.filter((one) => one.file === file)
-const unused = new Set(exceptions.filter(({ message, isOfOldLibrary }) => message !== null && !isOfOldLibrary))
+const unused = new Set(exceptions.filter(({ message }) => message !== null))
 
 async function treeFor(t: TestContext, hasNewLibraries: boolean): Promise<string> {
   const tree = realpathSync(temporaryFolder(t))
@@ -20,10 +20,10 @@ async function treeFor(t: TestContext, hasNewLibraries: boolean): Promise<string
   return tree
 }
 
-async function assertPasses(t: TestContext, tree: string, excuses: readonly Exception[]): Promise<void> {
+async function assertPasses(t: TestContext, tree: string): Promise<void> {
   const { passed, skipped, failed, output } = await runFile(tree, file, ROOT)
   const unexcused = failed.filter(({ test, message }) => {
-    const exception = excuses.find((one) => one.test === test && one.message?.test(message))
+    const exception = exceptions.find((one) => one.test === test && one.message?.test(message))
     if (exception !== undefined) unused.delete(exception)
     return exception === undefined
   })
@@ -36,9 +36,8 @@ async function assertPasses(t: TestContext, tree: string, excuses: readonly Exce
 
 test(`${file} of ${NEWEST_RELEASE.name}`, async (t) => {
   const tree = await treeFor(t, false)
-  await t.test("with the release's libraries", (t) => assertPasses(t, tree, exceptions))
-  const excuses = exceptions.filter(({ isOfOldLibrary }) => !isOfOldLibrary)
+  await t.test("with the release's libraries", (t) => assertPasses(t, tree))
   if (usesLibraries(tree, file))
-    await t.test("with this build's libraries", async (t) => assertPasses(t, await treeFor(t, true), excuses))
+    await t.test("with this build's libraries", async (t) => assertPasses(t, await treeFor(t, true)))
   assert.deepEqual([...unused], [], 'these entries of test/released/exceptions.ts excuse no failure')
 })

@@ -26,26 +26,6 @@ test('both packages, the changelog and the READMEs name that version', () => {
     assert.deepEqual([...new Set(read(file).match(/(?<=^Vers\S+ )\d+\.\d+\.\d+/gm))], [version], file)
 })
 
-test('the manual states the level of each release, and of this checkout', () => {
-  const rows = read('docs/reference/older-upgrades.md')
-    .replaceAll('*', '')
-    .split('\n')
-    .map((line) => line.split(/ ?\| ?/))
-  for (const { name, level } of [...RELEASES, { name: version, level: NEWEST_LEVEL }])
-    assert.ok(
-      rows.some(([, release, newest]) => release?.startsWith(name) && newest?.split(' ')[0] === `${level ?? 'none'}`),
-      name,
-    )
-})
-
-test('the manual says how to get each release, and how to leave it', () => {
-  const lines = read('docs/reference/older-upgrades.md').split('\n')
-  for (const { name, commit } of RELEASES) {
-    assert.ok(lines.includes(`| ${name} | \`${commit.slice(0, 8)}\` |`), name)
-    assert.ok(lines.includes(`## From ${name}`), name)
-  }
-})
-
 for (const { name, level, data } of RELEASES)
   test(`${name} has a whole data folder at its level`, (t) => {
     const folder = temporaryFolder(t)

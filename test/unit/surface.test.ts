@@ -1,10 +1,21 @@
 /** The public surface of this build, against the report in api/. */
 import assert from 'node:assert/strict'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { test } from 'node:test'
+import { EXCEPTIONS } from '../released/exceptions.ts'
 import { contentsIn } from '../support/files.ts'
 import { REPORT_FOLDER, readSurface } from '../support/surface/facts.ts'
-import { compare, explainAdded, explainLost, explainRequired, record } from '../support/surface/report.ts'
+import {
+  compare,
+  explainAdded,
+  explainLost,
+  explainRequired,
+  record,
+  recordRemoval,
+} from '../support/surface/report.ts'
 import { temporaryFolder } from '../support/temporary.ts'
+import { requireUpgradeStep, UPGRADE_STEPS } from '../support/upgrade-steps.ts'
 
 const surface = await readSurface()
 
@@ -40,6 +51,24 @@ test('recording refuses to drop a fact or a whole part, and then changes nothing
   const { routes: _, ...withoutRoutes } = surface
   assert.throws(() => record(folder, withoutRoutes), /^ {2}api\/routes\.txt: HTTP port: POST \/rpc$/m)
   assert.deepEqual(contentsIn(folder), before)
+})
+
+test('each removal, and each released test that it breaks, has its upgrade step in the changelog', () => {
+  const folder = join(REPORT_FOLDER, 'removed')
+  const removals = existsSync(folder) ? readdirSync(folder).map((name) => basename(name, '.txt')) : []
+  for (const step of [...removals, ...EXCEPTIONS.flatMap((one) => ('step' in one ? one.step : []))])
+    assert.doesNotThrow(() => requireUpgradeStep(step))
+})
+
+test('a removal is recorded only under an upgrade step, and only for the facts that it names', (t) => {
+  const folder = temporaryFolder(t)
+  record(folder, { ...surface, variables: [...surface.variables!, 'TEMPO', 'TONE'] })
+  assert.throws(() => recordRemoval(folder, surface, 'tempo', /TEMPO/), /CHANGELOG\.md has no upgrade step #tempo/)
+  const [step] = UPGRADE_STEPS
+  if (step === undefined) return
+  recordRemoval(folder, surface, step, /TEMPO/)
+  assert.equal(readFileSync(join(folder, 'removed', `${step}.txt`), 'utf8'), 'api/variables.txt: TEMPO\n')
+  assert.deepEqual(compare(folder, surface).lost, ['api/variables.txt: TONE'])
 })
 
 /** The surface of an earlier build, which lacks some facts of the library. */

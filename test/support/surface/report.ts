@@ -1,6 +1,7 @@
 /** The report of the public surface: one file for each part, with one fact on each line. */
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import { requireUpgradeStep } from '../upgrade-steps.ts'
 import { tightens } from './required.ts'
 
 /** The facts of each part. */
@@ -44,11 +45,30 @@ export function record(folder: string, surface: Surface): string[] {
   return added
 }
 
+/**
+ * Moves the lost facts that match a pattern to `removed/<step>.txt`.
+ * @param step the anchor of the upgrade step in the changelog
+ * @returns these facts
+ */
+export function recordRemoval(folder: string, surface: Surface, step: string, pattern: RegExp): string[] {
+  requireUpgradeStep(step)
+  const removed = compare(folder, surface).lost.filter((fact) => pattern.test(fact))
+  if (removed.length === 0) throw new Error(`the build lacks no fact that matches ${pattern}`)
+  mkdirSync(join(folder, 'removed'), { recursive: true })
+  appendFileSync(fileOf(join(folder, 'removed'), step), `${removed.join('\n')}\n`)
+  for (const part of Object.keys(surface)) {
+    const facts = readFileSync(fileOf(folder, part), 'utf8').match(/[^\r\n]+/g) ?? []
+    const kept = facts.filter((fact) => !removed.includes(`api/${part}.txt: ${fact}`))
+    writeFileSync(fileOf(folder, part), `${kept.join('\n')}\n`)
+  }
+  return removed
+}
+
 const listed = (facts: readonly string[]): string => facts.map((fact) => `  ${fact}\n`).join('')
 
 export const explainLost = (lost: readonly string[]): string =>
-  `A program written against a release must keep working, but this build breaks these promises:\n${listed(lost)}` +
-  'Bring them back, and add what is new beside them.'
+  `A program written against the last release must keep working, but this build breaks these promises:\n${listed(lost)}` +
+  'Bring them back, or if users gain, write the upgrade step and record the removal as api/README.md says.'
 
 export const explainRequired = (required: readonly string[]): string =>
   `A program that makes its own value of an exported type would no longer compile:\n${listed(required)}` +
