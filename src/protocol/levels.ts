@@ -21,75 +21,8 @@ import { isMap } from './envelope.ts'
 import { FROZEN } from './frozen.ts'
 import type { StorageState } from './storage.ts'
 
+/** The levels above the lowest one that is served. */
 export const LEVELS = {
-  /** Servers with earlier rules cannot work with any others. */
-  first: 6,
-  /** No client cancels a compaction, and retention counts only time that servers have measured. */
-  safeDeletion: 7,
-  /** A suspect job runs alone, an outage ends no lease, and the queues keep fewer jobs in memory. */
-  fairAttempts: 8,
-  /** Priorities, rates, lists of jobs, schedules, `meta`, time limits, progress and `queue.purge`. */
-  fullJobs: 9,
-  /** The terms of listeners, with routes, `upto`, `keep_bytes` and `channel.delete`. */
-  terms: 10,
-  /** A listener's write states what it rests on, so a late copy does no harm. Its `meta` may be larger. */
-  fences: 11,
-  /** Steps that belong to their parents, and schedules with owners that recover. */
-  workflows: 12,
-  /** Jobs that a worker takes ahead, and other work that shares a commit. */
-  fewerCommits: 13,
-  /** Payloads and results that are stored in pieces. */
-  largeValues: 14,
-  /** More queues and retention policies, larger segments for them, and `listener:queues`. */
-  manyQueues: 15,
-  /** `dedupe_until`, `dead_to` and `per_key`. */
-  fairJobs: 16,
-  /** The retry of a step revives the parent that has died of it. */
-  revivals: 17,
-  /** What a cluster needs to run for years: packed jobs, `dead_keep_ms`, the fallback policy, and channels that end. */
-  ageing: 17,
-  /** Postponed jobs, holds on keys, and priorities for jobs with a key. */
-  postponing: 17,
-  /** A done job hands over its steps, a step gets its parent's priority, and a death's report its job's trace. */
-  inheritance: 17,
-  /** The state knows every channel of an AMQP queue, so that ACCESS=passwords can protect it. */
-  declaredChannels: 17,
-  /** The state has marks of the last backups. */
-  backupMarks: 17,
-  /** Sleeps, signals and parked jobs. */
-  waits: 17,
-  /** The order and the counts of RabbitMQ 4's quorum queues. */
-  lineups: 17,
-  /** A listener takes delayed messages in the order of their times. */
-  takesByDue: 17,
-  /** A routine compaction copies neither a long live file, nor a segment whose rest is about to expire. */
-  wholeSegments: 17,
-  /** A listener's finish names its newest lease. */
-  namedLeases: 17,
-  /** A queue made from this level on skips a policy with a key for another type, without an operator's consent. */
-  skippedPolicies: 17,
-  /** A done parent drops only the dead steps whose errors its handler has received. */
-  receivedErrors: 18,
-  /** The first retry of a parent that its step has revived is answered OK, and does not interrupt the parent. */
-  revivedParents: 18,
-  /** A channel that has had a `publish` since its last queue never ends. */
-  publishedChannels: 18,
-  /** A program may lengthen a retention policy that a program has set. */
-  longerRetention: 18,
-  /** An AMQP message at the default delivery limit stays as a dead job. */
-  exhaustedJobs: 18,
-  /** One event stores a listener's message, and leases it for a waiting consumer. */
-  handovers: 18,
-  /** A compaction gives up the lines that no server has any more, and their jobs become dead. */
-  losses: 18,
-  /** A segment's large messages do not hide from a compaction that its closed jobs have freed half of it. */
-  releasedLines: 18,
-  /** The listener stores users, virtual hosts, permissions and policies. An older one then gets no term. */
-  storedDefinitions: 18,
-  /**
-   * Queues of workflows, whose past is final. An open job keeps its name, and a parent the failures that it has caught.
-   */
-  records: 18,
   /**
    * Only workflows have steps and waits, and `queue.convert` turns a plain queue into one of workflows. All new rules
    * of version 0.6.0 share this level, so it may change until that version is released.

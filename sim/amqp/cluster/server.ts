@@ -10,7 +10,7 @@ import type { DirectServer } from '../../../src/protocol/direct-link.ts'
 import type { DiskState } from '../../../src/protocol/disk.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { createClock } from '../../../src/protocol/lamport.ts'
-import { LEVELS, type Offer } from '../../../src/protocol/levels.ts'
+import type { Offer } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import type { Cluster, Rank } from '../../../src/protocol/replica.ts'
 import { type Application, checkRequest } from '../../../src/protocol/service.ts'
@@ -71,7 +71,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
     ...APP,
     services,
     rules,
-    folds: notingLeases(leased, options.level),
+    folds: notingLeases(leased),
     watch: notingHandovers(leased),
   } as Application
   const state = { ...APP.create(), level: options.level, queues: createQueues(options.sizes) }
@@ -148,7 +148,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
 }
 
 /** @param leased gets the result of each event that can end leases, by its position */
-function notingLeases(leased: Map<number, Leases>, firstLevel: number): Application<State>['folds'] {
+function notingLeases(leased: Map<number, Leases>): Application<State>['folds'] {
   const service = APP.folds.get(QUEUES_LOG)!
   return new Map(APP.folds).set(QUEUES_LOG, {
     ...service,
@@ -158,8 +158,7 @@ function notingLeases(leased: Map<number, Leases>, firstLevel: number): Applicat
       // A retry or drop also empties leases that have not run out.
       const kept = ends && [...(leases?.values() ?? [])].filter(({ n, until }) => until > now || !ends.includes(n))
       if (kept) leased.set(event.n, { leased: [], stillLeased: new Set(kept.map(({ n }) => n)) })
-      if (event.body.op === 'finish' && firstLevel >= LEVELS.namedLeases)
-        leased.set(event.n, { attemptsOfJobs: attemptsAt(event.body, state) })
+      if (event.body.op === 'finish') leased.set(event.n, { attemptsOfJobs: attemptsAt(event.body, state) })
       const deadSteps = [...state.queues.workflows.steps.values()].filter((step) => step.state === 'dead')
       const code = service.apply!(event, state)
       const jobs = leases?.get(event.n)?.jobs.map(({ n }) => n) ?? []
