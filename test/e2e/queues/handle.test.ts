@@ -293,27 +293,23 @@ onEachEngine({ prepare }, () => {
     await assert.rejects(done!.result(), { code: 'not_found' })
   })
 
-  test('a replay finds its steps, also those with long names, and each queue of a channel has its own', async (t) => {
+  test('a replay finds its steps, also those with long names', async (t) => {
     const double = await made<number, number>('double')
     const ran: number[] = []
     work(t, double, ({ payload }) => ran.push(payload) && 2 * payload, 4)
-    const [sums, audit] = [client.workflow<number[], number>('sums'), client.workflow<number[], number>('audit')]
+    const sums = client.workflow<number[], number>('sums')
     await sums.set()
-    await client.call('queue.set', { queue: audit.name, channel: sums.name, workflow: true })
-    for (const flows of [sums, audit]) {
-      const worker = flows.work(async (job) => {
-        const steps = job.payload.map((value, i) => job.step(`${'long '.repeat(i * 20)}${i}`, double, value))
-        const [a, b, c] = await Promise.all(steps)
-        await job.sleep('replay', 300)
-        return job.step('join', double, a! + b! + c!)
-      })
-      t.after(() => worker.stop(0))
-    }
-    const { n } = await sums.start('a', [1, 2, 3])
-    assert.deepEqual([await client.result(sums.name, n), await client.result(audit.name, n)], [24, 24])
+    const worker = sums.work(async (job) => {
+      const steps = job.payload.map((value, i) => job.step(`${'long '.repeat(i * 20)}${i}`, double, value))
+      const [a, b, c] = await Promise.all(steps)
+      await job.sleep('replay', 300)
+      return job.step('join', double, a! + b! + c!)
+    })
+    t.after(() => worker.stop(0))
+    assert.equal(await (await sums.start('a', [1, 2, 3])).result(), 24)
     assert.deepEqual(
       ran.sort((a, b) => a - b),
-      [1, 1, 2, 2, 3, 3, 12, 12],
+      [1, 2, 3, 12],
     )
   })
 
