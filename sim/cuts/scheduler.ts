@@ -89,7 +89,6 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
       live,
       instances: view?.members.map(({ rank, instance }) => [rank, instance]) ?? [],
       isJoining: cluster.servers.some((one) => one.replica?.origin === null),
-      level: state.level,
       storage: state.storage,
       catalog: replica.app.catalog,
       channels: state.channels,

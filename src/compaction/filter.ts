@@ -15,7 +15,6 @@ import {
   avoidsCopies,
   countsPiecesInSegments,
   erasesRouteLines,
-  sparesOtherAuthors,
   splitsSkippedLines,
   sumsPins,
 } from '../upgrade/stored-rules.ts'
@@ -266,7 +265,7 @@ export class LineFilter {
 
   /** An erasure trusts no summary: it reads every line, except those of uploads. */
   #erase(files: readonly FilteredLog[]): void {
-    const { catalog, erasures, holds, previous, level, position } = this.#options
+    const { catalog, erasures, holds, previous, position } = this.#options
     const floors = new Map(archivedOf(previous, catalog.publications).floors)
     const channels = new Set(this.spans.all.map(([, channel]) => channel))
     const losses = [...this.#damage.earlier, { n: position, gaps: this.#damage.gaps }]
@@ -274,7 +273,7 @@ export class LineFilter {
     const facts: Parameters<typeof withLosses>[0] = {
       hasQueues: (channel) => channels.has(channel),
       isGone: (channel, n) => n <= (floors.get(channel) ?? 0) && !isPinned(holds, catalog.publications, n),
-      mayHaveWritten: (user, channel, n) => !sparesOtherAuthors(level) || this.authors.mayHaveWritten(user, channel, n),
+      mayHaveWritten: (user, channel, n) => this.authors.mayHaveWritten(user, channel, n),
       shared: previous?.shared ?? [],
     }
     this.#erasing = new Erasing(catalog, erasures, withLosses(facts, catalog, losses, madeAt))

@@ -25,9 +25,6 @@ export const storesClaims = from(7)
 /** The manifest has format 2, with the authors of each channel. @fixture level-6 */
 export const listsAuthors = from(7)
 
-/** A user's erasure passes over the jobs of channels to which that user has not written. @fixture level-6 */
-export const sparesOtherAuthors = from(7)
-
 /** A program's retention policy gives way to a default that keeps more. @fixture level-6 */
 export const yieldsToDefault = from(7)
 

@@ -2,7 +2,7 @@
 import type { Client } from '../../client/client.ts'
 import { shared } from '../../platform/base/shared.ts'
 import type { QueuePage } from '../../services/queues/reads/reads.ts'
-import { byNeed, type JudgedQueue, withTroubles } from '../../services/queues/troubles/list.ts'
+import { byNeed, type JudgedQueue } from '../../services/queues/troubles/list.ts'
 
 const DEADLINE_MS = 8000
 /** Browsers get a reading for so long for each of its queues, so its cost per second is the same for any number. */
@@ -44,8 +44,7 @@ export function createSurvey(client: Pick<Client, 'call'>): Survey {
       reading.stale ||= page.stale === true
       // The oldest servers ignore `queue`.
       for (const view of page.queues)
-        if ((queue ?? view.queue) === view.queue)
-          reading.queues.push(keepOnsets(withTroubles(view, reading.stale, reading.at)))
+        if ((queue ?? view.queue) === view.queue) reading.queues.push(keepOnsets(view as JudgedQueue))
       after = page.next
     } while (after !== null)
     return reading

@@ -78,7 +78,6 @@ export function startCompactor(host: StorageHost): Compactor {
     time: context.time.agreed(),
     rank,
     ...opened.ranks(),
-    level: opened.state.level,
     storage: opened.state.storage,
     catalog: host.app.catalog,
     channels: opened.state.channels,

@@ -70,7 +70,7 @@ export type Trouble = {
 
 /** What `queues` adds with `details`. */
 export type QueueDetails = {
-  /** Servers of older releases leave it out. */
+  /** The server adds these to the service's answer. */
   troubles?: Trouble[]
   /** The setting that keeps workers from the waiting jobs. */
   limited_by?: 'rate' | 'concurrency'
@@ -179,7 +179,7 @@ export type QueueView = Settings &
     workers: string[]
     /** False while a queue that began in the past has not read all of it. Then `waiting` is a lower bound. */
     counted: boolean
-    /** The position at which the queue was made. Servers of older releases leave it out. */
+    /** The position at which the queue was made. */
     n?: number
   }
 

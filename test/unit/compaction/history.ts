@@ -86,13 +86,12 @@ export class History {
     const alone = { rank: 1, ranks: [1], live: [1], instances: [], isJoining: false, track: () => () => true }
     const well = { canWrite: true, isBehind: false, isUnclean: false, isFull: false, grown: 0, free: 1 << 30 }
     const base = this.base && { manifest: this.base, sha256: 'same' }
-    const { storage, level } = this.state
+    const { storage } = this.state
     return {
       ...alone,
       ...well,
       snapshot: base,
       storage,
-      level,
       catalog: this.app.catalog,
       channels: this.state.channels,
       abandonedAt: this.state.queues.uploads.abandonedAt,

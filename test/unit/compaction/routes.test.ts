@@ -23,6 +23,6 @@ test('an erasure leaves nothing of a removed route, and the snapshot keeps the o
   assert.equal(history.state.storage.receipts[0]!.lines, 1)
 })
 
-test('below level 12, the lines of routes stay, as on older servers', () => {
+test('below level 12, the lines of routes stay', () => {
   assert.equal(eraseAt(11).stored('routes').length, 3)
 })

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { findDelayQueues } from '../../../src/server/queues/listeners/delay-queues.ts'
-import { withTroubles } from '../../../src/services/queues/troubles/list.ts'
 import { createWatch, LOOK_MS } from '../../../src/services/queues/troubles/watch.ts'
 import { createBench, START } from './harness.ts'
 
@@ -128,14 +127,6 @@ test('a long job is no trouble within its time limit, with progress, or where jo
     return kinds !== ''
   })
   assert.deepEqual(alarms, [true, true, false, true])
-})
-
-test('the reply of an older server gives the troubles that one reading shows', () => {
-  const q = watched()
-  q.add(1)
-  q.pass(10)
-  const read = (isStale: boolean) => withTroubles(q.call('queues', { details: true }).queues[0], isStale, q.bench.now)
-  assert.deepEqual([read(false).troubles, read(true).troubles], [[{ kind: 'no_worker', since: START }], []])
 })
 
 test('an AMQP delay queue has a dead-letter exchange, and a TTL of its own or of its first message', async () => {

@@ -61,10 +61,9 @@ export async function readQueues(client: Client, details?: true): Promise<{ queu
 }
 
 export async function readTroubles(client: Client): Promise<{ queues: JudgedQueue[]; stale?: true }> {
-  const { withTroubles } = await import('../../../services/queues/troubles/list.ts')
   const list = await readQueues(client, true)
   await learnAmqpNames(list.queues.flatMap(({ queue, channel }) => [queue, channel]))
-  return { ...list, queues: list.queues.map((view) => withTroubles(view, list.stale === true, Date.now())) }
+  return { ...list, queues: list.queues as JudgedQueue[] }
 }
 
 export const describeTrouble = ({ kind, since }: Trouble): string =>

@@ -1,7 +1,7 @@
 /**
  * Prepares the *troubles* of queues for the command line and the console. A trouble is a condition that needs an
  * operator, such as jobs without a worker. Servers report troubles in the reply of `queues` (watch.ts); this file
- * estimates them for older servers, and sorts queues by how many jobs their troubles affect.
+ * sorts queues by how many jobs their troubles affect.
  */
 import type { QueueDetails, QueueView, Trouble } from '../view.ts'
 
@@ -15,21 +15,6 @@ export const NAMESAKE_REMEDY =
   'to share the queue, consume the messages of that AMQP queue, delete it, and declare it again while the cluster runs with ACCESS=keys or ACCESS=open'
 
 export type JudgedQueue = QueueView & QueueDetails & { troubles: Trouble[] }
-
-/** An older server reports no troubles, so this adds those that a single reading shows. */
-export function withTroubles(view: QueueView & QueueDetails, isStale: boolean, now: number): JudgedQueue {
-  const {
-    untaken_ms: untakenMs = 0,
-    oldest_lease: { ms: leaseAgeMs = 0, job = 0 } = {},
-    timeout_ms: timeoutMs = 0,
-  } = view
-  const troubles: Trouble[] = []
-  if (!isStale && untakenMs >= UNTAKEN_MS) troubles.push({ kind: 'no_worker', since: now - untakenMs })
-  if (!isStale && leaseAgeMs >= Math.max(LASTING_MS, timeoutMs))
-    troubles.push({ kind: 'old_lease', since: now - leaseAgeMs, job })
-  if (view.dead > 0) troubles.push({ kind: 'dead_jobs' })
-  return Object.assign(view, { troubles: view.troubles ?? troubles })
-}
 
 /** How many jobs the troubles of a queue concern. */
 function countAffectedJobs({ troubles, waiting, delayed, leased, dead, held_by: deadBlocker }: JudgedQueue): number {

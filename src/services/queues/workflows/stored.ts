@@ -3,7 +3,7 @@
  * JSON `head` and one flat array of numbers. For each queue, the array has its parents, each as (job number, count of
  * ends, count of steps) and then the seven fields of each `Step`. Then come the queue's own steps that are still only
  * on disk (*unloaded*), and those that it must drop when it loads them (*cancelled*). A step's queue is an index into
- * `targets`. A cluster that has never had steps stores nothing, and so keeps the bytes of earlier releases (invariant
+ * `targets`. A cluster that has never had steps stores nothing, and so keeps its stored bytes (invariant
  * Q17 in ../README.md).
  */
 import type { Queues, Step } from '../types.ts'
