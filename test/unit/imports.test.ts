@@ -145,6 +145,7 @@ test('a module of services imports only the modules that it builds on', () => {
   const buildsOn: Readonly<Record<string, readonly string[]>> = {
     channels: ['accounts'],
     course: ['accounts', 'channels'],
+    upgrade: ['queues'],
   }
   const moduleOf = (file: string): string | undefined => /^src\/services\/([^/]+)\//.exec(file)?.[1]
   const wrong = files.flatMap((file) => {

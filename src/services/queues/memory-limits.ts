@@ -57,6 +57,13 @@ export function lowerLimit(state: MemoryState): void {
   if (limit < sizes.entries && hasSmallLimits(state.level)) state.queues.sizes = { ...sizes, entries: limit }
 }
 
+/** Raises `sizes.entries` by one for an unpacked delayed job beyond USUAL_LIMIT, which would use up the headroom. */
+export function raiseLimit({ queues, level }: MemoryState): void {
+  const { sizes, entries } = queues
+  if (entries >= USUAL_LIMIT && hasSmallLimits(level) && !packsJobs(level))
+    queues.sizes = { ...sizes, entries: sizes.entries + 1 }
+}
+
 /**
  * The value of `entries` at which this server refuses jobs with a priority. They must leave half of the headroom free.
  * The value is local, so no event may depend on it.

@@ -20,7 +20,7 @@ import {
   marksListenerPolicies,
   yieldsToDefault,
 } from '../../upgrade/stored-rules.ts'
-import { capacityOf } from '../upgrade/capacity.ts'
+import { capacityOf } from '../capacity.ts'
 import type { SetRequest } from './set-request.ts'
 import type { QueueState } from './types.ts'
 

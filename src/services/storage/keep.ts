@@ -19,13 +19,12 @@ import {
   type StorageState,
 } from '../../protocol/storage.ts'
 import { countsJobsInSize } from '../../upgrade/stored-rules.ts'
-import { CAPACITY } from '../capacity.ts'
+import { CAPACITY, capacityOf } from '../capacity.ts'
 import { noteDeclared } from '../declared.ts'
 import { orderedService } from '../define.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import { name, shown } from '../schema.ts'
 import { storedName, storedWhole } from '../stored-fields.ts'
-import { capacityOf } from '../upgrade/capacity.ts'
 
 type State = StorageState & ClaimState & { channels: SpeltNames; passwords: Map<string, string> }
 
