@@ -1,5 +1,5 @@
 /**
- * What all completers share. A *completer* turns the answer that a service has given from the state into the reply: it
+ * What all repliers share. A *replier* turns the answer that a service has given from the state into the reply: it
  * adds what only the files have, or parks a long poll. Reads of the files wait for their turn in a *lane*, which runs a
  * few at a time.
  */
@@ -21,55 +21,55 @@ const UNREADABLE = refuse('unavailable', 'this server cannot read the lines of t
 export const UNCERTAIN = refuse('unavailable', 'it is not certain whether there is such a job; try again', 'uncertain')
 
 /** Turns what a service has answered from the state into the reply. @returns whether it sends the reply itself */
-export type Completer<Answer> = (replyTo: ReplyTo, data: Answer, stale: boolean) => boolean
+export type Replier<Answer> = (replyTo: ReplyTo, data: Answer, stale: boolean) => boolean
 
-/** A service together with a completer that takes that service's type of answer. */
-export type Completing<Service> = {
+/** A service together with a replier that takes that service's type of answer. */
+export type ServiceReplier<Service> = {
   service: Service
-  completer: Completer<Service extends { reply?: infer Answer } ? Answer : never>
+  replier: Replier<Service extends { reply?: infer Answer } ? Answer : never>
 }
 
 /** The same in a list of different services. TypeScript lets a method take a narrower type than it declares. */
-export type AnyCompleting = {
+export type AnyServiceReplier = {
   service: { name: string }
-  completer(replyTo: ReplyTo, data: Data, stale: boolean): boolean
+  replier(replyTo: ReplyTo, data: Data, stale: boolean): boolean
 }
 
-export const completing = <Service>(
+export const replierFor = <Service>(
   service: Service,
-  completer: Completing<Service>['completer'],
-): Completing<Service> => ({ service, completer })
+  replier: ServiceReplier<Service>['replier'],
+): ServiceReplier<Service> => ({ service, replier })
 
 type Work = (upTo: number) => Promise<Data>
 
 /** Answers with what `work` has read. `park` is asked afterwards. */
-type Complete = (replyTo: ReplyTo, stale: boolean, work: Work, park?: () => Park | undefined) => void
+type ReplyFromFiles = (replyTo: ReplyTo, stale: boolean, work: Work, park?: () => Park | undefined) => void
 
 export type Answering = {
   /** Uses the common lane. */
-  complete: Complete
+  replyFromFiles: ReplyFromFiles
   /**
    * Creates a lane for reads that must neither wait behind those of the common lane, nor delay them.
    * @param options `joinsResends` is whether a request that is sent again shares the read that is under way
    */
-  createLane(options?: { joinsResends: boolean }): Complete
+  createLane(options?: { joinsResends: boolean }): ReplyFromFiles
   /** Calls `then` when `work` has read the files, or else refuses the request. */
-  lookUp(replyTo: ReplyTo, work: Work, then: () => void): Promise<void>
+  afterReading(replyTo: ReplyTo, work: Work, then: () => void): Promise<void>
   /** Repeats a write that was answered without an event, so that its id is unused. */
   askAgain(replyTo: ReplyTo, id: string): void
 }
 
 export function createAnswering({ position, onError, onRequests }: TaskHost): Answering {
-  const look = async (complete: Work, upTo: number): Promise<Data> => {
+  const readFiles = async (work: Work, upTo: number): Promise<Data> => {
     // The lines of the current step are written first.
     await Promise.resolve()
-    return readAgainIfMoved(() => complete(upTo))
+    return readAgainIfMoved(() => work(upTo))
   }
-  const reads = createLookups(look)
+  const reads = createLookups(readFiles)
   const join = joinResends<Read & { park: Park | undefined }>()
 
-  const completeIn =
-    (lane: typeof reads, joinsResends: boolean): Complete =>
+  const replyInLane =
+    (lane: typeof reads, joinsResends: boolean): ReplyFromFiles =>
     (replyTo, stale, work, park) => {
       const read = (): ReturnType<typeof join> =>
         lane.ask(work, position()).then(
@@ -92,7 +92,7 @@ export function createAnswering({ position, onError, onRequests }: TaskHost): An
       )
     }
 
-  const lookUp: Answering['lookUp'] = async (replyTo, work, then) => {
+  const afterReading: Answering['afterReading'] = async (replyTo, work, then) => {
     const found = await reads.ask(work, position()).catch(onError)
     if (!found) return answer(replyTo, { refusal: found === null ? BUSY : UNREADABLE })
     found.release()
@@ -106,19 +106,19 @@ export function createAnswering({ position, onError, onRequests }: TaskHost): An
     ])
   }
   return {
-    complete: completeIn(reads, true),
-    createLane: (options) => completeIn(createLookups(look), options?.joinsResends ?? true),
-    lookUp,
+    replyFromFiles: replyInLane(reads, true),
+    createLane: (options) => replyInLane(createLookups(readFiles), options?.joinsResends ?? true),
+    afterReading,
     askAgain,
   }
 }
 
-/** Makes a completer for a request that names a queue. It refuses the request if that queue has gone meanwhile. */
+/** Makes a replier for a request that names a queue. It refuses the request if that queue has gone meanwhile. */
 export const withQueue =
   <Answer>(
     state: QueueState,
     reply: (replyTo: ReplyTo, queue: Queue, data: Answer, stale: boolean) => void,
-  ): Completer<Answer> =>
+  ): Replier<Answer> =>
   (replyTo, data, stale) => {
     const queue = findQueue(state, queueNameOf(replyTo))
     if (queue === undefined) answer(replyTo, lacksQueue(queueNameOf(replyTo)))

@@ -6,11 +6,11 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { type BacklogQuestion, backlogQuestionIn } from '../../services/queues/backlog-question.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
-import { type Answering, type Completer, UNCERTAIN } from './answering.ts'
+import { type Answering, type Replier, UNCERTAIN } from './answering.ts'
 import type { TaskHost } from './tasks.ts'
 
-/** @returns a completer that takes over only the answers that are such questions */
-export function confirmingBacklog({ completion, lookUp, askAgain }: TaskHost & Answering): Completer<Data> {
+/** @returns a replier that takes over only the answers that are such questions */
+export function confirmingBacklog({ completion, afterReading, askAgain }: TaskHost & Answering): Replier<Data> {
   const confirmAndAskAgain = async (replyTo: ReplyTo, { id, queue, jobs, confirm }: BacklogQuestion): Promise<void> => {
     replyTo.batch.handBack = null
     const work = async (upTo: number): Promise<Data> => {
@@ -22,7 +22,7 @@ export function confirmingBacklog({ completion, lookUp, askAgain }: TaskHost & A
       confirm(new Set([...inBacklog, ...loaded.filter((n) => !erased.includes(n))]))
       return {}
     }
-    await lookUp(replyTo, work, () => askAgain(replyTo, id))
+    await afterReading(replyTo, work, () => askAgain(replyTo, id))
   }
   return (replyTo, data, stale) => {
     const question = backlogQuestionIn(data)

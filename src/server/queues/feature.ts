@@ -5,17 +5,17 @@
  */
 import type { Feature } from '../../services/queues/feature.ts'
 import type { ServerContext } from '../context.ts'
-import type { Answering, Completing } from './answering.ts'
+import type { Answering, ServiceReplier } from './answering.ts'
 import type { Task, TaskHost } from './tasks.ts'
 
 /** What a feature may use of its server. `now` gives the time on which the servers agree. */
 export type FeatureHost = TaskHost &
   Answering & { now(): number; logger: ServerContext['logger']; keyList: ServerContext['keyList'] }
 
-type CompletingEach<Services> = { readonly [Index in keyof Services]: Completing<Services[Index]> }
+type ReplierOfEach<Services> = { readonly [Index in keyof Services]: ServiceReplier<Services[Index]> }
 
-/** One completer for each service, and one task for each name, that the feature's entry declares under `server`. */
+/** One replier for each service, and one task for each name, that the feature's entry declares under `server`. */
 export type ServerHalf<Entry extends Required<Pick<Feature, 'server'>>> = {
-  replies: CompletingEach<Entry['server']['replies']>
+  replies: ReplierOfEach<Entry['server']['replies']>
   tasks: Record<Entry['server']['tasks'][number], Task>
 }

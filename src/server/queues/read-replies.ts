@@ -32,10 +32,10 @@ import type { ServerContext } from '../context.ts'
 import { Refused } from '../own-request.ts'
 import {
   type Answering,
-  type AnyCompleting,
-  type Completer,
-  completing,
+  type AnyServiceReplier,
   fieldsOf,
+  type Replier,
+  replierFor,
   waitOf,
   withQueue,
 } from './answering.ts'
@@ -53,11 +53,11 @@ export function createReadReplies(
   { time }: ServerContext,
   host: TaskHost,
   { troubles }: QueueTasks,
-  { complete, createLane }: Answering,
-): AnyCompleting[] {
+  { replyFromFiles, createLane }: Answering,
+): AnyServiceReplier[] {
   const { state, files, position, completion, waking } = host
   // No other read waits behind an operator's long search.
-  const completeScan = createLane()
+  const replyFromScan = createLane()
 
   /** The lines that are gone do not say whether they were of this job. */
   const lacksJob = (queue: Queue, n: number, found: 'erased' | null): Refusal => {
@@ -123,7 +123,7 @@ export function createReadReplies(
         ...(wantsItem && { item: withCurrentPayload(item, lastAgain) }),
       }
     }
-    complete(replyTo, stale, work, () => park)
+    replyFromFiles(replyTo, stale, work, () => park)
   }
 
   const replyToResults = (replyTo: ReplyTo, queue: Queue, none: EndedJobs, stale: boolean): void => {
@@ -141,7 +141,7 @@ export function createReadReplies(
       if (reply.ended.length > 0) park = undefined
       return reply
     }
-    complete(replyTo, false, work, () => park)
+    replyFromFiles(replyTo, false, work, () => park)
   }
 
   const replyToJobs = (replyTo: ReplyTo, queue: Queue, page: JobPage, stale: boolean): void => {
@@ -149,7 +149,7 @@ export function createReadReplies(
     const shown = { previews: request.previews === true, bodies: request.bodies === true }
     if (request.finished === true) {
       const wanted = { older: (request.older as string | undefined) ?? null, limit: jobsInPage(request), ...shown }
-      return complete(replyTo, stale, (upTo) => completion.finished(queue, wanted, upTo))
+      return replyFromFiles(replyTo, stale, (upTo) => completion.finished(queue, wanted, upTo))
     }
     const linesOf = ({ jobs }: JobPage) =>
       jobs.map(({ n, state, parked, diverged }) => {
@@ -165,7 +165,7 @@ export function createReadReplies(
       const whole = await pageWithBacklog(files, queue, request, time.agreed(), upTo)
       return completion.jobs(whole, linesOf(whole), wanted, position())
     }
-    complete(replyTo, stale, async (upTo) => {
+    replyFromFiles(replyTo, stale, async (upTo) => {
       const whole = await readPage(upTo)
       if (queue.isWorkflow) await addIds(completion, whole.jobs, position())
       for (const job of whole.jobs) await addWaitsFor(readingFor(replyTo), queue, job, MAX_WAITS_LISTED.inList)
@@ -178,32 +178,32 @@ export function createReadReplies(
     if (refused !== null) return answer(replyTo, refused)
     const { text, before } = fieldsOf(replyTo) as ServiceTypes['queue:search']['request']
     const see = (n: number): AskedJob => askedJob(queue, n, time.agreed())
-    completeScan(replyTo, false, () => search({ files, completion, queue, see, position }, text, before ?? null))
+    replyFromScan(replyTo, false, () => search({ files, completion, queue, see, position }, text, before ?? null))
   }
 
   const replyToDead = (replyTo: ReplyTo, queue: Queue, _: Data, stale: boolean): void =>
-    completeScan(replyTo, stale, () =>
+    replyFromScan(replyTo, stale, () =>
       readDeadGroups(completion, queue, Number(fieldsOf(replyTo).after ?? 0), time.agreed(), position()),
     )
 
-  const replyToQueues: Completer<QueuePage> = (replyTo, page, stale) => {
+  const replyToQueues: Replier<QueuePage> = (replyTo, page, stale) => {
     if (fieldsOf(replyTo).details !== true) return false
     if (!page.queues.some((view) => view.oldest_lease !== undefined)) {
       troubles.addTo(page, stale)
       return false
     }
     const withAges = (upTo: number) => completion.queues(page, time.agreed(), upTo)
-    complete(replyTo, stale, async (upTo) => troubles.addTo(await withAges(upTo), stale))
+    replyFromFiles(replyTo, stale, async (upTo) => troubles.addTo(await withAges(upTo), stale))
     return true
   }
 
   return [
-    completing(listQueues, replyToQueues),
-    completing(listJobs, withQueue(state, replyToJobs)),
-    completing(searchJobs, withQueue(state, replyToSearch)),
-    completing(groupDead, withQueue(state, replyToDead)),
-    completing(readJob, withQueue(state, replyToJob)),
-    completing(readResults, withQueue(state, replyToResults)),
+    replierFor(listQueues, replyToQueues),
+    replierFor(listJobs, withQueue(state, replyToJobs)),
+    replierFor(searchJobs, withQueue(state, replyToSearch)),
+    replierFor(groupDead, withQueue(state, replyToDead)),
+    replierFor(readJob, withQueue(state, replyToJob)),
+    replierFor(readResults, withQueue(state, replyToResults)),
   ]
 }
 

@@ -17,11 +17,11 @@ import { answer, type ReplyTo } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
 import {
   type Answering,
-  type AnyCompleting,
-  type Completer,
-  completing,
+  type AnyServiceReplier,
   fieldsOf,
   queueNameOf,
+  type Replier,
+  replierFor,
   waitOf,
 } from './answering.ts'
 import { confirmingBacklog } from './backlog-question.ts'
@@ -43,11 +43,11 @@ export function createWriteReplies(
   host: TaskHost,
   { loader, sweeper, namesakes }: QueueTasks,
   answering: Answering,
-): AnyCompleting[] {
+): AnyServiceReplier[] {
   const { state, completion, waking, ownRequests } = host
   // A take must not wait behind the reads of those who wait for their jobs. One that is sent again reads anew, because
   // its lease may have lost jobs meanwhile.
-  const complete = answering.createLane({ joinsResends: false })
+  const replyFromFiles = answering.createLane({ joinsResends: false })
   const replyAfterLookup = confirmingBacklog({ ...host, ...answering })
   const hasWaited = new WeakSet<ReplyTo>()
 
@@ -95,7 +95,7 @@ export function createWriteReplies(
     throw error
   }
 
-  const replyToTake: Completer<Taken> = (replyTo, data, stale) => {
+  const replyToTake: Replier<Taken> = (replyTo, data, stale) => {
     // A write that reuses the id of another request gets that request's answer.
     if (!Array.isArray(data.jobs)) return false
     const queue = findQueue(state, queueNameOf(replyTo))
@@ -105,7 +105,9 @@ export function createWriteReplies(
       (fieldsOf(replyTo).lines === true && (await completion.takeLines(data, upTo))) ||
       completion.take(data, upTo, onErased)
     if (data.jobs.length > 0)
-      complete(replyTo, false, (upTo) => withJobs(upTo).catch((error) => releaseIfUnreadable(replyTo, data, error)))
+      replyFromFiles(replyTo, false, (upTo) =>
+        withJobs(upTo).catch((error) => releaseIfUnreadable(replyTo, data, error)),
+      )
     else if (queue === undefined || id === undefined) answer(replyTo, { data })
     else if (hasWaited.has(replyTo) || loader.awaited(queue) === null) parkTake(replyTo, queue, data, stale)
     else void takeAfterLoads(replyTo, queue, data, stale, id)
@@ -113,7 +115,7 @@ export function createWriteReplies(
   }
 
   /** A native client gets its answer only when a listener may deliver no job that it has prefetched earlier (D12). */
-  const replyAfterPrefetches: Completer<Data> = (replyTo, data, stale) => {
+  const replyAfterPrefetches: Replier<Data> = (replyTo, data, stale) => {
     const fields = fieldsOf(replyTo)
     // A write that reuses the id of another request is answered without a check of its fields.
     if (fields.term != null || ownRequests.has(fields) || typeof fields.queue !== 'string') return false
@@ -123,7 +125,7 @@ export function createWriteReplies(
     return true
   }
 
-  const replyToSet: Completer<{ keeps?: Keeps }> = (replyTo, data, stale) => {
+  const replyToSet: Replier<{ keeps?: Keeps }> = (replyTo, data, stale) => {
     const { queue, keep_ms, keep_bytes, paused } = fieldsOf(replyTo)
     if (data.keeps?.by === 'default') warn(DEFAULT_APPLIES, { queue, keep_ms })
     if (data.keeps?.by === 'request' && (data.keeps.ms !== keep_ms || data.keeps.bytes !== (keep_bytes ?? 0)))
@@ -132,10 +134,10 @@ export function createWriteReplies(
   }
 
   return [
-    completing(take, replyToTake),
-    completing(setQueue, replyToSet),
-    completing(purge, replyAfterPrefetches),
-    completing(retry, replyAfterLookup),
-    completing(drop, (...reply) => replyAfterLookup(...reply) || replyAfterPrefetches(...reply)),
+    replierFor(take, replyToTake),
+    replierFor(setQueue, replyToSet),
+    replierFor(purge, replyAfterPrefetches),
+    replierFor(retry, replyAfterLookup),
+    replierFor(drop, (...reply) => replyAfterLookup(...reply) || replyAfterPrefetches(...reply)),
   ]
 }

@@ -8,7 +8,7 @@ import type { Queue } from '../../../services/queues/types.ts'
 import { loseSteps } from '../../../services/queues/workflows/wait.ts'
 import { answer, type ReplyTo } from '../../clients/replies.ts'
 import { Refused } from '../../own-request.ts'
-import { completing, fieldsOf, withQueue } from '../answering.ts'
+import { fieldsOf, replierFor, withQueue } from '../answering.ts'
 import type { FeatureHost, ServerHalf } from '../feature.ts'
 import { checkReadsLarge } from '../read-replies.ts'
 import { completeRecord } from './entries.ts'
@@ -20,11 +20,11 @@ const isErased = ({ state }: RecordEntry): boolean => state === 'erased'
 export function serveRecords(host: FeatureHost): ServerHalf<typeof RECORDS> {
   const { state, completion } = host
   // A replay occupies a worker, so it must not wait behind the reads of those who wait for their jobs.
-  const complete = host.createLane()
+  const replyFromFiles = host.createLane()
 
   const replyWithRecord = (replyTo: ReplyTo, queue: Queue, page: RecordPage, stale: boolean): void => {
     if (page.entries.length === 0) return answer(replyTo, { data: page, stale })
-    complete(replyTo, stale, async (upTo) => {
+    replyFromFiles(replyTo, stale, async (upTo) => {
       const { reply, lost } = await completeRecord(completion, state, queue, page, upTo)
       const isReplay = queue.isWorkflow && fieldsOf(replyTo).lease != null
       // Q96: no later replay could read a lost line either, so the workflow dies, which its parent and its waiters
@@ -41,5 +41,5 @@ export function serveRecords(host: FeatureHost): ServerHalf<typeof RECORDS> {
       return reply
     })
   }
-  return { replies: [completing(readRecord, withQueue(state, replyWithRecord))], tasks: {} }
+  return { replies: [replierFor(readRecord, withQueue(state, replyWithRecord))], tasks: {} }
 }

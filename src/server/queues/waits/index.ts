@@ -4,14 +4,14 @@
  */
 import type { WAITS } from '../../../services/queues/waits/index.ts'
 import { signal } from '../../../services/queues/waits/signal.ts'
-import { completing } from '../answering.ts'
+import { replierFor } from '../answering.ts'
 import { confirmingBacklog } from '../backlog-question.ts'
 import type { FeatureHost, ServerHalf } from '../feature.ts'
 import { createLeaseExpiry } from './lease-expiry.ts'
 
 export function serveWaits(host: FeatureHost): ServerHalf<typeof WAITS> {
   return {
-    replies: [completing(signal, confirmingBacklog(host))],
+    replies: [replierFor(signal, confirmingBacklog(host))],
     tasks: { expireLeases: { tick: createLeaseExpiry(host, host.now) } },
   }
 }

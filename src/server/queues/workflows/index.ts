@@ -10,7 +10,7 @@ import type { Queue } from '../../../services/queues/types.ts'
 import type { WORKFLOWS } from '../../../services/queues/workflows/index.ts'
 import { loseSteps, waitForSteps } from '../../../services/queues/workflows/wait.ts'
 import { answer, type ReplyTo } from '../../clients/replies.ts'
-import { completing, fieldsOf, waitOf, withQueue } from '../answering.ts'
+import { fieldsOf, replierFor, waitOf, withQueue } from '../answering.ts'
 import type { FeatureHost, ServerHalf } from '../feature.ts'
 import { checkReadsLarge } from '../read-replies.ts'
 import { completeSteps } from './ended-steps.ts'
@@ -21,7 +21,7 @@ const REPEAT_MS = 1000
 export function serveWorkflows(host: FeatureHost): ServerHalf<typeof WORKFLOWS> {
   const { state, completion, waking, now } = host
   // A parent occupies a worker, so it must not wait behind the reads of those who wait for their jobs.
-  const complete = host.createLane()
+  const replyFromFiles = host.createLane()
 
   const replyToParent = (replyTo: ReplyTo, queue: Queue, data: EndedSteps, stale: boolean): void => {
     const { n, lease, after } = fieldsOf(replyTo)
@@ -36,12 +36,12 @@ export function serveWorkflows(host: FeatureHost): ServerHalf<typeof WORKFLOWS> 
       if (isLostJob(state.storage, queue, Number(n))) await host.ask(damage.name, { queue: queue.name, jobs: [n] })
       throw error
     }
-    complete(replyTo, stale, async (upTo) => {
+    replyFromFiles(replyTo, stale, async (upTo) => {
       const { reply, lost } = await completeSteps(completion, state, data, upTo).catch(dieIfLost)
       checkReadsLarge(replyTo, reply.ended)
       if (lost.length > 0) await host.ask(loseSteps.name, { queue: queue.name, steps: lost })
       return reply
     })
   }
-  return { replies: [completing(waitForSteps, withQueue(state, replyToParent))], tasks: {} }
+  return { replies: [replierFor(waitForSteps, withQueue(state, replyToParent))], tasks: {} }
 }
