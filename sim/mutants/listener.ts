@@ -235,7 +235,7 @@ const ROWS: readonly Row[] = [
   [
     'definitions: the weakest policy applies',
     'virtualHosts',
-    `${DEFINITIONS}/policies.js`,
+    'amqp/listener/policies.js',
     'b.priority - a.priority',
     '0',
   ],

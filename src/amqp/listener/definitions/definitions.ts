@@ -1,8 +1,8 @@
 /** What a listener is given at its start: users, virtual hosts, and what these have. */
 import type { User } from '../access/users.ts'
+import type { Policy } from '../policies.ts'
 import type { QueueSettings } from '../queues/settings.ts'
 import type { Binding, ExchangeSettings } from '../routing/exchange.ts'
-import type { Policy } from './policies.ts'
 import type { Item } from './stored/items.ts'
 
 export type VhostDefinition = {

@@ -3,10 +3,10 @@
 import { quote } from '../../../protocol/errors.ts'
 import { readPattern } from '../access/patterns.ts'
 import { checkArguments, NAME } from '../arguments.ts'
+import type { Policy, Target } from '../policies.ts'
 import { QUEUE_ARGUMENT_CHECKS } from '../queues/settings.ts'
 import { earlierArgumentsOf } from '../upgrade/earlier-keys.ts'
 import { refuse } from '../wire/refusal.ts'
-import type { Policy, Target } from './policies.ts'
 import type { Entry } from './schemas.ts'
 
 type Context = { version?: string | undefined; note(text: string): void; attempt(work: () => void): void }

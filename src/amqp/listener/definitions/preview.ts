@@ -1,9 +1,10 @@
 /** How the queues of a definitions file would run if they were created now, or under the earlier choice (D32), for `amqp check`. */
+
+import { type Policy, rankPolicies, targetOf, withPolicy } from '../policies.ts'
 import type { QueueArguments, QueueSettings } from '../queues/settings.ts'
 import { describeMode, modeOfVersion, withMode } from '../queues/versions.ts'
 import { compareChoices } from '../upgrade/earlier-choice.ts'
 import type { Definitions } from './definitions.ts'
-import { type Policy, rankPolicies, targetOf, withPolicy } from './policies.ts'
 
 export type QueuePreview = {
   vhost: string

@@ -1,6 +1,6 @@
 /** The policies that apply to a queue, as RabbitMQ shows them. */
 import type { Data } from '../../../protocol/envelope.ts'
-import { rankPolicies, targetOf, withPolicy } from '../definitions/policies.ts'
+import { rankPolicies, targetOf, withPolicy } from '../policies.ts'
 import type { Queue } from '../queues/queue.ts'
 import { compareChoices } from '../upgrade/earlier-choice.ts'
 import type { Vhost } from '../vhost.ts'

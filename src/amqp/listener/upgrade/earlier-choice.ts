@@ -10,7 +10,7 @@
  *   moved on now stay.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { type Policy, rankPolicies, targetOf, withPolicy } from '../definitions/policies.ts'
+import { type Policy, rankPolicies, targetOf, withPolicy } from '../policies.ts'
 import {
   isAtLeastOnce,
   type QueueArguments,

@@ -1,7 +1,7 @@
 /** The queues of one term for which the operator has yet to accept the current choice of policy (D32). */
 import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import type { AmqpOpenChoice, AmqpOpenChoices } from '../../../protocol/console/amqp.ts'
-import type { Policy } from '../definitions/policies.ts'
+import type { Policy } from '../policies.ts'
 import type { Queue } from '../queues/queue.ts'
 import type { Loaded, ReplicatedQueues } from '../queues/replicated.ts'
 import type { QueueSettings } from '../queues/settings.ts'

@@ -2,10 +2,10 @@
 import type { Data } from '../../../../protocol/envelope.ts'
 import { EVERYTHING } from '../../access/patterns.ts'
 import type { Permissions, User } from '../../access/users.ts'
+import type { Policy } from '../../policies.ts'
 import { ROOT } from '../../saved.ts'
 import { emptyVhost, type VhostDefinition } from '../definitions.ts'
 import { type Context, READERS } from '../entries.ts'
-import type { Policy } from '../policies.ts'
 import { type Item, type Items, idOf, STORED_SECTIONS, vhostOf } from './items.ts'
 
 /** `item` replaces the one with this id. Without it, that one is removed. */

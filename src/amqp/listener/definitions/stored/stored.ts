@@ -14,11 +14,11 @@ import { MARKS, type Mark } from '../../../../protocol/stored-definitions.ts'
 import type { User } from '../../access/users.ts'
 import type { Common } from '../../common.ts'
 import { LISTENER_LIMITS } from '../../limits.ts'
+import type { Policy } from '../../policies.ts'
 import { ROOT } from '../../saved.ts'
 import { forEachInSlices } from '../../slices.ts'
 import { isRefused } from '../../term.ts'
 import { refuse } from '../../wire/refusal.ts'
-import type { Policy } from '../policies.ts'
 import type { KnownUsers } from './follow.ts'
 import {
   createHashSeals,

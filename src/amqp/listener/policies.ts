@@ -1,9 +1,9 @@
 /** Policies give further arguments to the queues and exchanges whose names they match. */
 
-import type { Pattern } from '../access/patterns.ts'
-import { isQuorum, type QueueArguments, type QueueSettings } from '../queues/settings.ts'
-import { lowerLimit, modeOf } from '../queues/versions.ts'
-import type { Arguments } from '../wire/methods.ts'
+import type { Pattern } from './access/patterns.ts'
+import { isQuorum, type QueueArguments, type QueueSettings } from './queues/settings.ts'
+import { lowerLimit, modeOf } from './queues/versions.ts'
+import type { Arguments } from './wire/methods.ts'
 
 export type Target = 'classic' | 'quorum' | 'exchange'
 
