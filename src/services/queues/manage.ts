@@ -187,8 +187,8 @@ const retryOrDropService = <const Op extends 'retry' | 'drop', Reply extends { s
 /**
  * @contract queue.retry
  * If one of the jobs is not open, the answer is `not_found`, and nothing changes. A job keeps its place in a backlog.
- * The retry also reaches a job's dead steps, and the ancestors that have
- * [died of it](steps.md#retrying-a-step). It ends a [hold](queues.md#postponing) on the job's key.
+ * The retry also reaches a job's dead steps, and the plain parents that have
+ * died of it. It ends a [hold](queues.md#postponing) on the job's key.
  * A parked job ends its sleeps, and goes on waiting for signals. Without `dead_since`, the first retry of a parent that
  * its step has revived also succeeds if that parent is done, and does not run it again. A job that is dead with the
  * error `damaged` has lost its message, so its retry is refused with `bad_request`.

@@ -242,7 +242,7 @@ function describe(code: ErrorCode, request: Request): string {
  * step again with a new id. The reply's `after` is a cursor for `step:wait`.
  *
  * If a step is new, a [workflow's](protocol.md#workflows) outcomes become final up to the request's `after`. In a plain
- * queue, the parent [keeps the errors](steps.md#failures) of the steps in `received`.
+ * queue, the parent keeps the errors of the steps in `received`.
  *
  * A step's line in `publications.jsonl` has further fields, which workers and `history` get too. `parent`,
  * `parent_queue` and `parent_lease` link the step to its parent until the parent is closed; the line counts only if
