@@ -135,6 +135,13 @@ async function noteDamagedParents(client: FullClient, named: Set<number>): Promi
       }
 }
 
+/** A queue whose creation is lost comes back as a plain one, and its worker's error advises this command. */
+async function convertPlainFlows(node: TestNode, client: FullClient, report: string): Promise<void> {
+  if (!report.includes('Queues and schedules may lack')) return
+  for (const { queue, workflow } of (await client.call('queues', {})).queues)
+    if (queue in FLOWS && !workflow) await run(node, 'queue', 'convert', queue)
+}
+
 async function checkJobs(node: TestNode, client: FullClient, sample: Sample, report: string): Promise<void> {
   const { jobs } = sample
   const connection = await amqp.connect(node.amqp, { noDelay: true })
@@ -144,6 +151,7 @@ async function checkJobs(node: TestNode, client: FullClient, sample: Sample, rep
   let losses: Loss[] = []
   const isNamed = (n: number): boolean =>
     named.has(n) || losses.some(({ gaps, messages }) => isInGap(gaps, 'publications', n) || messages?.includes(n))
+  await convertPlainFlows(node, client, report)
   const parents = (Object.keys(FLOWS) as (keyof typeof FLOWS)[]).map((queue) =>
     workFlows(client, queue, (payload) => delivered.push(payload)),
   )
