@@ -45,7 +45,7 @@ const CHANGES: readonly [name: string, file: string, find: string, replace: stri
   ['D4: a compensated failure is not final', 'queues', 'this.#wentOn.delete(parent)', 'false'],
   ['D4: a step that lives again is not named', 'queues', "op === 'expire'", 'false'],
   ['D3: a workflow with a lost run is not named', '../services/queues/damage', 'waits.records?.linesOf(n)', 'null'],
-  ['D3: a queue that is made again stays plain', 'queues', 'this.#noteKind(old, body)', '{}'],
+  ['D3: a queue that is made again stays plain', 'queues', 'this.#noteKind(old, line)', '{}'],
   ['D4: a parent stays packed in its lease', 'queues', 'resume(this.#state.queues, queue, job, now)', ''],
   ['D5: the copy of an erasure is ignored', 'replay', 'erasure.n >= first', 'false'],
   ['D5: an erasure may be refused', 'replay', "body.op !== 'erase'", 'true'],

@@ -41,13 +41,15 @@ export class Folder {
   /** The report of the last salvage. */
   report = ''
   readonly #events: { log: string; text: string }[] = []
+  readonly #level: number
 
-  constructor(dataDir: string) {
+  constructor(dataDir: string, level = NEWEST_LEVEL) {
+    this.#level = level
     this.dataDir = dataDir
     this.keysDir = join(dataDir, 'keys')
     this.directory = join(dataDir, 'server-1')
     mkdirSync(this.path('private'), { recursive: true })
-    putMarker(this.directory, BUILTIN_CHECKPOINT_FILE, NEWEST_LEVEL)
+    putMarker(this.directory, BUILTIN_CHECKPOINT_FILE, level)
   }
 
   path(name: string): string {
@@ -115,7 +117,7 @@ export class Folder {
     const files = Object.fromEntries([...logs].map((log) => [log, sumsOf(log)]))
     const position = this.#events.length
     const ends = {
-      cluster: makeCluster('test', NEWEST_LEVEL),
+      cluster: makeCluster('test', this.#level),
       position,
       clock: position,
       ordered: { [ORIGIN]: position },
@@ -146,7 +148,7 @@ export class Folder {
     const members = [
       { rank: RANK, origin: ORIGIN, instance: 'test' as Instance, endpoint: { peer: 'tcp://127.0.0.1:1' } },
     ]
-    const view = { number: 1, nonce: 'test', cluster: makeCluster('test', NEWEST_LEVEL), quorum, members }
+    const view = { number: 1, nonce: 'test', cluster: makeCluster('test', this.#level), quorum, members }
     const recordOf = (from: number, to?: number): Pieces => {
       const events = this.#events.slice(from, to)
       const logs = events.map(({ log }): [string, number] => [log, 1])

@@ -30,7 +30,7 @@ import { ClusterKey, clusterKeyFile, makeClusterKey, readClusterKey } from '../.
 import { noteTag } from '../../src/platform/keys/key-tag.ts'
 import { isRetired } from '../../src/platform/keys/retired.ts'
 import { noteCluster } from '../../src/platform/process/cluster-note.ts'
-import { makeCluster, NEWEST_LEVEL } from '../../src/protocol/levels.ts'
+import { LEVELS, makeCluster, NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import { MARKS } from '../../src/protocol/stored-definitions.ts'
 import { checkRestored } from '../../src/server/ref/restored.ts'
 import { isDeclared } from '../../src/services/declared.ts'
@@ -652,10 +652,16 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
   },
 }
 
+/** These scenes take a plain job that has waited, which no take gets from the level of conversions on. */
+const WITH_PLAIN_PARENTS = [
+  'D4: after a loss a parent keeps its steps and waits, so that none runs again',
+  'D4: after a loss a sleep has ended if its job was taken again',
+]
+
 export async function runScene(name: string): Promise<void> {
   const dataDir = mkdtempSync(join(tmpdir(), 'compasso-salvage-'))
   try {
-    await SCENES[name]!(new Folder(dataDir))
+    await SCENES[name]!(new Folder(dataDir, WITH_PLAIN_PARENTS.includes(name) ? LEVELS.conversions - 1 : NEWEST_LEVEL))
   } finally {
     rmSync(dataDir, { recursive: true, force: true })
   }

@@ -86,7 +86,7 @@ test('the fallback spares logins while a password has its claim only in the file
 })
 
 test('founders get the longest of their fallbacks, and none if one of them has none or holds the rules', () => {
-  const offer = { knows: 17, holds: false }
+  const offer = { knows: 18, holds: false }
   const withOther = (other: object) =>
     commonFallback([
       { ...offer, fallback: 5 },

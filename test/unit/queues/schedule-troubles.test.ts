@@ -300,8 +300,11 @@ test("a schedule stops with its key's right, and goes on when that returns or an
 })
 
 test('a stored schedule without an owner belongs to the first key that sets it again', () => {
-  const { set, view } = setUp()
-  set()
+  const writer = setUp()
+  writer.set()
+  const { clock, origin, seq, id, time, by, ...stored } = JSON.parse(writer.lines.at(-1)!)
+  const { set, view, apply } = setUp()
+  assert.equal(apply('queues', stored), null)
   assert.deepEqual([view().owner, set({}, keyOf('aa')).status, view().owner?.key], [undefined, 'OK', 'aa'])
 })
 

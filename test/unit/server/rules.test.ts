@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
 import { isMap } from '../../../src/protocol/envelope.ts'
-import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
+import { LEVELS, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { NO_RIGHTS } from '../../../src/protocol/rights.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
@@ -37,7 +37,7 @@ const app = createApplication()
 
 const KNOWN: Record<number, object> = {
   18: { effects: '02e20a9a05e4f924', erasures: 'd45a617fa7914f84' },
-  19: { effects: '3ee6e3830f57ed92', erasures: '544d04e381c68cb1' },
+  19: { effects: 'bf7192553c3dc4a5', erasures: '544d04e381c68cb1' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in docs/internals/levels.md'
 
@@ -54,7 +54,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: 'ca5630ae70d282af',
+      requests: '42adff351fe586aa',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
@@ -123,21 +123,22 @@ function effects(level: number): unknown {
   for (const name of ['resize', 'resize', 'Resize']) apply('services', { name, summary: '', schema: null })
   apply('services', { forget: 'res*' })
   logs.add('queues').add('cuts').add('_rules').add('routes').add('_pieces')
+  const hasPlainSteps = level < LEVELS.conversions
   outcomes.push(queues(level))
   outcomes.push(suspects(level), jobsInMemory(level))
   outcomes.push(priorities(level), schedules(level))
   outcomes.push(ownedSchedules(level))
   outcomes.push(terms(level))
   outcomes.push(fences(level))
-  outcomes.push(links(level))
+  if (hasPlainSteps) outcomes.push(links(level))
   outcomes.push(stateBytes(createAheadBench(level).state).toString('hex'))
-  outcomes.push(stateBytes(createFilledUploadBench(level).state).toString('hex'))
+  if (hasPlainSteps) outcomes.push(stateBytes(createFilledUploadBench(level).state).toString('hex'))
   outcomes.push(stateBytes(createFairBench(level).state).toString('hex'))
   outcomes.push(stateBytes(createPackedBench(level).bench.state).toString('hex'))
-  outcomes.push(stateBytes(createFilledWaitingBench(level).state).toString('hex'))
-  outcomes.push(revivals(level))
-  outcomes.push(stateBytes(createHeldBench(level).state).toString('hex'))
-  outcomes.push(received(level))
+  if (hasPlainSteps) outcomes.push(stateBytes(createFilledWaitingBench(level).state).toString('hex'))
+  if (hasPlainSteps) outcomes.push(revivals(level))
+  if (hasPlainSteps) outcomes.push(stateBytes(createHeldBench(level).state).toString('hex'))
+  if (hasPlainSteps) outcomes.push(received(level))
   outcomes.push(stateBytes(createHandoverBench(level).state).toString('hex'))
   outcomes.push(losses(level))
   outcomes.push(stateBytes(createFilledRecordBench(level).state).toString('hex'))
