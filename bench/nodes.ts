@@ -1,9 +1,11 @@
 /** Runs a cluster of nodes for the benchmark, each as its image does: with its flags, a console and a listener. */
+
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { ListenerHealth } from '../src/protocol/listener-health.ts'
 import { HEALTH_OFFSETS } from '../src/protocol/ports.ts'
 import { planNodes, type TestNode } from '../test/support/cluster/nodes.ts'
+import { programFolderIn } from '../test/support/programs/paths.ts'
 import { atEnd } from './cleanup.ts'
 import { areFilesEqual, type Cluster, type Version } from './cluster.ts'
 import { until } from './until.ts'
@@ -18,8 +20,8 @@ export async function createNodes(
   count: number,
   extra: Record<string, string> = {},
 ): Promise<NodeCluster> {
-  const launch = pathToFileURL(join(root, 'dist/src/cluster/launch.js')).href
-  const { MALLOC_ENV, V8_FLAGS }: typeof import('../src/cluster/launch.ts') = await import(launch)
+  const launch = pathToFileURL(join(programFolderIn(root, 'cluster'), 'launch.js')).href
+  const { MALLOC_ENV, V8_FLAGS }: typeof import('../src/run/launcher/launch.ts') = await import(launch)
   const variables = { ...MALLOC_ENV, NODE_ENV: 'production', LOG_FORMAT: 'json', LOG_LEVEL: 'info', ...extra }
   const { nodes, folder, remove } = await planNodes(count, variables, V8_FLAGS, join(root, 'dist/src/cli/main.js'))
   atEnd(remove)

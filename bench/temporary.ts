@@ -1,5 +1,5 @@
 /** Measures the start of a cluster for tests. */
-import { startCluster } from '../src/testing/testing.ts'
+import { startCluster } from '../src/run/testing/testing.ts'
 
 /** @returns the time until `startCluster()` resolves, ms */
 export async function startTemporary(): Promise<number> {

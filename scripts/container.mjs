@@ -48,8 +48,8 @@ if (words[0] === 'compasso' && words[1] !== 'start') await dropForeignVariables(
 else if ((words[0] ?? 'node') === 'node') for (const note of await dropForeignVariables(false)) warn(note)
 const role = words.shift() ?? (isSetUpForCluster() ? 'cluster' : 'node')
 const command = role === 'compasso' ? words[0] : undefined
-const path = role === 'compasso' ? 'cli/main.js' : `${role}/main.js`
-const program = new URL(`../dist/src/${path}`, import.meta.url)
+const { programFolderOf } = await import('../dist/src/platform/process/programs.js')
+const program = new URL(`../dist/src/${programFolderOf(role === 'compasso' ? 'cli' : role)}/main.js`, import.meta.url)
 if (!/^[a-z]+$/.test(role) || !existsSync(program))
   fail(
     `there is no role "${role}"; choose one of node, ref, broker, proxy, server, client, console, amqp, listener, cluster, compasso`,
@@ -105,8 +105,8 @@ async function prepareNode() {
 
 /** @returns the variables that make this node a member of a cluster */
 async function replaceRabbit() {
-  const { takeRabbitSettings } = await import('../dist/src/node/rabbitmq-settings/take.js')
-  const { joinRabbitCluster } = await import('../dist/src/node/rabbitmq-settings/cluster.js')
+  const { takeRabbitSettings } = await import('../dist/src/rabbitmq/settings/take.js')
+  const { joinRabbitCluster } = await import('../dist/src/rabbitmq/settings/cluster.js')
   try {
     if (isForBitnami()) process.env.BITNAMI_APP_NAME ||= 'rabbitmq'
     const { notes, settings } = takeRabbitSettings(process.env, settingsOfBitnami(warn))

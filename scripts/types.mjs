@@ -6,7 +6,7 @@ import { filesBelow, root } from './setup.mjs'
 
 /** The modules that users import, without an ending. Only `compasso-cluster` has the second. */
 export const LIBRARY = 'src/client/client'
-export const TESTING = 'src/testing/testing'
+export const TESTING = 'src/run/testing/testing'
 /** A module in `from '…'`, `import '…'` or `import('…')`. */
 const IMPORT = /(\bfrom\s*|\bimport\s*\(?\s*)(['"])([\w@./-]+)\2/g
 const ENDING = /\.[jt]s$/

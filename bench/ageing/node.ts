@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { MALLOC_ENV, V8_FLAGS } from '../../src/cluster/launch.ts'
+import { MALLOC_ENV, V8_FLAGS } from '../../src/run/launcher/launch.ts'
 import { planNodes, type TestNode } from '../../test/support/cluster/nodes.ts'
 import { atEnd } from '../cleanup.ts'
 

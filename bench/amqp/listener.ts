@@ -7,7 +7,7 @@ import type { System } from '../system.ts'
 
 /** Those of the versions that have a listener, with that switched on. */
 export const withListeners = (versions: readonly Version[]): Version[] =>
-  versions.filter((one) => existsSync(join(one.root, 'src/listener/main.ts'))).map((one) => ({ ...one, amqp: true }))
+  versions.filter((one) => existsSync(join(one.root, 'src/amqp/listener'))).map((one) => ({ ...one, amqp: true }))
 
 /** The load comes from RabbitMQ's driver, which gets only another address. */
 export const throughListener = async ({ name, pids, amqpUrl }: Cluster): Promise<System> => ({

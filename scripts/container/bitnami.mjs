@@ -1,6 +1,6 @@
 /**
  * Lets a node take the place of `image: bitnami/rabbitmq`: its folders, and what it does once for a new volume.
- * src/node/rabbitmq-settings/bitnami.ts has its variables.
+ * src/rabbitmq/settings/bitnami.ts has its variables.
  */
 import { spawn } from 'node:child_process'
 import { existsSync, mkdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'

@@ -11,7 +11,8 @@ export async function chooseComposeAccess() {
   env.ACCESS = 'open'
   const hasSettings = Boolean(env.COMPOSE_HAS_USER || env.COMPOSE_HAS_DEFINITIONS)
   if (!hasSettings && !existsSync(join(env.COMPOSE_HOST_DIR, 'data'))) return
-  const { defaultAccess, hasUsersIn } = await import('../../dist/src/node/default-access.js')
+  const { defaultAccess } = await import('../../dist/src/run/node/default-access.js')
+  const { hasUsersIn } = await import('../../dist/src/amqp/listener/definitions/file.js')
   const hasUsers = Boolean(env.COMPOSE_HAS_USER) || (hasSettings && asOwnerOf('definitions.json', hasUsersIn))
   env.ACCESS = asOwnerOf('data', (dataDir) => defaultAccess(dataDir, hasUsers))
 }

@@ -31,7 +31,7 @@ function readProc(/** @type {string} */ path) {
 
 const runsNode = () =>
   entriesOf('/proc').some(
-    (id) => /^\d+$/.test(id) && readProc(`${id}/cmdline`).startsWith('/opt/compasso/dist/src/node/'),
+    (id) => /^\d+$/.test(id) && readProc(`${id}/cmdline`).startsWith('/opt/compasso/dist/src/run/node/'),
   )
 
 const isInPlaceOfRabbit = () =>

@@ -56,7 +56,7 @@ export async function openLoneNode() {
   if (env.BIND_HOST === '0.0.0.0') env.ADVERTISE_HOST ||= '127.0.0.1'
   if (env.ACCESS) return
   const { loadConfig } = await import('../../dist/src/platform/config/config.js')
-  const { defaultAccess, definesUsers } = await import('../../dist/src/node/default-access.js')
+  const { defaultAccess, definesUsers } = await import('../../dist/src/run/node/default-access.js')
   const config = loadConfig()
   env.ACCESS = config.access ?? defaultAccess(config.dataDir, definesUsers(config))
   if (env.ACCESS === 'keys') return

@@ -1,6 +1,7 @@
 /** The archive and the staging folder of a simulated disk, as store/archive has them on a real one. */
 import { createHash } from 'node:crypto'
-import type { FileAccess } from '../../src/compaction/file-access.ts'
+import type { Application } from '../../src/protocol/service.ts'
+import type { FileAccess } from '../../src/store/compaction/file-access.ts'
 import {
   ARCHIVE,
   filesOf,
@@ -8,10 +9,9 @@ import {
   manifestName,
   readManifest,
   stateFileName,
-} from '../../src/compaction/manifest.ts'
-import type { LocalSnapshot } from '../../src/compaction/scheduler.ts'
-import { readStateFile, type SnapshotState } from '../../src/compaction/state-file.ts'
-import type { Application } from '../../src/protocol/service.ts'
+} from '../../src/store/compaction/manifest.ts'
+import type { LocalSnapshot } from '../../src/store/compaction/scheduler.ts'
+import { readStateFile, type SnapshotState } from '../../src/store/compaction/state-file.ts'
 import { type Disk, liveFiles, type Staging } from './disk.ts'
 import { contents, fileOf, type SimFile, sync, truncate } from './file.ts'
 

@@ -4,7 +4,7 @@
  * - damaged journal: it is discarded, and the server is fresh;
  * - damaged public file, or file of the archive: it is repaired from another server before anything else.
  */
-import { moveWindow } from '../../src/compaction/state-file.ts'
+
 import { type JournalRecord, readSegment } from '../../src/core/records/journal.ts'
 import { spans, textOf } from '../../src/core/records/lines.ts'
 import { type FoldFrom, foldedLogs, foldFiles } from '../../src/core/restart/fold.ts'
@@ -13,6 +13,7 @@ import { rememberLines } from '../../src/core/restart/remember.ts'
 import { createWindow } from '../../src/core/writes/window.ts'
 import { inCluster } from '../../src/protocol/levels.ts'
 import type { Application } from '../../src/protocol/service.ts'
+import { moveWindow } from '../../src/store/compaction/state-file.ts'
 import { Violation } from '../checks/violation.ts'
 import { showState } from '../checks/whole.ts'
 import { readBase, snapshotOf } from './archive.ts'

@@ -4,8 +4,8 @@
  * is set aside.
  */
 import { crc32 } from 'node:zlib'
-import { ARCHIVE, filesOf, manifestName } from '../../src/compaction/manifest.ts'
 import { BlockSums } from '../../src/core/records/sums.ts'
+import { ARCHIVE, filesOf, manifestName } from '../../src/store/compaction/manifest.ts'
 import { carry } from '../weather/network.ts'
 import { fileAt, readBase, sha256Of } from './archive.ts'
 import { type Disk, setAside } from './disk.ts'

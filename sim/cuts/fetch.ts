@@ -3,8 +3,8 @@
  * here.
  */
 
-import { ARCHIVE, filesOf, manifestName } from '../../src/compaction/manifest.ts'
-import type { LocalSnapshot } from '../../src/compaction/scheduler.ts'
+import { ARCHIVE, filesOf, manifestName } from '../../src/store/compaction/manifest.ts'
+import type { LocalSnapshot } from '../../src/store/compaction/scheduler.ts'
 import { emptyStaging, fileAt } from '../cluster/archive.ts'
 import { liveFiles } from '../cluster/disk.ts'
 import { contents, fileOf, type SimFile } from '../cluster/file.ts'

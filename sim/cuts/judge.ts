@@ -1,13 +1,13 @@
 /** Checks what the servers build, load and delete against the full history. K12 is not about anything that runs here. */
 
-import { archivedOf, filesOf, type Manifest, manifestName } from '../../src/compaction/manifest.ts'
-import type { LocalSnapshot } from '../../src/compaction/scheduler.ts'
 import { hiddenBy } from '../../src/protocol/erasure.ts'
 import { readDigest } from '../../src/protocol/hash.ts'
 import { inCluster } from '../../src/protocol/levels.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { createApplication, type State } from '../../src/services/index.ts'
 import { CATALOG } from '../../src/services/logs.ts'
+import { archivedOf, filesOf, type Manifest, manifestName } from '../../src/store/compaction/manifest.ts'
+import type { LocalSnapshot } from '../../src/store/compaction/scheduler.ts'
 import { snapshotOf } from '../cluster/archive.ts'
 import { contents } from '../cluster/file.ts'
 import { sumsOf } from '../cluster/repair.ts'

@@ -4,11 +4,11 @@
  * slowly that it often proposes to give them up first.
  */
 
-import type { FileAccess } from '../../src/compaction/file-access.ts'
-import type { Lacking } from '../../src/compaction/giving-up.ts'
-import type { Manifest } from '../../src/compaction/manifest.ts'
 import { positionAt, spans } from '../../src/core/records/lines.ts'
 import { type ByteRange, isInGap, type Loss } from '../../src/protocol/losses.ts'
+import type { FileAccess } from '../../src/store/compaction/file-access.ts'
+import type { Lacking } from '../../src/store/compaction/giving-up.ts'
+import type { Manifest } from '../../src/store/compaction/manifest.ts'
 import { SERVED_LEVEL } from '../../src/upgrade/levels.ts'
 import { fileAt } from '../cluster/archive.ts'
 import { liveFiles } from '../cluster/disk.ts'

@@ -1,6 +1,7 @@
 /** H2 to H4: which lines of uploads a snapshot must have, and which it must lack, by the full history. */
-import type { Manifest } from '../../src/compaction/manifest.ts'
+
 import { PIECES_LOG } from '../../src/protocol/large.ts'
+import type { Manifest } from '../../src/store/compaction/manifest.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { largeIn } from '../queues/uploads.ts'
 import { countFault } from '../world.ts'

@@ -4,10 +4,10 @@
  * without a reader being told (K7).
  */
 
-import { NO_CHANNEL, REFUSED } from '../../src/compaction/expiry.ts'
-import { archivedOf, type Manifest } from '../../src/compaction/manifest.ts'
 import { REFUSALS, SKIPPED, spans } from '../../src/core/records/lines.ts'
 import type { RetentionPolicy } from '../../src/protocol/storage.ts'
+import { NO_CHANNEL, REFUSED } from '../../src/store/compaction/expiry.ts'
+import { archivedOf, type Manifest } from '../../src/store/compaction/manifest.ts'
 import { EPOCH_MS } from '../cluster/machine.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { largeIn } from '../queues/uploads.ts'

@@ -1,6 +1,7 @@
 /** Which results an erasure may remove although nothing says that they are its subject's. */
-import type { Manifest } from '../../src/compaction/manifest.ts'
+
 import { hashOf } from '../../src/protocol/hash.ts'
+import type { Manifest } from '../../src/store/compaction/manifest.ts'
 import type { Entry, Erased, Proposed } from './history.ts'
 import { hasResults, isByUser, jobsIn } from './subjects.ts'
 

@@ -2,9 +2,16 @@
  * Carries out the tasks of the real compaction scheduler on a simulated server, as server/storage does on a real one.
  */
 
-import { type BuildOptions, build, ownLogs } from '../../src/compaction/build.ts'
-import type { FileAccess } from '../../src/compaction/file-access.ts'
-import { archivedOf, type Manifest, manifestName } from '../../src/compaction/manifest.ts'
+import { lacksSnapshot, trackReplication } from '../../src/core/restart/switch.ts'
+import type { CapturedState, Input } from '../../src/core/types.ts'
+import type { Data } from '../../src/protocol/envelope.ts'
+import type { Application } from '../../src/protocol/service.ts'
+import type { State } from '../../src/services/index.ts'
+import { lastSweptErasure } from '../../src/services/queues/erased.ts'
+import { compact } from '../../src/services/storage/compactions.ts'
+import { type BuildOptions, build, ownLogs } from '../../src/store/compaction/build.ts'
+import type { FileAccess } from '../../src/store/compaction/file-access.ts'
+import { archivedOf, type Manifest, manifestName } from '../../src/store/compaction/manifest.ts'
 import {
   type CompactionTask,
   createScheduler,
@@ -14,15 +21,8 @@ import {
   mayCompact,
   nextTask,
   type SchedulerInputs,
-} from '../../src/compaction/scheduler.ts'
-import { foldUpTo, writeStateFile } from '../../src/compaction/state-file.ts'
-import { lacksSnapshot, trackReplication } from '../../src/core/restart/switch.ts'
-import type { CapturedState, Input } from '../../src/core/types.ts'
-import type { Data } from '../../src/protocol/envelope.ts'
-import type { Application } from '../../src/protocol/service.ts'
-import type { State } from '../../src/services/index.ts'
-import { lastSweptErasure } from '../../src/services/queues/erased.ts'
-import { compact } from '../../src/services/storage/compactions.ts'
+} from '../../src/store/compaction/scheduler.ts'
+import { foldUpTo, writeStateFile } from '../../src/store/compaction/state-file.ts'
 import { createFileAccess, emptyStaging, readBase, sha256Of } from '../cluster/archive.ts'
 import { liveFiles } from '../cluster/disk.ts'
 import type { Answer } from '../cluster/effects.ts'

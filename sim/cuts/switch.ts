@@ -3,10 +3,10 @@
  * of them.
  */
 
-import { archivedOf } from '../../src/compaction/manifest.ts'
-import type { LocalSnapshot } from '../../src/compaction/scheduler.ts'
 import type { Restored } from '../../src/core/state.ts'
 import type { CheckpointEffect } from '../../src/core/writes/checkpoint.ts'
+import { archivedOf } from '../../src/store/compaction/manifest.ts'
+import type { LocalSnapshot } from '../../src/store/compaction/scheduler.ts'
 import { moveIntoArchive, renameLiveFiles, snapshotOf, tidyArchive } from '../cluster/archive.ts'
 import { cloneDisk, markFiles } from '../cluster/disk.ts'
 import { afterFsync, beginCheckpoint } from '../cluster/effects.ts'

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts'
 export const CAPTURE_MUTANTS: readonly Mutant[] = [
   {
     name: 'K16: the live state names an origin without lines',
-    file: 'compaction/state-file.js',
+    file: 'store/compaction/state-file.js',
     find: 'seq > 0',
     replace: 'true',
     profile: 'partitions, batches, cuts',
@@ -20,7 +20,7 @@ export const CAPTURE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K16: the live state lacks the origins of the last snapshot',
-    file: 'compaction/state-file.js',
+    file: 'store/compaction/state-file.js',
     find: '...before.ordered, ',
     replace: '',
     profile: 'crashes, cuts',
@@ -28,7 +28,7 @@ export const CAPTURE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K16: the live state is used although it has forgotten an origin',
-    file: 'compaction/state-file.js',
+    file: 'store/compaction/state-file.js',
     find: 'lines !== checkpoint.position - before.position',
     replace: 'false',
     profile: 'crashes, cuts',

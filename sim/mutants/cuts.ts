@@ -20,7 +20,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K5: snapshot without the id window',
-    file: 'compaction/state-file.js',
+    file: 'store/compaction/state-file.js',
     find: 'const window = encodeWindow(r.window);',
     replace: 'const window = [];',
     profile: 'calm, cuts',
@@ -28,7 +28,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K3: deleting before agreement',
-    file: 'compaction/scheduler.js',
+    file: 'store/compaction/scheduler.js',
     find: 'const { isErased, erasures, kept, loss } =',
     replace: "return { type: 'switch', to: staged }; const { isErased, erasures, kept, loss } =",
     profile: 'calm, cuts',
@@ -53,7 +53,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K8: cut before the barrier',
-    file: 'compaction/scheduler.js',
+    file: 'store/compaction/scheduler.js',
     find: ' || !scheduler.barrier.isPassed()',
     replace: '',
     profile: 'slow disks, cuts',
@@ -61,7 +61,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K8: clean with a recycled journal file',
-    file: 'compaction/scheduler.js',
+    file: 'store/compaction/scheduler.js',
     find: 'if (inputs.isUnclean)',
     replace: 'if (false)',
     profile: 'calm, cuts',
@@ -69,7 +69,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K6: floor past a queue',
-    file: 'compaction/expiry.js',
+    file: 'store/compaction/expiry.js',
     find: ' || n > cursor.maxPosition',
     replace: '',
     profile: 'calm, queues, cuts',
@@ -77,7 +77,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K10: vote for a time that has not come',
-    file: 'compaction/scheduler.js',
+    file: 'store/compaction/scheduler.js',
     find: 'time < now && ',
     replace: 'false && ',
     profile: 'calm, cuts, mixed',
@@ -101,7 +101,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "K13: a user erases the results of others' jobs",
-    file: 'compaction/erasing.js',
+    file: 'store/compaction/erasing.js',
     find: 'ofJobs.includes(undefined) ? undefined : ofJobs[0]',
     replace: 'ofJobs.find(Boolean)',
     profile: 'calm, cuts',
@@ -109,7 +109,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K2: results go with a user who has never written to their channel',
-    file: 'compaction/authors.js',
+    file: 'store/compaction/authors.js',
     find: 'n <= after ||',
     replace: 'true ||',
     profile: 'calm, queues, cuts',
@@ -165,7 +165,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K22: a channel ends that no queue has made',
-    file: 'compaction/channels.js',
+    file: 'store/compaction/channels.js',
     find: 'isMadeByQueue(fields)',
     replace: 'true',
     profile: 'calm, cuts',
@@ -181,7 +181,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K22: marks go before their lines',
-    file: 'compaction/remains.js',
+    file: 'store/compaction/remains.js',
     find: 'deadAt > 0',
     replace: 'false',
     profile: 'calm, cuts',
@@ -213,7 +213,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K24: a shared size removes lines that fit',
-    file: 'compaction/sizes.js',
+    file: 'store/compaction/sizes.js',
     find: 'let left = size;',
     replace: 'let left = size / 2;',
     profile: 'calm, cuts',

@@ -11,8 +11,8 @@ const server = inFolder('services/queues')
 const library = inFolder('client/queues')
 
 export const JOB_MUTANTS: readonly Mutant[] = [
-  server('Q106: parking uses an attempt', 'records/outcomes', 'attempt: 0, failedAt: 0', 'failedAt: 0'),
-  server('Q101: a retry keeps a time-out', 'records/reopening', "'timeout' && wait.end > final", "'never'"),
+  server('Q106: parking uses an attempt', 'workflows/outcomes', 'attempt: 0, failedAt: 0', 'failedAt: 0'),
+  server('Q101: a retry keeps a time-out', 'workflows/reopening', "'timeout' && wait.end > final", "'never'"),
   server('Q63: a parked job is ready', 'waits/parking', 'letWait(queue, job, until, now)', 'null'),
   server(
     'Q64: an unseen end wakes nobody',
@@ -29,7 +29,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     "fate === 'duplicate' || ((queue && firstLike(queue, n, request)) || position) !== position",
     'false',
   ),
-  server('Q69: the waits of a closed job stay', 'workflows/links', 'queue.waits?.forget(n)', 'null'),
+  server('Q69: the waits of a closed job stay', 'steps/links', 'queue.waits?.forget(n)', 'null'),
   server(
     'Q70: the shelf loses results',
     'waits/step-packing',
@@ -47,10 +47,10 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   server('Q75: a postponed job is ready', 'keys/postpone', 'letWait(queue, job, now + delay, now)', 'null'),
   server('Q76: no key is held', 'keys/postpone', 'isWholeKey === true', 'false'),
   server('Q77: a drop hides a lease', 'leased-drops', 'leased.length > 0', 'false'),
-  server('Q78: a dead step outlives a done job', 'workflows/inheritance', "step.state === 'dead'", 'false'),
-  server('Q79: nobody inherits a step', 'workflows/inheritance', 'heir !== undefined', 'false'),
+  server('Q78: a dead step outlives a done job', 'steps/inheritance', "step.state === 'dead'", 'false'),
+  server('Q79: nobody inherits a step', 'steps/inheritance', 'heir !== undefined', 'false'),
   server("Q80: a key's slots ignore priorities", 'keys/slots', '0 - priority', '0'),
-  server('Q81: a step inherits no priority', 'workflows/add', 'step.priority == null', 'false'),
+  server('Q81: a step inherits no priority', 'steps/add', 'step.priority == null', 'false'),
   library('a dropped job begins unchecked', 'lease/runner', 'this.#host.isStale()', 'false'),
   library('a drop breaks a serial lease', 'lease/checker', 'reply.closed.includes(n)', 'false'),
   library('a postponed job fails', 'job', 'return this.released()', 'void 0'),

@@ -30,7 +30,7 @@ export const LOSS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'losses: a server agrees although it has the bytes',
-    file: 'compaction/scheduler.js',
+    file: 'store/compaction/scheduler.js',
     find: '!lacksAll(scheduler, inputs, pending.lost)',
     replace: 'false',
     profile: 'damaged disks, cuts',
@@ -46,7 +46,7 @@ export const LOSS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'losses: a whole line goes with the damaged ones',
-    file: 'compaction/gaps.js',
+    file: 'store/compaction/gaps.js',
     find: '.lastIndexOf(NEWLINE) + 1',
     replace: '.lastIndexOf(NEWLINE, -400) + 1',
     profile: 'damaged disks, cuts',
@@ -54,7 +54,7 @@ export const LOSS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'losses: a damaged file is kept',
-    file: 'compaction/plan.js',
+    file: 'store/compaction/plan.js',
     find: 'if (filtered.isDamaged)',
     replace: 'if (false)',
     profile: 'damaged disks, cuts',

@@ -1,11 +1,11 @@
-/** Mutants of the rules of src/salvage/README.md. */
+/** Mutants of the rules of src/maintenance/salvage/README.md. */
 import { posix } from 'node:path'
 import type { Mutant } from './mutant.ts'
 
 /** With the name of a rule behind it, this is the profile of that rule's scenes in sim/salvage/scenes.ts. */
 export const SALVAGE = 'salvage '
 
-const [DISCARDS, TORN_END] = ['../store/directory/discards', '../store/journal/torn-end']
+const [DISCARDS, TORN_END] = ['../../store/directory/discards', '../../store/journal/torn-end']
 
 const CHANGES: readonly [name: string, file: string, find: string, replace: string][] = [
   ['D1: a line beside the damage stays', 'replay', "if (trust === 'whole')", "if (trust !== 'doubtful')"],
@@ -18,8 +18,8 @@ const CHANGES: readonly [name: string, file: string, find: string, replace: stri
   ['D2: a flipped bit retires all keys', 'keys', 'findFlippedKey(keysDir) !== null', 'false'],
   ['D2: a line counts as proven by any event', 'lines', '!hasEvent(bytes, log, copy.bytes)', 'false'],
   ['D2: a flipped bit is given up', 'salvage', 'wrong.size > 0', 'true'],
-  ['D2: a later line does not protect the last group', '../store/directory/load', 'recovery.hasLaterLines', 'false'],
-  ['D2: a flipped bit tears the last group', '../store/directory/load', 'tornEnd.isFlipped ||', ''],
+  ['D2: a later line does not protect the last group', '../../store/directory/load', 'recovery.hasLaterLines', 'false'],
+  ['D2: a flipped bit tears the last group', '../../store/directory/load', 'tornEnd.isFlipped ||', ''],
   ['D2: a copy of a running node is damaged', TORN_END, '(isIdle || !isGarbled)', 'false'],
   ['D2: the journal is not asked', 'merge', 'position + 1 >= end', 'true'],
   ['D2: a line beside the damage is ignored', 'lines', "isExplained ? 'likely' : 'doubtful'", "'doubtful'"],
@@ -44,7 +44,7 @@ const CHANGES: readonly [name: string, file: string, find: string, replace: stri
   ['D4: a step loses its parent', 'replay', 'this.queues.prepareLink(line)', '{}'],
   ['D4: a compensated failure is not final', 'queues', 'this.#wentOn.delete(parent)', 'false'],
   ['D4: a step that lives again is not named', 'queues', "op === 'expire'", 'false'],
-  ['D3: a workflow with a lost run is not named', '../services/queues/damage', 'waits.records?.linesOf(n)', 'null'],
+  ['D3: a workflow with a lost run is not named', '../../services/queues/damage', 'waits.records?.linesOf(n)', 'null'],
   ['D3: a queue that is made again stays plain', 'queues', 'this.#noteKind(old, line)', '{}'],
   ['D4: a parent stays packed in its lease', 'queues', 'resume(this.#state.queues, queue, job, now)', ''],
   ['D5: the copy of an erasure is ignored', 'replay', 'erasure.n >= first', 'false'],
@@ -67,14 +67,14 @@ const CHANGES: readonly [name: string, file: string, find: string, replace: stri
   ['D6: an AMQP queue is open to all', 'queues', 'noteDeclared(this.#state, fields.channel)', ''],
   ['D6: keys outlive a lost secret', 'keys', 'isClusterKeyDamaged && !hasSecret', 'false'],
   ['D6: a damaged key stays', 'keys', 'removeGrants(keysDir, hex)', '{}'],
-  ['D6: the rights of a key are not checked', '../platform/keys/client-keys', 'crc === checksumOf(fields) ?', 'true ?'],
+  ['D6: the rights of a key are not checked', '../../platform/keys/client-keys', 'crc === checksumOf(fields) ?', 'true ?'],
   ['D7: the old identity is expected', 'install', 'noteCluster(dataDir, undefined)', ''],
   ['D7: a folder with peers is salvaged', 'salvage', 'hasPeers && ', 'false && '],
   ['D7: one of several folders is salvaged', 'salvage', 'others.length > 0', 'false'],
   ["D8: a server's folder is not locked", 'salvage', 'dataDir, ...serverFolders(dataDir)]', 'dataDir]'],
   ['D8: nobody is asked', 'salvage', 'await options.agree(report)', ''],
   ['D8: an interrupted salvage is not completed', 'salvage', 'if (wasInterrupted)', 'if (false)'],
-  ['D8: a server starts during a salvage', '../server/ref/restored', 'existsSync(salvagedPath(dataDir))', 'false'],
+  ['D8: a server starts during a salvage', '../../server/ref/restored', 'existsSync(salvagedPath(dataDir))', 'false'],
   ["D8: the operator's files are deleted", 'install', '!isReplaced(name)', 'false'],
   ['D9: the log is silent', DISCARDS, 'logger.warn(describeDiscard({ ...note, folder }))', ''],
   ['D9: a commit line is no trace', TORN_END, 'commitAt === -1 && lastNewAt', 'lastNewAt'],
@@ -85,17 +85,17 @@ const CHANGES: readonly [name: string, file: string, find: string, replace: stri
   ['D9: a public line proves nothing', DISCARDS, 'file !== JOURNAL_FILE', 'false'],
   ['D9: no queue is named', DISCARDS, 'names.add(name)', ''],
   ['D9: waiting events have no positions', DISCARDS, 'isAlone ? waiting : 0', '0'],
-  ['D9: only the last segment is looked at', '../store/journal/load', 'found.end ??=', 'found.end ='],
+  ['D9: only the last segment is looked at', '../../store/journal/load', 'found.end ??=', 'found.end ='],
   ['D9: a salvage is silent', 'rebuild', 'readDiscarded(journal, replay.last)', 'null'],
   ['D10: the bytes are cut short', TORN_END, 'Math.max(0, commitAt, lastNewAt)))', '0) - 1)'],
-  ['D10: each start names an old discard again', '../store/journal/load', 'number >= lastListed && segment', 'segment'],
+  ['D10: each start names an old discard again', '../../store/journal/load', 'number >= lastListed && segment', 'segment'],
   ['D10: a salvage deletes the journal', 'salvage', 'rebuilt?.discarded != null', 'false'],
   ['D11: discards pile up', DISCARDS, 'index >= most', 'false'],
   ['D11: a discard never expires', DISCARDS, 'Date.now() - time > KEPT_MS', 'false'],
   ['D11: a discard has any size', DISCARDS, 'bytes.subarray(0, left)', 'bytes'],
   [
     'D11: an erasure spares discards',
-    '../store/directory/aside',
+    '../../store/directory/aside',
     "name.startsWith('damaged-')",
     '/^damaged-(?!end)/.test(name)',
   ],
@@ -106,7 +106,7 @@ const CHANGES: readonly [name: string, file: string, find: string, replace: stri
 
 export const SALVAGE_MUTANTS: readonly Mutant[] = CHANGES.map(([name, file, find, replace]) => ({
   name: `salvage ${name}`,
-  file: posix.join('salvage', `${file}.js`),
+  file: posix.join('maintenance/salvage', `${file}.js`),
   find,
   replace,
   profile: SALVAGE + name.split(':')[0],

@@ -5,7 +5,7 @@ type Row = [name: string, profile: string, file: string, find: string, replace: 
 
 const [QUEUES, CUTS] = ['calm, queues, large', 'calm, queues, cuts, large']
 const [COMMIT, STATE] = ['services/queues/uploads/commit.js', 'services/queues/uploads/state.js']
-const [SERVICES, FILTER] = ['services/queues/uploads/services.js', 'compaction/filter.js']
+const [SERVICES, FILTER] = ['services/queues/uploads/services.js', 'store/compaction/filter.js']
 
 const ROWS: readonly Row[] = [
   ['H1: two commits claim one upload', QUEUES, STATE, 'upload.isClaimed = true', 'upload.isClaimed = false'],

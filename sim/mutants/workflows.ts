@@ -3,7 +3,7 @@ import type { Mutant } from './mutant.ts'
 
 type Row = [name: string, file: string, find: string, replace: string]
 
-const SERVER = 'services/queues/workflows'
+const SERVER = 'services/queues/steps'
 const CLIENT = 'client/queues'
 
 const ROWS: readonly Row[] = [

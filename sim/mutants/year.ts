@@ -36,7 +36,7 @@ const ROWS: readonly Row[] = [
   [
     'each compaction reads the segments of dead jobs',
     'defaults costs compaction',
-    'compaction/filter.js',
+    'store/compaction/filter.js',
     'part.held === 0 || sumsPins(this.#options.level)',
     'part.held === 0',
   ],

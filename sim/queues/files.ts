@@ -1,11 +1,11 @@
 /** What a simulated server reads of its public files for queues. */
 
-import { ARCHIVE, archivedOf } from '../../src/compaction/manifest.ts'
 import { parseLine } from '../../src/core/records/lines.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { PUBLICATIONS } from '../../src/services/publication.ts'
 import type { OwnSnapshot } from '../../src/services/queues/erased.ts'
 import type { Queue } from '../../src/services/queues/types.ts'
+import { ARCHIVE, archivedOf } from '../../src/store/compaction/manifest.ts'
 import { fileAt } from '../cluster/archive.ts'
 import { publicFile } from '../cluster/disk.ts'
 import { contents, linesBetween } from '../cluster/file.ts'

@@ -1,6 +1,5 @@
 /** What a simulated server does for queues beside its core, as server/queues/replies.ts and completion.ts do. */
 
-import { lowWaterMarkIn } from '../../src/compaction/manifest.ts'
 import type { ClientRequest, Outcome } from '../../src/core/types.ts'
 import { followUpPrefix } from '../../src/core/writes/chains.ts'
 import { previousOf } from '../../src/core/writes/requests.ts'
@@ -23,6 +22,7 @@ import { freesJob } from '../../src/services/queues/shared-commit.ts'
 import { type Taken, take, unusedId } from '../../src/services/queues/take.ts'
 import type { Queue, QueueState } from '../../src/services/queues/types.ts'
 import { createWaking } from '../../src/services/queues/waking.ts'
+import { lowWaterMarkIn } from '../../src/store/compaction/manifest.ts'
 import type { Cluster, ParkingAnswer, QueueReplies, SimServer } from '../cluster/types.ts'
 import { carry } from '../weather/network.ts'
 import { countFault } from '../world.ts'

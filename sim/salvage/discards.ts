@@ -1,4 +1,4 @@
-/** The scenes of the rules D9 to D12 in src/salvage/README.md: a start after a crash whose last write is unreadable. */
+/** The scenes of the rules D9 to D12 in src/maintenance/salvage/README.md: a start after a crash whose last write is unreadable. */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import { join } from 'node:path'

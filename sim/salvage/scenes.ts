@@ -1,4 +1,4 @@
-/** One small folder for each rule of src/salvage/README.md. `unit/salvage/rules` and the mutants `salvage` run them. */
+/** One small folder for each rule of src/maintenance/salvage/README.md. `unit/salvage/rules` and the mutants `salvage` run them. */
 import assert from 'node:assert/strict'
 import {
   cpSync,

@@ -1,5 +1,5 @@
 /**
- * What follows `compasso restore` (E6 to E8 of src/backup): all hosts are wiped, and some get the same backup. They
+ * What follows `compasso restore` (E6 to E8 of src/maintenance/backup): all hosts are wiped, and some get the same backup. They
  * start in any order, and processes are killed while the others copy. Then the clients write again.
  */
 import { encodeDigest } from '../../src/protocol/hash.ts'
@@ -82,7 +82,7 @@ function restartOne(cluster: Cluster): void {
   startServer(cluster, server)
 }
 
-/** As src/backup/checkpoint.ts makes it: the public files and the archive, without a journal. */
+/** As src/maintenance/backup/checkpoint.ts makes it: the public files and the archive, without a journal. */
 export function restoredDisk({ disk, replica }: SimServer): Disk {
   const { cluster: old, position, clock, known, state } = replica!
   const digest = encodeDigest(replica!.digest)

@@ -1,6 +1,7 @@
 /** How the weather differs when it has compactions. */
-import type { Paces } from '../../src/compaction/timing.ts'
+
 import type { Options } from '../../src/core/state.ts'
+import type { Paces } from '../../src/store/compaction/timing.ts'
 import type { Random } from '../random.ts'
 
 export type CutWeather = {

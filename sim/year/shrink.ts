@@ -7,8 +7,8 @@ export const SEGMENT_BYTES = 256 * KIB
 
 /** By compiled file, the new value of each constant or field. `outer.name` is the first `name` after `outer`. */
 const SHRUNKEN: Readonly<Record<string, Record<string, number>>> = {
-  'compaction/timing.js': { piece: SEGMENT_BYTES, much: SEGMENT_BYTES / 8 },
-  'compaction/build.js': { OWN_LOG_SHARE: 1 / 256 },
+  'store/compaction/timing.js': { piece: SEGMENT_BYTES, much: SEGMENT_BYTES / 8 },
+  'store/compaction/build.js': { OWN_LOG_SHARE: 1 / 256 },
   'protocol/calendar.js': { SHARE: 1 / 3 },
   'protocol/storage.js': { keep_bytes: 1024 * KIB },
   // A timer fires only once while days are skipped.

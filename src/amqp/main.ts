@@ -1,11 +1,11 @@
 /** The process of the AMQP gateway, which answers queues of a RabbitMQ server. */
 import { connect } from '../client/client.ts'
 import { watchCluster } from '../client/readiness.ts'
+import { createMethods } from '../http/rpc/methods.ts'
 import { isDoneWithin } from '../platform/base/done-within.ts'
 import { readTlsFiles } from '../platform/net/tls-files.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import { runRole } from '../platform/process/role.ts'
-import { createMethods } from '../rpc/methods.ts'
 import { createApplication, NO_HOST } from '../services/index.ts'
 import { runAmqpGateway } from './gateway/gateway.ts'
 

@@ -73,13 +73,14 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
   ],
   'The cluster:': [
     one('start', async () => {
-      const { addStart } = await import('../cluster/start.ts')
+      const { addStart } = await import('../run/launcher/start.ts')
       return (program) => addStart(program.command('start'))
     }),
     one('node', async () => {
-      const { addNode } = await import('../node/command.ts')
+      const { addNode } = await import('../run/node/command.ts')
       return (program) => addNode(program.command('node'))
     }),
+    one('listener', async () => (await import('./commands/listener.ts')).addListener),
     one('status', async () => (await import('./commands/status/status.ts')).addStatus),
     one('top', async () => {
       const { addTop } = await import('./commands/top/top.ts')

@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { extname, join, posix, sep } from 'node:path'
-import type { PageFiles } from '../gateway/front-page.ts'
+import type { PageFiles } from '../http/gateway/front-page.ts'
 import { commandName } from '../platform/base/installation.ts'
 
 const FOLDER = join(import.meta.dirname, 'page')

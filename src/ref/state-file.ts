@@ -62,3 +62,12 @@ export function createSaver(path: string): (state: Persisted) => Promise<void> |
 }
 
 const textOf = (state: Persisted): string => showChecked({ format: FORMAT, ...state })
+
+/** Whether a data folder is that of a cluster of one. ref reports what is wrong with its file. */
+export function hasOneServer(dataDir: string): boolean {
+  try {
+    return loadState(stateFile(join(dataDir, 'ref')))?.ranks.length === 1
+  } catch {
+    return false
+  }
+}

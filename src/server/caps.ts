@@ -1,5 +1,5 @@
 /** The caps that a server watches: those of its state, and a few beside it. */
-import { manifestName } from '../compaction/manifest.ts'
+
 import { CONTAINER_BYTES, fitMemory } from '../platform/base/memory.ts'
 import type { Cap } from '../protocol/caps.ts'
 import { KEY_LIMITS } from '../protocol/rights.ts'
@@ -7,6 +7,7 @@ import { STATE_CAPS } from '../services/caps.ts'
 import type { State } from '../services/index.ts'
 import type { Archive } from '../store/archive/archive.ts'
 import { MAX_MANIFEST_BYTES } from '../store/archive/fetch.ts'
+import { manifestName } from '../store/compaction/manifest.ts'
 import type { ServerContext } from './context.ts'
 import type { Engine } from './engine.ts'
 

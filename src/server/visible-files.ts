@@ -1,9 +1,10 @@
 /** What readers may see of a server's files: nothing that has expired (K7), and nothing that is erased (K8). */
-import type { Manifest } from '../compaction/manifest.ts'
+
 import { hiddenBy, withholds } from '../protocol/erasure.ts'
 import { refuse } from '../protocol/errors.ts'
 import type { Application, Query } from '../protocol/service.ts'
 import type { Storage, StorageState } from '../protocol/storage.ts'
+import type { Manifest } from '../store/compaction/manifest.ts'
 import type { PublicFiles } from '../store/files/files.ts'
 import type { WholeLog } from '../store/files/whole.ts'
 

@@ -16,10 +16,10 @@ import { countBlocked, countUnparkedTimers, maxDelayed, maxIdle } from './queues
 import { bytesOf } from './queues/listeners/state.ts'
 import { countReady, urgentFullAt } from './queues/memory-limits.ts'
 import { countIds, countOtherNames, maxIds, maxOtherNames } from './queues/name-keeping.ts'
+import { countLinks, linksOf } from './queues/steps/links.ts'
 import type { Queue, Route } from './queues/types.ts'
 import { senderOf } from './queues/uploads/shares.ts'
 import { maxWaitRows, rowsOf } from './queues/waits/shares.ts'
-import { countLinks, linksOf } from './queues/workflows/links.ts'
 
 const byQueue =
   (amountOf: (queue: Queue) => number) =>

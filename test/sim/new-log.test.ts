@@ -1,5 +1,5 @@
 /**
- * M1 and M2 of src/new-log: a simulated cluster is stopped at many moments, and any quorum of its disks is moved.
+ * M1 and M2 of src/maintenance/new-log: a simulated cluster is stopped at many moments, and any quorum of its disks is moved.
  * MOVE_SEEDS sets the number of seeds; each has the next weather.
  */
 import assert from 'node:assert/strict'
@@ -14,8 +14,8 @@ import { createRandom, type Random } from '../../sim/random.ts'
 import { PROFILE_NAMES } from '../../sim/weather/weather.ts'
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import { linesOf } from '../../src/core/restart/tails.ts'
-import { endOfBuiltin } from '../../src/new-log/ends.ts'
-import type { BuiltinDisk } from '../../src/new-log/survey.ts'
+import { endOfBuiltin } from '../../src/maintenance/new-log/ends.ts'
+import type { BuiltinDisk } from '../../src/maintenance/new-log/survey.ts'
 import { StartError } from '../../src/platform/base/start-error.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { createApplication } from '../../src/services/index.ts'

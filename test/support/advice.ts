@@ -9,7 +9,7 @@ const ROOT = join(import.meta.dirname, '../../..')
  * pages, the other commands, and the fixed texts of `--help`.
  */
 const LEFT_OUT =
-  /^src\/(client|console|course|cli\/(?!commands\/(doctor\/|status\/overview)|cluster\/(starting|down|probe|diagnose)))/
+  /^src\/(client|console|cli\/(?!commands\/(doctor\/|status\/overview)|cluster\/(starting|down|probe|diagnose)))/
 
 /** What is done by hand, or by another program than `compasso`. */
 const ACTIONS: Readonly<Record<string, RegExp>> = {

@@ -9,7 +9,9 @@ const root = resolve(import.meta.dirname, import.meta.url.endsWith('.ts') ? '../
 const IMPORT = /(?:^|[;\n])\s*(?:import|export)\b[^'"`;]*?\bfrom\s*['"]([^'"]+)['"]|\bimport\s*\(?\s*['"]([^'"]+)['"]/g
 
 const SHARED = ['platform', 'protocol']
-const STORAGE = ['store', 'compaction', 'core']
+/** Compaction does no I/O, so it is a layer of its own, below the rest of `store`. */
+const COMPACTION = 'store/compaction'
+const STORAGE = ['store', COMPACTION, 'core']
 /** The folders of src that each folder may import besides itself and `upgrade`. */
 const MAY: Readonly<Record<string, readonly string[]>> = {
   upgrade: [],
@@ -17,49 +19,34 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   core: ['protocol'],
   services: ['protocol'],
   platform: ['protocol'],
-  compaction: ['core', 'protocol'],
-  store: [...SHARED, 'compaction', 'core'],
+  [COMPACTION]: ['core', 'protocol'],
+  store: [...SHARED, COMPACTION, 'core'],
   broker: SHARED,
   proxy: SHARED,
   ref: [...SHARED, 'core', 'store'],
   server: [...SHARED, ...STORAGE, 'services'],
   client: SHARED,
-  rpc: [...SHARED, 'client'],
-  gateway: [...SHARED, 'client', 'rpc'],
-  console: [...SHARED, ...STORAGE, 'client', 'rpc', 'services', 'gateway'],
-  amqp: [...SHARED, 'client', 'rpc', 'services'],
-  listener: ['platform', 'amqp'],
-  cluster: [...SHARED, 'core'],
-  node: [...SHARED, 'cluster', 'ref', 'broker', 'proxy', 'server', 'console', 'amqp'],
-  testing: [...SHARED, 'client', 'cluster', 'node', 'amqp'],
-  course: SHARED,
-  'new-log': [...SHARED, ...STORAGE, 'server', 'ref'],
-  backup: [...SHARED, ...STORAGE, 'server', 'new-log'],
-  salvage: [...SHARED, ...STORAGE, 'services', 'ref', 'backup'],
-  cli: [
-    ...SHARED,
-    ...STORAGE,
-    'client',
-    'services',
-    'cluster',
-    'node',
-    'course',
-    'new-log',
-    'backup',
-    'salvage',
-    'amqp',
-  ],
+  'http/rpc': [...SHARED, 'client'],
+  http: [...SHARED, 'client', 'http/rpc'],
+  console: [...SHARED, ...STORAGE, 'client', 'services', 'http', 'http/rpc'],
+  amqp: [...SHARED, 'client', 'http/rpc', 'services'],
+  rabbitmq: [...SHARED, 'ref', 'amqp'],
+  'run/launcher': [...SHARED, 'core'],
+  run: [...SHARED, 'run/launcher', 'client', 'ref', 'broker', 'proxy', 'server', 'console', 'amqp', 'rabbitmq'],
+  maintenance: [...SHARED, ...STORAGE, 'services', 'server', 'ref'],
+  'cli/course': SHARED,
+  cli: [...SHARED, ...STORAGE, 'client', 'services', 'run', 'run/launcher', 'cli/course', 'maintenance', 'amqp'],
   // The broker's rules (broker/traffic.ts) take time and sockets as arguments, as the core does.
-  sim: ['core', 'compaction', 'protocol', 'services', 'broker'],
+  sim: ['core', COMPACTION, 'protocol', 'services', 'broker'],
 }
 /** The packages of the folders that must stay free of input and output. */
 const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   upgrade: [],
   protocol: ['@msgpack/msgpack', 'msgpackr', 'node:buffer', 'node:util/types'],
   core: ['node:buffer', 'node:zlib'],
-  compaction: ['node:buffer', 'node:zlib'],
+  [COMPACTION]: ['node:buffer', 'node:zlib'],
   services: ['zod', 'unhomoglyph', 'croner'],
-  rpc: ['zod'],
+  'http/rpc': ['zod'],
 }
 /** Things that make code depend on when and where it runs; the core gets all of them as arguments. */
 const IMPURE =
@@ -86,7 +73,10 @@ const targetsOf = (file: string): string[] =>
   importsOf(file)
     .filter((name) => name.startsWith('.'))
     .map((name) => join(dirname(file), name))
-const unitOf = (file: string): string => (isBelow(file, 'sim') ? 'sim' : file.split('/')[1]!)
+function unitOf(file: string): string {
+  const [, top, inner] = file.split('/')
+  return isBelow(file, 'sim') ? 'sim' : `${top}/${inner}` in MAY ? `${top}/${inner}` : top!
+}
 
 function assertNoCycle(edges: ReadonlyMap<string, readonly string[]>): void {
   const done = new Set<string>()
@@ -178,17 +168,7 @@ test('only the lists of modules and the entry points import the course', () => {
 
 test('the heart of the queues reaches its features only through their entries and the hooks', () => {
   const folders = ['src/services/queues', 'src/server/queues']
-  const features = [
-    'keys',
-    'reports',
-    'waits',
-    'workflows',
-    'schedules',
-    'uploads',
-    'listeners',
-    'records',
-    'conversion',
-  ]
+  const features = ['keys', 'reports', 'waits', 'steps', 'schedules', 'uploads', 'listeners', 'workflows', 'conversion']
   const isOfFeature = (path: string): boolean =>
     folders.some((heart) => features.some((feature) => isBelow(path, `${heart}/${feature}`)))
   const mayImport = (file: string, target: string): boolean =>
@@ -232,7 +212,7 @@ test('the page and the display folder import only types from other folders, whos
 })
 
 test("a node's console loads neither the services nor the gateway's libraries before its first visitor", () => {
-  const loaded = new Set(['src/node/console-thread.ts'])
+  const loaded = new Set(['src/run/node/console-thread.ts'])
   for (const file of loaded)
     for (const [, name] of file.startsWith('src/') ? textOf(file).matchAll(/^import (?!type)[^']*'([^']+)'/gm) : [])
       loaded.add(name!.startsWith('.') ? join(dirname(file), name!) : name!)
@@ -269,7 +249,7 @@ test('sockets are made in one place', () => {
 
 test('the core and compaction use no clock, randomness, promises or environment', () => {
   const wrong = files
-    .filter((file) => isBelow(file, 'src/core') || isBelow(file, 'src/compaction'))
+    .filter((file) => isBelow(file, 'src/core') || isBelow(file, 'src/store/compaction'))
     .flatMap((file) => {
       const code = textOf(file).replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '')
       const match = IMPURE.exec(code)

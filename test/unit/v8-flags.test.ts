@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { MALLOC_ENV, V8_FLAGS } from '../../src/cluster/launch.ts'
+import { MALLOC_ENV, V8_FLAGS } from '../../src/run/launcher/launch.ts'
 
 for (const [file, start] of [
   ['Dockerfile', /^ENTRYPOINT \[.*/m],

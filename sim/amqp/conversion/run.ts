@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError } from '../../../src/client/client.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
-import { countLinks } from '../../../src/services/queues/workflows/links.ts'
+import { countLinks } from '../../../src/services/queues/steps/links.ts'
 import { Violation } from '../../checks/violation.ts'
 import { Cluster } from '../cluster/cluster.ts'
 import { injectFaults } from '../faults.ts'

@@ -1,6 +1,7 @@
 /** Brings all workflows to their end, and checks that nothing is left of them. */
+
+import { countLinks } from '../../../src/services/queues/steps/links.ts'
 import type { Queues } from '../../../src/services/queues/types.ts'
-import { countLinks } from '../../../src/services/queues/workflows/links.ts'
 import { unless, waitForNone } from '../programs/jobs/scene.ts'
 import { compareServers } from '../programs/jobs/settle.ts'
 import { listJobs, retry, signal } from './acts.ts'

@@ -4,7 +4,7 @@
  * came back are sent one at a time, which shows the guilty one.
  */
 import type { ConfirmChannel, Message } from 'amqplib'
-import { Semaphore } from '../../rpc/semaphore.ts'
+import { Semaphore } from '../../http/rpc/semaphore.ts'
 import { keyOf, type Reply } from '../services/request.ts'
 import { publish } from './channels.ts'
 

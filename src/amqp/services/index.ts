@@ -3,8 +3,8 @@
  * These are `compasso.rpc`, which takes JSON-RPC, and the queues that the course's older RabbitMQ projects call.
  */
 import type { Client } from '../../client/client.ts'
+import type { Methods } from '../../http/rpc/methods.ts'
 import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
-import type { Methods } from '../../rpc/methods.ts'
 import { createDialectHandlers } from './course/handlers.ts'
 import { DIALECTS } from './course/table.ts'
 import type { Handler } from './request.ts'

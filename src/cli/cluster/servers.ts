@@ -1,10 +1,12 @@
 /** Finds processes at their health ports, and so the running servers without ref. */
-import { planCluster, reachable } from '../../cluster/plan.ts'
+
 import { checksLogins } from '../../platform/config/access.ts'
 import { readCompose } from '../../platform/config/compose.ts'
 import type { Config } from '../../platform/config/config.ts'
+import { reachable } from '../../platform/config/peers.ts'
 import { askWhereabouts, healthUrlsOf } from '../../platform/net/roster.ts'
 import type { Whereabouts } from '../../protocol/status.ts'
+import { planCluster } from '../../run/launcher/plan.ts'
 import { findMonitoringToken } from './tokens.ts'
 
 const LIMIT_MS = 2000

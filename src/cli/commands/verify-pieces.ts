@@ -1,8 +1,8 @@
 /** H2: finds a large value whose line is kept although a piece is in no file. */
 
-import type { Manifest } from '../../compaction/manifest.ts'
 import { isInGap } from '../../protocol/losses.ts'
 import { CATALOG } from '../../services/logs.ts'
+import type { Manifest } from '../../store/compaction/manifest.ts'
 import { type Line, parseEvent } from './logs/lines.ts'
 
 /** @returns a function that takes all lines in their order, and describes what one of them lacks, or returns null */

@@ -2,9 +2,9 @@
 
 import { stat } from 'node:fs/promises'
 import type { Command } from 'commander'
-import { ARCHIVE } from '../../compaction/manifest.ts'
 import { type Config, loadConfig } from '../../platform/config/config.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
+import { ARCHIVE } from '../../store/compaction/manifest.ts'
 import { type ChangedFile, fileOf, findChangedFiles } from '../../store/directory/audit.ts'
 import { isOnlyCopy, recoveryAdvice } from '../../store/directory/damage-tracker.ts'
 import { compareServers, type FileReport, type LogReport } from '../../store/files/compare.ts'
@@ -62,7 +62,7 @@ export function addVerify(program: Command): void {
 async function holdsBackup(path: string): Promise<boolean> {
   const found = await stat(path).catch(() => null)
   if (found === null ? path === '-' : !found.isDirectory()) return true
-  return (await serversIn(path)).length === 0 && (await import('../../backup/format.ts')).isBackup(path)
+  return (await serversIn(path)).length === 0 && (await import('../../maintenance/backup/format.ts')).isBackup(path)
 }
 
 async function askHosts(config: Config | null, here: readonly string[]): Promise<HostsReport | null> {

@@ -259,7 +259,7 @@ export type Queue<Payload = unknown, Result = unknown> = {
 
 /** `leased` lists the dropped jobs that a worker had leased, or whose steps one had. */
 // biome-ignore lint/suspicious/noConfusingVoidType: programs may pass the promise on as a `Promise<void>`
-export type DroppedJobs = { leased: number[] } & void
+export type DroppedJobs = { leased?: number[] } & void
 
 /**
  * What `client.queue` returns. These members are not in `Queue`, so that test doubles of that type need not have them.

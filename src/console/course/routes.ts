@@ -12,8 +12,8 @@
  */
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
-import { HttpError } from '../../gateway/http-error.ts'
-import { readQuery } from '../../gateway/query.ts'
+import { HttpError } from '../../http/gateway/http-error.ts'
+import { readQuery } from '../../http/gateway/query.ts'
 import type { LabState } from '../../protocol/console/lab.ts'
 import { FAULT_KINDS, type FaultKind, MAX_FAULT_SECONDS, USUAL_FAULT_SECONDS } from '../../protocol/faults.ts'
 import { type Challenge, runChallenge } from './challenge.ts'

@@ -1,7 +1,7 @@
 /** What the Lab works with. This differs between `npm start`, which has a launcher, and Docker Compose. */
 import type { FastifyRequest } from 'fastify'
 import type { Client } from '../../client/client.ts'
-import { isFromThisMachine, isProxied } from '../../gateway/access/caller.ts'
+import { isFromThisMachine, isProxied } from '../../http/gateway/access/caller.ts'
 import { openOrders } from '../../platform/lab/orders.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
 import type { Watched } from '../watch/watcher.ts'

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
-import { HttpError } from '../../gateway/http-error.ts'
+import { HttpError } from '../../http/gateway/http-error.ts'
 import { shared } from '../../platform/base/shared.ts'
 import { askStorage } from '../../platform/net/ask-storage.ts'
 import type { StorageOverview, Stored } from '../../protocol/console/storage.ts'

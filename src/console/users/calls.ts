@@ -4,7 +4,7 @@
  */
 import type { Access, User } from '../../amqp/listener/access/users.ts'
 import { CallError, type CallOptions, type Client, type Data } from '../../client/client.ts'
-import type { DefinedUser } from '../../gateway/access/visitor.ts'
+import type { DefinedUser } from '../../http/gateway/access/visitor.ts'
 import { quote } from '../../protocol/errors.ts'
 import type { Steps } from '../../services/queues/reads/job-history.ts'
 import { pageSize, type QueuePage } from '../../services/queues/reads/reads.ts'

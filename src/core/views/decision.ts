@@ -49,7 +49,7 @@ export function decide(view: View, flushes: readonly FlushMessage[]): Decision {
   }
   // Origins that joined after that record and are gone again end at their last reported event. The origins in a
   // restored backup are finished, however far a member has copied their lines, so they get no seal (invariant E8 in
-  // src/backup/README.md).
+  // src/maintenance/backup/README.md).
   const decidedView = newestRecord?.view.number ?? pastOf(view.cluster).views
   for (const [origin, seq] of have) {
     const isNewer = readOrigin(origin)!.incarnation > decidedView

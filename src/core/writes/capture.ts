@@ -2,7 +2,7 @@
  * A shortcut for compactions. A compaction begins with an event, and every server then builds a snapshot of the state
  * at exactly that position. Usually the build computes this state by replaying the stored events. If the live state is
  * small, it is copied here instead, at the moment when that event is ordered. Both ways give the same bytes (invariant
- * K16 in src/compaction/INVARIANTS.md).
+ * K16 in src/store/compaction/INVARIANTS.md).
  */
 import { encodeDigest } from '../../protocol/hash.ts'
 import type { Capture } from '../../protocol/snapshot.ts'

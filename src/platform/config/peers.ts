@@ -46,3 +46,9 @@ export function healthOfPeers(peers: readonly Peer[], first: number, hasListener
     return roles.map((role) => `${host}:${first + offset + role}`)
   })
 }
+
+/** An address at which this machine can reach a port that is bound to `host`. */
+export const reachable = (host: string): string => (host === '0.0.0.0' ? '127.0.0.1' : host)
+
+export const othersOf = ({ peers, peerName }: { peers: readonly Peer[]; peerName: string | null }): Peer[] =>
+  peers.filter((peer) => peerName !== null && showPeer(peer) !== peerName)

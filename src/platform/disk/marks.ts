@@ -1,8 +1,10 @@
 /** Reads to which clusters the servers' folders belong, without opening them. server/ref/rank.ts writes these marks. */
+
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Cluster, isCluster, NO_CLUSTER } from '../../protocol/replica.ts'
 import { isUnfounded } from '../../protocol/restored.ts'
+import { unusable } from '../base/start-error.ts'
 
 /** The identity in the first of these files that exists; NO_CLUSTER if it cannot be read. */
 function readIdentity(directory: string, names: readonly string[]): Cluster {
@@ -42,3 +44,14 @@ export const unfoundedIn = (dataDir: string): Cluster[] =>
 /** Whether there is a restored backup whose cluster has not begun. It is foreign to every cluster that runs. */
 export const awaitsFounding = (dataDir: string): boolean =>
   existsSync(join(dataDir, 'restored')) || clustersIn(dataDir).some(isUnfounded)
+
+/** The folders `server-N` that have joined a cluster. A start with a wrong name leaves only an unused one. */
+export function usedFolders(dataDir: string): string[] {
+  const isUsed = (name: string): boolean =>
+    ['private/cluster.json', 'cluster.json'].some((mark) => existsSync(join(dataDir, name, mark)))
+  try {
+    return existsSync(dataDir) ? readdirSync(dataDir).filter((name) => /^server-\d+$/.test(name) && isUsed(name)) : []
+  } catch (error) {
+    throw unusable(dataDir, error)
+  }
+}

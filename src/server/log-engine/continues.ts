@@ -1,9 +1,9 @@
 /** L5 when the log cannot be asked: whether the files of a server that is further continue this server's own. */
 import { open } from 'node:fs/promises'
-import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
 import { describeForgotten } from '../../core/log-engine/state.ts'
 import { NEWLINE, parseLine } from '../../core/records/lines.ts'
 import { StartError } from '../../platform/base/start-error.ts'
+import { archivedOf, type Manifest } from '../../store/compaction/manifest.ts'
 import { publicPath } from '../../store/files/files.ts'
 import { readRange } from '../../store/files/lines.ts'
 import type { PeerLink } from '../ref/asking.ts'

@@ -5,9 +5,9 @@
 
 import type { FEATURES } from '../../services/queues/features.ts'
 import type { FeatureHost, ServerHalf } from './feature.ts'
-import { serveRecords } from './records/index.ts'
 import { serveReports } from './reports/index.ts'
 import { serveSchedules } from './schedules/index.ts'
+import { serveSteps } from './steps/index.ts'
 import { serveUploads } from './uploads/index.ts'
 import { serveWaits } from './waits/index.ts'
 import { serveWorkflows } from './workflows/index.ts'
@@ -19,9 +19,9 @@ type NameWithServer = {
 
 export const serveFeatures = (host: FeatureHost): { [Name in NameWithServer]: ServerHalf<Entries[Name]> } => ({
   schedules: serveSchedules(host),
-  workflows: serveWorkflows(host),
+  steps: serveSteps(host),
   waits: serveWaits(host),
   uploads: serveUploads(host),
   reports: serveReports(host),
-  records: serveRecords(host),
+  workflows: serveWorkflows(host),
 })

@@ -5,9 +5,9 @@ export { findDelayQueues } from './listeners/delay-queues.ts'
 export { Namesakes } from './listeners/namesakes.ts'
 // When the queues of the listener in this thread have work.
 export { createWatches } from './listeners/watches.ts'
-// The timeline of a workflow, for `queue.job`.
-export { collectTimeline } from './records/timeline.ts'
-// The id and the current payload of a workflow, in the replies that describe jobs.
-export { addIds, withCurrentPayload } from './records/views.ts'
 // What a parked job waits for, in the replies that describe jobs.
 export { addWaitsFor, MAX_WAITS_LISTED } from './waits/reader.ts'
+// The timeline of a workflow, for `queue.job`.
+export { collectTimeline } from './workflows/timeline.ts'
+// The id and the current payload of a workflow, in the replies that describe jobs.
+export { addIds, withCurrentPayload } from './workflows/views.ts'

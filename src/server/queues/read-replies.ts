@@ -1,5 +1,5 @@
 /** Completes the answers to the reads of queues and jobs. */
-import { lowWaterMarkIn } from '../../compaction/manifest.ts'
+
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { Park } from '../../protocol/park.ts'
@@ -27,6 +27,7 @@ import {
 import { readResults } from '../../services/queues/reads/results.ts'
 import type { Queue } from '../../services/queues/types.ts'
 import type { ServiceTypes } from '../../services/types.ts'
+import { lowWaterMarkIn } from '../../store/compaction/manifest.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
 import { Refused } from '../own-request.ts'

@@ -5,7 +5,7 @@
  *   that is erased or has expired. The cursor is a position, so any server can go on, also after a compaction.
  * - A page reads a bounded number of bytes and jobs, and lets the server work after each chunk.
  */
-import { lowWaterMarkIn } from '../../compaction/manifest.ts'
+
 import { NEWLINE, positionAt } from '../../core/records/lines.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { splitError } from '../../protocol/job-error.ts'
@@ -17,6 +17,7 @@ import { QUEUES_LOG } from '../../services/queues/logs.ts'
 import { contains, fold, mayContain, withBytesAsText } from '../../services/queues/reads/matching.ts'
 import type { Queue } from '../../services/queues/types.ts'
 import { type FoundJob, type FoundPage, LEASE_RAN_OUT } from '../../services/queues/view.ts'
+import { lowWaterMarkIn } from '../../store/compaction/manifest.ts'
 import { readItem } from '../../store/files/item.ts'
 import { inMemory, offsetAfter, type Range, type Readable } from '../../store/files/lines.ts'
 import { chunkBefore } from '../../store/files/query.ts'

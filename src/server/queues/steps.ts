@@ -5,7 +5,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
 import type { FoundStep, Steps } from '../../services/queues/reads/job-history.ts'
-import type { Span } from '../../services/queues/workflows/search.ts'
+import type { Span } from '../../services/queues/steps/search.ts'
 import { readItem } from '../../store/files/item.ts'
 import { chunkAfter, offsetAfter, type Readable } from '../../store/files/lines.ts'
 

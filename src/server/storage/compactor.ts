@@ -1,4 +1,8 @@
 /** Shows the scheduler what the server sees, and runs one of its tasks at a time. */
+
+import { isRetriable } from '../../protocol/errors.ts'
+import { firstLine } from '../../protocol/service.ts'
+import { hasLimits } from '../../protocol/storage.ts'
 import {
   type CompactionTask,
   createScheduler,
@@ -9,10 +13,7 @@ import {
   nextTask,
   type Scheduler,
   type SchedulerInputs,
-} from '../../compaction/scheduler.ts'
-import { isRetriable } from '../../protocol/errors.ts'
-import { firstLine } from '../../protocol/service.ts'
-import { hasLimits } from '../../protocol/storage.ts'
+} from '../../store/compaction/scheduler.ts'
 import { Refused } from '../own-request.ts'
 import type { StorageHost } from './host.ts'
 import type { OpenDirectory } from './open-directory.ts'

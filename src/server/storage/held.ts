@@ -1,9 +1,9 @@
 /** Finds the queues that hold back their channel: its policy would remove a message that they have not loaded (K6). */
 
-import { archivedOf, type ChannelSummary, joinSummaries, type Manifest } from '../../compaction/manifest.ts'
 import { isLimit, policyOf, type RetentionPolicies } from '../../protocol/storage.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
 import type { Queues } from '../../services/queues/types.ts'
+import { archivedOf, type ChannelSummary, joinSummaries, type Manifest } from '../../store/compaction/manifest.ts'
 
 export type HeldChannel = { channel: string; queue: string }
 

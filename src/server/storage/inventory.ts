@@ -96,7 +96,7 @@ export function createInventories(host: StorageHost): Inventories {
 }
 
 /**
- * @param after E1 of src/backup: the files have all events up to this clock
+ * @param after E1 of src/maintenance/backup: the files have all events up to this clock
  * @param given the digests of this process's inventories. It continues those also if the cluster could store no mark.
  */
 async function takeInventory(host: StorageHost, after: number, given: readonly string[]): Promise<Inventory> {

@@ -1,10 +1,10 @@
 /** What an engine gives to the parts of this folder, and what they share. */
 
-import type { SchedulerInputs } from '../../compaction/scheduler.ts'
 import type { CapturedState } from '../../core/types.ts'
 import type { Window } from '../../core/writes/window.ts'
 import type { Position } from '../../protocol/replica.ts'
 import type { State } from '../../services/index.ts'
+import type { SchedulerInputs } from '../../store/compaction/scheduler.ts'
 import type { SnapshotStore } from '../../store/directory/snapshot-store.ts'
 
 /** An open directory with its core. An engine that opens its directory again makes a new one. */

@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** The folders from which `worker.ts` loads modules. */
-export const FOLDERS = ['compaction', 'core', 'platform', 'protocol', 'services', 'store', join('server', 'storage')]
+export const FOLDERS = ['core', 'platform', 'protocol', 'services', 'store', 'upgrade', join('server', 'storage')]
 
 export const OTHER_CODE = 'the code on disk is not the one with which this server started; restart the server'
 

@@ -3,10 +3,10 @@
  * priority would not do that: Linux shares the CPU among sessions and containers first, and each server has its own.
  */
 import { cpus } from 'node:os'
-import type { SchedulerInputs } from '../../compaction/scheduler.ts'
-import { PACES } from '../../compaction/timing.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import { hasLimits, type Storage } from '../../protocol/storage.ts'
+import type { SchedulerInputs } from '../../store/compaction/scheduler.ts'
+import { PACES } from '../../store/compaction/timing.ts'
 
 const LOOK_MS = 200
 /** The server is busy if its event loop works for this share of the time. */

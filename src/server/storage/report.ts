@@ -1,7 +1,5 @@
 /** Says what a server stores, and where its erasures stand: to the tool `storage`, and as metrics. */
 
-import { ALL, policyFor } from '../../compaction/expiry.ts'
-import { archivedOf } from '../../compaction/manifest.ts'
 import { SKIPPED } from '../../core/records/lines.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
@@ -20,6 +18,8 @@ import {
 } from '../../protocol/storage-tools.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
 import { stateOfErasure } from '../../services/storage/erase.ts'
+import { ALL, policyFor } from '../../store/compaction/expiry.ts'
+import { archivedOf } from '../../store/compaction/manifest.ts'
 import { readDiscards } from '../../store/directory/discards.ts'
 import type { SnapshotStore } from '../../store/directory/snapshot-store.ts'
 import { findHeld, type HeldChannel, keptAtSnapshot } from './held.ts'

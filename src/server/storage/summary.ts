@@ -1,10 +1,10 @@
 /** What the server needs of a survey. The worker makes it, so a million channels never reach the server's thread. */
 
-import { ALL } from '../../compaction/expiry.ts'
-import type { ChannelSummary } from '../../compaction/manifest.ts'
-import type { Survey } from '../../compaction/survey.ts'
 import { type Amount, type Oldest, REPORT_CHANNELS } from '../../protocol/storage-tools.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
+import { ALL } from '../../store/compaction/expiry.ts'
+import type { ChannelSummary } from '../../store/compaction/manifest.ts'
+import type { Survey } from '../../store/compaction/survey.ts'
 
 export type SurveySummary = Pick<Survey, 'erasures' | 'freed' | 'room' | 'held'> & {
   files: Map<string, { lines: number; oldest: Oldest | null }>

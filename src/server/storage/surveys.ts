@@ -1,10 +1,10 @@
 /** Reads the files for the tools, in a thread: what is there, or what a policy or an erasure would remove. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ownLogs } from '../../compaction/build.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { agesAtMost } from '../../protocol/calendar.ts'
 import { createStorage, type Erasure, type RetentionPolicies, type Storage } from '../../protocol/storage.ts'
 import { pinnedLinesOf } from '../../services/queues/pinned-lines.ts'
+import { ownLogs } from '../../store/compaction/build.ts'
 import { Refused } from '../own-request.ts'
 import { LOADING } from '../peers/tools.ts'
 import type { StorageHost } from './host.ts'

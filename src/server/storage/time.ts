@@ -1,5 +1,5 @@
 /** Jumps in time (K14): the warning in the log, and the tool `time`, with which an operator confirms the time. */
-import { findJump } from '../../compaction/jumps.ts'
+
 import { confirmed } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
@@ -7,6 +7,7 @@ import { isCount } from '../../protocol/replica.ts'
 import { hasLimits } from '../../protocol/storage.ts'
 import { describeJump, type Jump, type TimePreview, type TimeReply } from '../../protocol/storage-tools.ts'
 import { confirmTime } from '../../services/storage/time.ts'
+import { findJump } from '../../store/compaction/jumps.ts'
 import { catchUp, request, type StorageHost } from './host.ts'
 import type { OpenDirectory } from './open-directory.ts'
 import { checkFields, type ToolCall, wrong } from './requests.ts'

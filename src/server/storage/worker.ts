@@ -1,16 +1,16 @@
 /** The thread of builds and surveys. See threads.ts. */
 
 import { parentPort } from 'node:worker_threads'
-import type { FileAccess } from '../../compaction/file-access.ts'
-import { encodeManifest } from '../../compaction/manifest.ts'
-import type { LocalSnapshot } from '../../compaction/scheduler.ts'
-import { survey } from '../../compaction/survey.ts'
 import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import { freeBuffersIfTight } from '../../platform/process/garbage.ts'
 import { firstLine, type RefusedLine } from '../../protocol/service.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { DamagedFile, withFileAccess } from '../../store/archive/file-access.ts'
+import type { FileAccess } from '../../store/compaction/file-access.ts'
+import { encodeManifest } from '../../store/compaction/manifest.ts'
+import type { LocalSnapshot } from '../../store/compaction/scheduler.ts'
+import { survey } from '../../store/compaction/survey.ts'
 import { digestCode, OTHER_CODE } from './own-code.ts'
 import { followPace, type Pace } from './pacing.ts'
 import { firstOfEachKind } from './refused-lines.ts'
@@ -39,7 +39,7 @@ function paced(access: FileAccess, pace: Pace): FileAccess {
 async function runBuild({ plan, options }: BuildTask, pace: Pace, refused: RefusedLine[]): Promise<LocalSnapshot> {
   // A survey needs no services, and they take long to load.
   const [{ build }, { createApplication }] = await Promise.all([
-    import('../../compaction/build.ts'),
+    import('../../store/compaction/build.ts'),
     import('../../services/index.ts'),
   ])
   const all = { ...options, previous: plan.previous, windowPositions: WINDOW_POSITIONS }

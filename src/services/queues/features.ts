@@ -8,9 +8,9 @@ import { CONVERSION } from './conversion/index.ts'
 import type { Feature } from './feature.ts'
 import { KEYS } from './keys/index.ts'
 import { LISTENER_QUEUES } from './listeners/index.ts'
-import { RECORDS } from './records/index.ts'
 import { REPORTS } from './reports/index.ts'
 import { SCHEDULES } from './schedules/index.ts'
+import { STEPS } from './steps/index.ts'
 import { UPLOADS } from './uploads/index.ts'
 import { WAITS } from './waits/index.ts'
 import { WORKFLOWS } from './workflows/index.ts'
@@ -19,12 +19,12 @@ import { WORKFLOWS } from './workflows/index.ts'
 export const FEATURES = {
   keys: KEYS,
   schedules: SCHEDULES,
-  workflows: WORKFLOWS,
+  steps: STEPS,
   waits: WAITS,
   uploads: UPLOADS,
   reports: REPORTS,
   listeners: LISTENER_QUEUES,
-  records: RECORDS,
+  workflows: WORKFLOWS,
   conversion: CONVERSION,
 }
 

@@ -4,19 +4,19 @@
  * these *hooks* from here, and never from a feature's folder. job-hooks.ts explains why there are three such files.
  */
 import type { MemoryState } from './memory-limits.ts'
+import { closeSkippedSteps } from './steps/links.ts'
 import type { Queue } from './types.ts'
 import { forgetSkippedSignals, wakeParents } from './waits/parking.ts'
 import { recountWaits } from './waits/shares.ts'
-import { closeSkippedSteps } from './workflows/links.ts'
 
 // The jobs that run out of their key's order after a change of `per_key` or `serial`.
 export { findOvertakers, freeOvertaken } from './keys/overtakers.ts'
 // A message that a schedule has added.
 export { noteRun, scheduleOfJob, settleOwed } from './schedules/runs.ts'
+// A message that is a step of another job.
+export { linkLine } from './steps/line.ts'
 // Whether a queue's waits leave memory for a new job or step.
 export { isWithinShare, mayPackMoreSteps, TOO_MANY_WAITS } from './waits/shares.ts'
-// A message that is a step of another job.
-export { linkLine } from './workflows/line.ts'
 
 /**
  * Runs at the end of each event of a queue, when the queue has loaded as many messages as it can.

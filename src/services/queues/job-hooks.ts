@@ -25,16 +25,16 @@ export {
 export { KeySlots } from './keys/slots.ts'
 // The delivery order that a listener has asked for, and the dead jobs that no limit counts.
 export { countExhausted, DELIVERY_ORDER_KINDS, DeliveryOrder } from './listeners/delivery-order.ts'
-// What a retry and a report of progress do to a workflow's record, and which of its waits takes which signal.
-export { reopen, whyStaysDead } from './records/reopening.ts'
-export { noteProgress } from './records/rows.ts'
-export { deliverSignals, moveSignals } from './records/signals.ts'
 // The fields of a stored event that say who has set a schedule.
 export { authorSchema } from './schedules/owners.ts'
+export { isJobInLease, isPastFinishing } from './steps/line.ts'
+export { closeStep, countEnds, noteClosed, noteDeleted, updateLinks } from './steps/links.ts'
 // Whether a job sleeps or waits for a signal, and what a take or a retry does to those waits.
 export { hasBegunWait, hasDiverged, isParked, parkingAt, restartWorkflow, resume } from './waits/ending.ts'
 export { restartPlainParent } from './waits/plain-parents.ts'
 // The links between a parent and its steps, which follow a job when it dies or closes.
 export { findLink, hasLink, visitLinks } from './waits/step-packing.ts'
-export { isJobInLease, isPastFinishing } from './workflows/line.ts'
-export { closeStep, countEnds, noteClosed, noteDeleted, updateLinks } from './workflows/links.ts'
+// What a retry and a report of progress do to a workflow's record, and which of its waits takes which signal.
+export { reopen, whyStaysDead } from './workflows/reopening.ts'
+export { noteProgress } from './workflows/rows.ts'
+export { deliverSignals, moveSignals } from './workflows/signals.ts'

@@ -1,6 +1,6 @@
 /**
  * The `dedupe` names that the open jobs of one queue keep, although the ring of recent names (dedupe.ts) may forget
- * them (invariant Q99 in records/README.md). name-keeping.ts says which names come here. As in the ring, a name is a
+ * them (invariant Q99 in workflows/README.md). name-keeping.ts says which names come here. As in the ring, a name is a
  * hash with an *entry*.
  */
 import { Table } from './packing/table.ts'

@@ -169,7 +169,7 @@ export function applyTake(event: QueueEvent, queue: Queue, allQueues: Queues, le
   const { now, body } = event
   const demand = demandOf(body, level)
   if (demand === null) return 'bad_request'
-  // Workflows and other jobs need different workers (invariant Q98 in records/README.md).
+  // Workflows and other jobs need different workers (invariant Q98 in workflows/README.md).
   if (queue.isWorkflow !== (body.workflow === true)) return null
   if (isOvertaken(queue, demand.takeSeq)) return null
   // This records the listener's `turn`, and returns the jobs of a stray lease to the queue first.

@@ -1,6 +1,6 @@
 /**
  * Lets an open job keep its `dedupe` name for longer than the ring of recent names does (invariant Q99 in
- * records/README.md). The id of a workflow is in its queue's `names` from its start, and goes into the ring again at
+ * workflows/README.md). The id of a workflow is in its queue's `names` from its start, and goes into the ring again at
  * its end. The name of any other job gets there when the ring forgets it. The ring has a *tag* for each name, a short
  * hash of its channel, which leads to the queues that may still have the job.
  *

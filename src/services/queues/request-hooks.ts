@@ -7,10 +7,10 @@
  */
 import { endKeyHold } from './keys/postpone.ts'
 import type { MemoryState } from './memory-limits.ts'
+import { dropOrphans } from './steps/cascade.ts'
+import { reviveAncestors } from './steps/revival.ts'
 import type { Job, Queue, QueueEvent, Queues } from './types.ts'
 import { wakeParents } from './waits/parking.ts'
-import { dropOrphans } from './workflows/cascade.ts'
-import { reviveAncestors } from './workflows/revival.ts'
 
 // The jobs that a plain queue keeps until it is converted, and what it refuses.
 export {
@@ -48,8 +48,22 @@ export {
   viewForListener,
   withFences,
 } from './listeners/fences.ts'
+// The expiry of dead jobs counts time with the schedules' event.
+export { readClock } from './schedules/fire.ts'
+// What the end, drop or retry of a job does to its steps and ancestors, and the reads of steps.
+export { dropOrphans, retrySteps } from './steps/cascade.ts'
+export { findDeadlock } from './steps/deadlock.ts'
+export { forgetRevival, wasRevived } from './steps/first-retry.ts'
+export { droppableBy, expiredStepsOf, handOverSteps, receivedField } from './steps/inheritance.ts'
+export { deadStepsIn, noteCauses, runsSinceRevival } from './steps/revival.ts'
+export { LeasedSpans, stepIn } from './steps/search.ts'
+// A write names uploads in place of its payloads or results.
+export { withUploads } from './uploads/commit.ts'
+export { withClaims } from './uploads/state.ts'
+// A worker gives a job back until one of its waits or steps ends.
+export { applyParking } from './waits/parking.ts'
 // A handler begins a step or wait, and so goes on from the outcomes that it has had.
-export { afterField, applyWentOn, caughtField, checkGoingOn, goingOnOf, goOn, wentOnOf } from './records/going-on.ts'
+export { afterField, applyWentOn, caughtField, checkGoingOn, goingOnOf, goOn, wentOnOf } from './workflows/going-on.ts'
 // Queues of workflows: their ids, which takes and retries they refuse, and what a `queue.finish` records for them.
 export {
   describePlainQueue,
@@ -60,24 +74,10 @@ export {
   namesOneJob,
   needsWorkflows,
   numberOf,
-} from './records/kind.ts'
-export { applyWorkflowOutcomes } from './records/outcomes.ts'
-export { whyFinal } from './records/reopening.ts'
-export { isFresh, withdrawField } from './records/running.ts'
-// The expiry of dead jobs counts time with the schedules' event.
-export { readClock } from './schedules/fire.ts'
-// A write names uploads in place of its payloads or results.
-export { withUploads } from './uploads/commit.ts'
-export { withClaims } from './uploads/state.ts'
-// A worker gives a job back until one of its waits or steps ends.
-export { applyParking } from './waits/parking.ts'
-// What the end, drop or retry of a job does to its steps and ancestors, and the reads of steps.
-export { dropOrphans, retrySteps } from './workflows/cascade.ts'
-export { findDeadlock } from './workflows/deadlock.ts'
-export { forgetRevival, wasRevived } from './workflows/first-retry.ts'
-export { droppableBy, expiredStepsOf, handOverSteps, receivedField } from './workflows/inheritance.ts'
-export { deadStepsIn, noteCauses, runsSinceRevival } from './workflows/revival.ts'
-export { LeasedSpans, stepIn } from './workflows/search.ts'
+} from './workflows/kind.ts'
+export { applyWorkflowOutcomes } from './workflows/outcomes.ts'
+export { whyFinal } from './workflows/reopening.ts'
+export { isFresh, withdrawField } from './workflows/running.ts'
 
 /** Runs at the end of a retry, when the jobs and their dead steps have been restarted. */
 export function afterRetry(

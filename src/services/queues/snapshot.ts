@@ -72,7 +72,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     entries: 0,
     packed: 0,
     ages: [],
-    workflows: FEATURES.workflows.createState(),
+    workflows: FEATURES.steps.createState(),
     waiting: { queues: new Set(), rows: 0 },
     schedules: FEATURES.schedules.createState(),
     dedupe: null,

@@ -106,7 +106,7 @@ export type Queue = Counts & {
   uptime: Uptime
   channel: Channel
   settings: Settings
-  /** Whether its jobs are workflows (records/README.md). Only a conversion changes this. */
+  /** Whether its jobs are workflows (workflows/README.md). Only a conversion changes this. */
   isWorkflow: boolean
   /** @internal Only while an open job keeps its `dedupe` name here (name-keeping.ts). */
   names: JobNames | undefined
@@ -163,7 +163,7 @@ export type Queue = Counts & {
   overtakers: Map<number, number[]> | undefined
 }
 
-/** The link from an open job to one of its steps (workflows/links.ts). */
+/** The link from an open job to one of its steps (steps/links.ts). */
 export type Step = {
   n: number
   /**
@@ -179,7 +179,7 @@ export type Step = {
    * dropped while it was dead, and its parent still gets its error.
    */
   state: 'open' | 'done' | 'dead' | 'dropped' | 'erased' | 'void' | 'failed'
-  /** Set for a dead step of a plain parent that has gone on from its error (invariant Q109 in records/README.md). */
+  /** Set for a dead step of a plain parent that has gone on from its error (invariant Q109 in workflows/README.md). */
   isCaught?: boolean
   /**
    * The position of the line with its result, or with the error that its parent keeps; 0 if it has none, or was closed
@@ -197,7 +197,7 @@ export type Workflow = {
   parent: number
   /** Whether the parent is in a queue of workflows, and so keeps the outcomes of all its steps. */
   hasRecord: boolean
-  /** While the parent is dead: the numbers of the dead steps that have caused its death (workflows/revival.ts). */
+  /** While the parent is dead: the numbers of the dead steps that have caused its death (steps/revival.ts). */
   diedOf: number[] | undefined
   /** By `name`. */
   steps: Map<number, Step>
@@ -219,7 +219,7 @@ export type Workflows = {
   ended: Step[]
   /** The position of the first step that has recorded its ancestors, or 0 (erased.ts). */
   firstStep: number
-  /** @internal The revived parents that nobody has retried since, oldest first (workflows/first-retry.ts). */
+  /** @internal The revived parents that nobody has retried since, oldest first (steps/first-retry.ts). */
   revived: Set<string>
 }
 

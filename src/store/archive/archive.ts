@@ -9,6 +9,10 @@
  */
 
 import { type FileHandle, open, readFile } from 'node:fs/promises'
+import { BlockSums, type Checksummed } from '../../core/records/sums.ts'
+import { StartError } from '../../platform/base/start-error.ts'
+import { sha256Of } from '../../platform/disk/checked-json.ts'
+import { DamageError, reading } from '../../platform/disk/damage.ts'
 import {
   ARCHIVE,
   archivedOf,
@@ -17,11 +21,7 @@ import {
   manifestName,
   readManifest,
   stateFileName,
-} from '../../compaction/manifest.ts'
-import { BlockSums, type Checksummed } from '../../core/records/sums.ts'
-import { StartError } from '../../platform/base/start-error.ts'
-import { sha256Of } from '../../platform/disk/checked-json.ts'
-import { DamageError, reading } from '../../platform/disk/damage.ts'
+} from '../compaction/manifest.ts'
 import type { ArchivedSegments } from '../files/files.ts'
 import type { ReadableSegment } from '../files/index/archive-index.ts'
 import { inMemory, type Readable } from '../files/lines.ts'

@@ -24,8 +24,6 @@ import {
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { CHUNK_BYTES, type FileAccess } from '../../compaction/file-access.ts'
-import { filesOf, isArchiveName, type Manifest } from '../../compaction/manifest.ts'
 import {
   BLOCK_BYTES,
   BlockSums,
@@ -37,6 +35,8 @@ import {
 import { syncPathSync } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
+import { CHUNK_BYTES, type FileAccess } from '../compaction/file-access.ts'
+import { filesOf, isArchiveName, type Manifest } from '../compaction/manifest.ts'
 import { displayName } from './archive.ts'
 import { stagingFolder } from './paths.ts'
 

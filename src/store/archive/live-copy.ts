@@ -10,10 +10,10 @@
  */
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
-import type { ArchivedLog } from '../../compaction/manifest.ts'
 import { NEWLINE, offsetIn, positionAt } from '../../core/records/lines.ts'
 import { BLOCK_BYTES, BlockSums } from '../../core/records/sums.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
+import type { ArchivedLog } from '../compaction/manifest.ts'
 import { matchesChecksums } from '../files/check.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { offsetAfter, type Readable } from '../files/lines.ts'

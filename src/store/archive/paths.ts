@@ -5,9 +5,9 @@
  */
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { ARCHIVE } from '../../compaction/manifest.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
+import { ARCHIVE } from '../compaction/manifest.ts'
 
 export const archiveFolder = (directory: string): string => join(directory, ARCHIVE)
 export const archivePath = (directory: string, name: string): string => join(directory, ARCHIVE, name)

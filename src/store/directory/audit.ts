@@ -5,10 +5,11 @@
  * folders are searched for good copies of its blocks, to tell whether data is lost. Nothing is written, and the servers
  * may be running.
  */
-import { ARCHIVE, archivedOf, filesOf, isArchiveName, manifestName } from '../../compaction/manifest.ts'
+
 import { BLOCK_BYTES, BlockSums, type Checksummed } from '../../core/records/sums.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import { isLogName } from '../../protocol/names.ts'
+import { ARCHIVE, archivedOf, filesOf, isArchiveName, manifestName } from '../compaction/manifest.ts'
 import { publicPath } from '../files/files.ts'
 import {
   archiveNames,

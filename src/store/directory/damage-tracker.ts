@@ -5,13 +5,13 @@
  * log, or by a path such as `archive/snapshot-3`.
  */
 
-import type { Manifest } from '../../compaction/manifest.ts'
 import { salvageCommand } from '../../platform/base/installation.ts'
 import type { Config } from '../../platform/config/config.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import { isSingleNodeFolder } from '../../platform/process/node-mark.ts'
 import { KEEP_IT } from '../../protocol/advice.ts'
 import type { FileChange } from '../../protocol/changes.ts'
+import type { Manifest } from '../compaction/manifest.ts'
 import { fileName } from '../files/lines.ts'
 
 /** How long the other servers get to start and answer before a file counts as lost. */

@@ -7,11 +7,12 @@
  * A compaction removes old lines, and its manifest describes the result. In a log's file, the lines since the
  * compaction begin at offset `head.bytes`.
  */
-import { asBuffer } from '../../compaction/file-access.ts'
-import { Growth } from '../../compaction/growth.ts'
-import { archivedOf } from '../../compaction/manifest.ts'
+
 import type { LogCatalog } from '../../protocol/logs.ts'
 import type { RetentionPolicies } from '../../protocol/storage.ts'
+import { asBuffer } from '../compaction/file-access.ts'
+import { Growth } from '../compaction/growth.ts'
+import { archivedOf } from '../compaction/manifest.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { chunkAfter } from '../files/lines.ts'
 

@@ -15,8 +15,7 @@
  * A position is an event's number in the total order, and a checkpoint is a position up to which the log files are
  * durable. A state cache is captured in memory when a checkpoint begins, and written once that checkpoint is durable.
  */
-import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
-import type { SnapshotState } from '../../compaction/state-file.ts'
+
 import type { FoldFrom } from '../../core/restart/fold.ts'
 import type { Checkpoint } from '../../core/types.ts'
 import { isWatched } from '../../core/writes/applying.ts'
@@ -24,6 +23,8 @@ import type { Logger } from '../../platform/logger/logger.ts'
 import { inCluster } from '../../protocol/levels.ts'
 import { type Application, firstLine } from '../../protocol/service.ts'
 import type { Capture } from '../../protocol/snapshot.ts'
+import { archivedOf, type Manifest } from '../compaction/manifest.ts'
+import type { SnapshotState } from '../compaction/state-file.ts'
 import type { PublicFiles } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
 import { readState } from './fold.ts'

@@ -9,7 +9,7 @@
  * which the checkpoint file calls `base`. The state cache is a disposable copy of the services' state that speeds up a
  * start. The journal's "free files" are preallocated or recycled files for its next segments.
  */
-import type { SnapshotState } from '../../compaction/state-file.ts'
+
 import type { Checkpoint } from '../../core/types.ts'
 import { CHECKPOINT_STEPS, type CheckpointEffect, type CheckpointStep } from '../../core/writes/checkpoint.ts'
 import type { Window } from '../../core/writes/window.ts'
@@ -17,6 +17,7 @@ import { retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { isFull } from '../../platform/disk/full.ts'
 import type { Cluster, Position, Report } from '../../protocol/replica.ts'
 import type { Archive } from '../archive/archive.ts'
+import type { SnapshotState } from '../compaction/state-file.ts'
 import { type CopiedLines, type CopyOffsets, copyLines } from '../files/copy.ts'
 import type { PublicFiles } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'

@@ -7,9 +7,9 @@
  */
 import { createHash, type Hash } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
-import { ARCHIVE, archivedOf, filesOf } from '../../compaction/manifest.ts'
 import { NEWLINE } from '../../core/records/lines.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
+import { ARCHIVE, archivedOf, filesOf } from '../compaction/manifest.ts'
 import { fillFrom } from './lines.ts'
 import { archiveNames, examineFolders, type Folder, type FoundFile } from './server-folders.ts'
 

@@ -3,7 +3,7 @@
  * (the number in the total order) of its newest expired line. Lines up to the mark may stay in the files for a while,
  * but no reader gets them. The marks come from the manifest of the last compaction, which stores them as `floors`.
  */
-import type { ArchivedLog } from '../../compaction/manifest.ts'
+import type { ArchivedLog } from '../compaction/manifest.ts'
 
 export type LowWaterMarks = {
   /** The position up to which lines with this `channel` have expired; 0 if none has. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { startCluster } from '../../../src/testing/testing.ts'
+import { startCluster } from '../../../src/run/testing/testing.ts'
 
 test('a lone worker keeps the order when a handler blocks the event loop until its buffer is released', async (t) => {
   const { broker, stop } = await startCluster()

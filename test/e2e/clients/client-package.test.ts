@@ -149,7 +149,7 @@ test('the package contains only the files that it needs', () => {
   assert.ok(declarations.length <= 50, `${declarations.length} declarations`)
   assert.deepEqual(
     declarations.filter((path) => !/^dist\/src\/(client|protocol|services)\//.test(path)),
-    ['dist/src/testing/job.d.ts', 'dist/src/testing/testing.d.ts'],
+    ['dist/src/run/testing/job.d.ts', 'dist/src/run/testing/testing.d.ts'],
   )
 })
 
@@ -227,7 +227,7 @@ test('both packages have the same declarations of the library, so these need to 
     const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((path) => path.endsWith('.d.ts'))
     return paths.sort().map((path) => [path, readFileSync(join(folder, path), 'utf8')])
   }
-  const ofLibrary = declarationsOf('compasso-cluster').filter(([path]) => !path!.startsWith('dist/src/testing/'))
+  const ofLibrary = declarationsOf('compasso-cluster').filter(([path]) => !path!.startsWith('dist/src/run/testing/'))
   assert.deepEqual(ofLibrary, declarationsOf('compasso-client'))
 })
 

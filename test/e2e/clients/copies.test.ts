@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import * as first from '../../../src/client/client.ts'
-import { startCluster } from '../../../src/testing/testing.ts'
+import { startCluster } from '../../../src/run/testing/testing.ts'
 import { CHECKOUT } from '../../support/clients/python-package.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'compasso-copies-'))

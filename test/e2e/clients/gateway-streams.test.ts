@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
-import { HTTP_LIMITS } from '../../../src/gateway/limits.ts'
+import { HTTP_LIMITS } from '../../../src/http/gateway/limits.ts'
 import { prepareChat, retrying, startWriter } from '../../support/clients/clients.ts'
 import { type EventReader, type Received, readEvents } from '../../support/clients/events.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster/cluster.ts'

@@ -64,7 +64,7 @@ test('the TypeScript programs pass the strict type checker', async () => {
   for (const page of pages) writeFileSync(join(project, `${page}.mts`), blockOf(page, 'ts'))
   const paths = {
     'compasso-client': [join(CHECKOUT, 'src/client/client.ts')],
-    'compasso-cluster/testing': [join(CHECKOUT, 'src/testing/testing.ts')],
+    'compasso-cluster/testing': [join(CHECKOUT, 'src/run/testing/testing.ts')],
   }
   const compilerOptions = { noEmit: true, incremental: false, rootDir: '/', paths }
   const config = { extends: join(CHECKOUT, 'tsconfig.json'), compilerOptions, include: ['*.mts'] }

@@ -6,7 +6,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { startCluster } from '../../../src/testing/testing.ts'
+import { startCluster } from '../../../src/run/testing/testing.ts'
 import { endProcess } from '../../support/child.ts'
 import { plainClient } from '../../support/clients/clients.ts'
 import { compasso, PROGRAM } from '../../support/clients/command.ts'
@@ -19,7 +19,7 @@ const ONE_LINE = /^\{"broker":"tcp:\/\/127\.0\.0\.1:\d+","proxy":"tcp:\/\/127\.0
 
 /** The command line of a user's test, which has `startCluster` in scope. */
 const script = (code: string): string[] => {
-  const entry = new URL('../../../src/testing/testing.js', import.meta.url)
+  const entry = new URL('../../../src/run/testing/testing.js', import.meta.url)
   return [process.execPath, '--input-type=module', '-e', `import { startCluster } from '${entry}'\n${code}`]
 }
 

@@ -1,4 +1,4 @@
-/** Damage that no server can repair, while the servers run (K28 to K32 in src/compaction/INVARIANTS.md, and Q96). */
+/** Damage that no server can repair, while the servers run (K28 to K32 in src/store/compaction/INVARIANTS.md, and Q96). */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import { join } from 'node:path'
@@ -6,9 +6,9 @@ import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type ConsumeMessage, connect as connectAmqp } from 'amqplib'
 import { type Client, connect } from '../../../src/client/client.ts'
-import { PACES } from '../../../src/compaction/timing.ts'
 import { BLOCK_BYTES } from '../../../src/core/records/sums.ts'
 import { isInGap, type Loss } from '../../../src/protocol/losses.ts'
+import { PACES } from '../../../src/store/compaction/timing.ts'
 import { envOf, fails, succeeds } from '../../support/backup.ts'
 import { compasso } from '../../support/clients/command.ts'
 import { tracesIn, untilSame } from '../../support/clients/storage.ts'

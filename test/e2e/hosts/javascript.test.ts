@@ -4,7 +4,7 @@ import { cpSync, readdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
-import { startCluster as startOpenCluster } from '../../../src/testing/testing.ts'
+import { startCluster as startOpenCluster } from '../../../src/run/testing/testing.ts'
 import { CHECKOUT } from '../../support/clients/python-package.ts'
 import { WORKFLOW_CASES } from '../../support/clients/workflow-cases.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
@@ -108,7 +108,7 @@ describe('hosts of the TypeScript library', { skip: isMissing() }, () => {
       cpSync(join(CHECKOUT, path), join(whole, path), { recursive: true })
     symlinkSync(join(CHECKOUT, 'node_modules'), join(whole, 'node_modules'))
     const { writeCommonJs } = await import(join(CHECKOUT, 'scripts/commonjs.mjs'))
-    await writeCommonJs(whole, ['src/client/client', 'src/testing/testing'])
+    await writeCommonJs(whole, ['src/client/client', 'src/run/testing/testing'])
 
     project.writeExample('mocked.test.js')
     project.write('first.test.js', JEST_TEST)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from 'amqplib'
-import { MEMBERSHIP } from '../../../src/node/rabbitmq-settings/membership.ts'
+import { MEMBERSHIP } from '../../../src/rabbitmq/settings/membership.ts'
 import { planNodes, type TestNode } from '../../support/cluster/nodes.ts'
 import { waitFor } from '../../support/wait.ts'
 

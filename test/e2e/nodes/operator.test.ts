@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
-import { MEMBERSHIP } from '../../../src/node/rabbitmq-settings/membership.ts'
+import { MEMBERSHIP } from '../../../src/rabbitmq/settings/membership.ts'
 import { PYTHON } from '../../support/clients/python-package.ts'
 import { makeCertificate, SERVER } from '../../support/cluster/certificates.ts'
 import { planNodes, type TestNode } from '../../support/cluster/nodes.ts'

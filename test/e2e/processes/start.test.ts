@@ -22,7 +22,7 @@ type Ended = { code: number | null; out: string; errors: string[] }
 
 /** Runs the launcher until it ends. */
 async function launch(args: string[], env: Record<string, string>): Promise<Ended> {
-  const launcher = join(project, 'dist', 'src', 'cluster', 'main.js')
+  const launcher = join(project, 'dist', 'src', 'run', 'launcher', 'main.js')
   const child = spawn(process.execPath, [launcher, ...args], { env: { ...process.env, ...env }, timeout: 30_000 })
   let out = ''
   let errors = ''
@@ -190,7 +190,7 @@ test('options that npm consumed are reported', async () => {
 
 test('a cluster stops without an error when the reader of its output is gone', async () => {
   const env = { DATA_DIR: join(root, 'unread'), PORT_OFFSET: String(await freeOffset({ REPLICAS: '1', BOTS: '0' })) }
-  const launcher = join(project, 'dist', 'src', 'cluster', 'main.js')
+  const launcher = join(project, 'dist', 'src', 'run', 'launcher', 'main.js')
   const child = spawn(process.execPath, [launcher, '--servers', '1', '--bots', '0'], {
     env: { ...process.env, ...env },
   })

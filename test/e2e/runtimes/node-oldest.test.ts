@@ -18,7 +18,7 @@ const folder = mkdtempSync(join(tmpdir(), 'compasso-oldest-'))
 after(() => rmSync(folder, { recursive: true, force: true }))
 const options = { cwd: folder, encoding: 'utf8', timeout: 60_000 } as const
 
-const TESTING = import.meta.resolve('../../../src/testing/testing.js')
+const TESTING = import.meta.resolve('../../../src/run/testing/testing.js')
 const WAYS = {
   'the command': [PROGRAM, 'start', '--temporary'],
   'a node': [shippedProgram('node')],

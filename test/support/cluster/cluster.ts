@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { planCluster } from '../../../src/cluster/plan.ts'
 import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
+import { planCluster } from '../../../src/run/launcher/plan.ts'
 import { assertPrefixes, type PublicFiles, publicFilesIn } from '../files.ts'
-import { CLUSTER_NODE, programOf, shippedProgram } from '../programs/paths.ts'
+import { CLUSTER_NODE, programFolderIn, programOf, shippedProgram } from '../programs/paths.ts'
 import { waitFor } from '../wait.ts'
 import { plantKey } from './keys.ts'
 import { freeOffset } from './ports.ts'
@@ -98,7 +98,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   // Plug-ins may import packages, and must share them with the server.
   const isShipped = options.asShipped === true || config.servicesDir !== null
   const own = isShipped ? shippedProgram('cluster') : programOf('cluster')
-  const program = options.root === undefined ? own : join(options.root, 'dist/src/cluster/main.js')
+  const program = options.root === undefined ? own : join(programFolderIn(options.root, 'cluster'), 'main.js')
   const launcher = spawn(CLUSTER_NODE, [...preloaded, program], {
     env: { ...process.env, ...env },
     cwd: options.cwd,

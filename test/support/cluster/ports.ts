@@ -1,9 +1,9 @@
 /** Finds free ports for a cluster, even while other test files do the same. */
 import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
-import { planCluster, portsOf } from '../../../src/cluster/plan.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import { PORTS } from '../../../src/protocol/ports.ts'
+import { planCluster, portsOf } from '../../../src/run/launcher/plan.ts'
 
 /** Keeps all ports below the ephemeral ones (32768 …), which outgoing connections use. */
 const HIGHEST_OFFSET = 22_000

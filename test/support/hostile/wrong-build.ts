@@ -2,7 +2,7 @@
 import { isMainThread } from 'node:worker_threads'
 
 if (!isMainThread) {
-  const { LineFilter } = await import('../../../src/compaction/filter.ts')
+  const { LineFilter } = await import('../../../src/store/compaction/filter.ts')
   const { verdictOf } = LineFilter.prototype
   LineFilter.prototype.verdictOf = function (...args) {
     const verdict = verdictOf.apply(this, args)

@@ -3,11 +3,13 @@
  * Node spends most of a process's start on finding, linking and compiling hundreds of modules, and the e2e tests start
  * more than a thousand processes.
  */
+
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
-import { dirname, join } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild'
+import { programFolderOf } from '../../../src/platform/process/programs.ts'
 import { compasso } from '../clients/command.ts'
 import { startCluster } from '../cluster/cluster.ts'
 
@@ -29,7 +31,8 @@ const PROGRAMS = [
 ]
 /** Packages that have binaries, or that few processes load. */
 const NOT_BUNDLED = ['zeromq', 'sodium-native', 'msgpackr', 'amqplib', 'jsonc-parser', 'smol-toml']
-const MAIN = `import { runBundle } from '../../test/support/cluster/bundle.js'\nawait runBundle(import.meta.dirname)\n`
+const RUNNER = join(import.meta.dirname, '..', 'cluster', 'bundle.js')
+const FOLDERS = PROGRAMS.map(programFolderOf)
 
 /** V8 stores compiled code only for a script, which has neither `import` nor `import.meta`. */
 const asScript: Plugin = {
@@ -45,7 +48,7 @@ const asScript: Plugin = {
     build.onLoad({ filter: /\.js$/ }, ({ path }) => {
       if (!path.startsWith(SOURCE)) return undefined
       // A module finds its files where they are. Only the launcher looks for its programs among the bundles.
-      const place = path === join(SOURCE, 'cluster', 'launch.js') ? join(BUNDLES, 'cluster', 'main.js') : path
+      const place = path === join(SOURCE, 'run/launcher/launch.js') ? join(BUNDLES, 'run/launcher/main.js') : path
       const contents = readFileSync(path, 'utf8')
         .replaceAll('import.meta.dirname', JSON.stringify(dirname(place)))
         .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(place).href))
@@ -59,7 +62,7 @@ const asScript: Plugin = {
 
 rmSync(BUNDLES, { recursive: true, force: true })
 await build({
-  entryPoints: Object.fromEntries(PROGRAMS.map((name) => [`${name}/script`, join(SOURCE, name, 'main.js')])),
+  entryPoints: Object.fromEntries(FOLDERS.map((folder) => [`${folder}/script`, join(SOURCE, folder, 'main.js')])),
   outdir: BUNDLES,
   bundle: true,
   platform: 'node',
@@ -68,7 +71,10 @@ await build({
   footer: { js: '})' },
   plugins: [asScript],
 })
-for (const name of PROGRAMS) writeFileSync(join(BUNDLES, name, 'main.js'), MAIN)
+for (const folder of FOLDERS.map((one) => join(BUNDLES, one))) {
+  const main = `import { runBundle } from '${relative(folder, RUNNER)}'\nawait runBundle(import.meta.dirname)\n`
+  writeFileSync(join(folder, 'main.js'), main)
+}
 
 // V8 compiles a function when it is first called, so a real cluster makes the code.
 process.env.NODE_TEST_CONTEXT = 'bundling'

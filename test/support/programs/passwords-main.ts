@@ -70,7 +70,7 @@ async function start(variables: Variables, role = 'node'): Promise<void> {
 
 /** Starts three servers and the other roles on this host, as `npm start` does. */
 async function startCluster(variables: Variables): Promise<void> {
-  const child = startProcess([process.execPath, join(ROOT, 'dist/src/cluster/main.js')], { ...BASE, ...variables })
+  const child = startProcess([process.execPath, join(ROOT, 'dist/src/run/launcher/main.js')], { ...BASE, ...variables })
   running.push(child)
   for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (part) => (log += part))
   await waitFor(

@@ -4,7 +4,7 @@
  */
 import { LISTENER_CAPS } from '../../../src/amqp/listener/caps.ts'
 import { LISTENER_LIMITS } from '../../../src/amqp/listener/limits.ts'
-import { HTTP_LIMITS } from '../../../src/gateway/limits.ts'
+import { HTTP_LIMITS } from '../../../src/http/gateway/limits.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { SERVED_LIMITS } from '../../../src/protocol/served.ts'
 import { SERVER_CAPS } from '../../../src/server/caps.ts'
@@ -14,7 +14,7 @@ import { page, table, wrap } from './markdown.ts'
 const TABLES: readonly [heading: string, file: string, name: string, values: object][] = [
   ['Protocol', 'src/protocol/limits.ts', 'LIMITS', LIMITS],
   ['RPC workers', 'src/protocol/served.ts', 'SERVED_LIMITS', SERVED_LIMITS],
-  ['HTTP', 'src/gateway/limits.ts', 'HTTP_LIMITS', HTTP_LIMITS],
+  ['HTTP', 'src/http/gateway/limits.ts', 'HTTP_LIMITS', HTTP_LIMITS],
   ['AMQP', 'src/amqp/listener/limits.ts', 'LISTENER_LIMITS', LISTENER_LIMITS],
 ]
 

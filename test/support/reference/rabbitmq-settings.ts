@@ -1,7 +1,7 @@
 /** docs/reference/rabbitmq-settings.md. */
-import { KEYS } from '../../../src/node/rabbitmq-settings/keys.ts'
-import type { Row } from '../../../src/node/rabbitmq-settings/rows.ts'
-import { VARIABLES } from '../../../src/node/rabbitmq-settings/variables.ts'
+import { KEYS } from '../../../src/rabbitmq/settings/keys.ts'
+import type { Row } from '../../../src/rabbitmq/settings/rows.ts'
+import { VARIABLES } from '../../../src/rabbitmq/settings/variables.ts'
 import { code, page, table, wrap } from './markdown.ts'
 
 const SECTIONS: readonly [Row['sort'], title: string, introduction: string, column: string][] = [
@@ -17,7 +17,7 @@ const SECTIONS: readonly [Row['sort'], title: string, introduction: string, colu
 ]
 
 export function renderRabbitSettings(): string {
-  return page('src/node/rabbitmq-settings', "RabbitMQ's settings", [
+  return page('src/rabbitmq/settings', "RabbitMQ's settings", [
     wrap(`This page sorts the keys of \`rabbitmq.conf\` and the variables of RabbitMQ 4.2, for a container
       [in place of its image](rabbitmq-image.md). \`$name\` stands for one part of a key, and \`*\` for the rest of any
       name that has no row of its own. The log names every other setting, such as that of another plug-in.`),

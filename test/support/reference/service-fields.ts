@@ -1,5 +1,5 @@
 /** The tables of a service's fields: of its request from the schema, and of its reply from the compiler's types. */
-import type { Parameter } from '../../../src/rpc/methods.ts'
+import type { Parameter } from '../../../src/http/rpc/methods.ts'
 import { code, table } from './markdown.ts'
 
 type Schema = {

@@ -2,8 +2,9 @@
  * docs/reference/services.md, from the definitions of the services. The types of replies come from api/services.txt,
  * which has its own test, so that this needs no compiler.
  */
+
+import { createMethods } from '../../../src/http/rpc/methods.ts'
 import type { Service } from '../../../src/protocol/service.ts'
-import { createMethods } from '../../../src/rpc/methods.ts'
 import { ALIASES, createApplication, type State } from '../../../src/services/index.ts'
 import { readSource, readSources, unstarred } from './comments.ts'
 import { code, page, table, wrap } from './markdown.ts'

@@ -2,8 +2,8 @@
 import type * as library from '../../../src/client/client.ts'
 
 export * as library from '../../../src/client/client.ts'
+export * as testing from '../../../src/run/testing/testing.ts'
 export type { Kit } from '../../../src/services/kit.ts'
-export * as testing from '../../../src/testing/testing.ts'
 export type Services = {
   [Name in library.ServiceName]: { request: library.RequestOf<Name>; reply: library.ReplyOf<Name> }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { planCluster } from '../../../src/cluster/plan.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
+import { planCluster } from '../../../src/run/launcher/plan.ts'
 
 const hasGateway = (url: string): boolean =>
   planCluster(loadConfig({ AMQP_URL: url }), {}).some(({ role }) => role === 'amqp')

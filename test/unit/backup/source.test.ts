@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Answered, chooseSources } from '../../../src/backup/source.ts'
+import { type Answered, chooseSources } from '../../../src/maintenance/backup/source.ts'
 
 const server = (rank: number, state: string, number: number, clock: number): Answered =>
   ({ url: `tcp://server-${rank}`, status: { rank, state, clock, view: { number, nonce: 'n', quorum: 2 } } }) as Answered

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { Deviation, describe, expect } from '../../../src/course/conformance/deviation.ts'
-import { rulesOf } from '../../../src/course/conformance/rules/index.ts'
+import { Deviation, describe, expect } from '../../../src/cli/course/conformance/deviation.ts'
+import { rulesOf } from '../../../src/cli/course/conformance/rules/index.ts'
 
 const docs = join(import.meta.dirname, '..', '..', '..', '..', 'docs', 'reference')
 const rules = rulesOf('full')

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import type { Job, Queue, WorkflowContext, WorkflowFunction } from '../../../src/client/client.ts'
-import { makeJob, makeWorkflowJob } from '../../../src/testing/testing.ts'
+import { makeJob, makeWorkflowJob } from '../../../src/run/testing/testing.ts'
 
 const bills = { name: 'bills' } as Queue<number, string>
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { planCluster, portsOf, STOP_ORDER } from '../../../src/cluster/plan.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
+import { planCluster, portsOf, STOP_ORDER } from '../../../src/run/launcher/plan.ts'
 
 const plan = (env: Record<string, string>) => planCluster(loadConfig(env), env)
 

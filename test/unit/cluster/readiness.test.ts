@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { awaitReadiness } from '../../../src/cluster/readiness.ts'
 import { createLogger } from '../../../src/platform/logger/logger.ts'
+import { awaitReadiness } from '../../../src/run/launcher/readiness.ts'
 
 const logger = createLogger({ logLevel: 'info', logFormat: 'json' }, 'cluster', { write: () => {} })
 

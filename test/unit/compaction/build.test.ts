@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
-import { ownLogs } from '../../../src/compaction/build.ts'
-import { createScheduler, nextTask } from '../../../src/compaction/scheduler.ts'
-import { survey } from '../../../src/compaction/survey.ts'
 import type { RetentionPolicies } from '../../../src/protocol/storage.ts'
+import { ownLogs } from '../../../src/store/compaction/build.ts'
+import { createScheduler, nextTask } from '../../../src/store/compaction/scheduler.ts'
+import { survey } from '../../../src/store/compaction/survey.ts'
 import { History, HOUR } from './history.ts'
 
 function begin(...channels: string[]): History {

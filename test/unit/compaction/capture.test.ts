@@ -1,13 +1,13 @@
 /** When a build begins with the live state. The simulator compares its files with those of a fold (K16). */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ownLogs } from '../../../src/compaction/build.ts'
-import { type FoldOptions, foldUpTo } from '../../../src/compaction/state-file.ts'
 import { REFUSALS } from '../../../src/core/records/lines.ts'
 import { orderedSeqs } from '../../../src/core/state.ts'
 import type { CapturedState } from '../../../src/core/types.ts'
 import { CAPTURE_LIMITS, captureAtCompaction } from '../../../src/core/writes/capture.ts'
 import { encodeWindow } from '../../../src/core/writes/window.ts'
+import { ownLogs } from '../../../src/store/compaction/build.ts'
+import { type FoldOptions, foldUpTo } from '../../../src/store/compaction/state-file.ts'
 import { History } from './history.ts'
 
 function optionsOf({ app, cluster, all, base }: History): FoldOptions {

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findJump } from '../../../src/compaction/jumps.ts'
-import { createScheduler, endTask, nextTask } from '../../../src/compaction/scheduler.ts'
-import { createStopwatch, followCalendar, readStopwatch } from '../../../src/compaction/stopwatch.ts'
 import { RULES_LOG } from '../../../src/protocol/levels.ts'
+import { findJump } from '../../../src/store/compaction/jumps.ts'
+import { createScheduler, endTask, nextTask } from '../../../src/store/compaction/scheduler.ts'
+import { createStopwatch, followCalendar, readStopwatch } from '../../../src/store/compaction/stopwatch.ts'
 import { OLDEST_LEVEL } from '../../../src/upgrade/levels.ts'
 import { History, HOUR } from './history.ts'
 

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { stateFileName } from '../../../src/compaction/manifest.ts'
-import { readStateFile } from '../../../src/compaction/state-file.ts'
 import { encodeWindow } from '../../../src/core/writes/window.ts'
 import { commonFallback, firstFallbackOf, inCluster, makeCluster } from '../../../src/protocol/levels.ts'
 import { isCluster } from '../../../src/protocol/replica.ts'
 import { foundOn, isFoundedOn, pastOf, restoredIdentity } from '../../../src/protocol/restored.ts'
+import { stateFileName } from '../../../src/store/compaction/manifest.ts'
+import { readStateFile } from '../../../src/store/compaction/state-file.ts'
 import { OLDEST_LEVEL } from '../../../src/upgrade/levels.ts'
 import { History, HOUR, WINDOW } from './history.ts'
 

@@ -1,16 +1,16 @@
 /** One server's files in memory, with the real services, for the tests of builds. */
 
 import assert from 'node:assert/strict'
-import { build, ownLogs } from '../../../src/compaction/build.ts'
-import type { FileAccess } from '../../../src/compaction/file-access.ts'
-import { archivedOf, filesOf, type Manifest, manifestName } from '../../../src/compaction/manifest.ts'
-import type { SchedulerInputs } from '../../../src/compaction/scheduler.ts'
 import { readHead } from '../../../src/core/records/head.ts'
 import { BlockSums } from '../../../src/core/records/sums.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { inCluster, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import type { Origin } from '../../../src/protocol/replica.ts'
 import { createApplication } from '../../../src/services/index.ts'
+import { build, ownLogs } from '../../../src/store/compaction/build.ts'
+import type { FileAccess } from '../../../src/store/compaction/file-access.ts'
+import { archivedOf, filesOf, type Manifest, manifestName } from '../../../src/store/compaction/manifest.ts'
+import type { SchedulerInputs } from '../../../src/store/compaction/scheduler.ts'
 import { OLDEST_LEVEL } from '../../../src/upgrade/levels.ts'
 
 export const HOUR = 3_600_000

@@ -1,7 +1,7 @@
 /** Compactions wait for a server that joins. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createScheduler, endTask, nextTask, type SchedulerInputs } from '../../../src/compaction/scheduler.ts'
+import { createScheduler, endTask, nextTask, type SchedulerInputs } from '../../../src/store/compaction/scheduler.ts'
 import { History } from './history.ts'
 
 /** The seconds between compactions while a channel with a limit by size is always too large. */

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { archivedOf, encodeManifest, readManifest } from '../../../src/compaction/manifest.ts'
-import { createScheduler, nextTask, type SchedulerInputs } from '../../../src/compaction/scheduler.ts'
-import { PACES } from '../../../src/compaction/timing.ts'
 import { positionAt, spans } from '../../../src/core/records/lines.ts'
 import { packageFile } from '../../../src/platform/base/installation.ts'
 import type { ByteRange } from '../../../src/protocol/losses.ts'
 import { isDamaged } from '../../../src/services/queues/damage.ts'
 import { encodeStorage, readStorage } from '../../../src/services/storage/snapshot.ts'
+import { archivedOf, encodeManifest, readManifest } from '../../../src/store/compaction/manifest.ts'
+import { createScheduler, nextTask, type SchedulerInputs } from '../../../src/store/compaction/scheduler.ts'
+import { PACES } from '../../../src/store/compaction/timing.ts'
 import { History } from './history.ts'
 
 const fixture = (name: string): Buffer => readFileSync(packageFile(`test/vectors/${name}`))

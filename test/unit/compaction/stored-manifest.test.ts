@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { encodeManifest, readManifest } from '../../../src/compaction/manifest.ts'
+import { encodeManifest, readManifest } from '../../../src/store/compaction/manifest.ts'
 import { ROOT } from '../../runner/files.ts'
 import { History, HOUR } from './history.ts'
 

@@ -1,9 +1,9 @@
 /** K13: without the cluster's key, nobody removes the lines of others, shortens their time, or delays an erasure. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createScheduler, nextTask } from '../../../src/compaction/scheduler.ts'
 import { STORAGE_LIMITS } from '../../../src/protocol/storage.ts'
 import { ownLinesOf } from '../../../src/services/claims.ts'
+import { createScheduler, nextTask } from '../../../src/store/compaction/scheduler.ts'
 import { createBench } from '../queues/harness.ts'
 import { History, HOUR } from './history.ts'
 

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
-import { linesIn } from '../../../src/compaction/file-access.ts'
-import type { Segment } from '../../../src/compaction/manifest.ts'
-import { Tally } from '../../../src/compaction/tally.ts'
+import { linesIn } from '../../../src/store/compaction/file-access.ts'
+import type { Segment } from '../../../src/store/compaction/manifest.ts'
+import { Tally } from '../../../src/store/compaction/tally.ts'
 import { History } from './history.ts'
 
 const LIMIT = 100_000

@@ -1,10 +1,10 @@
 /** When policies and new lines cause a compaction. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Growth } from '../../../src/compaction/growth.ts'
-import { createScheduler, nextTask, type SchedulerInputs } from '../../../src/compaction/scheduler.ts'
-import { PACES } from '../../../src/compaction/timing.ts'
 import { LISTENER_POLICY } from '../../../src/protocol/storage.ts'
+import { Growth } from '../../../src/store/compaction/growth.ts'
+import { createScheduler, nextTask, type SchedulerInputs } from '../../../src/store/compaction/scheduler.ts'
+import { PACES } from '../../../src/store/compaction/timing.ts'
 import { History, HOUR } from './history.ts'
 
 function addQueue(history: History, queue: string, bytes = LISTENER_POLICY.keep_bytes): History {

@@ -5,10 +5,10 @@ import { setImmediate as turn } from 'node:timers/promises'
 import * as fc from 'fast-check'
 import { CallError, type Data, type Subscription } from '../../../src/client/client.ts'
 import type { Page } from '../../../src/client/subscriptions/pages.ts'
-import { type Sink, streamEvents } from '../../../src/gateway/events/event-stream.ts'
-import { createFeed, type Feed, itemOf, type Open } from '../../../src/gateway/events/feeds.ts'
+import { type Sink, streamEvents } from '../../../src/http/gateway/events/event-stream.ts'
+import { createFeed, type Feed, itemOf, type Open } from '../../../src/http/gateway/events/feeds.ts'
+import { Semaphore } from '../../../src/http/rpc/semaphore.ts'
 import { onAbort } from '../../../src/platform/base/waiting.ts'
-import { Semaphore } from '../../../src/rpc/semaphore.ts'
 
 const PAGE_ITEMS = 3
 

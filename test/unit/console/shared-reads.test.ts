@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { shareReads } from '../../../src/gateway/events/shared-reads.ts'
+import { shareReads } from '../../../src/http/gateway/events/shared-reads.ts'
 
 test('a reader does not join a read that began before it came', async () => {
   const share = shareReads<string>()

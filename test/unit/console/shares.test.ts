@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import { test } from 'node:test'
-import { shareConnections } from '../../../src/gateway/access/shares.ts'
+import { shareConnections } from '../../../src/http/gateway/access/shares.ts'
 
 test('when all connections are in use, the oldest idle one is closed', async (t) => {
   const server = createServer()

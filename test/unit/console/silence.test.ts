@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { closeSilent } from '../../../src/gateway/silence.ts'
+import { closeSilent } from '../../../src/http/gateway/silence.ts'
 
 const REQUEST = 'GET / HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n'
 const IDLE_MS = 500

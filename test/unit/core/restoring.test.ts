@@ -1,4 +1,4 @@
-/** E6 to E8 of src/backup, for disks that must not meet. The simulator has those that may. */
+/** E6 to E8 of src/maintenance/backup, for disks that must not meet. The simulator has those that may. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRefState, type RefState } from '../../../src/core/ref/state.ts'

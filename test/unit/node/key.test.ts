@@ -4,12 +4,12 @@ import { chmodSync, cpSync, readFileSync, rmSync, statSync, writeFileSync } from
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
-import { installKey } from '../../../src/node/key.ts'
 import { type Environment, loadConfig } from '../../../src/platform/config/config.ts'
 import { keyOfSecret } from '../../../src/platform/config/secret.ts'
 import { tagOf } from '../../../src/platform/keys/key-tag.ts'
 import { retireKeys } from '../../../src/platform/keys/retired.ts'
 import { isUnused, markUsed } from '../../../src/platform/keys/unused.ts'
+import { installKey } from '../../../src/run/node/key.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const HEX = '0123456789abcdef'.repeat(4)

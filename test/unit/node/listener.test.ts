@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readMethod } from '../../../src/amqp/listener/wire/methods.ts'
-import { isOfListener } from '../../../src/node/listener.ts'
+import { isOfListener } from '../../../src/run/node/listener.ts'
 import { createLineWriter } from '../../../src/server/builtin/line-writer.ts'
 
 function thrownBy(fail: () => unknown): unknown {

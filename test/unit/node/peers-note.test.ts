@@ -4,9 +4,9 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { prepare } from '../../../src/cluster/checks.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import { notePeers, requireNoPeers } from '../../../src/platform/process/peers-note.ts'
+import { prepare } from '../../../src/run/launcher/checks.ts'
 
 function folderOfNode(t: TestContext, ...servers: string[]): string {
   const folder = mkdtempSync(join(tmpdir(), 'compasso-peers-'))

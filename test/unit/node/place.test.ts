@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { hostname } from 'node:os'
 import { test } from 'node:test'
-import { serverFor } from '../../../src/node/folder.ts'
-import { nodeVariables } from '../../../src/node/place.ts'
 import { type Environment, loadConfig } from '../../../src/platform/config/config.ts'
+import { serverFor } from '../../../src/run/node/folder.ts'
+import { nodeVariables } from '../../../src/run/node/place.ts'
 import { fakeDns } from '../../support/fake-dns.ts'
 
 const place = async (env: Environment) => loadConfig(await nodeVariables(env))

@@ -3,9 +3,9 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { parseDefinitions } from '../../../src/amqp/listener/definitions/parse.ts'
-import { takeRabbitSettings } from '../../../src/node/rabbitmq-settings/take.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import { RABBITMQ_CONF } from '../../../src/platform/config/rabbitmq-conf.ts'
+import { takeRabbitSettings } from '../../../src/rabbitmq/settings/take.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 /** In a variable or a file, `~` stands for the folder. A name that ends in `/` is a folder. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { readSection } from '../../../src/node/rabbitmqadmin/config-file.ts'
+import { readSection } from '../../../src/rabbitmq/rabbitmqadmin/config-file.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 function read(t: TestContext, lines: string[], name?: string): object {

@@ -1,8 +1,8 @@
 /** What the log of a single node leaves out, and when it stops doing so. `e2e/nodes/single` has a real start. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { asSingleNode } from '../../../src/node/single-log.ts'
 import { createSentenceFormat } from '../../../src/platform/logger/pretty.ts'
+import { asSingleNode } from '../../../src/run/node/single-log.ts'
 
 /** @returns a function that logs a record, and gives the lines that it causes */
 function createLog(): (name: string, record: object) => string {

@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { mayCompact } from '../../../src/compaction/scheduler.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { STORAGE_LIMITS } from '../../../src/protocol/storage.ts'
 import { checkBeginning } from '../../../src/server/queues/beginning.ts'
@@ -12,6 +11,7 @@ import { mayLoad } from '../../../src/services/queues/erased.ts'
 import { isBehind } from '../../../src/services/queues/feed.ts'
 import { loadOf, queryOf } from '../../../src/services/queues/load.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
+import { mayCompact } from '../../../src/store/compaction/scheduler.ts'
 import { OLDEST_LEVEL } from '../../../src/upgrade/levels.ts'
 import { createBench } from './harness.ts'
 

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import type { Rights } from '../../../src/protocol/rights.ts'
 import { findSteps } from '../../../src/server/queues/steps.ts'
 import { listJobs } from '../../../src/services/queues/reads/reads.ts'
-import { LeasedSpans, type Span, stepIn } from '../../../src/services/queues/workflows/search.ts'
+import { LeasedSpans, type Span, stepIn } from '../../../src/services/queues/steps/search.ts'
 import type { Readable } from '../../../src/store/files/lines.ts'
 import { createBench } from './harness.ts'
 

@@ -8,7 +8,7 @@ import { Payload } from '../../../src/protocol/payload/payload.ts'
 import type { Subject } from '../../../src/protocol/storage.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
-import { digestOf } from '../../../src/services/queues/workflows/digest.ts'
+import { digestOf } from '../../../src/services/queues/steps/digest.ts'
 import { createBench } from './harness.ts'
 import { createLinkedBench } from './linked-state.ts'
 

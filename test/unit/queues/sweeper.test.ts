@@ -1,11 +1,11 @@
 /** Which jobs a server drops because of their lines, and which it must not. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Manifest } from '../../../src/compaction/manifest.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { createCompletion, type Files, MissingLines } from '../../../src/server/queues/completion.ts'
 import { createSweeper } from '../../../src/server/queues/sweeper.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
+import type { Manifest } from '../../../src/store/compaction/manifest.ts'
 import { waitFor } from '../../support/wait.ts'
 import { createBench } from './harness.ts'
 

@@ -2,7 +2,7 @@
  * The examples of the JSON-RPC 2.0 specification (section 7), as they stand there: what is sent, what must come back (null:
  * nothing), and the methods that they call.
  */
-import type { Invoke } from '../../../src/rpc/json-rpc.ts'
+import type { Invoke } from '../../../src/http/rpc/json-rpc.ts'
 
 export type Example = { what: string; send: string; receive: string | null }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { answer, type Invoke, readMessage } from '../../../src/rpc/json-rpc.ts'
+import { answer, type Invoke, readMessage } from '../../../src/http/rpc/json-rpc.ts'
 import { EXAMPLES, exampleMethods } from './json-rpc-examples.ts'
 
 const said: string[] = []

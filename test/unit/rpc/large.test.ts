@@ -1,13 +1,13 @@
 /** Long bodies, and the replies with large values. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ABOVE_FRAME, readAnyMessage } from '../../../src/http/rpc/large/body.ts'
+import { NO_MEMORY } from '../../../src/http/rpc/large/memory.ts'
+import { createComplete } from '../../../src/http/rpc/large/replies.ts'
 import { type Data, parseJson } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { parsePayload } from '../../../src/protocol/msgpack/json-input.ts'
 import { isValidJson } from '../../../src/protocol/payload/valid-json.ts'
-import { ABOVE_FRAME, readAnyMessage } from '../../../src/rpc/large/body.ts'
-import { NO_MEMORY } from '../../../src/rpc/large/memory.ts'
-import { createComplete } from '../../../src/rpc/large/replies.ts'
 
 const LONG = `[${'{},'.repeat(LIMITS.frameBytes / 2)}1.0]`
 const read = (method: string, params: string) =>

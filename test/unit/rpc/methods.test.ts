@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { createMethods, dataOf } from '../../../src/rpc/methods.ts'
-import { openRpcOf } from '../../../src/rpc/openrpc.ts'
+import { createMethods, dataOf } from '../../../src/http/rpc/methods.ts'
+import { openRpcOf } from '../../../src/http/rpc/openrpc.ts'
 import { createApplication } from '../../../src/services/index.ts'
 
 const methods = createMethods(

@@ -4,8 +4,8 @@ import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import * as fc from 'fast-check'
-import { NO_MEMORY, reserveMemory } from '../../../src/rpc/large/memory.ts'
-import { Semaphore } from '../../../src/rpc/semaphore.ts'
+import { NO_MEMORY, reserveMemory } from '../../../src/http/rpc/large/memory.ts'
+import { Semaphore } from '../../../src/http/rpc/semaphore.ts'
 
 /** Work that ends when it is told to. `result`: what became of it, also of what failed. */
 function createWork(semaphore: Semaphore, name: number, begun: number[]) {

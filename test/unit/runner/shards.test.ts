@@ -82,7 +82,10 @@ test('a new file joins the cheapest shard, or begins one, and moves no other', (
 
 test('every folder of the product has tests, and the table of folders names only what exists', () => {
   for (const entry of readdirSync(join(ROOT, 'src'), { withFileTypes: true }))
-    assert.ok(!entry.isDirectory() || `src/${entry.name}/` in TESTS_OF, entry.name)
+    assert.ok(
+      !entry.isDirectory() || Object.keys(TESTS_OF).some((path) => path.startsWith(`src/${entry.name}/`)),
+      entry.name,
+    )
   for (const path of [...Object.keys(TESTS_OF), ...names.map(sourceOf)]) assert.ok(existsSync(join(ROOT, path)), path)
   for (const one of Object.values(TESTS_OF).flat())
     assert.ok(
@@ -93,7 +96,7 @@ test('every folder of the product has tests, and the table of folders names only
 
 test('a change chooses the tests and the mutants of its folder', () => {
   const some = ['e2e/backup/a', 'e2e/console/a', 'mutants/backup/a', 'mutants/core/a']
-  assert.deepEqual(ofFolders(some, ['src/backup/b.ts']), ['e2e/backup/a', 'mutants/backup/a'])
+  assert.deepEqual(ofFolders(some, ['src/maintenance/backup/b.ts']), ['e2e/backup/a', 'mutants/backup/a'])
   assert.deepEqual(ofFolders(some, ['test/e2e/console/helper.ts', 'README.md']), ['e2e/console/a'])
 })
 
@@ -101,7 +104,7 @@ test('a run takes the core, its shard, and as much of a change as fits, changed 
   const small = parseTable(`quick 9 e2e/q\ncore ${BUDGETS.run - 100} e2e/c\n1 10 e2e/backup/own
     2 70 e2e/edited\n2 30 e2e/backup/long\n2 10 e2e/backup/short\n2 1 e2e/other`)
   assert.deepEqual(chooseRun(small, 1, []), { names: ['e2e/c', 'e2e/backup/own'], left: [] })
-  assert.deepEqual(chooseRun(small, 1, ['src/backup/a.ts', 'test/e2e/edited.test.ts']), {
+  assert.deepEqual(chooseRun(small, 1, ['src/maintenance/backup/a.ts', 'test/e2e/edited.test.ts']), {
     names: ['e2e/c', 'e2e/backup/own', 'e2e/edited', 'e2e/backup/short'],
     left: ['e2e/backup/long'],
   })
@@ -110,5 +113,5 @@ test('a run takes the core, its shard, and as much of a change as fits, changed 
 test("an edited test brings the release's version of it, and a change of the product those of its folder", () => {
   const small = parseTable('1 1 e2e/a\n2 1 e2e/b\n2 2 released/e2e/b\n2 3 released/e2e/backup/c\n2 4 released/e2e/d')
   assert.deepEqual(chooseRun(small, 1, ['test/e2e/b.test.ts']).names, ['e2e/a', 'e2e/b', 'released/e2e/b'])
-  assert.deepEqual(chooseRun(small, 1, ['src/backup/a.ts']).names, ['e2e/a', 'released/e2e/backup/c'])
+  assert.deepEqual(chooseRun(small, 1, ['src/maintenance/backup/a.ts']).names, ['e2e/a', 'released/e2e/backup/c'])
 })

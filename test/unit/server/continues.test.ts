@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
-import { emptyArchived, type Manifest } from '../../../src/compaction/manifest.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { continues, type Donor } from '../../../src/server/log-engine/continues.ts'
 import type { Directory } from '../../../src/server/log-engine/directory.ts'
 import { Archive } from '../../../src/store/archive/archive.ts'
+import { emptyArchived, type Manifest } from '../../../src/store/compaction/manifest.ts'
 import { publicPath } from '../../../src/store/files/files.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { ChannelSummary } from '../../../src/compaction/manifest.ts'
 import { LogFormatter } from '../../../src/platform/logger/formatter.ts'
 import type { ReplicaMessage } from '../../../src/protocol/replica.ts'
 import { createStorage, type RetentionPolicy } from '../../../src/protocol/storage.ts'
@@ -12,6 +11,7 @@ import { createMutex } from '../../../src/server/storage/mutex.ts'
 import { createPending } from '../../../src/server/storage/pending.ts'
 import { summarise } from '../../../src/server/storage/summary.ts'
 import type { Queues } from '../../../src/services/queues/types.ts'
+import type { ChannelSummary } from '../../../src/store/compaction/manifest.ts'
 
 /** Work that notes when it begins, and ends when it is told to or its signal is aborted. */
 function createWorks() {

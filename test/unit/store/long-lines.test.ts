@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { emptyArchived, emptyPart } from '../../../src/compaction/manifest.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
+import { emptyArchived, emptyPart } from '../../../src/store/compaction/manifest.ts'
 import { keptLines } from '../../../src/store/files/kept-lines.ts'
 import { inMemory, lineAt, offsetAfter, type Readable } from '../../../src/store/files/lines.ts'
 import { joinFiles } from '../../../src/store/files/whole.ts'

@@ -3,8 +3,6 @@ import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
-import { type BuildOptions, build } from '../../../src/compaction/build.ts'
-import type { FileAccess } from '../../../src/compaction/file-access.ts'
 import { createBufferedEvent } from '../../../src/core/records/event.ts'
 import { foldEvent } from '../../../src/core/writes/applying.ts'
 import { createWindow } from '../../../src/core/writes/window.ts'
@@ -13,6 +11,8 @@ import { createApplication } from '../../../src/services/index.ts'
 import { createQueues, SIZES } from '../../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
 import { restoreState, stateBytes } from '../../../src/services/snapshot.ts'
+import { type BuildOptions, build } from '../../../src/store/compaction/build.ts'
+import type { FileAccess } from '../../../src/store/compaction/file-access.ts'
 
 export const FOLDER = join(import.meta.dirname, '../../../../test/vectors/rules')
 

@@ -1,7 +1,7 @@
 /** Brings all jobs to their end, and checks that nothing is left of them. */
 import { encodeQueues } from '../../../../src/services/queues/snapshot.ts'
+import { countLinks } from '../../../../src/services/queues/steps/links.ts'
 import type { Queues } from '../../../../src/services/queues/types.ts'
-import { countLinks } from '../../../../src/services/queues/workflows/links.ts'
 import type { JobRecord } from '../../ledger/jobs/records.ts'
 import { fail } from '../../ledger/records.ts'
 import { drop, retry, signal } from './acts.ts'

@@ -100,3 +100,13 @@ function readUpTo(path: string, most: number): Buffer {
     closeSync(file)
   }
 }
+
+export function hasUsersIn(definitions: string): boolean {
+  try {
+    return Object.keys(readDefinitionsFile(definitions).users ?? []).length > 0
+  } catch (error) {
+    // The listener reports it.
+    if (error instanceof DefinitionsError) return true
+    throw error
+  }
+}

@@ -4,10 +4,10 @@
  */
 
 import type { Client } from '../../../client/client.ts'
+import type { Methods } from '../../../http/rpc/methods.ts'
+import { Semaphore } from '../../../http/rpc/semaphore.ts'
 import { endedBy } from '../../../platform/base/waiting.ts'
 import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
-import type { Methods } from '../../../rpc/methods.ts'
-import { Semaphore } from '../../../rpc/semaphore.ts'
 import { createHandlers, SERVICE_QUEUES } from '../../services/index.ts'
 import { type Handler, keyOf, type Reply } from '../../services/request.ts'
 import { RPC_QUEUE } from '../../services/rpc-handler.ts'

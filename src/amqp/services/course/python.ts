@@ -3,10 +3,10 @@
  * a Python int is a bigint, and a Python float is a number.
  */
 import { isInteger, parse } from 'lossless-json'
+import { scanJson } from '../../../http/rpc/json-scan.ts'
 import { decodeBody } from '../../../protocol/body-text.ts'
 import { escapeUnit } from '../../../protocol/escape.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { scanJson } from '../../../rpc/json-scan.ts'
 
 /** Python's own limit. Converting longer integers takes too much time. */
 const MAX_DIGITS = 4300

@@ -1,8 +1,8 @@
 /** The work of `compasso verify` on a backup, and of `compasso restore --check`. */
-import { checkBackup } from '../../../backup/check.ts'
-import { type Backup, openBackup } from '../../../backup/format.ts'
-import { requireFittingSecret } from '../../../backup/keys.ts'
-import { readArchive } from '../../../backup/unpack.ts'
+import { checkBackup } from '../../../maintenance/backup/check.ts'
+import { type Backup, openBackup } from '../../../maintenance/backup/format.ts'
+import { requireFittingSecret } from '../../../maintenance/backup/keys.ts'
+import { readArchive } from '../../../maintenance/backup/unpack.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { keyOfSecret } from '../../../platform/config/secret.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'

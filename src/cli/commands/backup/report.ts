@@ -1,7 +1,7 @@
 /** What the commands say about a backup, and about their progress. */
 
-import type { Stage } from '../../../backup/check.ts'
-import { type Backup, sizeOf } from '../../../backup/format.ts'
+import type { Stage } from '../../../maintenance/backup/check.ts'
+import { type Backup, sizeOf } from '../../../maintenance/backup/format.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { describeLosses, unacknowledged } from '../../../protocol/losses.ts'
 import { say } from '../../terminal/output.ts'

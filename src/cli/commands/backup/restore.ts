@@ -1,10 +1,10 @@
 /** The work of `compasso restore`: it installs a backup, and says what that brings back. */
 
 import { existsSync } from 'node:fs'
-import type { TargetLog } from '../../../backup/checkpoint.ts'
-import { type Backup, openBackup } from '../../../backup/format.ts'
-import { restoreArchive, restoreBackup } from '../../../backup/restore.ts'
-import { LogUnreachable } from '../../../new-log/begin.ts'
+import type { TargetLog } from '../../../maintenance/backup/checkpoint.ts'
+import { type Backup, openBackup } from '../../../maintenance/backup/format.ts'
+import { restoreArchive, restoreBackup } from '../../../maintenance/backup/restore.ts'
+import { LogUnreachable } from '../../../maintenance/new-log/begin.ts'
 import { commandAfterStart } from '../../../platform/base/installation.ts'
 import { StartError } from '../../../platform/base/start-error.ts'
 import { readCompose } from '../../../platform/config/compose.ts'

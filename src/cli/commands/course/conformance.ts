@@ -1,13 +1,13 @@
 /** `compasso conformance`: tests any broker against the rules of docs/reference/protocol.md. */
 
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { describeTarget, type Judged, linesFor, summary, toJson } from '../../../course/conformance/report.ts'
-import type { Level } from '../../../course/conformance/rule.ts'
-import type { Target } from '../../../course/conformance/run.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { requireThere } from '../../cluster/probe.ts'
 import { servicesOfGateway } from '../../cluster/services.ts'
+import { describeTarget, type Judged, linesFor, summary, toJson } from '../../course/conformance/report.ts'
+import type { Level } from '../../course/conformance/rule.ts'
+import type { Target } from '../../course/conformance/run.ts'
 import { EXIT, Failure, misuse } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
 import { beforeLeaving } from '../../terminal/signals.ts'
@@ -46,7 +46,7 @@ export function addConformance(program: Command): void {
 
 async function testTemporary({ proxy, level, json }: Options): Promise<number> {
   if (proxy !== undefined) throw misuse(`--proxy needs a broker — ${commandName()} conformance --help`)
-  const { launchTemporary } = await import('../../../cluster/temporary/cluster.ts')
+  const { launchTemporary } = await import('../../../run/launcher/temporary/cluster.ts')
   say('starting a temporary cluster')
   const cluster = launchTemporary()
   const remove = async (): Promise<void> => {
@@ -84,8 +84,8 @@ function readUrl(text: string): string {
 async function conformance(target: Target, json: boolean): Promise<number> {
   await requireThere('broker', [target.broker])
   if (target.proxy !== null) await requireThere('proxy', [target.proxy])
-  const { rulesOf } = await import('../../../course/conformance/rules/index.ts')
-  const { runRules } = await import('../../../course/conformance/run.ts')
+  const { rulesOf } = await import('../../course/conformance/rules/index.ts')
+  const { runRules } = await import('../../course/conformance/run.ts')
   const rules = rulesOf(target.level)
   const width = Math.max(...rules.map(({ id }) => id.length))
   const judged: Judged[] = []

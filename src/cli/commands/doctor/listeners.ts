@@ -1,10 +1,9 @@
 /** The checks of `doctor` that concern the AMQP listeners: their standing, their port and their certificates. */
 
-import { tryPort } from '../../../cluster/checks.ts'
-import { reachable } from '../../../cluster/plan.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { readCompose } from '../../../platform/config/compose.ts'
 import type { Config } from '../../../platform/config/config.ts'
+import { reachable } from '../../../platform/config/peers.ts'
 import { getJson } from '../../../platform/net/http.ts'
 import { inspectCertificate } from '../../../platform/net/tls-files.ts'
 import { isLoopback } from '../../../platform/process/open-ports.ts'
@@ -18,6 +17,7 @@ import {
 } from '../../../protocol/listener-health.ts'
 import { HEALTH_OFFSETS } from '../../../protocol/ports.ts'
 import { describeSeparate, type Separate } from '../../../protocol/separate-broker.ts'
+import { tryPort } from '../../../run/launcher/checks.ts'
 import { type FoundListener, findListeners } from '../../cluster/listeners.ts'
 import { hasNodes, starterOf } from '../../cluster/starting.ts'
 import { describeListener } from '../status/listeners.ts'

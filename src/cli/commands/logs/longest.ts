@@ -1,7 +1,7 @@
 /** Chooses the files that have all lines of a cluster: the newest snapshot's segments, and the longest live files. */
 import { join } from 'node:path'
-import { ARCHIVE, archivedOf, type Manifest, manifestName, type Segment } from '../../../compaction/manifest.ts'
 import { commandName } from '../../../platform/base/installation.ts'
+import { ARCHIVE, archivedOf, type Manifest, manifestName, type Segment } from '../../../store/compaction/manifest.ts'
 import { offsetAfter, readRangeOfPath } from '../../../store/files/lines.ts'
 import { type Folder, fingerprintOf, readFolders, serversIn } from '../../../store/files/server-folders.ts'
 import { Failure } from '../../failure.ts'

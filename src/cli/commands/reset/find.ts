@@ -5,9 +5,9 @@
 
 import { readdir, readFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import { ARCHIVE, isArchiveName } from '../../../compaction/manifest.ts'
 import { KEY_FOLDERS } from '../../../platform/keys/client-keys.ts'
 import { parseClusterKey } from '../../../platform/keys/cluster-key.ts'
+import { ARCHIVE, isArchiveName } from '../../../store/compaction/manifest.ts'
 import { BUILTIN_CHECKPOINT_FILE, LOG_CHECKPOINT_FILE, restoredPath } from '../../../store/directory/format.ts'
 import { hasMarker } from '../../../store/directory/marker.ts'
 import { serversIn } from '../../../store/files/server-folders.ts'

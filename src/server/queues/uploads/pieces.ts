@@ -3,7 +3,7 @@
  * reads the piece from the files, and checks that the piece belongs to the named message or result, and that neither
  * was erased or has expired.
  */
-import { archivedOf, type Manifest } from '../../../compaction/manifest.ts'
+
 import { readHead } from '../../../core/records/head.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { refuse } from '../../../protocol/errors.ts'
@@ -11,6 +11,7 @@ import { type Large, PIECES_LOG } from '../../../protocol/large.ts'
 import { pieceIn } from '../../../protocol/piece.ts'
 import { findQueue } from '../../../services/queues/fields.ts'
 import type { QueueState } from '../../../services/queues/types.ts'
+import { archivedOf, type Manifest } from '../../../store/compaction/manifest.ts'
 import { lineAt } from '../../../store/files/lines.ts'
 import { readAgainIfMoved } from '../../../store/files/moved.ts'
 import { Refused } from '../../own-request.ts'

@@ -1,47 +1,45 @@
-/**
- * The server's half of the feature *workflows*. A running job, the parent, waits for the jobs that it has added, its
- * steps, with the long poll `step:wait`. The server adds the results of the ended steps from its files, or parks the
- * request in the broker until a step ends.
- */
-import { LIMITS } from '../../../protocol/limits.ts'
-import type { EndedSteps } from '../../../protocol/steps.ts'
+/** The server's half of the feature *records*: it completes the pages of `workflow:record` from its files. */
+import { refuse } from '../../../protocol/errors.ts'
+import type { RecordEntry, RecordPage } from '../../../protocol/records.ts'
 import { damage, isLostJob } from '../../../services/queues/damage.ts'
+import { loseSteps } from '../../../services/queues/steps/wait.ts'
 import type { Queue } from '../../../services/queues/types.ts'
 import type { WORKFLOWS } from '../../../services/queues/workflows/index.ts'
-import { loseSteps, waitForSteps } from '../../../services/queues/workflows/wait.ts'
+import { readRecord } from '../../../services/queues/workflows/read.ts'
 import { answer, type ReplyTo } from '../../clients/replies.ts'
-import { fieldsOf, replierFor, waitOf, withQueue } from '../answering.ts'
+import { Refused } from '../../own-request.ts'
+import { fieldsOf, replierFor, withQueue } from '../answering.ts'
 import type { FeatureHost, ServerHalf } from '../feature.ts'
 import { checkReadsLarge } from '../read-replies.ts'
-import { completeSteps } from './ended-steps.ts'
+import { completeRecord } from './entries.ts'
 
-/** How often a parent is told of a deadlock, or of a step whose last lease has run out, ms. */
-const REPEAT_MS = 1000
+const LOST = refuse('lease_lost', "a line of the workflow's record is lost")
+
+const isErased = ({ state }: RecordEntry): boolean => state === 'erased'
 
 export function serveWorkflows(host: FeatureHost): ServerHalf<typeof WORKFLOWS> {
-  const { state, completion, waking, now } = host
-  // A parent occupies a worker, so it must not wait behind the reads of those who wait for their jobs.
+  const { state, completion } = host
+  // A replay occupies a worker, so it must not wait behind the reads of those who wait for their jobs.
   const replyFromFiles = host.createLane()
 
-  const replyToParent = (replyTo: ReplyTo, queue: Queue, data: EndedSteps, stale: boolean): void => {
-    const { n, lease, after } = fieldsOf(replyTo)
-    if (data.after === Number(after ?? 0)) {
-      // What the cursor `after` does not count is in every answer, so it must not end the wait at once.
-      const waitMs = Math.min(waitOf(replyTo), data.ended.length > 0 || data.deadlock ? REPEAT_MS : LIMITS.waitMs)
-      const parent = { queue, n: Number(n), lease: Number(lease), after: data.after }
-      return answer(replyTo, { data, stale, ...(waitMs > 0 && { park: waking.parkParent(parent, waitMs, now()) }) })
-    }
-    // Q96: no later attempt could read a lost line either, so the parent dies.
-    const dieIfLost = async (error: Error): Promise<never> => {
-      if (isLostJob(state.storage, queue, Number(n))) await host.ask(damage.name, { queue: queue.name, jobs: [n] })
-      throw error
-    }
+  const replyWithRecord = (replyTo: ReplyTo, queue: Queue, page: RecordPage, stale: boolean): void => {
+    if (page.entries.length === 0) return answer(replyTo, { data: page, stale })
     replyFromFiles(replyTo, stale, async (upTo) => {
-      const { reply, lost } = await completeSteps(completion, state, data, upTo).catch(dieIfLost)
-      checkReadsLarge(replyTo, reply.ended)
+      const { reply, lost } = await completeRecord(completion, state, queue, page, upTo)
+      const isReplay = queue.isWorkflow && fieldsOf(replyTo).lease != null
+      // Q96: no later replay could read a lost line either, so the workflow dies, which its parent and its waiters
+      // learn.
+      if (isReplay && reply.entries.some(isErased) && isLostJob(state.storage, queue, page.n)) {
+        await host.ask(damage.name, { queue: queue.name, jobs: [page.n] })
+        throw new Refused(LOST)
+      }
+      checkReadsLarge(
+        replyTo,
+        reply.entries.map(({ n = page.n, large }) => ({ n, large })),
+      )
       if (lost.length > 0) await host.ask(loseSteps.name, { queue: queue.name, steps: lost })
       return reply
     })
   }
-  return { replies: [replierFor(waitForSteps, withQueue(state, replyToParent))], tasks: {} }
+  return { replies: [replierFor(readRecord, withQueue(state, replyWithRecord))], tasks: {} }
 }

@@ -6,8 +6,8 @@ import { type ErrorCode, quote, type Reason, refuse } from '../../../protocol/er
 import { LEVELS, type LevelState } from '../../../protocol/levels.ts'
 import type { Refused } from '../../../protocol/service.ts'
 import { shellWord } from '../../../protocol/shell.ts'
+import { isInherited, withAncestors } from '../steps/links.ts'
 import type { Queue, QueueState, Queues } from '../types.ts'
-import { isInherited, withAncestors } from '../workflows/links.ts'
 
 export const needsConversion = ({ isWorkflow, workflows, waits }: Queue): boolean =>
   !isWorkflow && (workflows.size > 0 || waits !== undefined)

@@ -4,12 +4,12 @@
  * on if it has begun a step or wait after that outcome.
  */
 import { NEVER } from '../job.ts'
-import { endLastLease, makeFinal } from '../records/going-on.ts'
-import { recordsFor } from '../records/rows.ts'
+import { isDeadInLease } from '../steps/inheritance.ts'
+import { isInherited, keepFailure } from '../steps/links.ts'
 import type { Queue, QueueEvent, Queues, Step } from '../types.ts'
 import { wake } from '../waits/parking.ts'
-import { isDeadInLease } from '../workflows/inheritance.ts'
-import { isInherited, keepFailure } from '../workflows/links.ts'
+import { endLastLease, makeFinal } from '../workflows/going-on.ts'
+import { recordsFor } from '../workflows/rows.ts'
 
 /**
  * The job's steps must not be packed.

@@ -15,7 +15,7 @@
  * - `growing_backlog`: the number of waiting jobs has kept rising for a minute.
  * - `dead_jobs`, `deadlock` (deadlocks.ts), and `hidden_namesake`: an AMQP queue gets this queue's messages.
  * - `damaged_jobs`: jobs are dead because their messages are lost (damage.ts).
- * - `diverged`: the replays of workflows have left their recorded paths (records/outcomes.ts).
+ * - `diverged`: the replays of workflows have left their recorded paths (workflows/outcomes.ts).
  * - `unconverted`: a plain queue has jobs with steps, waits or signals (conversion/kept.ts).
  */
 

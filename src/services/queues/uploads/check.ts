@@ -12,8 +12,8 @@ import { prepareMany } from '../enqueue.ts'
 import { isAtLimit } from '../feed.ts'
 import { jobField, leaseField, listOf, mapOf } from '../fields.ts'
 import { channelField, jobFields } from '../job-request.ts'
+import { wouldStoreSteps } from '../steps/add.ts'
 import type { QueueState } from '../types.ts'
-import { wouldStoreSteps } from '../workflows/add.ts'
 
 const { key, dedupe, delay_ms, due, priority } = jobFields
 const PLACEHOLDER = new Payload('null')

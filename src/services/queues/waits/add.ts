@@ -45,10 +45,10 @@ import {
   needsWorkflows,
   withdrawField,
 } from '../request-hooks.ts'
+import { describeLostParent, isJobInLease } from '../steps/line.ts'
+import { countEnds } from '../steps/links.ts'
 import { waitEvent } from '../stored-events.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
-import { describeLostParent, isJobInLease } from '../workflows/line.ts'
-import { countEnds } from '../workflows/links.ts'
 import { endDueWaits, openWaitsOf } from './ending.ts'
 import { endSignalledWaits } from './plain-parents.ts'
 import { mayWait, refuseForShare } from './shares.ts'

@@ -3,8 +3,9 @@
  * replay gets them. An outcome's *end position*, the stored field `end`, is its place there, from 1. This file also has
  * what a take and a retry do to the waits of a workflow. It moves no job within its queue; parking.ts does that.
  */
+
+import { countEnds } from '../steps/links.ts'
 import type { Job, Queue, Queues } from '../types.ts'
-import { countEnds } from '../workflows/links.ts'
 import { unpackSteps } from './step-packing.ts'
 import type { Parking, Wait } from './tables.ts'
 

@@ -2,8 +2,9 @@
  * What signals, retries and deaths do to the waits of a *plain parent*, a job of a plain queue. Stored events need these
  * rules until the queue is converted (../conversion/README.md).
  */
+
+import { voidIfLost } from '../steps/links.ts'
 import { DEAD, type Job, type Queue, type Queues } from '../types.ts'
-import { voidIfLost } from '../workflows/links.ts'
 import { endByTime, endWait, openWaitsOf } from './ending.ts'
 import { changePackedSteps } from './step-packing.ts'
 import type { Wait } from './tables.ts'

@@ -1,7 +1,7 @@
 /**
  * Stores what the *workflows* of one queue have beyond their steps and waits, as compact sorted rows of numbers. Each
  * row begins with the number of its job. Names are hashes here; the texts and values stay in the stored events, to
- * whose positions the rows refer. ../records/README.md explains the terms. Reads return copies.
+ * whose positions the rows refer. ../workflows/README.md explains the terms. Reads return copies.
  */
 import { Table } from '../packing/table.ts'
 

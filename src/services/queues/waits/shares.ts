@@ -14,8 +14,8 @@
 import { quote, type Refusal, refuse } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { SHARE_OF_FREE } from '../memory-limits.ts'
+import { withAncestors } from '../steps/links.ts'
 import type { Queue, Queues } from '../types.ts'
-import { withAncestors } from '../workflows/links.ts'
 
 /** The budget is this many rows for each job of the setting JOBS_IN_MEMORY (`accepted`). A row takes about 30 bytes. */
 const ROWS_PER_JOB = 6

@@ -33,9 +33,9 @@ import {
   needsWorkflows,
   numberOf,
 } from '../request-hooks.ts'
+import { countEnds } from '../steps/links.ts'
 import { signalEvent } from '../stored-events.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
-import { countEnds } from '../workflows/links.ts'
 import { notedFate, noteFate } from './duplicates.ts'
 import { endDueWaits, endWait, openWaitsOf } from './ending.ts'
 import { wake } from './parking.ts'

@@ -7,8 +7,9 @@
  * Packing saves memory, because a job may sleep for days. A *take* is the request that gets one, and a step is *closed*
  * once it is done or dropped.
  */
+
+import { isClosed, link, setState, unlink, workflowOf } from '../steps/links.ts'
 import type { Job, Queue, Queues, Step, Workflow } from '../types.ts'
-import { isClosed, link, setState, unlink, workflowOf } from '../workflows/links.ts'
 import type { PackedStep } from './packed-steps.ts'
 
 /** Does nothing unless the job has waited, no lease could finish it, and none of its steps can still end. */

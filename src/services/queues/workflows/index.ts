@@ -1,39 +1,32 @@
 /**
- * The entry of the feature *workflows* (../feature.ts). A running job, the *parent*, adds other jobs as its *steps* and
- * waits for their results. The state *links* each open parent to its steps. Begin with links.ts and add.ts.
+ * The entry of the feature *records* (../feature.ts): queues of *workflows*, whose past is final. It builds on steps
+ * and waits, and keeps its rows beside those of the waits (README.md).
  */
-import { type Feature, leasesWith } from '../feature.ts'
+import type { Feature } from '../feature.ts'
 import { withUploads } from '../request-hooks.ts'
 import { strict } from '../strict.ts'
-import { addSteps, applyAddOrAdopt } from './add.ts'
-import { createWorkflows, forgetStepsIn } from './links.ts'
-import { restoreWorkflows, type StoredWorkflows, storeWorkflows } from './stored.ts'
-import { applyLose, loseSteps, waitForSteps } from './wait.ts'
+import { applyAgain, beginAgain } from './again.ts'
+import { readRecord } from './read.ts'
+import { applyRun, storeRun } from './run.ts'
+import { applySkip, skipDeadline } from './skip.ts'
+
+/** The queue's kind, and whether it has tables of records. */
+type StoredRecords = { isWorkflow?: true | undefined; hasRecords?: true | undefined }
 
 /** @internal */
 export const WORKFLOWS = {
-  services: [withUploads(strict(addSteps)), waitForSteps],
-  internalServices: [loseSteps],
-  queueEvents: { lose: applyLose },
-  channelEvents: { add: applyAddOrAdopt },
-  createState: createWorkflows,
+  services: [withUploads(strict(storeRun)), withUploads(strict(beginAgain)), strict(skipDeadline), readRecord],
+  queueEvents: { run: applyRun, again: applyAgain, skip: applySkip },
   snapshot: {
-    // Whether a lease's take had `waits` decides which dead steps go when their parent is done (inheritance.ts).
-    encodeQueue: (queue) => ({ withWaits: leasesWith(queue, 'hasWaits') }),
-    restoreQueue({ leases }, { withWaits = [] }) {
-      for (const n of withWaits) leases.get(n)!.hasWaits = true
+    encodeQueue: ({ isWorkflow, waits }) => ({
+      isWorkflow: isWorkflow || undefined,
+      hasRecords: waits?.records && true,
+    }),
+    restoreQueue(queue, { isWorkflow, hasRecords }) {
+      queue.isWorkflow = isWorkflow === true
+      if (hasRecords) queue.waits!.withRecords()
     },
-    encodeShared(allQueues) {
-      const { head, numbers } = storeWorkflows(allQueues)
-      return { fields: { workflows: head }, numbers }
-    },
-    restoreShared(allQueues, { workflows }, nextNumber) {
-      if (workflows !== undefined) restoreWorkflows(allQueues, workflows, nextNumber)
-    },
+    tablesOf: ({ waits }) => waits?.records?.tables ?? [],
   },
-  // The feature `waits` erases the result of a single step, because it may have taken over that step's link.
-  erase({ queues }, subject) {
-    if (subject.kind === 'channel') forgetStepsIn(queues, subject.channel)
-  },
-  server: { replies: [waitForSteps], tasks: [] },
-} as const satisfies Feature<{ withWaits?: number[] | undefined }, { workflows?: StoredWorkflows | undefined }>
+  server: { replies: [readRecord], tasks: [] },
+} as const satisfies Feature<StoredRecords>

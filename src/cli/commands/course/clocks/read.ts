@@ -3,15 +3,15 @@
  * With `npm start`, each process has its own health port; in containers, the port is the same on every host.
  */
 
-import { type ProcessPlan, planCluster, reachable } from '../../../../cluster/plan.ts'
 import type { Config } from '../../../../platform/config/config.ts'
-import { healthOfPeers } from '../../../../platform/config/peers.ts'
+import { healthOfPeers, reachable } from '../../../../platform/config/peers.ts'
 import { ownClock } from '../../../../platform/net/ask.ts'
 import { getJson } from '../../../../platform/net/http.ts'
 import { healthUrlsOf } from '../../../../platform/net/roster.ts'
 import type { ClockStatus } from '../../../../protocol/clock-status.ts'
 import { readClock } from '../../../../protocol/envelope.ts'
 import { HEALTH_OFFSETS } from '../../../../protocol/ports.ts'
+import { type ProcessPlan, planCluster } from '../../../../run/launcher/plan.ts'
 import { hostOf, isLocal } from '../../../cluster/probe.ts'
 import { type Row, readStatus, stateOf } from '../../../cluster/status.ts'
 

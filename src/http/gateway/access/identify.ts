@@ -1,0 +1,39 @@
+/** Finds the user of a token. Only the servers know the passwords, so they are asked. */
+import { CallError, type Client } from '../../../client/client.ts'
+import { isWeak, readToken } from '../../../platform/keys/tokens.ts'
+import { HttpError } from '../http-error.ts'
+
+/** A valid token is checked again after this time. */
+export const RECHECK_MS = 5000
+const DEADLINE_MS = 5000
+const MAX_REMEMBERED = 10_000
+
+/** @returns null unless the token is valid @throws {HttpError} if no server can tell */
+export type Identify = (token: string | undefined) => Promise<string | null>
+
+/** @param admitsAnonymousAccounts whether the accounts that anonymous clients have made count */
+export function createIdentify(client: Client, admitsAnonymousAccounts: boolean): Identify {
+  const checkedAt = new Map<string, number>()
+  return async (token = '') => {
+    const claims = readToken(token)
+    if (claims === null || claims.expires <= Date.now()) return null
+    // A user has all rights here, and a worker with a limited key must not get them from its callers.
+    if (isWeak(token)) return null
+    const { user } = claims
+    if (performance.now() - (checkedAt.get(token) ?? -RECHECK_MS) < RECHECK_MS) return user
+    const isValid = await client.call('account', { user, token }, { deadlineMs: DEADLINE_MS }).then(
+      (reply) => reply.protected && (admitsAnonymousAccounts || reply.outsider !== true),
+      (error) => {
+        if (!(error instanceof CallError && error.retriable)) return false
+        // Those who are logged in need the console most while the servers are in trouble.
+        if (checkedAt.has(token)) return true
+        throw new HttpError(503, 'no server can check the token now')
+      },
+    )
+    checkedAt.delete(token)
+    if (!isValid) return null
+    if (checkedAt.size >= MAX_REMEMBERED) checkedAt.delete(checkedAt.keys().next().value!)
+    checkedAt.set(token, performance.now())
+    return user
+  }
+}

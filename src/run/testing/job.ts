@@ -1,0 +1,124 @@
+/** A job for a unit test of a handler, which needs no cluster. */
+import { setImmediate } from 'node:timers/promises'
+import { CallError } from '../../client/error.ts'
+import { textOf } from '../../client/error-text.ts'
+import type { Job, PostponeOptions, StepOptions, WaitForOptions, WorkflowJob } from '../../client/queues/types.ts'
+import { refuseJobFields, refuseJobMethods } from '../../client/queues/upgrade/plain-steps.ts'
+import { isInLostBranch, race } from '../../client/queues/workflows/races.ts'
+import { codeOf, RunError } from '../../client/queues/workflows/record.ts'
+import type { RunContext, WorkflowContext } from '../../client/queues/workflows/types.ts'
+
+export type JobFields = Partial<Omit<Job, 'payload'>> & {
+  /** Sees a postponement, before the job throws `postponed`. */
+  postpone?: (ms: number, options?: PostponeOptions) => unknown
+}
+
+/**
+ * Makes a job in its first attempt. Its follow-ups and its progress go nowhere.
+ * @param fields replace the defaults, as in `{ attempt: 3, send: mock.fn() }`
+ */
+export function makeJob<Payload>(payload: Payload, fields: JobFields = {}): WorkflowJob<Payload> {
+  refuseJobFields(fields)
+  const { n = 1, send = (): void => {} } = fields
+  const job: WorkflowJob<Payload> = {
+    n,
+    id: fields.id ?? `job-${n}`,
+    timestamp: fields.timestamp ?? Date.now(),
+    attempt: fields.attempt ?? 1,
+    isLast: fields.isLast ?? false,
+    lease: fields.lease ?? n + 1,
+    channel: fields.channel ?? 'test',
+    key: fields.key,
+    priority: fields.priority ?? 0,
+    meta: fields.meta,
+    payload,
+    message: fields.message ?? '',
+    user: fields.user ?? '',
+    signal: fields.signal ?? new AbortController().signal,
+    send,
+    sendTo: fields.sendTo ?? ((queue, ...rest) => send(queue.name, ...rest)),
+    progress: fields.progress ?? (() => {}),
+    postpone(...given) {
+      fields.postpone?.(...given)
+      throw new CallError('postponed', `job ${n} is postponed by ${given[0]} ms`, true)
+    },
+  }
+  refuseJobMethods(job)
+  return job
+}
+
+export type WorkflowJobFields<Payload = unknown> = Pick<
+  JobFields,
+  'id' | 'n' | 'timestamp' | 'attempt' | 'key' | 'priority' | 'meta' | 'signal' | 'progress'
+> & {
+  /** Stands in for the workers of all steps: what it returns or throws is the step's outcome. */
+  step?: (name: string, queue: { readonly name: string }, payload: unknown, options?: StepOptions) => unknown
+  /** Sees each sleep, which ends when this has. */
+  sleep?: (name: string, ms: number) => unknown
+  /** Returns the value of each signal, or throws its time-out. */
+  waitFor?: (name: string, options?: WaitForOptions) => unknown
+  /** Stands in for all runs: what it returns or throws is the run's outcome. `call` calls the run's own function. */
+  run?: (name: string, call: () => unknown) => unknown
+  /** Sees the next payload. What it returns is what `job.beginAgain` gives, so a handler that returns that ends. */
+  beginAgain?: (payload: Payload) => unknown
+}
+
+/**
+ * Like `makeJob`, for the handler of a workflow. Each run calls its function once, and fails with `run_failed` if that
+ * throws. Its sleeps end at once, and without `step`, its steps are rejected. Without `waitFor`, no signal comes: a
+ * wait loses its race against a sleep, and is rejected otherwise.
+ */
+export function makeWorkflowJob<Payload>(
+  payload: Payload,
+  fields: WorkflowJobFields<Payload> = {},
+): WorkflowContext<Payload> {
+  const { run = (_, call) => call(), step = refuseStep, sleep, waitFor = missSignal, beginAgain, ...others } = fields
+  const { id, n, timestamp, attempt, key, priority, meta, signal, progress } = makeJob(payload, others)
+  let runs = 0
+  /** A branch that has lost `job.race` begins no operation, and gets no outcome. */
+  const unlessLost =
+    <Given extends unknown[]>(operation: (...given: Given) => Promise<unknown>) =>
+    (...given: Given): Promise<never> => {
+      const haltIfLost = (): unknown => isInLostBranch(job) && new Promise(() => {})
+      return (haltIfLost() || operation(...given).finally(haltIfLost)) as Promise<never>
+    }
+  const job: WorkflowContext<Payload> = {
+    id,
+    n,
+    payload,
+    timestamp,
+    attempt,
+    key,
+    priority,
+    meta,
+    signal,
+    progress,
+    waitFor: unlessLost(async (...given: Parameters<typeof waitFor>) => (await waitFor(...given)) ?? null),
+    step: unlessLost(async (...given: Parameters<typeof step>) => step(...given)),
+    sleep: unlessLost(async (name: string, ms: number) => void (await sleep?.(name, ms))),
+    run: unlessLost(async (name: string, fn: (run: RunContext) => unknown) => {
+      const context = { id: `${id}-run-${++runs}`, attempt: 1, signal }
+      try {
+        return await run(name, () => fn(context))
+      } catch (error) {
+        throw new RunError(name, textOf(error), codeOf(error))
+      }
+    }),
+    race: (...branches) => race(job, branches) as never,
+    beginAgain: unlessLost(async (next: Payload) => beginAgain?.(next)),
+  }
+  return job
+}
+
+async function missSignal(name: string): Promise<never> {
+  await setImmediate()
+  throw new TypeError(
+    `the signal ${JSON.stringify(name)} needs a value, as in makeWorkflowJob(payload, { waitFor: () => value })`,
+  )
+}
+
+function refuseStep(name: string): never {
+  throw new TypeError(
+    `the step ${JSON.stringify(name)} needs a result, as in makeWorkflowJob(payload, { step: () => result })`,
+  )
+}

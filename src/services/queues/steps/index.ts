@@ -1,0 +1,39 @@
+/**
+ * The entry of the feature *workflows* (../feature.ts). A running job, the *parent*, adds other jobs as its *steps* and
+ * waits for their results. The state *links* each open parent to its steps. Begin with links.ts and add.ts.
+ */
+import { type Feature, leasesWith } from '../feature.ts'
+import { withUploads } from '../request-hooks.ts'
+import { strict } from '../strict.ts'
+import { addSteps, applyAddOrAdopt } from './add.ts'
+import { createWorkflows, forgetStepsIn } from './links.ts'
+import { restoreWorkflows, type StoredWorkflows, storeWorkflows } from './stored.ts'
+import { applyLose, loseSteps, waitForSteps } from './wait.ts'
+
+/** @internal */
+export const STEPS = {
+  services: [withUploads(strict(addSteps)), waitForSteps],
+  internalServices: [loseSteps],
+  queueEvents: { lose: applyLose },
+  channelEvents: { add: applyAddOrAdopt },
+  createState: createWorkflows,
+  snapshot: {
+    // Whether a lease's take had `waits` decides which dead steps go when their parent is done (inheritance.ts).
+    encodeQueue: (queue) => ({ withWaits: leasesWith(queue, 'hasWaits') }),
+    restoreQueue({ leases }, { withWaits = [] }) {
+      for (const n of withWaits) leases.get(n)!.hasWaits = true
+    },
+    encodeShared(allQueues) {
+      const { head, numbers } = storeWorkflows(allQueues)
+      return { fields: { workflows: head }, numbers }
+    },
+    restoreShared(allQueues, { workflows }, nextNumber) {
+      if (workflows !== undefined) restoreWorkflows(allQueues, workflows, nextNumber)
+    },
+  },
+  // The feature `waits` erases the result of a single step, because it may have taken over that step's link.
+  erase({ queues }, subject) {
+    if (subject.kind === 'channel') forgetStepsIn(queues, subject.channel)
+  },
+  server: { replies: [waitForSteps], tasks: [] },
+} as const satisfies Feature<{ withWaits?: number[] | undefined }, { workflows?: StoredWorkflows | undefined }>

@@ -1,0 +1,133 @@
+/**
+ * The service `workflow:record`, which lists the *entries* of an open job in pages: its runs, steps and waits, in the
+ * order in which they were begun. A replay reads it once, and then answers its handler without further requests. The
+ * state has no names or values, so this file notes for each entry where the server finds them in its files.
+ */
+import { z } from 'zod'
+import { refuse } from '../../../protocol/errors.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import type { RecordEntry, RecordPage } from '../../../protocol/records.ts'
+import { allows, type Rights } from '../../../protocol/rights.ts'
+import type { Refused } from '../../../protocol/service.ts'
+import type { EndedStep } from '../../../protocol/steps.ts'
+import { readService } from '../../define.ts'
+import { omissible, optional } from '../../schema.ts'
+import { mayBeInBacklog } from '../backlog.ts'
+import { isBehind } from '../feed.ts'
+import { findQueue, jobField, lacksQueue, largeField, leaseField, queueField } from '../fields.ts'
+import { NEVER } from '../job.ts'
+import { describeLostParent, isJobInLease } from '../steps/line.ts'
+import { countEnds } from '../steps/links.ts'
+import { endedStepOf } from '../steps/wait.ts'
+import type { Queue, QueueState, Queues } from '../types.ts'
+import { refuseForShare } from '../waits/shares.ts'
+import { GIVE_N_OR_ID, idField, labelOf, namesOneJob, needsWorkflows, numberOf } from './kind.ts'
+import { headOf } from './reopening.ts'
+import { viewRun } from './run.ts'
+import { mayStart } from './running.ts'
+
+/** The waits of one request share a position, so each position has this many values of the cursor. */
+const CURSORS_OF_POSITION = 128
+
+/**
+ * `cursor` is the value of `from` with which a page begins at this entry. `line` is the position of the event with its
+ * name, or 0 for a step. A wait has the hash of its `name`, and the position of its `signal`. A step has its outcome.
+ */
+export type EntrySource = { cursor: number; line: number; name?: number; signal?: number; ended?: EndedStep }
+
+const sources = new WeakMap<RecordEntry, EntrySource>()
+
+/** @internal */
+export const sourceOfEntry = (entry: RecordEntry): EntrySource => sources.get(entry)!
+
+type Listed = { began: number; entry: RecordEntry; source: Omit<EntrySource, 'cursor'> }
+
+function* listRuns(queue: Queue, n: number, now: number): Generator<Listed> {
+  const { round, againAt } = headOf(queue, n)
+  if (round > 0)
+    yield { began: againAt, entry: { kind: 'again', index: round, state: 'done', end: 0 }, source: { line: againAt } }
+  for (const run of queue.waits?.records?.runsOf(n) ?? [])
+    yield {
+      began: run.began,
+      entry: { kind: 'run', index: run.index, ...viewRun(run, now) },
+      source: { line: run.line },
+    }
+}
+
+function* listWaits({ waits }: Queue, n: number): Generator<Listed> {
+  for (const wait of waits?.waitsOf(n) ?? []) {
+    const { kind, name, index, state, end, until, line } = wait
+    if (state === 'void') continue
+    const entry = { kind, index, state, end, ...(until < NEVER && { until }) }
+    yield { began: line, entry, source: { line, name, signal: waits!.signalFor(wait) } }
+  }
+}
+
+function* listSteps(allQueues: Queues, queue: Queue, parent: number, rights: Rights | undefined): Generator<Listed> {
+  for (const step of queue.workflows.get(parent)?.steps.values() ?? queue.waits?.packedSteps.stepsOf(parent) ?? []) {
+    const { n, name, state, end } = step
+    // An inherited step has a negative name.
+    if (state === 'void' || name < 0) continue
+    const isShown = state === 'erased' || rights === undefined || allows(rights, 'read', step.queue)
+    const ended = state === 'open' ? undefined : endedStepOf(allQueues, step, isShown)
+    const entry: RecordEntry = { kind: 'step', index: 0, state: ended?.state ?? 'open', end, queue: step.queue, n }
+    yield { began: n, entry, source: { line: 0, ...(ended && { ended }) } }
+  }
+}
+
+function pageOf(listed: Listed[], from: number): Pick<RecordPage, 'entries' | 'next'> {
+  const entries: RecordEntry[] = []
+  let cursor = 0
+  for (const { began, entry, source } of listed.sort((a, b) => a.began - b.began)) {
+    cursor = Math.max(cursor + 1, began * CURSORS_OF_POSITION)
+    if (cursor < from) continue
+    if (entries.length === LIMITS.historyItems) return { entries, next: cursor }
+    sources.set(entry, { ...source, cursor })
+    entries.push(entry)
+  }
+  return { entries, next: null }
+}
+
+/**
+ * @contract workflow:record
+ * The protocol describes [the entries, and how a worker replays them](protocol.md#workflows). The job may also be in a
+ * plain queue. A page has up to 1,000 entries, and ends early if their values are large. Ignore a reply that is
+ * `stale`. For a job that is not open, the answer is `not_found` with the reason `not_open`.
+ *
+ * With `lease`, a limited key needs `--work` instead of `--read`. The answer is then `lease_lost` if the job has left
+ * that lease, and `full` if the servers have no memory for another workflow to start; postpone that job.
+ */
+export const readRecord = readService({
+  // `completeRecord` in server/queues/workflows/entries.ts adds the names and values from the files.
+  name: 'workflow:record',
+  summary: 'The runs, steps and waits of an open job, with their outcomes, in pages.',
+  largeReplies: true,
+  schema: z
+    .object({
+      queue: queueField,
+      n: omissible(jobField),
+      id: idField,
+      lease: omissible(leaseField),
+      from: optional(0, Number.MAX_SAFE_INTEGER, 'the value of `next` in the previous page'),
+      large: largeField,
+    })
+    .refine(namesOneJob, GIVE_N_OR_ID),
+  needs: ({ queue, lease }) => (lease == null ? { read: [queue] } : { work: [queue] }),
+  read(request, state: QueueState, now, rights): { data: RecordPage } | Refused {
+    const { lease } = request
+    const allQueues = state.queues
+    const queue = findQueue(state, request.queue)
+    if (queue === undefined) return lacksQueue(request.queue)
+    if (request.id != null && !queue.isWorkflow) return needsWorkflows(queue, 'id')
+    const n = numberOf(allQueues, queue, request)
+    if (lease != null && !isJobInLease(queue, n, lease))
+      return { refusal: refuse('lease_lost', describeLostParent({ queue: queue.name, n, lease })) }
+    if (!queue.jobs.has(n) && !(isBehind(queue) && mayBeInBacklog(queue, n)))
+      return { refusal: refuse('not_found', `${labelOf(request)} is not open, so it has no record`, 'not_open') }
+    if (lease != null && queue.isWorkflow && !queue.waits?.hasWaited(n) && !mayStart(allQueues, queue, n))
+      return { refusal: refuseForShare(queue.name) }
+    const listed = [...listRuns(queue, n, now), ...listWaits(queue, n), ...listSteps(allQueues, queue, n, rights)]
+    const { final, round } = headOf(queue, n)
+    return { data: { n, ...pageOf(listed, request.from ?? 0), ends: countEnds(queue, n), final, round } }
+  },
+})

@@ -1,0 +1,65 @@
+/**
+ * What the retry of a dead *workflow* does to its record, and which retries are refused because they would change a
+ * past from which a handler has gone on (invariants Q101 to Q103 and Q109 in README.md). To *reopen* a failure is to
+ * remove it from the record, so that the replay does that thing anew. steps/cascade.ts restarts the dead steps.
+ */
+import { quote } from '../../../protocol/errors.ts'
+import { keepsFailure, setState, withAncestors } from '../steps/links.ts'
+import type { Queue, Queues, Step } from '../types.ts'
+import { type Head, NO_HEAD } from '../waits/record-tables.ts'
+import { changePackedSteps } from '../waits/step-packing.ts'
+
+export const headOf = ({ waits }: Queue, n: number): Head => waits?.records?.headOf(n) ?? NO_HEAD
+
+const labelOf = (queue: string, n: number): string => `job ${n} of queue ${quote(queue)}`
+
+/** A step that was a workflow has lost its record when it closed, so a new one would repeat all its effects. */
+const wasWorkflow = ({ byName }: Queues, step: Pick<Step, 'queue' | 'state'>): boolean =>
+  (step.state === 'failed' || step.state === 'dropped') && byName.get(step.queue)?.isWorkflow === true
+
+/** @returns why a dead workflow cannot repeat the failure of which it has died, or null */
+export function whyStaysDead(allQueues: Queues, queue: Queue, n: number): string | null {
+  const { cause, final } = headOf(queue, n)
+  if (cause === 0) return null
+  const workflow = labelOf(queue.name, n)
+  if (cause <= final) return `${workflow} has gone on after the failure that it died of, so that failure is final`
+  const step =
+    queue.workflows.get(n)?.ends[cause - 1] ?? queue.waits!.packedSteps.stepsOf(n).find(({ end }) => end === cause)
+  if (step === undefined) return null
+  if (wasWorkflow(allQueues, step))
+    return `${workflow} has died of ${labelOf(step.queue, step.n)}, a workflow that was dropped with its record`
+  return step.state === 'dead' ? whyStaysDead(allQueues, allQueues.byName.get(step.queue)!, step.n) : null
+}
+
+/**
+ * @param skipsCaught whether a step counts too whose failure a plain parent has caught
+ * @returns why a request may not retry this job, or null
+ */
+export function whyFinal(allQueues: Queues, queue: Queue, n: number, skipsCaught: boolean): string | null {
+  if (!queue.isWorkflow && !queue.steps.has(n)) return null
+  for (const job of withAncestors(allQueues, queue, n)) {
+    const step = job.queue.steps.get(job.n)
+    if (step === undefined || !keepsFailure(step) || !(skipsCaught || step.workflow.hasRecord)) continue
+    const parent = labelOf(step.workflow.queue, step.workflow.parent)
+    return `${labelOf(queue.name, n)} has failed for the workflow ${parent}; only a retry of that workflow can repeat it`
+  }
+  return whyStaysDead(allQueues, queue, n)
+}
+
+/** Reopens the failures of a workflow that was dead, apart from its steps that are still dead jobs. */
+export function reopen(allQueues: Queues, queue: Queue, n: number): void {
+  const { waits } = queue
+  if (waits?.records === undefined) return
+  const { records } = waits
+  const { final, cause } = records.headOf(n)
+  if (cause > 0) records.changeHead(n, { cause: 0 })
+  for (const run of records.runsOf(n)) if (run.state === 'failed' && run.end > final) records.deleteRun(run)
+  for (const wait of waits.waitsOf(n))
+    if (wait.state === 'timeout' && wait.end > final) waits.setWait({ ...wait, state: 'void', end: 0 })
+  const reopenStep = (step: Step): void => {
+    const hasFailed = step.state === 'failed' || step.state === 'dropped'
+    if (hasFailed && step.end > final && !wasWorkflow(allQueues, step)) setState(step, 'void')
+  }
+  for (const step of queue.workflows.get(n)?.steps.values() ?? []) reopenStep(step)
+  changePackedSteps(allQueues, queue, n, reopenStep)
+}

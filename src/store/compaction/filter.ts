@@ -1,0 +1,428 @@
+/**
+ * Finds out which lines of each log a compaction keeps. A log consists of "parts": its segments in `archive/`, and the
+ * head of its live file, which is that file's lines up to the compaction. The manifest has a summary of each part, and
+ * only the parts whose summaries may have changed are read. A line stays, has expired, is erased, or is "pinned": it
+ * has expired, but an open job still needs it. The manifest calls pinned lines `held`, and low-water marks `floors`.
+ */
+
+import { lastPosition, positionAt, REFUSALS, SKIPPED } from '../../core/records/lines.ts'
+import { BlockSums } from '../../core/records/sums.ts'
+import { reaches } from '../../protocol/erasure.ts'
+import { authorIn, channelIn, type LogCatalog } from '../../protocol/logs.ts'
+import { type Gap, isInGap, type Loss } from '../../protocol/losses.ts'
+import { CUTS_LOG, type Erasure, isPinned } from '../../protocol/storage.ts'
+import {
+  avoidsCopies,
+  countsPiecesInSegments,
+  erasesRouteLines,
+  splitsSkippedLines,
+  sumsPins,
+} from '../../upgrade/stored-rules.ts'
+import { Authors } from './authors.ts'
+import { dependentLogs, Erasing, PERHAPS, withLosses } from './erasing.ts'
+import { ALL, bytesByOwner, DAY_MS, Expiry, NO_CHANNEL, REFUSED, type RetentionLimits } from './expiry.ts'
+import { BORROWED, chunksOf, chunksUpTo, type FileAccess, type Line, linesIn, offsetBefore } from './file-access.ts'
+import { Leftovers } from './leftovers.ts'
+import { ARCHIVE, archivedOf, type ChannelSummary, type LogPart, type Manifest } from './manifest.ts'
+import { sumOfPins, withoutPins } from './pins.ts'
+import { QueueSpans } from './queue-spans.ts'
+import { findOverflows, type SizedPart } from './sizes.ts'
+import { Tally, type Verdict } from './tally.ts'
+import { KeptUploads } from './uploads.ts'
+
+/** A segment, or the head of a live file, which has no name. `erased` counts lines, whose bytes are among the dead. */
+export type FilteredPart = { path: string; name: string | null; part: LogPart; erased: number; isDamaged?: true }
+
+/** What a build must know of lost lines. The files that it reads are without them already (gaps.ts). */
+export type Damage = {
+  /** The files that lose lines in this compaction, and those lines. */
+  paths: ReadonlySet<string>
+  gaps: readonly Gap[]
+  /** The losses of earlier compactions. */
+  earlier: readonly Loss[]
+  /** The queues of the state. The lines that have made them may be among the lost ones. */
+  queues: readonly [queue: string, channel: string, since: number][]
+}
+
+const NO_DAMAGE: Damage = { paths: new Set(), gaps: [], earlier: [], queues: [] }
+
+export type FilteredLog = {
+  log: string
+  from: number
+  /** The segments, then the head. */
+  parts: FilteredPart[]
+  floors: Map<string, number>
+}
+
+export type FilterOptions = RetentionLimits & {
+  /** The feature level at `position`. */
+  level: number
+  previous: Manifest | null
+  position: number
+  own: readonly string[]
+  erasures: readonly Erasure[]
+  /** With those that no compaction has taken up yet. By default these are `erasures`. */
+  open?: readonly Erasure[]
+  damage?: Damage
+}
+
+type Judge = (line: Line, owner: string, before: Verdict) => Verdict
+
+/** The positions between which a part has the lines of some owners. */
+const spanOf = (owners: readonly ChannelSummary[], part: LogPart): [number, number] => [
+  owners.reduce((min, { first }) => Math.min(min, first), part.last),
+  owners.reduce((max, { last = part.last }) => Math.max(max, last), 0),
+]
+
+export class LineFilter {
+  readonly catalog: LogCatalog
+  readonly logs = new Map<string, FilteredLog>()
+  readonly spans: QueueSpans
+  /** How many lines each erasure has in the files. */
+  readonly counts = new Map<number, number>()
+  /** Null without erasures. */
+  leftovers: Leftovers | null = null
+  readonly authors: Authors
+  readonly uploads: KeptUploads
+  /** For each file and owner, the bytes and lines that have expired in this pass. */
+  readonly expired = new Map<string, Tally>()
+  /** The positions of the messages whose payloads lose a piece in this compaction. */
+  readonly lostPayloads: number[] = []
+  readonly #damage: Damage
+  readonly #access: FileAccess
+  readonly #options: FilterOptions
+  #erasing: Erasing | null = null
+  #discarded: ReadonlySet<number> | null = null
+
+  constructor(access: FileAccess, options: FilterOptions) {
+    const { catalog, previous, own, erasures } = options
+    this.catalog = catalog
+    this.#access = access
+    this.#options = options
+    this.#damage = options.damage ?? NO_DAMAGE
+    this.authors = new Authors(previous)
+    this.uploads = new KeptUploads(catalog, previous, options.holds)
+    this.spans = new QueueSpans(catalog.jobs, previous?.queues ?? [], options.open ?? erasures)
+    const { gaps, queues } = this.#damage
+    if (gaps.length > 0) this.spans.expect(queues.filter(([, , since]) => since > (previous?.position ?? 0)))
+    // A line may depend on those of the files before it.
+    const order = (log: string): number => (log === catalog.pieces.log ? -2 : dependentLogs(catalog).indexOf(log))
+    const logs = [...new Set([...access.logs, ...Object.keys(previous?.files ?? {})])].sort()
+    for (const log of logs.sort((a, b) => order(a) - order(b))) this.#extend(log)
+    this.spans.reach(options.position)
+    if (gaps.length > 0) this.#takeLoss()
+    const filtered = [...this.logs.values()].filter(({ log }) => own.includes(log) && log !== catalog.pieces.log)
+    if (erasures.length > 0) this.#erase(filtered)
+    else if (splitsSkippedLines(options.level)) this.#renewOwners()
+    const overflows = this.#findOverflows(filtered)
+    for (const file of filtered) this.#expire(file, overflows)
+    this.#filterPieces()
+  }
+
+  /** The channel or upload with which a line expires, or ALL. */
+  ownerOf(file: string, line: Line): string {
+    const owner = this.#namedOwnerOf(file, line)
+    if (owner !== ALL || file !== SKIPPED || !splitsSkippedLines(this.#options.level)) return owner
+    return line.log === REFUSALS ? REFUSED : NO_CHANNEL
+  }
+
+  /** K29: a large value goes whole, and the summaries of damaged parts still count their lost lines. */
+  #takeLoss(): void {
+    const { catalog, uploads } = this
+    const { gaps, paths } = this.#damage
+    const ofPieces = gaps.filter(({ log }) => log === catalog.pieces.log)
+    for (const [upload, log, n] of uploads.named) {
+      if (isInGap(gaps, log, n)) uploads.drop(upload)
+      else if (log === catalog.publications && ofPieces.some(({ first, last }) => upload <= last && first <= n))
+        if (this.#piecesOf(n).some((piece) => isInGap(ofPieces, catalog.pieces.log, piece))) this.lostPayloads.push(n)
+    }
+    for (const file of this.logs.values())
+      for (const filtered of file.parts.filter(({ path }) => paths.has(path))) {
+        filtered.isDamaged = true
+        this.#measure(file, filtered, (_, __, same) => same)
+      }
+  }
+
+  /** The positions of the pieces of a message's payload. */
+  #piecesOf(n: number): readonly number[] {
+    const file = this.logs.get(this.catalog.publications)!
+    const filtered = file.parts.find(({ part }) => n <= part.last)
+    const [line] = filtered === undefined ? [] : this.#linesBetween(file, filtered, n, n)
+    return (line && this.catalog.of(file.log).largeValues?.(line.fields)?.[0]?.pieces) ?? []
+  }
+
+  /** Stored summaries may have other owners for the skipped lines without a channel. */
+  #renewOwners(): void {
+    const file = this.logs.get(SKIPPED)
+    for (const filtered of file?.parts ?? [])
+      if (filtered.part.owners.some(({ name }) => name === ALL)) this.#measure(file!, filtered, (_, __, same) => same)
+  }
+
+  #namedOwnerOf(file: string, line: Line): string {
+    const { catalog } = this
+    if (line.log === catalog.jobs.log) return this.spans.channelOf(line)
+    if (file === catalog.pieces.log) return String(catalog.pieces.uploadOf(line.n, line.fields))
+    if (file !== catalog.publications && file !== SKIPPED) return ALL
+    const channel = channelIn(catalog.of(line.log), line.fields)
+    return typeof channel === 'string' ? channel : ALL
+  }
+
+  verdictOf(file: FilteredLog, line: Line, owner: string): Verdict {
+    const { log } = file
+    if (line.log === this.catalog.pieces.log) {
+      if (log !== SKIPPED && this.uploads.keeps(owner)) return 'stays'
+      return this.#erasing?.mayOwnPiece(line) ? PERHAPS : 'expired'
+    }
+    const erasure = this.#erasing?.find(log, line, owner)
+    if (erasure !== undefined) return erasure
+    if (this.#erasing !== null && this.#goesWithAnyErasure(log, line)) return PERHAPS
+    return this.#discarded?.has(line.n) ? 'expired' : this.#verdictOfMarks(file, line.n, owner)
+  }
+
+  /** Lets single lines expire. No mark remembers them, so each build must name them again. It serves only one file. */
+  discard(file: FilteredLog, positions: ReadonlySet<number>): void {
+    this.#discarded = positions
+    for (const filtered of file.parts) this.#measure(file, filtered, (_, __, same) => same)
+  }
+
+  #verdictOfMarks({ log, floors }: FilteredLog, n: number, owner: string): Verdict {
+    if (n > (floors.get(owner) ?? 0) && n > (floors.get(ALL) ?? 0)) return 'stays'
+    return isPinned(this.#options.holds, log, n) ? 'held' : 'expired'
+  }
+
+  /**
+   * Any field of a route may name the subject, such as the key of a binding. The state has the routes that still count.
+   * A skipped line may have the preview of a value that was then stored under another id (H7).
+   */
+  #goesWithAnyErasure(file: string, { n, log, fields }: Line): boolean {
+    const { catalog, erasures, level, own } = this.#options
+    const { onlyForState, largeValues } = catalog.of(log)
+    const mayTell = onlyForState || (file === SKIPPED && largeValues?.(fields)?.length)
+    if (!erasesRouteLines(level) || log === CUTS_LOG || !mayTell) return false
+    return own.includes(log) && erasures.some((erasure) => !erasure.byUser && reaches(erasure, n))
+  }
+
+  /** Calls `visit` for each line of a part from an offset on. It must neither keep the bytes, nor read a part. */
+  readPart(
+    file: FilteredLog,
+    { path, part }: FilteredPart,
+    from: number,
+    visit: (line: Line, owner: string, verdict: Verdict) => void,
+  ): void {
+    for (const chunk of chunksOf(this.#access, path, from, part.bytes, BORROWED))
+      for (const line of linesIn(this.catalog, file.log, chunk)) {
+        const owner = this.ownerOf(file.log, line)
+        visit(line, owner, this.verdictOf(file, line, owner))
+      }
+  }
+
+  /** The lines of a part between two positions, with both. Each is valid until the next one is read. */
+  *#linesBetween({ log }: FilteredLog, { path, part }: FilteredPart, first: number, last: number): Generator<Line> {
+    const from = first <= part.first ? 0 : offsetBefore(this.#access, path, part.bytes, first)
+    for (const chunk of chunksOf(this.#access, path, from, part.bytes, BORROWED))
+      for (const line of linesIn(this.catalog, log, chunk)) {
+        if (line.n > last) return
+        if (line.n >= first) yield line
+      }
+  }
+
+  /** Adds the lines since the last snapshot to the head of a live file. */
+  #extend(log: string): void {
+    const { catalog, previous, position, own } = this.#options
+    const { pieces: segments, from, head, floors } = archivedOf(previous, log)
+    const sums = BlockSums.from(head)
+    const tally = new Tally(this.uploads.bytesOf, head)
+    let { first, last } = head
+    const firstLost = this.#damage.gaps.find((gap) => gap.log === log)?.first ?? Number.POSITIVE_INFINITY
+    const hasFile = this.#access.logs.includes(log)
+    for (const chunk of hasFile ? chunksUpTo(this.#access, log, head.bytes, position, BORROWED) : []) {
+      sums.update(chunk)
+      first ||= positionAt(chunk, 0)
+      last = lastPosition(chunk)
+      for (const line of own.includes(log) ? linesIn(catalog, log, chunk) : []) {
+        if (log === catalog.jobs.log && line.n > firstLost) this.spans.assume(line)
+        if (log === catalog.jobs.log) this.spans.note(line)
+        const owner = this.ownerOf(log, line)
+        if (log === catalog.publications)
+          this.authors.note(owner, authorIn(catalog.of(log), line.fields), line.fields.lineage)
+        this.uploads.note(log, line, owner)
+        tally.add(line, owner, log === SKIPPED && line.log === catalog.pieces.log ? 'expired' : 'stays')
+      }
+    }
+    // Servers differ in which empty files they have.
+    if (last === 0 && from === 0 && !this.#damage.paths.has(`${log}.jsonl`)) return
+    const part = this.#withDead({ ...head, ...sums.encode(), first, last, owners: tally.owners }, tally.dead)
+    const parts: FilteredPart[] = segments.map(({ name, ...part }) => ({
+      path: `${ARCHIVE}/${name}`,
+      name,
+      part,
+      erased: 0,
+    }))
+    parts.push({ path: `${log}.jsonl`, name: null, part, erased: 0 })
+    this.logs.set(log, { log, from, parts, floors: new Map(floors) })
+    if (log === catalog.pieces.log) this.uploads.sizes = bytesByOwner([...segments, part])
+  }
+
+  /** An erasure trusts no summary: it reads every line, except those of uploads. */
+  #erase(files: readonly FilteredLog[]): void {
+    const { catalog, erasures, holds, previous, position } = this.#options
+    const floors = new Map(archivedOf(previous, catalog.publications).floors)
+    const channels = new Set(this.spans.all.map(([, channel]) => channel))
+    const losses = [...this.#damage.earlier, { n: position, gaps: this.#damage.gaps }]
+    const madeAt = new Map<unknown, number>(this.#damage.queues.map(([queue, , since]) => [queue, since]))
+    const facts: Parameters<typeof withLosses>[0] = {
+      hasQueues: (channel) => channels.has(channel),
+      isGone: (channel, n) => n <= (floors.get(channel) ?? 0) && !isPinned(holds, catalog.publications, n),
+      mayHaveWritten: (user, channel, n) => this.authors.mayHaveWritten(user, channel, n),
+      shared: previous?.shared ?? [],
+    }
+    this.#erasing = new Erasing(catalog, erasures, withLosses(facts, catalog, losses, madeAt))
+    for (const { n } of erasures) this.counts.set(n, 0)
+    this.leftovers = new Leftovers(catalog, this.#erasing, erasures, previous)
+    for (const file of files)
+      for (const filtered of file.parts)
+        this.#measure(file, filtered, (line, owner, verdict) => {
+          if (typeof verdict !== 'string' && verdict !== PERHAPS && line.log !== CUTS_LOG)
+            this.counts.set(verdict.n, this.counts.get(verdict.n)! + 1)
+          this.leftovers!.note(file.log, line, owner, typeof verdict !== 'string')
+          // The result of an erased job also loses its pieces if its line stays for the sake of other jobs.
+          for (const { began, job } of catalog.of(file.log).largeValues?.(line.fields) ?? [])
+            if (typeof verdict !== 'string' || this.#erasing!.erasesJob(job)) this.uploads.drop(began)
+          return verdict
+        })
+  }
+
+  #findOverflows(files: readonly FilteredLog[]): Map<string, number> {
+    const { catalog, uploads } = this
+    const sized = (file: FilteredLog, filtered: FilteredPart): SizedPart => ({
+      log: file.log,
+      part: filtered.part,
+      read: (names, visit) => {
+        const owners = filtered.part.owners.filter(({ name }) => names.has(name))
+        for (const line of this.#linesBetween(file, filtered, ...spanOf(owners, filtered.part))) {
+          const owner = this.ownerOf(file.log, line)
+          if (names.has(owner) && this.verdictOf(file, line, owner) === 'stays')
+            visit(owner, line.n, line.end - line.start + uploads.bytesOf(line.n))
+        }
+      },
+    })
+    const parts = files
+      .filter(({ log }) => log === catalog.publications || log === catalog.jobs.log)
+      .flatMap((file) => file.parts.map((filtered) => sized(file, filtered)))
+    const results = uploads.named.filter(
+      ([, log, n, channel]) =>
+        log === catalog.jobs.log && this.#verdictOfMarks(this.logs.get(log)!, n, channel) === 'stays',
+    )
+    return findOverflows(this.#options, parts, results)
+  }
+
+  #expire(file: FilteredLog, overflows: ReadonlyMap<string, number>): void {
+    const { log, parts, floors } = file
+    const published = this.logs.get(this.catalog.publications)?.floors ?? new Map()
+    const all = parts.map(({ part }) => part)
+    const expiry = new Expiry(this.#options, log, all, floors, published, overflows)
+    const expired = this.expired.set(log, new Tally(this.uploads.bytesOf)).get(log)!
+    for (const filtered of parts) {
+      const { part } = filtered
+      const gone = part.held === 0 || sumsPins(this.#options.level) ? expiry.takeUnread(part) : null
+      for (const owner of gone ?? []) expired.addAll(owner)
+      if (gone !== null) {
+        const dead = gone.reduce((sum, { bytes }) => sum + bytes, part.dead - this.#bytesInPieces(log, part, gone))
+        const names = new Set(gone.map(({ name }) => name))
+        const owners = part.owners.filter(({ name }) => !names.has(name))
+        if (dead > part.dead) filtered.part = this.#withDead({ ...part, owners }, dead)
+        if (part.held > 0) this.#reviewPinned(file, filtered)
+        continue
+      }
+      const judge: Judge = (line, owner, before) => {
+        if (before !== 'stays') return before
+        expiry.take(owner, line.n, line.time, line.end - line.start + this.uploads.bytesOf(line.n))
+        const verdict = this.verdictOf(file, line, owner)
+        if (verdict !== 'stays') expired.add(line, owner, verdict === 'held' ? 'held' : 'stays')
+        return verdict
+      }
+      if (this.#trustsSummary(file, part)) this.#measureOldest(file, filtered, expiry.takeUnchanged(part), judge)
+      else this.#measure(file, filtered, judge)
+    }
+  }
+
+  /** How many of the bytes that a part's summary has for these owners are in the log of pieces, and not in the part. */
+  #bytesInPieces(log: string, { last }: LogPart, owners: readonly ChannelSummary[]): number {
+    return log === this.catalog.publications ? this.uploads.bytesIn(owners, last) : 0
+  }
+
+  /** Whether a part's summary is exact, so that lines which expire can be subtracted from it. */
+  #trustsSummary({ log }: FilteredLog, { held, owners }: LogPart): boolean {
+    const { catalog, level, eager } = this.#options
+    const isRoutine = avoidsCopies(level) && !eager && this.#erasing === null
+    // These logs expire only by their channels' policies, never by one for the whole file.
+    const isOfChannels = log === catalog.publications || log === catalog.jobs.log
+    return isRoutine && isOfChannels && held === 0 && owners.every(({ last }) => last !== undefined)
+  }
+
+  /** Gives what `#measure` would, but reads only from these owners' first lines to their first ones that stay (K26). */
+  #measureOldest(file: FilteredLog, filtered: FilteredPart, losing: readonly ChannelSummary[], judge: Judge): void {
+    const { part } = filtered
+    const tally = new Tally(this.uploads.bytesOf, part)
+    const open = new Map(losing.map(({ name, last }) => [name, last!]))
+    for (const line of this.#linesBetween(file, filtered, ...spanOf(losing, part))) {
+      const owner = this.ownerOf(file.log, line)
+      if (!open.has(owner) || this.verdictOf(file, line, owner) !== 'stays') continue
+      const verdict = judge(line, owner, 'stays')
+      tally.judgeOldest(line, owner, verdict)
+      if (verdict === 'stays' || line.n === open.get(owner)) open.delete(owner)
+      if (open.size === 0) break
+    }
+    const owners = tally.owners.sort((a, b) => a.first - b.first)
+    filtered.part = this.withPins(file.log, this.#withDead({ ...part, owners, held: tally.held }, tally.dead))
+  }
+
+  /** After a change of its pinned positions, a part is read only when it may be due for a rewrite (K17). */
+  #reviewPinned(file: FilteredLog, filtered: FilteredPart): void {
+    const { holds, eager, now, level } = this.#options
+    const { name, part } = filtered
+    if (part.pins === sumOfPins(holds, file.log, part)) return
+    const deadAt = part.deadAt || now
+    const inPieces = countsPiecesInSegments(level) ? this.#bytesInPieces(file.log, part, part.owners) : 0
+    const maxDeadBytes = Math.max(
+      part.dead,
+      part.owners.reduce((rest, { bytes }) => rest - bytes, part.bytes + inPieces),
+    )
+    const mayBeDue = eager || name === null || 2 * maxDeadBytes >= part.bytes || now - deadAt >= DAY_MS
+    if (mayBeDue) this.#measure(file, filtered, (_, __, same) => same)
+    else filtered.part = { ...withoutPins(part), deadAt }
+  }
+
+  /** Adds the checksum of the pinned positions to a part whose pinned lines have just been counted. */
+  withPins(log: string, part: LogPart): LogPart {
+    const { level, holds } = this.#options
+    return !sumsPins(level) || part.held === 0 ? withoutPins(part) : { ...part, pins: sumOfPins(holds, log, part) }
+  }
+
+  /** Call this after all other lines have been judged. Only an erasure reads a part, and only if some of it stays. */
+  #filterPieces(): void {
+    const file = this.logs.get(this.catalog.pieces.log)
+    if (file === undefined) return
+    for (const [upload, log, n, channel] of this.uploads.named)
+      if (this.#verdictOfMarks(this.logs.get(log)!, n, channel) === 'expired') this.uploads.drop(upload)
+    for (const filtered of file.parts) {
+      const owners = filtered.part.owners.filter(({ name }) => this.uploads.keeps(name))
+      const dead = owners.reduce((rest, { bytes }) => rest - bytes, filtered.part.bytes)
+      filtered.part = this.#withDead({ ...filtered.part, owners }, dead)
+      if (this.#erasing !== null && dead > 0 && owners.length > 0) this.#measure(file, filtered, (_, __, same) => same)
+    }
+  }
+
+  #withDead(part: LogPart, dead: number): LogPart {
+    return { ...part, dead, deadAt: dead === 0 ? 0 : part.deadAt || this.#options.now }
+  }
+
+  #measure(file: FilteredLog, filtered: FilteredPart, judge: Judge): void {
+    const { part } = filtered
+    const tally = new Tally(this.uploads.bytesOf)
+    this.readPart(file, filtered, 0, (line, owner, verdict) => tally.add(line, owner, judge(line, owner, verdict)))
+    const { owners, dead, held, erased } = tally
+    filtered.part = this.withPins(file.log, this.#withDead({ ...part, owners, held }, dead))
+    filtered.erased = erased
+  }
+}

@@ -1,0 +1,142 @@
+/**
+ * Counts the bytes that each channel and log has gained since the last compaction, and so tells whether another one may
+ * free anything under a retention policy's size limit. A limit thus causes a compaction only by the lines of its own
+ * channel or file (K18).
+ */
+import { NEWLINE } from '../../core/records/lines.ts'
+import { closingQuote } from '../../protocol/bytes.ts'
+import type { LogCatalog } from '../../protocol/logs.ts'
+import type { RetentionPolicies, RetentionPolicy } from '../../protocol/storage.ts'
+import { ALL, bytesByOwner, OVERSHOOT, policyFor, TOLERANCE } from './expiry.ts'
+import { archivedOf, type Manifest } from './manifest.ts'
+import { bytesAboutJobs } from './sizes.ts'
+import { PACES } from './timing.ts'
+
+/** A line's own channel or queue comes before its texts and payloads. */
+const HEAD_BYTES = 4096
+
+export class Growth {
+  readonly manifest: Manifest | null
+  readonly #catalog: LogCatalog
+  readonly #channelOfQueue: Map<string, string>
+  readonly #ofLogs = new Map<string, number>()
+  /** With the lines about their jobs: when those are done, the messages of a backlog may go. */
+  readonly #ofChannels = new Map<string, number>()
+  /** The channels that have grown since `exceeds` has looked at them. */
+  readonly #unjudged = new Set<string>()
+  /** The channels with queues, but without a line about jobs since the snapshot. None of their jobs has ended. */
+  readonly #unworked: Set<string>
+  /** The bytes of pieces for each queue whose first line has not been counted yet. */
+  readonly #ofUnknownQueues = new Map<string, number>()
+  /** Whether jobs may have ended in a channel that the last compaction had to leave above its limit. */
+  #isDraining = false
+  #isExceeded = false
+  /** What the snapshot has, by log and owner. */
+  readonly #sizes = new Map<string, Map<string, number>>()
+  readonly #aboutJobs: Map<string, number>
+
+  constructor(catalog: LogCatalog, manifest: Manifest | null) {
+    this.manifest = manifest
+    this.#catalog = catalog
+    this.#aboutJobs = bytesAboutJobs(catalog, archivedOf(manifest, catalog.jobs.log), manifest?.uploads)
+    this.#channelOfQueue = new Map(manifest?.queues.map(([queue, channel]) => [queue, channel]))
+    this.#unworked = new Set(manifest?.queues.flatMap(([, channel, , until]) => (until === 0 ? channel : [])))
+    for (const [log, { pieces, head }] of Object.entries(manifest?.files ?? {}))
+      this.#sizes.set(log, bytesByOwner([...pieces, head]))
+  }
+
+  /** Whether all lines of a log count for the sizes of their channels. */
+  isByChannel(log: string): boolean {
+    const { publications, jobs, pieces } = this.#catalog
+    return log === publications || log === jobs.log || log === pieces.log
+  }
+
+  /** Takes whole lines of a live file. Those about jobs must come in their order. */
+  add(log: string, lines: Buffer): void {
+    addTo(this.#ofLogs, log, lines.length)
+    const { channel: field, messages } = this.#catalog.of(log)
+    if (field === undefined) return
+    const { jobs, pieces } = this.#catalog
+    const ofChannel = keyOf(field)
+    const ofQueue = keyOf(jobs.queue)
+    for (let start = 0, end = 0; start < lines.length; start = end) {
+      end = lines.indexOf(NEWLINE, start) + 1 || lines.length
+      const line = lines.subarray(start, end)
+      const queue = messages ? null : textAfter(line, ofQueue)
+      const isEarlyPiece = log === pieces.log && queue !== null && !this.#channelOfQueue.has(queue)
+      if (isEarlyPiece) {
+        addTo(this.#ofUnknownQueues, queue, line.length)
+        continue
+      }
+      const name = queue === null ? textAfter(line, ofChannel) : this.#channelOf(queue, log, line)
+      if (name === null) continue
+      addTo(this.#ofChannels, name, line.length)
+      this.#unjudged.add(name)
+      if (log === jobs.log) this.#unworked.delete(name)
+    }
+  }
+
+  /**
+   * Whether a channel or file may have exceeded its limit by size by a quarter, with lines that can go. A channel is
+   * judged only when it has grown, since a change of its policy causes a compaction anyway.
+   */
+  exceeds(policies: RetentionPolicies): boolean {
+    const limits = { catalog: this.#catalog, policies, ownLogPolicy: null }
+    for (const name of this.#unjudged) this.#judge(name, policyFor(limits, this.#catalog.publications, name))
+    this.#unjudged.clear()
+    // The counts do not show what rings, skipped lines or a drained backlog would free. So that is tried once a segment.
+    let inDoubt = 0
+    for (const [log, grown] of this.#ofLogs) {
+      if (grown >= slackUnder(policyFor(limits, log, ALL), this.#sizeOf(log, ALL))) return true
+      if (this.#isDraining || !this.isByChannel(log)) inDoubt += grown
+    }
+    return this.#isExceeded || inDoubt >= PACES.piece
+  }
+
+  #judge(channel: string, policy: RetentionPolicy | null): void {
+    if (!policy?.bytes) return
+    const aboutJobs = policy.countsJobs ? (this.#aboutJobs.get(channel) ?? 0) : 0
+    const size = this.#sizeOf(this.#catalog.publications, channel) + aboutJobs
+    const hasBacklog = size > OVERSHOOT * policy.bytes && !policy.leastMs
+    if (hasBacklog && this.#unworked.has(channel)) return
+    this.#isDraining ||= hasBacklog
+    this.#isExceeded ||= this.#ofChannels.get(channel)! >= slackUnder(policy, size)
+  }
+
+  #sizeOf(log: string, owner: string): number {
+    return this.#sizes.get(log)?.get(owner) ?? 0
+  }
+
+  /** The first line of a new queue names its channel. */
+  #channelOf(queue: string, log: string, line: Buffer): string {
+    const { jobs } = this.#catalog
+    if (log === jobs.log && !this.#channelOfQueue.has(queue)) {
+      const channel = jobs.channelOfNew(JSON.parse(line.toString())) ?? queue
+      this.#channelOfQueue.set(queue, channel)
+      addTo(this.#ofChannels, channel, this.#ofUnknownQueues.get(queue) ?? 0)
+    }
+    return this.#channelOfQueue.get(queue) ?? queue
+  }
+}
+
+/** How much lines of this size may grow before a compaction is due. */
+export const slackUnder = (policy: RetentionPolicy | null | undefined, bytes: number): number =>
+  policy?.bytes
+    ? Math.ceil(Math.max(OVERSHOOT * policy.bytes - bytes, TOLERANCE * policy.bytes))
+    : Number.POSITIVE_INFINITY
+
+function addTo(sums: Map<string, number>, name: string, bytes: number): void {
+  sums.set(name, (sums.get(name) ?? 0) + bytes)
+}
+
+const keys = new Map<string, Buffer>()
+
+/** The bytes before the text of a field. */
+const keyOf = (field: string): Buffer => keys.get(field) ?? keys.set(field, Buffer.from(`,"${field}":"`)).get(field)!
+
+function textAfter(line: Buffer, key: Buffer): string | null {
+  const at = (line.length > HEAD_BYTES ? line.subarray(0, HEAD_BYTES) : line).indexOf(key)
+  if (at === -1) return null
+  const text = line.toString('utf8', at + key.length, closingQuote(line, at + key.length, line.length))
+  return text.includes('\\') ? JSON.parse(`"${text}"`) : text
+}
