@@ -76,7 +76,12 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   library('a wait in an async function swallows its signal', 'workflows/doubts', 'delivery.isLateSignal)', 'false)'),
   library('a new round loses a needless signal', 'workflows/execution', ', ...this.#needless]', ']'),
   library('a signal that was needed is moved', 'workflows/trial', 'await areNeedless(withheld, host)', 'true'),
-  server('Q104: a withdrawn signal is lost', 'workflows/signals', 'waits.addSignal(wait.job, wait.name, taken)', 'null'),
+  server(
+    'Q104: a withdrawn signal is lost',
+    'workflows/signals',
+    'waits.addSignal(wait.job, wait.name, taken)',
+    'null',
+  ),
   server(
     'Q104: a later signal overtakes a withdrawn one',
     'workflows/signals',

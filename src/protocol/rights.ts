@@ -19,7 +19,9 @@ export type AnonymousRights = Rights & { except(name: string): boolean }
 /** What a request needs: for each right, the names of channels, queues or services. `{}` lets every key pass. */
 export type Needs = { readonly [One in Right]?: readonly string[] }
 
-/** The key with which a request came. `rights` is null if it has all. `publicKey` is hex; an anonymous client has none. */
+/**
+ * The key with which a request came. `rights` is null if it has all. `publicKey` is hex; an anonymous client has none.
+ */
 export type Caller = { readonly key: string; readonly rights: Rights | null; readonly publicKey?: string }
 
 /** The most keys of a cluster, and the most patterns of one key, for all its rights together. */

@@ -30,7 +30,9 @@ type StateWithPlugins = OwnState & { plugins: Record<string, unknown> }
 /** Services that only work together. If a plug-in has one of their names or logs, the whole group is switched off. */
 type OptionalGroup<State> = {
   group: { name: string; services: readonly Service<State>[]; watch?: Watch<State> }
-  /** A plug-in with the name of another service of the group replaces only that service. All are essential by default. */
+  /**
+   * A plug-in with the name of another service of the group replaces only that service. All are essential by default.
+   */
   essential?: readonly string[]
 }
 

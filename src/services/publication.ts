@@ -8,8 +8,8 @@ import { Payload } from '../protocol/payload/payload.ts'
 export const PUBLICATIONS = 'publications'
 
 /**
- * The map always has `user` and `message`, because the course's subscribers know nothing of payloads. `large` stands for a
- * payload that is stored in pieces.
+ * The map always has `user` and `message`, because the course's subscribers know nothing of payloads. `large` stands
+ * for a payload that is stored in pieces.
  */
 export function publicationOf(body: Data): Data {
   if (body.payload === undefined && body.large === undefined) return { type: 'publication', ...body }

@@ -114,6 +114,7 @@ export const REMEDIES: Readonly<Record<string, Readonly<Record<string, Scene | E
     'src/cli/commands/doctor/cluster.ts': 'lost node',
     'src/ref/ref.ts': 'lost node',
     'src/services/caps.ts': 'lost node',
+    'src/upgrade/gate.ts': { not: 'it needs the data of old nodes; e2e/operating/gate performs it' },
   },
   'compasso salvage': { '*': 'salvage' },
   'compasso new-log': { 'src/server/server.ts': NEEDS_LOG },

@@ -17,7 +17,9 @@ function markHandled(promise: Promise<unknown>): void {
     outsideRuns(() => queueMicrotask(() => void Promise.prototype.then.call(promise, ignore, ignore)))
 }
 
-/** Marks the promises that this run settles before the next timer as handled. The hook slows every promise meanwhile. */
+/**
+ * Marks the promises that this run settles before the next timer as handled. The hook slows every promise meanwhile.
+ */
 export function ignoreRejections(run: HandlerRun): void {
   if (ignoring.size === 0) unhook = createHook({ settled: markHandled })
   ignoring.set(run, (ignoring.get(run) ?? 0) + 1)

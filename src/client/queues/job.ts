@@ -73,8 +73,8 @@ export const RELEASE_JOB = new Error('the job is given back')
 
 /**
  * How an attempt has ended. `bytes` estimates how much the outcome adds to a stored `queue.finish` request. `cause` is
- * the number of the recorded failure that a workflow has died of, so that a retry repeats that operation. A workflow has
- * `diverged` if its replay cannot follow its record.
+ * the number of the recorded failure that a workflow has died of, so that a retry repeats that operation. A workflow
+ * has `diverged` if its replay cannot follow its record.
  * @internal
  */
 export type Outcome = { job: Attempt; bytes: number } & (

@@ -5,9 +5,9 @@
  * its state.
  *
  * An installation keeps the server's journal, because the events that it has acknowledged may be on no other disk that
- * is left (invariant K9 in src/store/compaction/INVARIANTS.md). The installation is durable before the replica learns of it.
- * Otherwise the replica would acknowledge events after the snapshot, and a restart from the old checkpoint would drop
- * them, because they follow a gap.
+ * is left (invariant K9 in src/store/compaction/INVARIANTS.md). The installation is durable before the replica learns
+ * of it. Otherwise the replica would acknowledge events after the snapshot, and a restart from the old checkpoint would
+ * drop them, because they follow a gap.
  */
 import { readDigest } from '../../protocol/hash.ts'
 import type { Origin } from '../../protocol/replica.ts'

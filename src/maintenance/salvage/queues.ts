@@ -265,7 +265,9 @@ export class QueueRepair {
     return true
   }
 
-  /** The lost line that has made or converted a queue has said that it has workflows. Some later events show that too. */
+  /**
+   * The lost line that has made or converted a queue has said that it has workflows. Some later events show that too.
+   */
   #noteKind(queue: Queue, line: ParsedLine): void {
     const { op, workflow, dedupe } = line.body
     const isOfWorkflow = workflow === true || op === 'run' || op === 'again' || dedupe !== undefined

@@ -3,7 +3,7 @@ import { MARKS } from '../../protocol/stored-definitions.ts'
 import type { Config } from './config.ts'
 import { hasStoredMark } from './stored-marks.ts'
 
-/** Only a container's entry point sets this variable (node/rabbitmq-settings/cluster.ts). */
+/** Only a container's entry point sets this variable (rabbitmq/settings/cluster.ts). */
 export const KEY_OF_COOKIE = 'COMPASSO_KEY_OF_COOKIE'
 
 /** Whether the cluster's key comes from an Erlang cookie. Many are public, because RabbitMQ's clients meet none. */

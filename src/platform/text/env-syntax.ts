@@ -1,4 +1,6 @@
-/** The only reader of `.env`. dotenv knows no line numbers and skips wrong lines in silence, so it gets one at a time. */
+/**
+ * The only reader of `.env`. dotenv knows no line numbers and skips wrong lines in silence, so it gets one at a time.
+ */
 import { parse } from 'dotenv'
 import { NOT_TEXT, readText, TextError } from './decode.ts'
 

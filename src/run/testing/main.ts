@@ -1,6 +1,6 @@
 /**
  * The process of a temporary cluster: the roles of a node, without its console.
- * Its parent (cluster/temporary/cluster.ts) names the folder in DATA_DIR, and runs it there.
+ * Its parent (launcher/temporary/cluster.ts) names the folder in DATA_DIR, and runs it there.
  */
 
 import { StartError } from '../../platform/base/start-error.ts'

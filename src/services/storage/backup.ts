@@ -1,8 +1,9 @@
 /**
  * The internal service by which a finished backup leaves a mark in the replicated state. A mark has the digest of the
  * events that the backup contains, and the backup's time. Its event is ordered after the last event of the backup. So a
- * cluster that has the mark is known to have had every write of that backup (invariant E3 in src/maintenance/backup/README.md). The
- * next backup into the same folder can use that as proof that the cluster continues the old backup.
+ * cluster that has the mark is known to have had every write of that backup (invariant E3 in
+ * src/maintenance/backup/README.md). The next backup into the same folder can use that as proof that the cluster
+ * continues the old backup.
  */
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'

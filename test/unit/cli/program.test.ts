@@ -26,6 +26,7 @@ const pathOf = (command: Command): string =>
 
 /** Those that print no data, or have a form of their own for programs. */
 const NO_JSON = new Set([
+  'listener',
   '',
   'start',
   'node',

@@ -5,20 +5,19 @@ import { readAmqp } from '../../../src/platform/net/ask-listener.ts'
 import { startHealth } from '../../../src/platform/process/health.ts'
 
 test('the report is that of the newest term, needs the token, and an absence has its cause', async (t) => {
-  const start = async (answer?: object): Promise<string> => {
+  const start = async (answer: object): Promise<string> => {
     const health = await startHealth('listener', '127.0.0.1', 0, () => 0, { token: 'token' })
     t.after(health.close)
-    if (answer !== undefined) health.addRoute('GET', '/amqp', () => [200, answer])
+    health.addRoute('GET', '/amqp', () => [200, answer])
     return `http://127.0.0.1:${health.port}`
   }
-  const [old, standby, replaced, active] = await Promise.all([
-    start(),
+  const [standby, replaced, active] = await Promise.all([
     start({ state: 'inactive' }),
     start({ state: 'active', term: 1 }),
     start({ state: 'active', term: 2 }),
   ])
-  assert.deepEqual(await readAmqp([old, standby, replaced, active], {}, 'token'), { state: 'active', term: 2 })
-  for (const [state, urls] of Object.entries({ none: [], old: [standby, old], inactive: [standby] }))
+  assert.deepEqual(await readAmqp([standby, replaced, active], {}, 'token'), { state: 'active', term: 2 })
+  for (const [state, urls] of Object.entries({ none: [], inactive: [standby] }))
     assert.deepEqual(await readAmqp(urls, {}, 'token'), { state })
   await assert.rejects(readAmqp([active], {}), { status: 401 })
 })

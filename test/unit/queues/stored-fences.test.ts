@@ -66,7 +66,7 @@ test('a stored job says how many deaths its publisher has sent', () => {
   assert.deepEqual(withNotes(jobOf(message) as Data, undefined, message), job)
 })
 
-test('the channel of a route with keepsChannel is not marked for deletion when its queue is gone', async () => {
+test('a stored route of a queue that is gone is removed, and that of a deleted queue is read', async () => {
   const [route] = linesOf('listener-routes-3.jsonl')
   const writesFor = async (value: Data): Promise<unknown[]> => {
     const written: unknown[] = []
@@ -80,6 +80,7 @@ test('the channel of a route with keepsChannel is not marked for deletion when i
     return written
   }
   assert.deepEqual(await writesFor(route.value), [{ name: route.name }])
-  const [{ name, value }] = linesOf('listener-routes-4.jsonl')
-  assert.deepEqual(await writesFor({ ...route.value, keepsChannel: undefined }), [{ name, value }])
+  const [{ value }] = linesOf('listener-routes-4.jsonl')
+  const term = { readFresh: async () => ({ routes: [{ value }], next: null }) } as unknown as Term
+  assert.deepEqual(await new SavedRoutes(term).read(), [value])
 })

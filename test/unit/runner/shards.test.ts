@@ -95,8 +95,8 @@ test('every folder of the product has tests, and the table of folders names only
 })
 
 test('a change chooses the tests and the mutants of its folder', () => {
-  const some = ['e2e/backup/a', 'e2e/console/a', 'mutants/backup/a', 'mutants/core/a']
-  assert.deepEqual(ofFolders(some, ['src/maintenance/backup/b.ts']), ['e2e/backup/a', 'mutants/backup/a'])
+  const some = ['e2e/backup/a', 'e2e/console/a', 'mutants/maintenance/backup/a', 'mutants/core/a']
+  assert.deepEqual(ofFolders(some, ['src/maintenance/backup/b.ts']), ['e2e/backup/a', 'mutants/maintenance/backup/a'])
   assert.deepEqual(ofFolders(some, ['test/e2e/console/helper.ts', 'README.md']), ['e2e/console/a'])
 })
 

@@ -56,6 +56,8 @@ async function listed(): Promise<{ directory: string; live: string; segment: str
   await createChannels(server)
   await publish(server, 'kept', 60)
   const { name } = (await cut(server)).manifest.files.publications!.pieces[0]!
+  // A state cache follows. Without one, a start would fold the first lines after the compaction.
+  for (let i = 0; i < 100; i++) await call(server, 'login', { user: `user-${i}` })
   await publish(server, 'kept', 110, 'x'.repeat(30_000))
   const live = join(directory, LIVE)
   const segment = join(directory, 'archive', name)

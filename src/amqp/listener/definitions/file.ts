@@ -52,7 +52,9 @@ export function readDefinitions(path: string, readBytes: () => Buffer): Data {
   }
 }
 
-/** RabbitMQ 3.10 takes comments and trailing commas. A repeated key or a huge number would lose something in silence. */
+/**
+ * RabbitMQ 3.10 takes comments and trailing commas. A repeated key or a huge number would lose something in silence.
+ */
 function parse(text: string, path: string): unknown {
   const top: unknown[] = []
   /** The lists and objects that have begun, each with its latest key. */

@@ -1,4 +1,7 @@
-/** How the queues of a definitions file would run if they were created now, or under the earlier choice (D32), for `amqp check`. */
+/**
+ * How the queues of a definitions file would run if they were created now, or under the earlier choice (D32), for
+ * `amqp check`.
+ */
 
 import { type Policy, rankPolicies, targetOf, withPolicy } from '../policies.ts'
 import type { QueueArguments, QueueSettings } from '../queues/settings.ts'

@@ -1,6 +1,6 @@
 /**
- * Runs a temporary cluster, whose roles share one child process (src/run/testing/main.ts). Whichever of the two processes
- * outlives the other removes the folder.
+ * Runs a temporary cluster, whose roles share one child process (src/run/testing/main.ts). Whichever of the two
+ * processes outlives the other removes the folder.
  */
 import type { ChildProcess } from 'node:child_process'
 import { mkdtempSync } from 'node:fs'

@@ -21,8 +21,8 @@ export function detailsOf(queue: Queue, view: QueueView, now: number): QueueDeta
 }
 
 /**
- * Names the next job if its payload is large and no worker takes it. A worker without `large` may stop at such a job without a
- * warning, and their refused takes leave no trace in the state.
+ * Names the next job if its payload is large and no worker takes it. A worker without `large` may stop at such a job
+ * without a warning, and their refused takes leave no trace in the state.
  */
 export function untakenLarge(queue: Queue, view: QueueView, now: number): Pick<QueueView, 'untaken_large'> {
   const next = nextJobOf(queue)

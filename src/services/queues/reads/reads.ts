@@ -293,9 +293,10 @@ export const noJob = (queue: string, n: number): string => `queue ${quote(queue)
  *
  * With `content`, `item` is missing if the message has expired, or the key lacks `--read` for the queue's channel.
  *
- * With `steps_after: 0`, the server searches for the job's [steps](workflows.md#steps). One request reads at most about 16
- * MiB of messages, and finds up to 100 steps. Send `steps.after` as `steps_after` to continue, or to get newer steps. A
- * limited key gets only the steps that it may read. For `item`, it also needs `--read` for the queue's channel.
+ * With `steps_after: 0`, the server searches for the job's [steps](workflows.md#steps). One request reads at most about
+ * 16 MiB of messages, and finds up to 100 steps. Send `steps.after` as `steps_after` to continue, or to get newer
+ * steps. A limited key gets only the steps that it may read. For `item`, it also needs `--read` for the queue's
+ * channel.
  *
  * With `timeline_after: 0`, an open or closed workflow has a `timeline`. Its `events` are the attempts of its runs, the
  * beginnings of its sleeps and waits, and the arrivals of signals. A page has about 25; send `timeline.next` as

@@ -135,7 +135,8 @@ export const inheritedBy = (workflow: Workflow, step: Step): Step => ({
 export const isInherited = ({ name }: Step): boolean => name < 0
 
 /**
- * Whether a step is dead, and its parent gets its error even if it is dropped (Q101 and Q109 in ../workflows/README.md).
+ * Whether a step is dead, and its parent gets its error even if it is dropped (Q101 and Q109 in
+ * ../workflows/README.md).
  */
 export const keepsFailure = (step: Step): boolean =>
   step.state === 'dead' && (step.isCaught === true || (step.workflow.hasRecord && !isInherited(step)))

@@ -5,7 +5,8 @@
  * A request also says what the handler has done since its last one:
  * - `after` is the number of the last outcome that it has had. A new wait makes the failures up to there final.
  * - `received` is the same for a plain parent, as a list of its dead steps.
- * - `withdraw` names waits that have taken a signal after they had lost a race. They give it to the first wait asked for.
+ * - `withdraw` names waits that have taken a signal after they had lost a race. They give it to the first wait asked
+ *   for.
  *
  * A wait is `void` if it was cancelled, as a time-out is by the retry of the job that has died of it. It keeps its row,
  * and counts as not begun.

@@ -1,6 +1,6 @@
 /**
- * What signals, retries and deaths do to the waits of a *plain parent*, a job of a plain queue. Stored events need these
- * rules until the queue is converted (../conversion/README.md).
+ * What signals, retries and deaths do to the waits of a *plain parent*, a job of a plain queue. Stored events need
+ * these rules until the queue is converted (../conversion/README.md).
  */
 
 import { voidIfLost } from '../steps/links.ts'

@@ -116,7 +116,9 @@ export class Router {
       : `a letter that returned to queue '${inCycle.name}' would close a cycle`
   }
 
-  /** Undefined if a waiting queue has outlived its original queue, as when that was in the memory of an earlier term. */
+  /**
+   * Undefined if a waiting queue has outlived its original queue, as when that was in the memory of an earlier term.
+   */
   get #origin(): Source | undefined {
     return this.#queue.role.waits === undefined ? this.#queue : this.#host.waiting.findSource(this.#originName)
   }

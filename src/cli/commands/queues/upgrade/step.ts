@@ -1,4 +1,6 @@
-/** Names the upgrade step to a script that runs `compasso step`, or `compasso work --strict-steps`. No help lists them. */
+/**
+ * Names the upgrade step to a script that runs `compasso step`, or `compasso work --strict-steps`. No help lists them.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withClient } from '../../../cluster/session.ts'
 import { Failure, misuse } from '../../../failure.ts'
