@@ -63,7 +63,10 @@ export async function readArchive({ name, bytes }: Archive, stage: Stage, target
     throw explain(name, error as Error, hasBegun)
   }
   const text = held.get(HEAD_FILE)?.toString()
-  if (found.size === 0) throw new StartError(`${name} is not a backup: it has no ${HEAD_FILE}`)
+  if (found.size === 0)
+    throw new StartError(
+      `${name} is not a backup: it has no ${HEAD_FILE} — if a backup's tar file is inside, unpack that first`,
+    )
   if (text === undefined) throw new StartError(`the backup in ${name} is incomplete: it has no ${HEAD_FILE}`)
   const backup = await backupOf(name, parseHead(name, text), async (file) => held.get(file) ?? null)
   for (const { name: file, stated } of backup.files) {
@@ -124,7 +127,9 @@ function explain(name: string, error: NodeJS.ErrnoException, hasBegun: boolean):
     return new StartError(`${name} is empty — docker and kubectl pass on their input only with -i`)
   if (error.constructor !== Error || error.syscall !== undefined) return error
   if (!hasBegun)
-    return new StartError(`${name} is not a backup: it does not begin as a tar file does — ${BINARY_ADVICE}`)
+    return new StartError(
+      `${name} is not a backup: it does not begin as a tar file does — unpack a format such as zip, xz or zstd first; ${BINARY_ADVICE}`,
+    )
   if (/truncated|unexpected end/.test(error.message))
     return new StartError(`the backup in ${name} is incomplete: it ends too early`)
   return damaged(name, `it was changed (${error.message.replace(/\.$/, '')}) — ${BINARY_ADVICE}`)

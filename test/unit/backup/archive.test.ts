@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { gunzipSync, gzipSync } from 'node:zlib'
+import { gunzipSync, gzipSync, zstdCompressSync } from 'node:zlib'
 import { createTarPacker, packTar, type TarHeader, unpackTar } from 'modern-tar'
 import { openArchiveFile } from '../../../src/maintenance/backup/archive-file.ts'
 import type { Stage } from '../../../src/maintenance/backup/check.ts'
@@ -156,6 +156,8 @@ test('each kind of wrong input is named, and restores nothing', async (t) => {
     [[await entry(LIVE_FILE, 'x'), END_OF_ARCHIVE], /is incomplete: it has no backup\.json/],
     [[Buffer.from(asText.replaceAll('\n', '\r\n'), 'latin1')], /is damaged.*docker exec -t/],
     [[Buffer.from(`\ufeff${asText}`, 'utf16le')], /does not begin as a tar file does.*PowerShell/],
+    [[zstdCompressSync(FIXTURE)], /does not begin as a tar file does — unpack a format such as zip, xz or zstd first/],
+    [[await entry('backups/backup.tar', 'x'), END_OF_ARCHIVE], /no backup\.json — if a backup's tar file is inside/],
     [[gzipSync(FIXTURE).subarray(0, -4)], /is incomplete: it ends too early/],
     [[gzipSync(FIXTURE).fill(0, gzipSync(FIXTURE).length - 8)], /is damaged.*incorrect data check/],
     [[Buffer.from('Error: No such container')], /is not a backup/],
