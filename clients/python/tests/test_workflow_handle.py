@@ -583,6 +583,8 @@ class Threads(Rules):
         for wrong in (anything, "", 17):
             with self.assertRaisesRegex(TypeError, "must be a text"):
                 flows.start(cast(Any, wrong), None)
+        with self.assertRaisesRegex(TypeError, 'got 17; .*"queue:signal" with queue, n'):
+            flows.signal(cast(Any, 17), "approval")
         with self.assertRaisesRegex(TypeError, "no option 'dedupe'"):
             flows.start("a", None, **cast(Any, {"dedupe": "b"}))
         self.assertIsNone(flows.get("unknown"))

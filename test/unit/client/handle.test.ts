@@ -62,3 +62,8 @@ test('a plain worker asks for no job with waits, and logs once why the cluster k
   assert.deepEqual([sent('queue.take')[0]!.data.waits, warnings.slice(1)], [false, ['convert the queue']])
   assert.match(warnings[0]!, /compasso queue convert NAME/)
 })
+
+test("a job's number in place of a workflow's id names the way to signal a converted job", async (t) => {
+  const { client } = await connectToFake(t, () => ({}))
+  await assert.rejects(client.workflow('q').signal(17 as never, 'approval'), /got 17; .*'queue:signal', \{ queue, n,/)
+})

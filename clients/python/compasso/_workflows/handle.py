@@ -141,8 +141,13 @@ def _time_after(duration: float | timedelta) -> float:
     return math.inf if ms is None else time.monotonic() + ms / 1000
 
 
+# The number as a text would be taken for an id, and a converted job without a `dedupe` has none.
+_BY_NUMBER = '; for the number of a job, use client.queue, or call "queue:signal" with queue, n, name and value'
+
+
 def _checked(id: object) -> str:
     """A missing id would otherwise start a workflow that nobody can find."""
     if isinstance(id, str) and id:
         return id
-    raise TypeError(f'the id of a workflow must be a text that is not empty, such as "order 17", got {id!r}')
+    advice = _BY_NUMBER if isinstance(id, int) else ""
+    raise TypeError(f'the id of a workflow must be a text that is not empty, such as "order 17", got {id!r}{advice}')

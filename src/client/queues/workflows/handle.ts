@@ -115,8 +115,13 @@ function withId(error: CallError, id: string): CallError {
     : new CallError(error.code, description, error.retriable, error.reason)
 }
 
+/** The number as a text would be taken for an id, and a converted job without a `dedupe` has none. */
+const BY_NUMBER =
+  "; for a job's number, use client.queue, or client.call('queue:signal', { queue, n, name, value }) to signal it"
+
 /** @throws {TypeError} because a missing id would otherwise start a workflow that nobody can find */
 function checkedId(id: unknown): string {
   if (typeof id === 'string' && id !== '') return id
-  throw new TypeError(`a workflow's id must be a text that is not empty, such as 'order 17', got ${quote(id)}`)
+  const advice = typeof id === 'number' ? BY_NUMBER : ''
+  throw new TypeError(`a workflow's id must be a text that is not empty, such as 'order 17', got ${quote(id)}${advice}`)
 }
