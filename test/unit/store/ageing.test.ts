@@ -43,9 +43,12 @@ const GUARDED: ServerOptions = {
     ),
 }
 
+/** A start searches the live file for the first line after the compaction, and reads one chunk from there. */
+const OLD_BYTE = 1_300_000
+
 function edit(path: string): void {
   const file = openSync(path, 'r+')
-  writeSync(file, '\u0001', 20_000)
+  writeSync(file, '\u0001', path.endsWith(`/${LIVE}`) ? OLD_BYTE : 20_000)
   closeSync(file)
 }
 
@@ -56,8 +59,6 @@ async function listed(): Promise<{ directory: string; live: string; segment: str
   await createChannels(server)
   await publish(server, 'kept', 60)
   const { name } = (await cut(server)).manifest.files.publications!.pieces[0]!
-  // A state cache follows. Without one, a start would fold the first lines after the compaction.
-  for (let i = 0; i < 100; i++) await call(server, 'login', { user: `user-${i}` })
   await publish(server, 'kept', 110, 'x'.repeat(30_000))
   const live = join(directory, LIVE)
   const segment = join(directory, 'archive', name)
@@ -77,7 +78,7 @@ test('K19: a start reads no old part of an unchanged file, and a read still find
   await (await open(directory, { ...GUARDED, changes })).stop()
   assert.deepEqual(changes.list(), [])
   const server = await open(directory, GUARDED)
-  await assert.rejects(server.store.readable('publications')!.read(0, 30_000), DamageError)
+  await assert.rejects(server.store.readable('publications')!.read(OLD_BYTE, OLD_BYTE + 1), DamageError)
   await server.stop()
   await assert.rejects(open(directory, GUARDED), StartError)
 })
