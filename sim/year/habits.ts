@@ -174,6 +174,13 @@ const OF_JOBS: Record<string, Habit> = {
     await run(node, queue)
     await call(node, 'queue.delete', { queue })
   },
+  async 'converted-queue'(node, queue) {
+    await declare(node, queue)
+    await add(node, queue, { dedupe: queue })
+    await call(node, 'queue:convert', { queue })
+    await finish(node, queue)
+    await call(node, 'queue.delete', { queue })
+  },
   async 'queue-without-policy'(node, queue) {
     await call(node, 'queue.set', { queue })
     await run(node, queue)
