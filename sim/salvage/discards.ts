@@ -1,4 +1,4 @@
-/** The scenes of the rules D9 to D12 in src/maintenance/salvage/README.md: a start after a crash whose last write is unreadable. */
+/** The scenes of the rules N9 to N12 in src/maintenance/salvage/README.md: a start after a crash whose last write is unreadable. */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import { join } from 'node:path'
@@ -42,7 +42,7 @@ function oldGroup(origin: string, seq: number): Buffer {
 }
 
 export const DISCARD_SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>> = {
-  async 'D9, D10: several flipped bits anywhere in the last write are named, and its bytes stay'(folder) {
+  async 'N9, N10: several flipped bits anywhere in the last write are named, and its bytes stay'(folder) {
     const { start, end, first, last, copy } = await crash(folder)
     for (const at of [start, start + 30, start + 150, start + 2000, end - 50, end - 25, end - 4]) {
       const damaged = copy(flipAt(at))
@@ -54,7 +54,7 @@ export const DISCARD_SCENES: Readonly<Record<string, (folder: Folder) => Promise
     }
   },
 
-  async 'D9: any one trace of the last write is enough'(folder) {
+  async 'N9: any one trace of the last write is enough'(folder) {
     const { start, end, first, last, copy } = await crash(folder)
     const commitAt = fs.readFileSync(folder.path(JOURNAL)).lastIndexOf('{"commit"')
     const cases: [change: Change, last: number | null, names: string[]][] = [
@@ -72,7 +72,7 @@ export const DISCARD_SCENES: Readonly<Record<string, (folder: Folder) => Promise
     }
   },
 
-  async 'D9, D10: the lines of a write that has left no trace in the journal are named, and stay'(folder) {
+  async 'N9, N10: the lines of a write that has left no trace in the journal are named, and stay'(folder) {
     const { start, end, first, last, copy } = await crash(folder, { keepsLines: true })
     const damaged = copy((bytes) => bytes.fill('\n', start, end))
     assert.match(await damaged.start(), /They had been stored, and are lost/)
@@ -81,7 +81,7 @@ export const DISCARD_SCENES: Readonly<Record<string, (folder: Folder) => Promise
     assert.match(fs.readFileSync(join(discard!.folder, 'publications.jsonl.damaged'), 'utf8'), /late-0-.*late-2-/s)
   },
 
-  async 'D9: the positions come after those of events that are only in the journal'(folder) {
+  async 'N9: the positions come after those of events that are only in the journal'(folder) {
     const { start, first, last, copy } = await crash(folder)
     const damaged = copy(flipAt(start + 2000))
     fs.truncateSync(damaged.path('publications.jsonl'), 0)
@@ -92,20 +92,20 @@ export const DISCARD_SCENES: Readonly<Record<string, (folder: Folder) => Promise
     )
   },
 
-  async 'D9: the last write may be in the segment before an empty one'(folder) {
+  async 'N9: the last write may be in the segment before an empty one'(folder) {
     const { start, copy } = await crash(folder)
     const damaged = copy(flipAt(start + 2000))
     fs.writeFileSync(damaged.path('private/journal-2.wal'), Buffer.alloc(4096, '\n'))
     assert.match(await damaged.start(), /"late"/)
   },
 
-  async 'D9: a server of a cluster names its last write too'(folder) {
+  async 'N9: a server of a cluster names its last write too'(folder) {
     const { start, first, copy } = await crash(folder, { quorum: 2 })
     const said = await copy(flipAt(start + 2000)).start()
     assert.match(said, new RegExp(`"late", at positions from ${first} on\\. .* unless another server has them`))
   },
 
-  async 'D9, D10: a salvage for other damage names the last write, and keeps the journal'(folder) {
+  async 'N9, N10: a salvage for other damage names the last write, and keeps the journal'(folder) {
     const { start, first, copy } = await crash(folder)
     const damaged = copy(flipAt(start + 2000))
     fs.rmSync(damaged.path('private/server.json'))
@@ -114,7 +114,7 @@ export const DISCARD_SCENES: Readonly<Record<string, (folder: Folder) => Promise
     assert.ok(damaged.aside().includes('journal-1.wal'))
   },
 
-  async 'D10: a start that is repeated leaves one discard, and a later one names nothing'(folder) {
+  async 'N10: a start that is repeated leaves one discard, and a later one names nothing'(folder) {
     const { start, copy } = await crash(folder)
     const damaged = copy(flipAt(start + 2000))
     const checkpoint = fs.readFileSync(damaged.path('private/server.json'))
@@ -125,7 +125,7 @@ export const DISCARD_SCENES: Readonly<Record<string, (folder: Folder) => Promise
     assert.equal(readDiscards(damaged.directory).length, 1)
   },
 
-  async 'D11: discards are few, and end with their age or an erasure'(folder) {
+  async 'N11: discards are few, and end with their age or an erasure'(folder) {
     const { start, copy } = await crash(folder)
     const damaged = copy(flipAt(start + 2000))
     const plant = (number: number, ageMs: number): string => {
@@ -145,7 +145,7 @@ export const DISCARD_SCENES: Readonly<Record<string, (folder: Folder) => Promise
     assert.deepEqual(readDiscards(damaged.directory), [])
   },
 
-  async 'D11: a discard has a limit in bytes'(folder) {
+  async 'N11: a discard has a limit in bytes'(folder) {
     const { start, copy } = await crash(folder)
     const damaged = copy((bytes) => bytes.fill(0, start))
     fs.truncateSync(damaged.path(JOURNAL), MAX_KEPT_BYTES + 2 * start)
@@ -153,7 +153,7 @@ export const DISCARD_SCENES: Readonly<Record<string, (folder: Folder) => Promise
     assert.equal(fs.statSync(join(readDiscards(damaged.directory)[0]!.folder, 'journal-end')).size, MAX_KEPT_BYTES)
   },
 
-  async 'D12: filling, an empty group, and the groups of a recycled file make no discard'(folder) {
+  async 'N12: filling, an empty group, and the groups of a recycled file make no discard'(folder) {
     const { end, copy } = await crash(folder)
     const commits = Number(/.*\{"commit":(\d+)/s.exec(fs.readFileSync(folder.path(JOURNAL), 'utf8'))![1])
     const rests = [

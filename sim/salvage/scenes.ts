@@ -75,7 +75,7 @@ function claim(folder: Folder, user: string, hash: string): number {
 export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>> = {
   ...DISCARD_SCENES,
 
-  async 'D2: a flipped bit in any file is put right in place'(folder) {
+  async 'N2: a flipped bit in any file is put right in place'(folder) {
     withJobs(folder)
     await folder.compact()
     const names = ['publications.jsonl', 'private/server.json', 'archive/manifest-1.json', 'archive/snapshot-1']
@@ -90,7 +90,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.ok(folder.aside().includes('publications.jsonl.damaged') && folder.aside().includes('report.txt'))
   },
 
-  async 'D1, D3: the jobs of a zeroed block are dead and named, and all others stay'(folder) {
+  async 'N1, N3: the jobs of a zeroed block are dead and named, and all others stay'(folder) {
     const jobs = withJobs(folder)
     await folder.stop()
     folder.zero(jobs[20]!)
@@ -107,7 +107,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.equal((await folder.state()).storage.losses?.length, 1)
   },
 
-  async 'D1: a line that can still be read does not count if the damage may be in it'(folder) {
+  async 'N1: a line that can still be read does not count if the damage may be in it'(folder) {
     const jobs = withJobs(folder)
     folder.event('drop', 'q', { jobs: [11] })
     await folder.stop()
@@ -119,7 +119,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.ok(damaged.includes(jobs[5]!) && waiting.includes(44))
   },
 
-  async 'D1: an edit that looks like a flipped bit is named, and undone if the journal has its line'(folder) {
+  async 'N1: an edit that looks like a flipped bit is named, and undone if the journal has its line'(folder) {
     const jobs = withJobs(folder)
     await folder.stop()
     const whole = readFileSync(folder.path('publications.jsonl'))
@@ -135,7 +135,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual(readFileSync(folder.path('publications.jsonl')), whole)
   },
 
-  async 'D1: a blank sector of the state is not taken for a flipped bit'(folder) {
+  async 'N1: a blank sector of the state is not taken for a flipped bit'(folder) {
     folder.setQueue('q')
     const jobs = folder.addJobs('q', 300)
     await folder.compact()
@@ -148,7 +148,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual((await folder.jobs('q')).waiting, jobs)
   },
 
-  async 'D1: without their checksums the lines stay, and the report says so'(folder) {
+  async 'N1: without their checksums the lines stay, and the report says so'(folder) {
     const jobs = withJobs(folder)
     await folder.stop()
     rmSync(folder.path('private/server.json'))
@@ -157,7 +157,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.match(folder.report, /not proven whole/)
   },
 
-  async 'D2: the state cache has what a lost line has done'(folder) {
+  async 'N2: the state cache has what a lost line has done'(folder) {
     const jobs = withJobs(folder)
     const lost = folder.work('q', jobs.slice(0, 5))
     await folder.stop()
@@ -167,7 +167,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual((await folder.jobs('q')).waiting, jobs.slice(5))
   },
 
-  async "D2: a flipped bit of the cluster's key is put right"(folder) {
+  async "N2: a flipped bit of the cluster's key is put right"(folder) {
     withJobs(folder)
     await folder.stop()
     makeClusterKey(folder.keysDir)
@@ -178,7 +178,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.equal(readFileSync(clusterKeyFile(folder.keysDir), 'utf8'), whole)
   },
 
-  async 'D2: after a kill, damage to the last write is told from a torn one'(folder) {
+  async 'N2: after a kill, damage to the last write is told from a torn one'(folder) {
     const jobs = withJobs(folder)
     const lines = readFileSync(folder.path('publications.jsonl'))
     const [start, end] = await folder.kill()
@@ -207,7 +207,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     }
   },
 
-  async 'D2: the journal supplies what a file has lost'(folder) {
+  async 'N2: the journal supplies what a file has lost'(folder) {
     const jobs = withJobs(folder)
     folder.work('q', jobs.slice(0, 5))
     await folder.stop()
@@ -221,7 +221,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual(await folder.jobs('q'), { waiting: jobs.slice(5), damaged: [] })
   },
 
-  async 'D2: a declaration beside the damage stays, and so do the names in registry.json'(folder) {
+  async 'N2: a declaration beside the damage stays, and so do the names in registry.json'(folder) {
     folder.setQueue('q', { attempts: 7 })
     const lost = folder.event('take', 'q', { max: 1 })
     const channel = folder.add('channels', { channel: 'news' })
@@ -234,7 +234,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.ok(channels.has('news'))
   },
 
-  async 'D3, D4: after a lost finish its jobs run again, and later finishes count'(folder) {
+  async 'N3, N4: after a lost finish its jobs run again, and later finishes count'(folder) {
     const jobs = withJobs(folder)
     const lost = folder.work('q', jobs.slice(0, 3))
     folder.work('q', jobs.slice(3, 6))
@@ -246,7 +246,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual(positionsIn(folder.report, /may run again/), without(jobs, jobs.slice(3, 6)))
   },
 
-  async 'D4: a job is named if its finish may have been in the lost end of the journal'(folder) {
+  async 'N4: a job is named if its finish may have been in the lost end of the journal'(folder) {
     const jobs = withJobs(folder)
     const lost = folder.work('q', jobs.slice(0, 3))
     const [start] = await folder.kill()
@@ -258,7 +258,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual(positionsIn(folder.report, /may run again/), jobs)
   },
 
-  async 'D4: after a loss a parent keeps its steps and waits, so that none runs again'(folder) {
+  async 'N4: after a loss a parent keeps its steps and waits, so that none runs again'(folder) {
     const lost = folder.add('channels', { channel: 'news' })
     const { parent, lease } = withParent(folder)
     const first = folder.addStep(parent, lease, 'first')
@@ -287,7 +287,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual(await seen(), before)
   },
 
-  async 'D4: after a loss the failure that a workflow has compensated stays final'(folder) {
+  async 'N4: after a loss the failure that a workflow has compensated stays final'(folder) {
     const lost = folder.add('channels', { channel: 'news' })
     const { made, parent, lease } = withWorkflow(folder)
     const addStep = (name: string, lease: number, after: number): number =>
@@ -307,7 +307,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.equal(queues.byName.get('steps')!.jobs.size, 0)
   },
 
-  async 'D4: a step is named if it lives again because the end of its last lease is left out'(folder) {
+  async 'N4: a step is named if it lives again because the end of its last lease is left out'(folder) {
     const lost = folder.add('channels', { channel: 'news' })
     const { parent, lease } = withWorkflow(folder)
     const charge = folder.addStep(parent, lease, 'charge')
@@ -318,7 +318,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual(positionsIn(folder.report, /queue "steps".*may run again/), [charge])
   },
 
-  async 'D3: a workflow is dead and named if its record needs a lost run'(folder) {
+  async 'N3: a workflow is dead and named if its record needs a lost run'(folder) {
     const { parent, lease } = withWorkflow(folder)
     const lost = folder.event('run', 'q', { jobs: [parent], lease, name: 'book', index: 0, result: 1 })
     folder.event('finish', 'q', { lease, released: [parent] })
@@ -329,7 +329,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual(positionsIn(folder.report, /queue "q" has .* lost/), [parent])
   },
 
-  async 'D3: a queue that is made again has workflows if a later declaration says so'(folder) {
+  async 'N3: a queue that is made again has workflows if a later declaration says so'(folder) {
     const lost = folder.setQueue('q', { workflow: true })
     const [job] = folder.addJobs('q', 1)
     folder.event('retry', 'q', { jobs: [job] })
@@ -341,7 +341,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual([isWorkflow, settings.attempts], [true, 7])
   },
 
-  async 'D4: after a loss a queue is converted, and its leases end'(folder) {
+  async 'N4: after a loss a queue is converted, and its leases end'(folder) {
     const lost = folder.add('channels', { channel: 'news' })
     const { parent, lease } = withParent(folder)
     folder.work('steps', [folder.addStep(parent, lease, 'charge')])
@@ -353,7 +353,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual([isWorkflow, leased, waits?.hasWaited(parent)], [true, 0, true])
   },
 
-  async 'D3: a queue whose conversion is lost keeps the runs of its workflows'(folder) {
+  async 'N3: a queue whose conversion is lost keeps the runs of its workflows'(folder) {
     const { parent, lease } = withParent(folder)
     folder.work('steps', [folder.addStep(parent, lease, 'charge')])
     folder.event('finish', 'q', { lease, released: [parent] })
@@ -366,7 +366,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual([isWorkflow, waits?.records?.countRuns(parent)], [true, 1])
   },
 
-  async 'D4: after a loss a sleep has ended if its job was taken again'(folder) {
+  async 'N4: after a loss a sleep has ended if its job was taken again'(folder) {
     const lost = folder.add('channels', { channel: 'news' })
     const { parent, lease } = withParent(folder)
     const now = NOW - 10
@@ -382,7 +382,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.equal(await ends(), 1)
   },
 
-  async 'D3: a job does not die of a signal beside the damage, which can be sent again'(folder) {
+  async 'N3: a job does not die of a signal beside the damage, which can be sent again'(folder) {
     const { parent, lease } = withParent(folder)
     folder.park(parent, lease, 'go')
     folder.signal(parent, 'go')
@@ -394,7 +394,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.match(folder.report, /Send the signals again/)
   },
 
-  async 'D3: a job is dead and named if its state needs a lost signal'(folder) {
+  async 'N3: a job is dead and named if its state needs a lost signal'(folder) {
     const { parent, lease } = withParent(folder)
     folder.park(parent, lease, 'go')
     const lost = folder.signal(parent, 'early')
@@ -406,7 +406,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.ok(!isParked((await folder.state()).queues.byName.get('q')!, parent, NOW))
   },
 
-  async 'D3: a take that would get other jobs after a loss kills none'(folder) {
+  async 'N3: a take that would get other jobs after a loss kills none'(folder) {
     folder.setQueue('q', { attempts: 1 })
     const [first, second] = folder.addJobs('q', 2)
     const lost = folder.event('drop', 'q', { jobs: [first] })
@@ -418,7 +418,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual((await folder.jobs('q')).waiting, [first, second])
   },
 
-  async 'D3: a queue whose creation is lost is made again with its messages'(folder) {
+  async 'N3: a queue whose creation is lost is made again with its messages'(folder) {
     const lost = [folder.setQueue('idle'), folder.setQueue('busy'), folder.setQueue('again', { from: 'last' })]
     const [idle, busy, again] = ['idle', 'busy', 'again'].map((name) => folder.addJobs(name, 4))
     folder.work('busy', busy!.slice(0, 2))
@@ -432,7 +432,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.match(folder.report, /queue "idle" is made again/)
   },
 
-  async 'D3: no limit refuses a message that was accepted'(folder) {
+  async 'N3: no limit refuses a message that was accepted'(folder) {
     folder.setQueue('q', { limit: 1 })
     const first = folder.add('publications', { channel: 'q', limited: true, payload: 1 })
     const lost = folder.work('q', [first])
@@ -444,7 +444,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual((await folder.jobs('q')).waiting, [first, second, third])
   },
 
-  async 'D3: the jobs of a missing file are dead, and a lost state is made from the lines'(folder) {
+  async 'N3: the jobs of a missing file are dead, and a lost state is made from the lines'(folder) {
     const jobs = withJobs(folder)
     folder.work('q', jobs.slice(0, 5))
     await folder.compact()
@@ -456,7 +456,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual(await folder.jobs('q'), { waiting: [], damaged: jobs.slice(5) })
   },
 
-  async 'D3: the last lines are named as lost if only the state cache shows that they existed'(folder) {
+  async 'N3: the last lines are named as lost if only the state cache shows that they existed'(folder) {
     const jobs = withJobs(folder)
     await folder.stop()
     await folder.keepStateCache()
@@ -467,7 +467,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual(await folder.jobs('q'), { waiting: [], damaged: jobs })
   },
 
-  async 'D5: an erasure whose own line is lost goes on'(folder) {
+  async 'N5: an erasure whose own line is lost goes on'(folder) {
     const jobs = withJobs(folder)
     const lost = folder.add('cuts', { op: 'erase', now: NOW, kind: 'message', message: jobs[0] })
     await folder.stop()
@@ -481,7 +481,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual((await folder.jobs('q')).waiting, jobs.slice(1))
   },
 
-  async 'D5: an erasure counts although the state no longer allows it'(folder) {
+  async 'N5: an erasure counts although the state no longer allows it'(folder) {
     const lost = folder.setQueue('q', { keep_ms: 3_600_000, deletable: true })
     folder.event('delete', 'q')
     const erasure = folder.add('cuts', { op: 'erase', now: NOW, kind: 'channel', channel: 'q', asked: true })
@@ -497,7 +497,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.ok(!channels.has('q'))
   },
 
-  async 'D5: an erasure with a receipt is open again if the files still have its lines'(folder) {
+  async 'N5: an erasure with a receipt is open again if the files still have its lines'(folder) {
     const jobs = withJobs(folder)
     const erasure = folder.add('cuts', { op: 'erase', now: NOW, kind: 'message', message: jobs[0] })
     const proposal = { cut: 1, after: 0, now: NOW, ranks: [1], known: erasure, room: 0, piece: 1, eager: false }
@@ -508,7 +508,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual([open.map(({ n }) => n), receipts], [[erasure], []])
   },
 
-  async 'D5: the journal brings back no line that a snapshot lacks, and its purge stays due'(folder) {
+  async 'N5: the journal brings back no line that a snapshot lacks, and its purge stays due'(folder) {
     const jobs = withJobs(folder)
     folder.add('channels', { channel: 'last' })
     const path = folder.path('publications.jsonl')
@@ -522,7 +522,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.ok(existsSync(folder.path('private/unclean')))
   },
 
-  async 'D6: a lost password locks every account that it may have concerned'(folder) {
+  async 'N6: a lost password locks every account that it may have concerned'(folder) {
     folder.add('logins', { user: 'bot' })
     claim(folder, 'ana', 'old')
     claim(folder, 'eva', 'old')
@@ -536,7 +536,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.match(folder.report, /locked until .*: "ana", "rui"/)
   },
 
-  async 'D6: a password counts without its login, and a user of whom only the name is left is locked'(folder) {
+  async 'N6: a password counts without its login, and a user of whom only the name is left is locked'(folder) {
     const hash = claim(folder, 'ana', 'secret')
     const lost = claim(folder, 'rui', 'secret')
     await folder.stop()
@@ -546,7 +546,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual(Object.fromEntries((await folder.state()).passwords), { ana: 'locked', rui: 'outsider:locked' })
   },
 
-  async 'D6: a lost route locks the AMQP users and permissions that it may have concerned'(folder) {
+  async 'N6: a lost route locks the AMQP users and permissions that it may have concerned'(folder) {
     const seals = createHashSeals(new ClusterKey(Buffer.alloc(32)))
     const term = folder.add('routes', { op: 'hold', now: NOW, name: 'listener', address: '' })
     const store = (...routes: RouteChange[]): number => folder.add('routes', { op: 'set', now: NOW, term, routes })
@@ -569,7 +569,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.match(folder.report, /allow nothing until .*: "ana" in "\/", "eva" in "\/"\./)
   },
 
-  async 'D6: the queue of an AMQP client stays closed to others if its declaration is lost'(folder) {
+  async 'N6: the queue of an AMQP client stays closed to others if its declaration is lost'(folder) {
     const term = folder.add('routes', { op: 'hold', now: NOW, name: 'listener', address: '' })
     const lost = folder.setQueue('mail', { term, keep_ms: 86_400_000 })
     const job = folder.add('publications', { channel: 'mail', term, payload: 1 })
@@ -580,7 +580,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual((await folder.jobs('mail')).waiting, [job])
   },
 
-  async "D6: without the cluster's key, no key admits anybody"(folder) {
+  async "N6: without the cluster's key, no key admits anybody"(folder) {
     withJobs(folder)
     await folder.stop()
     mkdirSync(folder.keysDir)
@@ -598,7 +598,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.ok(!existsSync(join(folder.keysDir, 'cluster.json')))
   },
 
-  async 'D6: a flipped bit gives a key no other rights'(folder) {
+  async 'N6: a flipped bit gives a key no other rights'(folder) {
     withJobs(folder)
     await folder.stop()
     const [publicKey, rights] = [Buffer.alloc(32, 1), { send: ['mail.'], work: [], read: [], manage: [] }]
@@ -611,7 +611,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.match(folder.report, /admits nobody/)
   },
 
-  async 'D7: a folder of several servers is refused, unless it is the last copy'(folder) {
+  async 'N7: a folder of several servers is refused, unless it is the last copy'(folder) {
     const jobs = withJobs(folder)
     await folder.stop()
     folder.zero(jobs[0]!)
@@ -626,7 +626,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.ok(!existsSync(join(folder.dataDir, '.cluster')))
   },
 
-  async 'D8: nothing changes in a folder that is in use, or without consent'(folder) {
+  async 'N8: nothing changes in a folder that is in use, or without consent'(folder) {
     const jobs = withJobs(folder)
     await folder.stop()
     folder.zero(jobs[59]!)
@@ -638,7 +638,7 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.deepEqual(folder.aside(), [])
   },
 
-  async 'D8: no server starts after the deciding moment, and another run completes the work'(folder) {
+  async 'N8: no server starts after the deciding moment, and another run completes the work'(folder) {
     const jobs = withJobs(folder)
     await folder.compact()
     renameSync(folder.directory, join(folder.dataDir, 'salvaged'))
@@ -654,8 +654,8 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
 
 /** These scenes take a plain job that has waited, which no take gets from the level of conversions on. */
 const WITH_PLAIN_PARENTS = [
-  'D4: after a loss a parent keeps its steps and waits, so that none runs again',
-  'D4: after a loss a sleep has ended if its job was taken again',
+  'N4: after a loss a parent keeps its steps and waits, so that none runs again',
+  'N4: after a loss a sleep has ended if its job was taken again',
 ]
 
 export async function runScene(name: string): Promise<void> {
@@ -667,7 +667,7 @@ export async function runScene(name: string): Promise<void> {
   }
 }
 
-/** @param rule such as `D3`  @returns the first failure among that rule's scenes, if there is one */
+/** @param rule such as `N3`  @returns the first failure among that rule's scenes, if there is one */
 export async function trySalvage(rule: string): Promise<string[]> {
   for (const name of Object.keys(SCENES).filter((one) => one.split(':')[0]!.split(', ').includes(rule)))
     try {

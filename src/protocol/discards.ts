@@ -1,6 +1,6 @@
 /**
  * Discards: writes at the end of a journal that a start could not read, and has left out. A crash has torn them before
- * they were confirmed, or damage has destroyed them afterwards. D9 to D12 in salvage/README.md are the rules.
+ * they were confirmed, or damage has destroyed them afterwards. N9 to N12 in salvage/README.md are the rules.
  */
 import { escapeJson } from './escape.ts'
 

@@ -1,4 +1,4 @@
-/** Keeps the names of users closed whose passwords may have been in lost lines (D6). */
+/** Keeps the names of users closed whose passwords may have been in lost lines (N6). */
 import type { Data } from '../../protocol/envelope.ts'
 import { ANONYMOUS_HASH_PREFIX } from '../../services/accounts/account.ts'
 import type { State } from '../../services/index.ts'

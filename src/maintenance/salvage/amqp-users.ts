@@ -1,5 +1,5 @@
 /**
- * Keeps the stored AMQP users closed whom a lost line of `routes.jsonl` may have deleted or restricted (D6). The
+ * Keeps the stored AMQP users closed whom a lost line of `routes.jsonl` may have deleted or restricted (N6). The
  * listener's `definitions/stored/format.ts` writes these routes. A later line replaces a route as a whole, and so does
  * the next start for whatever the variables or the definitions file name.
  */

@@ -1,4 +1,4 @@
-/** Finds the newest state that is whole, from which the fold begins (D2). */
+/** Finds the newest state that is whole, from which the fold begins (N2). */
 
 import { NEWLINE, parseLine } from '../../core/records/lines.ts'
 import { BLOCK_BYTES } from '../../core/records/sums.ts'

@@ -1,5 +1,5 @@
 /**
- * Looks for evidence against the bits that `blocks.ts` has put right (D1). Other damage looks like one flipped bit to
+ * Looks for evidence against the bits that `blocks.ts` has put right (N1). Other damage looks like one flipped bit to
  * one in 32,768 checksums. A correction that is refuted is withdrawn, and its block counts as wrong.
  */
 import { NEWLINE, parseLine, spans } from '../../core/records/lines.ts'

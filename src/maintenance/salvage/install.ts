@@ -1,4 +1,4 @@
-/** Puts a new folder in place of the damaged one (D8). */
+/** Puts a new folder in place of the damaged one (N8). */
 import { renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { syncPathSync } from '../../platform/disk/atomic.ts'
@@ -11,7 +11,7 @@ import { BUILTIN_CHECKPOINT_FILE, restoredPath, salvagedPath } from '../../store
 import { PUBLIC_FILE_NAME } from '../../store/files/check.ts'
 import { namesIn } from './survey.ts'
 
-/** The new folder is made here. If that is interrupted, an erasure deletes it like all that is set aside (D5). */
+/** The new folder is made here. If that is interrupted, an erasure deletes it like all that is set aside (N5). */
 export const stagingOf = (directory: string): string => join(privateFolder(directory), 'damaged-unfinished')
 
 /** Whether the new folder replaces this entry of the old one. */

@@ -65,7 +65,7 @@ export function readJournalRemains(folder: string): JournalRemains {
 }
 
 /**
- * What the unreadable groups show of writes after the last line that a salvage keeps (D9).
+ * What the unreadable groups show of writes after the last line that a salvage keeps (N9).
  * @returns null if no segment ends in such a group
  */
 export function readDiscarded(

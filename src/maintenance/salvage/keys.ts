@@ -1,4 +1,4 @@
-/** Finds damage in the folder of keys, and closes what it concerns (D6). */
+/** Finds damage in the folder of keys, and closes what it concerns (N6). */
 import { rmSync } from 'node:fs'
 import { findDamagedKeys, isRemoved, listFiles, readEntry, removeGrants } from '../../platform/keys/client-keys.ts'
 import { clusterKeyFile, isDamagedKeyFile } from '../../platform/keys/cluster-key.ts'

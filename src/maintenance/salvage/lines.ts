@@ -1,4 +1,4 @@
-/** Reads what is left of one log, and says how far each line can be trusted (D1, D2). */
+/** Reads what is left of one log, and says how far each line can be trusted (N1, N2). */
 import { NEWLINE, type ParsedLine, parseLine, SKIPPED, spans } from '../../core/records/lines.ts'
 import { BLOCK_BYTES } from '../../core/records/sums.ts'
 import type { Gap } from '../../protocol/losses.ts'

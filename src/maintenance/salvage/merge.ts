@@ -51,7 +51,7 @@ export function* mergeLogs({ parts, stored }: Survey, options: MergeOptions): Ge
   /** Gives the journal's events between the last line and `next`. */
   function* fillBefore(next: Anchor | undefined): Generator<Step> {
     const end = next?.n ?? Number.POSITIVE_INFINITY
-    // The journal may still have events that an erasure has removed from the snapshot (D5).
+    // The journal may still have events that an erasure has removed from the snapshot (N5).
     if (position + 1 >= end || (previous?.n ?? 0) < snapshotAt) return
     const { events } = journal
     const isBefore = (anchor: Anchor): boolean => compareStamps(events[nextEvent]!, anchor) < 0

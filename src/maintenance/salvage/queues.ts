@@ -1,5 +1,5 @@
 /**
- * Applies the events of queues after a loss (D3, D4). A stored take names no jobs, so once one line is missing, a take
+ * Applies the events of queues after a loss (N3, N4). A stored take names no jobs, so once one line is missing, a take
  * may get other jobs than it did. Takes are therefore left out, and each event that names jobs is given the lease that
  * it needs. A job is *absent* if its message is known to have existed, and has no line in the new folder.
  */

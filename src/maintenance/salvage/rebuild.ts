@@ -108,7 +108,7 @@ export async function rebuild(
   const discarded = readDiscarded(journal, replay.last)
   const hasStoppedCleanly = stored?.window !== undefined
   const mayLackEnd = discarded !== null || (survey.otherDamage !== null && !hasStoppedCleanly)
-  // D4: those writes may have ended any open job.
+  // N4: those writes may have ended any open job.
   if (mayLackEnd) replay.queues.doubtsUpTo = position
   const views = Math.max(replay.views, journal.view?.number ?? 0, pastOf(cluster).views) + 1
   if (!replay.isExact) {
@@ -142,7 +142,7 @@ export async function rebuild(
   })
   const files = Object.fromEntries([...output.logs].map(([log, { live }]) => [log, live.sums.encode()]))
   await writeCheckpoint(directory, { ...end, cluster, views, level: state.level, base, files }, null)
-  // The damaged files may have lines that an erasure had yet to purge (D5).
+  // The damaged files may have lines that an erasure had yet to purge (N5).
   if (existsSync(purgeMarkerPath(survey.directory))) writeFileSync(purgeMarkerPath(directory), '')
   for (const folder of folders) syncPathSync(folder)
   await requireWhole(directory, app)
@@ -180,7 +180,7 @@ function recoverNames(survey: Survey, state: State, replay: Replay, isStateLost:
   for (const channel of namesIn('channels', CHANNELS_LOG)) replay.queues.keepChannel(channel)
   const unknownUsers = namesIn('users', LOGINS_LOG).filter((user) => !state.users.has(user))
   for (const user of unknownUsers) state.users.add(user)
-  // D6: these users may have had passwords. Only the lost state had those whose lines have expired.
+  // N6: these users may have had passwords. Only the lost state had those whose lines have expired.
   const haveExpired = isStateLost && haveLinesExpired(survey, PASSWORDS_LOG)
   const suspects = haveExpired ? state.users.toJSON() : replay.unapplied.has(PASSWORDS_LOG) ? unknownUsers : []
   for (const user of suspects) if (!state.passwords.has(user)) lock(state, user)

@@ -139,7 +139,7 @@ export class Replay {
     else if (file === PUBLICATIONS) this.queues.noteAbsent(readHead(n, 0, bytes, 0, bytes.length))
   }
 
-  /** Without a public line, the effect of an event is decided anew. After a loss, nothing may refuse it (D3). */
+  /** Without a public line, the effect of an event is decided anew. After a loss, nothing may refuse it (N3). */
   #takeEvent({ log, bytes, skipped }: JournalEvent, n: number): void {
     const event = parseLine(textOf(bytes, 0, bytes.length), log)!
     const { app, state, window, stateAt } = this.#options
@@ -218,7 +218,7 @@ export class Replay {
     } as Erasure)
   }
 
-  /** D5: an erasure that has once begun goes on. */
+  /** N5: an erasure that has once begun goes on. */
   #reopen(erasure: Erasure): void {
     const { open } = this.#state.storage
     if (open.some(({ n }) => n === erasure.n)) return

@@ -45,7 +45,7 @@ export type SalvageOptions = {
   app: Application<State>
   /** Whether CLUSTER_SECRET is given. */
   hasSecret: boolean
-  /** Whether the operator states that no other server has a copy (D7). */
+  /** Whether the operator states that no other server has a copy (N7). */
   isLastCopy: boolean
   /** Shows the report, and returns if the operator agrees. */
   agree(report: readonly string[]): Promise<void>

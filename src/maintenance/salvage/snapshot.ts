@@ -91,7 +91,7 @@ export function writeSnapshot(options: SnapshotOptions): SnapshotId {
   return { cut, sha256: sha256Of(bytes) }
 }
 
-/** Makes the state agree with the files: the old snapshot's erasures are done, and all later ones are open (D5). */
+/** Makes the state agree with the files: the old snapshot's erasures are done, and all later ones are open (N5). */
 function closeCompactions({ state, old, oldCut, end }: SnapshotOptions, cut: number): void {
   const { storage } = state
   const unfinished = storage.lingering.filter((erasure) => erasure.cut > oldCut)
@@ -119,7 +119,7 @@ function spansOf({ spans, state, end }: SnapshotOptions): QueueSpan[] {
   return [...ended, ...made].sort((a, b) => a[2] - b[2])
 }
 
-/** Without the manifest, any direct message from before a user's own erasure may be one to that user (D6). */
+/** Without the manifest, any direct message from before a user's own erasure may be one to that user (N6). */
 function mayBeWithheld({ state, output }: SnapshotOptions): number[] {
   const upTo = state.storage.receipts.findLast(({ kind, byUser }) => kind === 'user' && byUser)?.n ?? 0
   const positions: number[] = []

@@ -1,5 +1,5 @@
 /**
- * Keeps and names what a start discards at the journal's end (D9 to D12 in salvage/README.md). Each such start leaves a
+ * Keeps and names what a start discards at the journal's end (N9 to N12 in salvage/README.md). Each such start leaves a
  * folder `private/damaged-end-<segment>-<position>` with a note and the bytes. Like all that is set aside, it goes with
  * the next erasure, also under an older release.
  */

@@ -1,4 +1,4 @@
-/** A real node after a power cut and damage to its last confirmed write (D9 to D12 in src/maintenance/salvage/README.md). */
+/** A real node after a power cut and damage to its last confirmed write (N9 to N12 in src/maintenance/salvage/README.md). */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
