@@ -12,8 +12,8 @@ import { EXIT, Failure } from '../failure.ts'
 import { print, printJson } from '../terminal/output.ts'
 
 const HELP = `
-The majority is counted over all servers that have ever joined. If a server is gone for good, remove it, so that it
-no longer counts. Only ref can do this, and it refuses to remove a server that is running.
+The majority is counted over all servers that have joined and were not removed. Only ref can remove one, and it refuses
+while that server runs.
 
 Examples:
   ./compasso forget 5

@@ -21,8 +21,7 @@ A call should end within 10 s. Its command is ended when no caller waits any mor
 After Ctrl-C, running calls are finished; a second Ctrl-C ends them.
 
 The command runs without a shell. "call" learns the fields and their types from --schema. The worker survives restarts
-of the cluster. Start several workers, on any machine, to share the load. See docs/guide/rpc.md and
-docs/reference/workers.md.
+of the cluster. Several workers share the load. See docs/guide/rpc.md and docs/reference/workers.md.
 
 Examples:
   ./compasso serve echo -- cat

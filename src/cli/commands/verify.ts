@@ -21,10 +21,9 @@ type Options = { data?: string; json?: true }
 type Flaw = { gap?: { position: number; linesBeyond: number }; damage?: string }
 
 const HELP = `
-Compares each file with the longest copy of it. The result is "identical", "prefix, N lines behind", or the first byte
-that differs. In a running cluster a prefix is correct, because the servers do not write at exactly the same time. A
-server that has not applied the last compaction is "behind", which is correct too. The table shows the start of each
-file's SHA-256; --json has all of it.
+Compares each file with its longest copy. The result is "identical", "prefix, N lines behind", or the first byte that
+differs. In a running cluster, a prefix is correct, because the servers write at different moments. So is a server that
+is "behind" the last compaction. The table shows the start of each file's SHA-256; --json has all of it.
 
 The exit code is 1 if files differ, if there is nothing to compare, or for these findings (as named in JSON):
   damage   a line is damaged, or a piece of a large message is missing

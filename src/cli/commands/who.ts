@@ -7,8 +7,8 @@ import { Failure } from '../failure.ts'
 import { printJson, printTable, say } from '../terminal/output.ts'
 
 const HELP = `
-A user is online who has logged in, published or sent a direct message in the last five minutes. Reading does not count,
-because the cluster does not know who subscribes.
+Writing means publishing or sending a direct message. Reading does not count, because the cluster does not know who
+subscribes.
 
 Examples:
   ./compasso who

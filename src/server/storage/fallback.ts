@@ -4,7 +4,7 @@ import type { Logger } from '../../platform/logger/logger.ts'
 import type { Engine } from '../engine.ts'
 
 const UNUSED =
-  'this cluster has no fallback policy, because KEEP_FALLBACK counts only when a cluster is founded, with it on all servers and without HOLD_RULES; compasso keep --fallback sets one'
+  'this cluster has no fallback policy, because KEEP_FALLBACK counts only when a cluster is founded, with it on all servers; compasso keep --fallback sets one'
 
 /** @returns a function that stops it */
 export function logUnusedFallback(logger: Logger, engine: Engine): () => void {

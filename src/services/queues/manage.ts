@@ -187,16 +187,15 @@ const retryOrDropService = <const Op extends 'retry' | 'drop', Reply extends { s
 /**
  * @contract queue.retry
  * If one of the jobs is not open, the answer is `not_found`, and nothing changes. A job keeps its place in a backlog.
- * The retry also reaches a job's dead steps, and the plain parents that have
- * died of it. It ends a [hold](queues.md#postponing) on the job's key.
- * A parked job ends its sleeps, and goes on waiting for signals. Without `dead_since`, the first retry of a parent that
- * its step has revived also succeeds if that parent is done, and does not run it again. A job that is dead with the
- * error `damaged` has lost its message, so its retry is refused with `bad_request`.
+ * The retry also reaches a job's dead steps, and ends a [hold](queues.md#postponing) on its key. While the cluster is
+ * held below level 19, it also ends a plain job's sleeps, and revives the plain parents that have died of the job.
+ * Without `dead_since`, the first retry of such a parent then succeeds even if it is done, and does not run it. A job
+ * that is dead with the error `damaged` has lost its message, so its retry is refused with `bad_request`.
  *
  * The retry of a dead [workflow](protocol.md#workflows) repeats the failures from which it has not gone on. If it has
- * died of another one, the answer is `bad_request` with the reason `final`, and so it is for a workflow's dead step.
- * A job that a plain queue [keeps](converting.md) is refused alike, and so are its dead steps. The retry of a living
- * workflow only replays it. With `skip_final`, all such jobs stay as they are, and the reply lists them in `skipped`.
+ * died of another one, the answer is `bad_request` with the reason `final`, and so it is for a workflow's dead step. A
+ * job that a plain queue [keeps](converting.md) is refused alike, and so are its dead steps. The retry of a living
+ * workflow only replays it. With `skip_final`, such jobs stay dead, and `skipped` lists them.
  */
 export const retry = retryOrDropService(
   'retry',

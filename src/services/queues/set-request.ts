@@ -85,7 +85,7 @@ export const setSchema = z.object({
   dead_to,
   replace: flag('whether the settings that the request omits return to their defaults; a pause stays'),
   ...newestFields,
-  workflow: flag('whether the jobs are workflows; a queue never changes its kind, so later requests may omit this'),
+  workflow: flag('whether the jobs are workflows; only queue:convert changes that, so later requests may omit this'),
 } satisfies FieldsStoredIn<typeof queueEvent>)
 
 export type SetRequest = z.output<typeof setSchema>

@@ -17,8 +17,7 @@ const MAX_PAGE_CHARACTERS = 128 * 1024
 
 /**
  * @contract services
- * The reply has `services`, sorted by name, and `next`. Each service has `name`, `summary`, `schema` and `workers`,
- * which counts the connections to the broker that was asked.
+ * The services are sorted by name. `workers` counts the connections to the broker that was asked.
  */
 export const listServed = readService({
   name: LIST_SERVED,

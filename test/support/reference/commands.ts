@@ -22,22 +22,42 @@ export async function renderCommands(): Promise<string> {
   ])
 }
 
+const link = (command: Command): string => `[${code(pathOf(command))}](#${pathOf(command).replaceAll(' ', '-')})`
+
 const index = (commands: readonly Command[]): string =>
   table(
     ['command', 'purpose'],
-    commands.map((one) => [`[${code(pathOf(one))}](#${pathOf(one).replaceAll(' ', '-')})`, linked(one.description())]),
+    commands.map((one) => [link(one), linked(one.description())]),
   )
 
-function section(command: Command, heading: string): string[] {
-  const help = command.createHelp()
+function optionRows(command: Command): string[][] {
   // The default user is whoever runs the command, so it differs between machines.
   const meaningOf = (option: Option): string =>
     option.long === '--user' && option.defaultValue !== undefined
       ? `${option.description} (default: your user name on this machine)`
-      : help.optionDescription(option)
+      : command.createHelp().optionDescription(option)
+  return command.options.filter(({ hidden }) => !hidden).map((one) => [code(one.flags), linked(meaningOf(one))])
+}
+
+/** If a subcommand shares three or more options with an earlier one, a single row refers to those. */
+function shortOptionRows(command: Command): string[][] {
+  const rows = optionRows(command)
+  const siblings = command.parent!.parent === null ? [] : command.parent!.commands
+  for (const earlier of siblings.slice(0, siblings.indexOf(command))) {
+    const known = new Set(optionRows(earlier).map(String))
+    const shared = rows.filter((row) => known.has(String(row)))
+    if (shared.length < 3) continue
+    const flags = shared.map(([flag]) => flag).join(', ')
+    return [...rows.filter((row) => !shared.includes(row)), [flags, `as for ${link(earlier)}`]]
+  }
+  return rows
+}
+
+function section(command: Command, heading: string): string[] {
+  const help = command.createHelp()
   const rows = [
     ...command.registeredArguments.map((one) => [code(one.name()), linked(help.argumentDescription(one))]),
-    ...command.options.filter(({ hidden }) => !hidden).map((one) => [code(one.flags), linked(meaningOf(one))]),
+    ...shortOptionRows(command),
   ].filter(([, meaning]) => meaning !== '')
   return [
     `${heading} ${pathOf(command)}`,

@@ -41,21 +41,30 @@ function typesOf({ anyOf, type = 'any', items, minimum, maximum, ...rest }: Sche
   return types.map((one) => (WORDS[one] ?? one) + range)
 }
 
-/** A description states a default by ending in "; VALUE by default". */
-function requestRows(name: string, schema: Schema, isRequired: boolean): string[][] {
+/**
+ * A description states a default by ending in "; VALUE by default".
+ * @param ofJob the parameters of `enqueue`; a map that has some of them as options only names those
+ */
+function requestRows(name: string, schema: Schema, isRequired: boolean, ofJob: readonly Parameter[]): string[][] {
   if (schema.description === undefined) throw new Error(`the field ${name} needs a description`)
   const [, text, byDefault = ''] = /^(.+?)(?:; ([^;]+) by default)?$/.exec(schema.description)!
+  const shared: string[] = []
   const inner = (schema.anyOf ?? [schema]).flatMap((one) => {
     const { properties = {}, required = [] } = one.items ?? one
-    return Object.entries(properties).flatMap(([key, field]) =>
-      requestRows(`${name}${one.items ? '[]' : ''}.${key}`, field, required.includes(key)),
-    )
+    return Object.entries(properties).flatMap(([key, field]) => {
+      const isOfJob = ofJob.some((other) => other.name === key && other.schema.description === field.description)
+      if (!isOfJob || required.includes(key))
+        return requestRows(`${name}${one.items ? '[]' : ''}.${key}`, field, required.includes(key), ofJob)
+      shared.push(code(key))
+      return []
+    })
   })
-  return [[code(name), either(typesOf(schema)), isRequired ? 'required' : byDefault, text!], ...inner]
+  const options = shared.length === 0 ? '' : `. Each may have ${shared.join(', ')}, as in [\`enqueue\`](#enqueue)`
+  return [[code(name), either(typesOf(schema)), isRequired ? 'required' : byDefault, text + options], ...inner]
 }
 
-export function requestTable(parameters: readonly Parameter[]): string {
-  const rows = parameters.flatMap(({ name, schema, required }) => requestRows(name, schema, required))
+export function requestTable(parameters: readonly Parameter[], ofJob: readonly Parameter[]): string {
+  const rows = parameters.flatMap(({ name, schema, required }) => requestRows(name, schema, required, ofJob))
   return rows.length === 0 ? '' : table(['request field', 'type', 'default', 'description'], rows)
 }
 
@@ -72,10 +81,15 @@ const after = (prefix: string, facts: readonly string[]): string[] =>
 const label = (name: string, facts: readonly string[]): string =>
   code(facts.includes(': undefined') || facts.includes(': unknown') ? `${name}?` : name)
 
-/** Within a map, only a field that has fields of its own, or a choice of texts, shows its type. */
+/**
+ * Within a map, only a field that has fields of its own, or a choice of texts, shows its type. Those of `large` and
+ * `genre` are in the tables of `queue.job` and `catalog`.
+ */
 function member(name: string, facts: readonly string[]): string {
   const type = replyType(facts)
-  return type.includes('`') ? `${label(name, facts)}: ${type}` : label(name, facts)
+  return type.includes('`') && name !== 'large' && name !== 'genre'
+    ? `${label(name, facts)}: ${type}`
+    : label(name, facts)
 }
 
 function replyType(facts: readonly string[]): string {

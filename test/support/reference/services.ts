@@ -28,7 +28,8 @@ const INTRODUCTION = [
   [limits](limits.md).`,
   `"Kind" determines [when the reply comes](protocol.md#services). "Needs" is the [right](../operate/keys.md#rights)
   that a limited key must have. Every reply also has \`timestamp\` and \`clock\`, and \`?\` marks a field that may be
-  missing. Only Compasso's own [listeners](#listenerhold) send \`term\` and the fields that go with it. A plug-in
+  missing. \`large\` always has the fields that it has in [\`queue.job\`](#queuejob). Only Compasso's own
+  [listeners](#listenerhold) send \`term\` and the fields that go with it. A plug-in
   [may replace or switch off](plug-ins.md#names-of-built-in-services) some of these services.`,
 ]
 
@@ -76,7 +77,7 @@ export function renderServices(): string {
       `### ${code(name)}`,
       wrap(service.summary),
       traits.join('\n'),
-      requestTable(methods.get(name)!.parameters),
+      requestTable(methods.get(name)!.parameters, methods.get('enqueue')!.parameters),
       reply,
       ...contract,
     ]

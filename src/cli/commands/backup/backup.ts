@@ -2,9 +2,9 @@
 import type { Command } from 'commander'
 
 const BACKUP_HELP = `
-It copies a running cluster over the network, with all that was confirmed before it began, and with the keys. A second
-run into the same folder copies only what is new. If a run is interrupted, the earlier backup stays good. It needs the
-cluster's key, and the backup contains that key. docs/operate/backup.md has the steps for Docker.
+It copies all that was confirmed before it began, and the keys, over the network. A second run into the same folder
+copies only what is new. If a run is interrupted, the earlier backup stays good. It needs the cluster's key, and the
+backup contains that key. docs/operate/backup.md has the steps for Docker.
 
 With --tar, the backup is one file, which is replaced only when the new one is complete and checked. With - for its
 name, it goes to the standard output, and needs no disk. A shell's > empties a file before the command runs, so
@@ -18,9 +18,9 @@ Examples:
 `
 
 const RESTORE_HELP = `
-It installs a backup in DATA_DIR, which must be empty. One host of the cluster is enough: start the others with empty
-folders, in any order. With LOG_URL, that log must be empty too. A restore brings back the lines that were erased and
-the keys that were removed since the backup. docs/operate/backup.md has the steps for Docker and for several hosts.
+DATA_DIR must be empty. One host of the cluster is enough: start the others with empty folders, in any order. With
+LOG_URL, that log must be empty too. A restore brings back the lines that were erased and the keys that were removed
+since the backup. docs/operate/backup.md has the steps for Docker and for several hosts.
 
 Use --new-secret for a rehearsal, and for a backup from before a change of the secret. The cluster then gets the secret
 in CLUSTER_SECRET or CLUSTER_SECRET_FILE, or else the key in its folder of keys, or else a random one.

@@ -15,10 +15,9 @@ import { beforeLeaving } from '../../terminal/signals.ts'
 type Options = { proxy?: string; level: Level; force?: true; json?: true }
 
 const HELP = `
-Connects like any client, tests one rule of docs/reference/protocol.md after the other, and reports for each: ok; FAILED, with what was
-expected and what came; or skipped, with the reason. Creates users and channels whose names begin with "cf", and publishes
-messages there. The protocol cannot delete them. Without a broker, the command tests a temporary Compasso cluster, and
-leaves nothing behind.
+Connects like any client, and reports each rule as ok, as FAILED with what was expected and what came, or as skipped
+with the reason. Creates users and channels whose names begin with "cf", and publishes messages there. The protocol
+cannot delete them. Without a broker, the command tests a temporary Compasso cluster, and leaves nothing behind.
 
 Levels: course (the rules that every server of the course's protocol keeps), full (all rules of docs/reference/protocol.md).
 The exit code is 0 if no rule failed, 1 if one did, and 3 if the broker or proxy cannot be reached.

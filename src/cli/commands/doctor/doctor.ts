@@ -10,15 +10,13 @@ import { print, printJson } from '../../terminal/output.ts'
 import { type Finding, type State, wrong } from './finding.ts'
 
 const HELP = `
-Checks the version of Node, the environment variables, the data directory (permissions, free space), whether broker,
-proxy, ref and gateway answer, and the state, version and clock of every server. If no cluster is running, checks that
-its ports are free, and names the programs that use them. Names the public files that somebody has changed, the queues
-that pin old messages of a channel, the dead jobs that block others, a compaction that is not agreed, and open erasures.
-Names the queues in trouble, and the processes of other clusters. Checks the schedules, and each AMQP listener with its
-certificate.
-Warns 14 days before a certificate expires, and when a cap, such as that of queues or schedules, is half full.
-Says whether finished jobs are kept for ever. For a single node, it sums up jobs, clients and backups, and names the
-node's inner parts only if one is wrong, or with LOG_LEVEL=debug or --json.
+Checks Node's version, the variables, the data directory's permissions and free space, whether broker, proxy, ref and
+gateway answer, each server's state, version and clock, the schedules, and each AMQP listener. If no cluster runs, it
+names the programs that use its ports. It also names changed public files, queues that are in trouble or pin old
+messages, dead jobs that block others, a compaction that is not agreed, open erasures, and other clusters' processes.
+It warns 14 days before a certificate expires, and when a cap is half full, and says if finished jobs are kept for ever.
+For a single node, it sums up jobs, clients and backups, and names inner parts only if one is wrong, or with
+LOG_LEVEL=debug or --json.
 
 Each error (✗) and warning (!) is followed by a remedy. In JSON, a finding has "check", "state" (ok, warning or wrong),
 "found" and "next".

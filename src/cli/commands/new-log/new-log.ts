@@ -2,9 +2,8 @@
 import type { Command } from 'commander'
 
 const HELP = `
-It moves a stopped cluster, with all its data, to the empty log at LOG_URL: from the built-in engine or from another
-log. It says what it will do, and asks. If it is interrupted, run it again. docs/operate/engines.md has the steps for Docker and
-for several hosts.
+It moves all data from the built-in engine, or from another log, to the empty log at LOG_URL. It says what it will do,
+and asks. If it is interrupted, run it again. docs/operate/engines.md has the steps for Docker and for several hosts.
 
 Examples:
   LOG_URL=etcd://127.0.0.1 ./compasso new-log

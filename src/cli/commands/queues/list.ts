@@ -17,7 +17,7 @@ import { showAge } from '../storage/amounts.ts'
 const HELP = `
 "delayed" jobs wait for their time, also after a failure. "dead" jobs have used up their attempts, and stay until you
 retry or drop them, or for the time of "queue set --dead-keep".
-Jobs that sleep or await a signal are "parked"; they count as delayed, and "queue jobs --state parked" lists them.
+Workflows that sleep or wait are "parked"; they count as delayed, and "queue jobs --state parked" lists them.
 "oldest" is how long the next job has waited for a worker, or behind a dead job.
 Queues in trouble come first, and their notes say why and for how long.
 "mail (shop)" is the AMQP queue mail in the virtual host shop; other commands take it as "mail --vhost shop".

@@ -33,7 +33,7 @@ const DESCRIPTIONS = {
 const OUTCOMES = { retry: 'will run again', drop: 'will not run' }
 const JSON_HELP = { retry: '"skipped" if some stay dead', drop: '"leased" if some were running' }
 const SKIPPING = `
---dead and --group skip the jobs whose failure a workflow or a parent job has gone on from, and name them.
+--dead and --group skip and name the jobs that cannot be retried, such as the steps of a workflow.
 `
 const MAX_NAMED = 20
 

@@ -15,13 +15,12 @@ import { describeJob, type NamedJob, NUMBER_OPTION, withNamedJobs } from './ids.
 const HELP = `
 The value is JSON of up to ${LIMITS.waits.valueBytes / 1024} KiB, so a text needs its own quotes.
 An early signal is kept. Each wait of a workflow takes one signal, so only --dedupe makes the command safe to repeat.
-In a plain queue, only the first value of a name counts.
 See docs/guide/waiting.md.
 
 Examples:
   ./compasso queue signal orders 'order 17' paid --dedupe payment-5
-  ./compasso queue signal orders 813 approval '{"by": "ana"}'
-  ./compasso queue signal orders 813 approval - < decision.json
+  ./compasso queue signal orders 'order 17' approval '{"by": "ana"}'
+  ./compasso queue signal orders 'order 17' approval - < decision.json
 `
 
 /** Words that are certainly no JSON, and are safe to show between a shell's quotes. */
@@ -30,7 +29,7 @@ const BARE_TEXT = /^(?!(true|false|null) *$)\p{L}[\p{L}\d @._-]{0,60}$/iu
 export function addSignal(queue: Command): void {
   queue
     .command('signal')
-    .description('Send a signal to an open job, whose handler awaits it with job.waitFor.')
+    .description('Send a signal to a workflow, which awaits it with job.waitFor.')
     .argument('<queue>')
     .argument('<job>', "its number, or a workflow's id")
     .argument('<name>', "the signal's name")

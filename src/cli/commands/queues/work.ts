@@ -29,7 +29,7 @@ If its exit code is not 0, the job is tried again later; with ${FINAL}, it is de
 The command is killed at the queue's time limit, and if the worker dies or loses the job.
 
 After Ctrl-C, the worker finishes its running jobs. A second Ctrl-C releases them to other workers.
-Start several workers, on any machine, to share the load. See docs/guide/jobs.md.
+Several workers share the load. See docs/guide/jobs.md.
 
 Examples:
   ./compasso work emails -- cat

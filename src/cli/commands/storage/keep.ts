@@ -26,13 +26,11 @@ export type KeepOptions = Consent & {
 }
 
 const HELP = `
-A channel keeps everything unless you, or the program that made it, set a retention policy. The command says what the
-policy would remove, and asks. What is removed cannot be brought back. Jobs that a queue has not finished always stay.
-A new policy replaces the old one, with both its age and its size. Without arguments, the command lists the policies.
-It needs the cluster's key.
+Without a retention policy, a channel keeps everything. The command says what the policy would remove for good, and
+asks. Jobs that a queue has not finished always stay. A new policy replaces the old one, with both its age and its size.
+Without arguments, the command lists the policies. It needs the cluster's key.
 
-The fallback applies only where nobody has chosen a policy: to channels, direct messages, plays and the records of
-logins. The default applies only to channels, but also overrides a program's keep_ms if it keeps more.
+The fallback covers channels, direct messages, plays and the records of logins. The default covers only channels.
 
 An age has the unit h, d, w or y, and is at least 1h. A size has the unit kB, MB, GB or TB, or KiB, MiB, GiB or TiB.
 Messages age only while servers run, so that a wrong clock removes nothing. After a long stop, use --confirm-time to

@@ -80,9 +80,8 @@ const schema = z
 
 /**
  * @contract listener.hold
- * A listener is a process of Compasso that serves [AMQP clients](amqp.md) and takes jobs for them. Only one listener is
- * active at a time, for a period called a term. The reply has `held`, which is whether the caller has the term, and the
- * fields of `listener` except `level`.
+ * One [listener](amqp.md) is active at a time, for a period called a term. The reply has `held`, which is whether the
+ * caller has the term, and the fields of `listener` except `level`.
  *
  * A request for a new term succeeds at once if no listener is active, or if the active one has the same name. Otherwise
  * the request is a challenge, which succeeds when it is repeated after 2 s in which the term was not renewed. The

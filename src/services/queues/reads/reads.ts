@@ -60,8 +60,7 @@ export type QueuePage = {
  * may read. `untaken_large` is the next job, if it is large and no worker has taken it for 5 s.
  * `held_keys` counts the keys that a [postponement](queues.md#postponing) holds.
  *
- * `parked` counts those of the `delayed` jobs that sleep, or wait for a signal or a step. `diverged` counts
- * those that are workflows whose replay has left its recorded path. A queue of workflows has `workflow: true`.
+ * `parked` and `diverged` count those of the `delayed` jobs that are [workflows](workflows.md#rules) in these states.
  *
  * `workers` lists up to 32 workers that were active in the last minute, or within `lease_ms` if that is longer. The
  * workers of an idle queue write nothing, so they are not listed.
@@ -132,9 +131,8 @@ export type JobPage = { jobs: OpenJob[]; next: number | null; finished?: Finishe
 
 /**
  * @contract queue.jobs
- * A job is open until it is done or dropped. The list `finished` omits purged jobs. A workflow has its `id`.
- * A page of either list may be short or empty although another page follows. A page also ends early when
- * its jobs' `meta` reaches 512 KiB.
+ * The list `finished` omits purged jobs. A workflow has its `id`. A page of either list may be short or empty although
+ * another page follows. A page also ends early when its jobs' `meta` reaches 512 KiB.
  *
  * A `preview` has the first 200 characters of the payload. For `previews` and `meta`, a limited key also needs `--read`
  * for the queue's channel.

@@ -71,8 +71,8 @@ function refuseForJob(state: QueueState, { queue: name, job: n, lease }: Partial
 
 /**
  * @contract upload:begin
- * The libraries call this by themselves. The protocol describes [the whole exchange](protocol.md#large-values). The
- * reply has only its status. A key needs each right only if the request has that field.
+ * The protocol describes [the whole exchange](protocol.md#large-values). The reply has only its status. A key needs
+ * each right only if the request has that field.
  */
 export const beginUpload = orderedService({
   name: 'upload:begin',
@@ -132,7 +132,7 @@ function whyNoPiece(upload: Upload | undefined, index: number, size: number): Er
 
 /**
  * @contract upload:piece
- * Pieces may arrive in any order. Whoever knows the upload's name may add them, so no right is needed.
+ * Pieces may arrive in any order, from whoever knows the upload's name.
  */
 export const addPiece = orderedService({
   name: 'upload:piece',
