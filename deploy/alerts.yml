@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Name this file under rule_files, and call the scrape job compasso: see "Metrics" in
+# Alerts for Prometheus. Name this file under rule_files, and call the scrape job compasso: see "Metrics and alerts" in
 # docs/operate/monitoring.md. The groups for storage, jobs and listeners stay silent in a cluster that does not use them.
 #
 # Every server reports the same storage and the same jobs, so the expressions do not add the servers up. They take the
