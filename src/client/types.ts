@@ -1,8 +1,6 @@
 /**
  * The public types of the client: the options of `connect`, the `Client` that it returns, and the messages that
- * subscriptions deliver. A client sends its calls to a *broker*, which passes them to the servers, and receives
- * publications through a *proxy*. The types of queues are in queues/types.ts, and those of RPC workers in
- * serve/types.ts.
+ * subscriptions deliver. The types of queues are in queues/types.ts, and those of RPC workers in serve/types.ts.
  */
 import type { Data } from '../protocol/envelope.ts'
 import type { ServiceTypes } from '../services/types.ts'

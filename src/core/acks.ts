@@ -1,11 +1,10 @@
 /**
  * Sends and handles *acks*, the status messages that the servers of a cluster broadcast to each other.
  *
- * Each server numbers its writes (*events*) 1, 2, 3 … under a name of its own, its *origin*. An ack says up to which of
- * these numbers the sender has each origin's events on disk, so that the receiver can tell what a quorum has. It also
- * carries a *promise*: all future events of the sender will have a larger Lamport clock than this ack. A server may
- * give an event its position in the common order once all others have promised its clock. Finally, an ack shows that
- * its sender is alive. Promises and disks count only within a *view*, one numbered list of the cluster's members.
+ * An ack says up to which seq the sender has each origin's events on disk, so that the receiver can tell what a quorum
+ * has. It also carries a *promise*: all future events of the sender will have a larger Lamport clock than this ack. A
+ * server may give an event its position in the common order once all others have promised its clock. Finally, an ack
+ * shows that its sender is alive. Promises and disks count only within a view.
  *
  * The fields of an ack:
  *

@@ -2,7 +2,7 @@
  * Decides what an anonymous client may do. With ACCESS=passwords, that is a client from beyond loopback without a
  * login. It has every right, except for *declared* names, which are the channels and queues that store the messages of
  * AMQP queues (invariant A12 in server/accounts/README.md). A service's function `needs` says which rights a request
- * requires for which names, and a *line* is an event in a log file.
+ * requires for which names.
  *
  * A name may become declared while a request is on its way. So a request is checked when it arrives (rights.ts), again
  * when it runs, and for some events once more when they are applied.

@@ -1,9 +1,9 @@
 /**
- * Refuses writes whose lines would be deleted right after they were confirmed. A line is an event in a log file. An
- * erasure removes all lines that name its subject (a user, channel, key or schedule), including those written until the
- * next compaction of the files begins. Until that compaction is proposed, the subject is *closed*, and writes that name
- * it are answered `unavailable`, so that clients try again. The same applies to a channel that the AMQP listener is
- * about to delete. application.ts wraps the built-in services in this check.
+ * Refuses writes whose lines would be deleted right after they were confirmed. An erasure removes all lines that name
+ * its subject (a user, channel, key or schedule), including those written until the next compaction of the files
+ * begins. Until that compaction is proposed, the subject is *closed*, and writes that name it are answered
+ * `unavailable`, so that clients try again. The same applies to a channel that the AMQP listener is about to delete.
+ * application.ts wraps the built-in services in this check.
  */
 
 import type { Data } from '../protocol/envelope.ts'

@@ -2,9 +2,8 @@
  * Tracks which channels are *declared*, which means that they store the messages of an AMQP queue (invariant A11 in
  * server/accounts/README.md). With ACCESS=passwords, anonymous clients may use every name except the declared ones.
  * Nearly all declared channels are recognised by their retention policy, which the AMQP listener has set. The set
- * `policies.declared` has the others: those that a native (non-AMQP) program had first, and those whose policy an
- * operator has replaced. The *listener* is the process that serves AMQP clients. An anonymous client comes from beyond
- * loopback without a login, and stored fields call it `outsider`.
+ * `policies.declared` has the others: those that a native program had first, and those whose policy an operator has
+ * replaced. An anonymous client comes from beyond loopback without a login, and stored fields call it `outsider`.
  */
 
 import type { Data } from '../protocol/envelope.ts'

@@ -1,8 +1,7 @@
 /**
- * Fences off the writes of an AMQP listener that has been replaced. A listener is a process that serves AMQP clients.
- * Several may run, but only one is active at a time, and each change of the active listener begins a new numbered
- * *term*, as with leaders in Raft. A listener names its term in each write, and the write has an effect only if that
- * term is still the current one (invariant Q19 in queues/README.md). Requests without a term are not affected.
+ * Fences off the writes of an AMQP listener that has been replaced. A listener names its term in each write, and the
+ * write has an effect only if that term is still the current one (invariant Q19 in queues/README.md). Requests without
+ * a term are not affected.
  */
 import type { Data } from '../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../protocol/errors.ts'

@@ -1,8 +1,7 @@
 /**
  * The records that a client keeps about its unanswered requests. A `Call` is one request of the program, from its start
  * until it is answered, however often it is sent. A `Batch` is one message to a broker, with one or more calls. A call
- * that is sent again moves to a new batch. A *long poll* is a call that waits in the broker until there is something to
- * report, such as a *take*, with which a worker asks for jobs.
+ * that is sent again moves to a new batch.
  */
 import type { Data, Envelope } from '../../protocol/envelope.ts'
 import type { CallError } from '../error.ts'

@@ -2,11 +2,10 @@
  * Implements `client.call`. It copies and checks a call's data, gives the call an id and a deadline, and adds it to the
  * `CallTable`, which batches and retries calls. This file connects that table to the outside: to one connection per
  * broker, to the timers that drive it, and to the callers' abort signals. Calls with large payloads are handed to
- * `LargeCalls`, which sends them in pieces. A *long poll* is a call that waits in the broker, such as a *take*, with
- * which a worker asks for jobs.
+ * `LargeCalls`, which sends them in pieces.
  *
- * A take *leases* its jobs, so that no other worker gets them. If nobody wants its answer any more, those jobs are
- * *released*, which returns them to their queue. To *withdraw* a long poll is to make the broker answer it at once.
+ * If nobody wants the answer to a take any more, its jobs are released. To *withdraw* a long poll is to make the broker
+ * answer it at once.
  */
 
 import { onAbort } from '../../platform/base/waiting.ts'

@@ -1,7 +1,6 @@
 /**
- * Helpers for *long polls*: requests with a `wait_ms`, which the broker keeps until there is something to report or
- * that time is over (protocol/park.ts). The most important one is the *take*, with which a worker asks for jobs. If a
- * take is cancelled but still returns jobs, `releaseOf` builds the request that returns them to their queue.
+ * Helpers for long polls, the requests with a `wait_ms` (protocol/park.ts). If a take is cancelled but still returns
+ * jobs, `releaseOf` builds the request that returns them to their queue.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'

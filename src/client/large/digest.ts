@@ -1,8 +1,7 @@
 /**
- * Computes the digest (a SHA-256 hash) of a large payload of a workflow's *step*, which is a job that another job adds.
- * When the workflow runs again, the servers compare digests to see whether the step's payload has changed. JSON is
- * first brought into a canonical form. The Python package computes the same digest, so workers in both languages can
- * continue each other's workflows.
+ * Computes the digest (a SHA-256 hash) of a step's large payload. When the workflow runs again, the servers compare
+ * digests to see whether the step's payload has changed. JSON is first brought into a canonical form. The Python
+ * package computes the same digest, so workers in both languages can continue each other's workflows.
  */
 import { createHash } from 'node:crypto'
 import { encode } from '../../protocol/msgpack/codec.ts'

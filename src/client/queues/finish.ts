@@ -4,8 +4,7 @@
  * ended would spoil the work of all the others. A refused request is therefore halved again and again, until each job
  * at fault has a request of its own.
  *
- * In a *serial* queue, jobs must be done strictly in order. There, the jobs after a refused one are released, which
- * returns them to the queue.
+ * In a serial queue, the jobs after a refused one are released.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'

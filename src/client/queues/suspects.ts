@@ -1,8 +1,8 @@
 /**
  * Isolates jobs that may crash their worker's process. A *suspect* is a job in its last attempt whose previous worker
- * has vanished; the servers mark it with `alone` in the reply to a *take* (a request for jobs). A suspect runs alone in
- * its worker, and beside no other suspect of the process. So of all jobs that were running at a crash, only the one
- * that causes it uses up its last attempt.
+ * has vanished; the servers mark it with `alone` in the reply to a take. A suspect runs alone in its worker, and beside
+ * no other suspect of the process. So of all jobs that were running at a crash, only the one that causes it uses up its
+ * last attempt.
  */
 import { sharedByCopies } from '../../platform/base/copies.ts'
 import { perProcess } from '../../platform/base/per-process.ts'

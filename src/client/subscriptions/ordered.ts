@@ -1,9 +1,8 @@
 /**
  * Implements subscriptions with the option `from`, which deliver every message after a position once, in order, and
- * without gaps. A *position* is a message's number in the order of all stored events. The messages are read from the
- * service `history`, one page at a time, at the reader's pace. All servers store the same sequence of messages, or a
- * prefix of it, so each page continues exactly where the last one ended, whichever server answers. If the next messages
- * have expired, the subscription ends with that error.
+ * without gaps. The messages are read from the service `history`, one page at a time, at the reader's pace. All servers
+ * store the same sequence of messages, or a prefix of it, so each page continues exactly where the last one ended,
+ * whichever server answers. If the next messages have expired, the subscription ends with that error.
  *
  * Live publications, which come through a proxy, only signal that there is something to read. The next read is sure to
  * contain such a message, because the request carries the Lamport clock of its publication. If publications are lost,

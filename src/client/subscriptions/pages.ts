@@ -1,8 +1,7 @@
 /**
  * Builds the requests for the service `history`, and reads its replies as *pages*. Subscriptions that must not miss a
- * message read a channel, or a user's direct messages, page by page. Each message has a *position* `n`, its number in
- * the order of all events, and a page says after which position the next one begins. `toPublished` gives a stored
- * message the same fields as a live publication.
+ * message read a channel, or a user's direct messages, page by page. A page says after which position the next one
+ * begins. `toPublished` gives a stored message the same fields as a live publication.
  */
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'

@@ -1,9 +1,8 @@
 /**
- * Decides what a *follower* appends to the external log (etcd or RabbitMQ) that orders all servers' writes. A follower
- * is a server that applies that log. It appends *probes*, records without effect, until one comes back and so shows
- * that it has read the whole log. Then it appends a *join*, which makes it a member, and then one *batch* of events
- * (writes) after the other. An append may be lost, so each record is repeated until it is read back. Events that are
- * made in the meantime form the next batch.
+ * Decides what a follower appends to the external log. It appends *probes*, records without effect, until one comes
+ * back and so shows that it has read the whole log. Then it appends a *join*, which makes it a member, and then one
+ * *batch* of events after the other. An append may be lost, so each record is repeated until it is read back. Events
+ * that are made in the meantime form the next batch.
  */
 
 import { tick } from '../../protocol/lamport.ts'

@@ -1,16 +1,16 @@
 /**
- * Applies (*folds*) one record of the external log that orders all servers' writes. Every server, a *follower* of that
- * log, does this alike, so all get the same state and files. The *ledger* is what the records say about the log's
- * members, each of which is one *session* (run) of a server with a *rank* (number).
+ * Applies (*folds*) one record of the external log. Every follower does this alike, so all get the same state and
+ * files. The *ledger* is what the records say about the log's members, each of which is one *session* (run) of a
+ * server.
  *
  * A `join` adds a member, if its sender had seen all earlier joins. A `batch` has events (writes), and counts only if
  * it is the next one of a current member, so repeated and late records have no effect. Each event takes the next
  * position, and is applied unless its request id was seen before. A server's own `probe` shows that it has read the
  * whole log.
  *
- * A member numbers its events under a name, its *origin*. All members must have the same *writes*, the list of write
- * services. `rules` says which feature levels a sender knows. A follower ends with
- * `stop` if it cannot go on, and with `behind` if it must first copy the files of another server.
+ * All members must have the same *writes*, the list of write services. `rules` says which feature levels a sender
+ * knows. A follower ends with `stop` if it cannot go on, and with `behind` if it must first copy the files of another
+ * server.
  */
 import { isUtf8 } from 'node:buffer'
 import { mixDigest } from '../../protocol/hash.ts'

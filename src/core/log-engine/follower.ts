@@ -1,12 +1,11 @@
 /**
- * The main loop of a *follower*: a server whose writes are ordered by an external log, on etcd or RabbitMQ. It appends
- * its writes to that log, and applies all entries in order. This is a state machine without I/O: `stepFollower` takes
- * what has happened and returns effects for the caller to carry out.
+ * The main loop of a follower. It appends its writes to that log, and applies all entries in order. This is a state
+ * machine without I/O: `stepFollower` takes what has happened and returns effects for the caller to carry out.
  *
- * Besides dispatching the inputs, this file decides when to make a *checkpoint*, which fsyncs the server's files
- * together with its offset in the log, and when the log may be *trimmed*, because a quorum has checkpoints past its old
- * entries. The *ledger* is what the log's entries say about its members and their checkpoints. An *offset* counts the
- * log's entries, and a *position* counts the writes (*events*) in them.
+ * Besides dispatching the inputs, this file decides when to make a checkpoint, which includes the server's offset in
+ * the log, and when the log may be *trimmed*, because a quorum has checkpoints past its old entries. The *ledger* is
+ * what the log's entries say about its members and their checkpoints. An *offset* counts the log's entries, and a
+ * position counts the events in them.
  */
 
 import { encodeDigest, readDigest } from '../../protocol/hash.ts'

@@ -1,8 +1,8 @@
 /**
- * Raises the feature level in a cluster whose writes are ordered by an external log.
- * Every record in that log has its sender's *offer*: the levels that its software
- * knows. When all servers offer a higher level, the one with the lowest *rank* (number) makes an event that raises it
- * by one. Its batch states the new level, so a server that lacks the level stops before it applies the event.
+ * Raises the feature level in a cluster whose writes are ordered by an external log. Every record in that log has its
+ * sender's *offer*: the levels that its software knows. When all servers offer a higher level, the one with the lowest
+ * rank makes an event that raises it by one. Its batch states the new level, so a server that lacks the level stops
+ * before it applies the event.
  */
 import {
   commonLevel,

@@ -1,7 +1,6 @@
 /**
- * Reads the external log (etcd or RabbitMQ) that orders all servers' writes, and checks that each entry continues what
- * this server, the *follower*, has applied. Entries have the offsets 1, 2, 3 …, and `ledger.last` is the last applied
- * one.
+ * Reads the external log, and checks that each entry continues what this follower has applied. Entries have the offsets
+ * 1, 2, 3 …, and `ledger.last` is the last applied one.
  *
  * Every new connection first delivers that entry again. If its checksum matches, the connection is *checked*, and later
  * entries are applied in order. If the log has lost or changed entries, or belongs to another cluster, the server

@@ -1,8 +1,7 @@
 /**
- * Handles client requests on a *follower*, a server whose writes are ordered by an external log. A write becomes an
- * event, which waits for the next batch that the server appends to the log. Its clients (a *waiter*) are answered when
- * an event with its id is read back, whichever server made it. The *window* remembers the outcomes of recent ids for
- * retries.
+ * Handles client requests on a follower. A write becomes an event, which waits for the next batch that the server
+ * appends to the log. Its clients (a *waiter*) are answered when an event with its id is read back, whichever server
+ * made it.
  *
  * The server may be behind the log. So a read, and a write that the present state would refuse, are *deferred* until a
  * batch has come back that was made after they arrived. By then the server has applied every earlier write (invariant

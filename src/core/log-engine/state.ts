@@ -1,13 +1,11 @@
 /**
- * The state, inputs and effects of a *follower*: a server whose writes are ordered by an external log, on etcd or
- * RabbitMQ. The follower appends its writes (*events*) to that log in batches, one batch at a time. It *folds* all
- * entries: it applies them in order to its state, and to its *public files*, which have one line for each event. So all
- * servers get the same result. It is a state machine without I/O, whose caller carries out the effects.
+ * The state, inputs and effects of a follower. It appends its events to the external log in batches, one batch at a
+ * time. It *folds* all entries: it applies them in order to its state and its public files. So all servers get the same
+ * result. It is a state machine without I/O, whose caller carries out the effects.
  *
- * A *rank* is a server's number, and a *session* is one run of it. A session that has joined the log is a *member*, and
- * numbers its events under a new name, its *origin*. An event's *position* counts events; an entry's *offset* counts
- * entries. A *probe* is an entry without effect. A server's *offer* says which feature levels it knows.
- * The *window* has the outcomes of recent request ids.
+ * A *session* is one run of a server. A session that has joined the log is a *member*, and numbers its events under a
+ * new origin. An *offset* counts entries. A *probe* is an entry without effect. A server's *offer* says which feature
+ * levels it knows.
  */
 
 import type { DiskState } from '../../protocol/disk.ts'

@@ -1,7 +1,6 @@
 /**
  * Checks and reads the stored events that another server has sent, so that this one can catch up. They come as JSON
- * lines from several files (*logs*), each line with its position `n` in the order of all files, and the *origin*
- * (server) that made it. The first line of each origin is parsed as JSON. Its further lines are usually *plain*: they
+ * lines from several logs. The first line of each origin is parsed as JSON. Its further lines are usually *plain*: they
  * have the usual form, and nobody needs their content, so they are only scanned as bytes, which is much faster.
  */
 import { isUtf8 } from 'node:buffer'

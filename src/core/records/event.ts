@@ -1,10 +1,9 @@
 /**
- * An *event* (a replicated write) in memory: its JSON line as bytes, and the little that ordering needs to know of it,
- * which is its Lamport clock, its file (*log*), and the hash of its request id. The file also validates the lines that
- * another server sends, whose *origin* names their maker and whose *seq* numbers them.
+ * An event in memory: its JSON line as bytes, and the little that ordering needs to know of it, which is its Lamport
+ * clock, its log, and the hash of its request id. The file also validates the lines that another server sends.
  *
  * Most lines are *plain*: they have the usual form and an id without escapes, so they are scanned as bytes, and no
- * string is made of the id. The exception is a *follow-up*, an event caused by another one, whose id names its cause.
+ * string is made of the id. The exception is a follow-up, whose id names its cause.
  */
 
 import { viewOf } from '../../protocol/bytes.ts'

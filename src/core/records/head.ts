@@ -2,8 +2,7 @@
  * Quickly reads the *head* of a stored publication: its time, and the small fields such as the channel. Queues need
  * only these to make a job of it. A line looks like `{…,"id":"…","time":…,"channel":…,"payload":…}`, and reading stops
  * at the text (`message`), `meta` or `payload`, which may be long. Consecutive lines of one server usually have the
- * same fields, so the last ones are cached by *rank* (server number), and compared as bytes instead of being parsed
- * again.
+ * same fields, so the last ones are cached by rank, and compared as bytes instead of being parsed again.
  */
 import { closingQuote, isAt } from '../../protocol/bytes.ts'
 import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'

@@ -1,7 +1,6 @@
 /**
- * The format of the *journal*, a server's private write-ahead log, with functions to encode and read it. Its records
- * are the views (lists of members) that the server has heard of or installed, the events (writes) that it has made or
- * received, and ordered lines that it has copied from another server.
+ * The format of the journal, with functions to encode and read it. Its records are the views that the server has heard
+ * of or installed, the events that it has made or received, and ordered lines that it has copied from another server.
  *
  * A segment `journal-<n>.wal` is a sequence of groups, one for each fsync. A group is some records, followed by a line
  * `{"commit":k,"segment":n,"crc":…}` with the CRC-32 of the group's bytes before that line. k counts 1, 2, 3 … in a

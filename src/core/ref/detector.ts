@@ -11,7 +11,7 @@
  *
  * On a slow machine, the caller passes an `extraTimeoutMs`. It is added to the 3 s without a heartbeat, and a report of
  * a member that may merely be slow must last that long before it counts. An *instance* is one run of a server's
- * process, and a *view* is a numbered list of members.
+ * process.
  */
 import { type Instance, type Member, type Rank, type Report, sameView, type ViewId } from '../../protocol/replica.ts'
 

@@ -1,8 +1,7 @@
 /**
- * Makes a *view* (a numbered list of the cluster's members) when `ref`, the process that issues views, has none to
- * continue from. That is so for the first view of a cluster. It also happens if `ref` has lost its state or is behind,
- * and the servers' views are from release 0.1.0. Those lack `ranks`, the list of all server numbers that count, so the
- * cluster's size N must be inferred from the quorums that the servers remember.
+ * Makes a view when `ref` has none to continue from. That is so for the first view of a cluster. It also happens if
+ * `ref` has lost its state or is behind, and the servers' stored views lack `ranks`. Then the cluster's size N must be
+ * inferred from the quorums that the servers remember.
  *
  * Such a view needs a quorum of servers that kept their disks, or else every server that can exist. A disk is *kept*
  * unless it is empty or an old copy (`isFresh`). In a server's report, `known` is the newest view that it has heard of,

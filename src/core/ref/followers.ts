@@ -1,8 +1,7 @@
 /**
- * What the membership process `ref` does for a cluster whose servers are *followers* of an external log on etcd or
- * RabbitMQ. That log orders the writes, so such a cluster needs no *views* (agreed lists of members). `ref` only gives
- * it an identity, remembers which log it uses, and records the *ranks* (server numbers) that have a disk. It also
- * detects servers that are configured for the other engine, or for another log.
+ * What `ref` does for a cluster of followers. Their log orders the writes, so they need no views. `ref` only gives the
+ * cluster an identity, remembers which log it uses, and records the ranks that have a disk. It also detects servers
+ * that are configured for the other engine, or for another log.
  */
 import { NO_CLUSTER, type Report } from '../../protocol/replica.ts'
 import { mayFound } from './founding.ts'

@@ -1,8 +1,7 @@
 /**
- * Keeps track of *foreign* servers: those that send heartbeats to the membership process `ref`, but whose data belongs
- * to another cluster. They never become members. But if there are many, it may be `ref` that was started with the wrong
- * data folder, so the functions here compare their number with the configured size of the cluster. Servers are counted
- * by *rank*, their number within their cluster.
+ * Keeps track of *foreign* servers: those that send heartbeats to `ref`, but whose data belongs to another cluster.
+ * They never become members. But if there are many, it may be `ref` that was started with the wrong data folder, so the
+ * functions here compare their number with the configured size of the cluster. Servers are counted by rank.
  */
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
 import { type Beat, type Cluster, NO_CLUSTER, type Rank } from '../../protocol/replica.ts'

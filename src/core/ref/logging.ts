@@ -1,7 +1,7 @@
 /**
- * The log output about the cluster's membership: who has left, returned or joined with each new *view* (list of
- * members), when a majority is lost or back, and when acknowledged writes may be gone. It is written by whoever issues
- * views: the process `ref`, or a server that stands in for it. Servers are named by *rank*, their number.
+ * The log output about the cluster's membership: who has left, returned or joined with each new view, when a majority
+ * is lost or back, and when acknowledged writes may be gone. It is written by `ref`, or by a server that stands in for
+ * it.
  */
 import { type LogEffect, type LogFields, logEffect, told } from '../../protocol/log-messages.ts'
 import type { View } from '../../protocol/replica.ts'

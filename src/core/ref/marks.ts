@@ -1,7 +1,7 @@
 /**
- * Keeps each server's *mark*: the number of the newest view (list of members) that it is known to have installed. If a
- * server returns with an older view on its disk, that disk is an old copy, and must not count for a quorum (invariant
- * J4 in src/core/ref/INVARIANTS.md). `state.installed` has the marks by *rank*, the server's number.
+ * Keeps each server's *mark*: the number of the newest view that it is known to have installed. If a server returns
+ * with an older view on its disk, that disk is an old copy, and must not count for a quorum (invariant J4 in
+ * src/core/ref/INVARIANTS.md). `state.installed` has the marks by rank.
  *
  * Every view carries marks, but those are from before it was installed, so they cannot expose a copy from the view
  * before. Each server therefore also stores the marks that it has learnt from heartbeats, and reports them as `seen`.

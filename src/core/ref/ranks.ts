@@ -1,5 +1,5 @@
 /**
- * How the membership process `ref` gives each starting server its *rank*, or server number.
+ * How `ref` gives each starting server its rank.
  *
  * A rank belongs to a disk: the directory `server-<rank>` has what its server acknowledged. So a server tells `ref`
  * which directories it finds, and gets the rank of its own directory, even if `ref` has lost its state or lists this

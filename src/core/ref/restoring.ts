@@ -1,9 +1,8 @@
 /**
- * How the membership process `ref` founds a cluster on a restored backup. A restored disk has an *unfounded* identity,
- * which names the backup and how far it goes. When all servers have asked to join, and none has another backup or a
- * cluster's data, `ref` makes the first *view* (numbered list of members). Its number continues after the backup's, and
- * its cluster gets a new identity. The empty servers then copy the data. src/maintenance/backup/README.md has the
- * invariants.
+ * How `ref` founds a cluster on a restored backup. A restored disk has an *unfounded* identity, which names the backup
+ * and how far it goes. When all servers have asked to join, and none has another backup or a cluster's data, `ref`
+ * makes the first view. Its number continues after the backup's, and its cluster gets a new identity. The empty servers
+ * then copy the data. src/maintenance/backup/README.md has the invariants.
  */
 
 import { KEEP_IT } from '../../protocol/advice.ts'

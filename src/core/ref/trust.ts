@@ -3,9 +3,9 @@
  * verdict is to accept the answer (`take`), to ignore it, or to stop.
  *
  * An answer may contradict the server: `ref` has another cluster, log or engine, or another process has the server's
- * *rank* (number). But `ref` is one process, and may itself have the wrong data folder, so it must never stop a healthy
- * majority (invariant J2 in src/core/ref/INVARIANTS.md). Such an answer therefore counts as no answer, unless the
- * server is shown to be the one out of place.
+ * rank. But `ref` is one process, and may itself have the wrong data folder, so it must never stop a healthy majority
+ * (invariant J2 in src/core/ref/INVARIANTS.md). Such an answer therefore counts as no answer, unless the server is
+ * shown to be the one out of place.
  *
  * The contradictions, in the order in which `judgeAnswer` checks them:
  *

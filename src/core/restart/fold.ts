@@ -1,7 +1,7 @@
 /**
  * Rebuilds the services' state (users, queues and so on) at a restart, by *folding* the stored events: applying them in
- * order. Each *log* is a file with one JSON line for each event, which begins with the event's position `n` in the
- * order of all logs. So this is a merge of several sorted files, from the first position or from a snapshot on.
+ * order. The lines of each log are sorted by position. So this is a merge of several sorted files, from the first
+ * position or from a snapshot on.
  *
  * One log, that of publications, is *watched*: its lines matter only while the state asks for them, as when a queue
  * exists, and it is not read otherwise. This file does no I/O. `foldFiles` is a generator that yields requests for the

@@ -1,7 +1,6 @@
 /**
  * Crash recovery: computes a replica's state from what is on its disk. Since the last checkpoint, the server has
- * fsynced events in its private *journal*, numbered by *origin* (the server that made them). Those that got a position
- * in the common order were also appended, without fsync, as lines to the *public files*.
+ * fsynced events in its journal. Those that got a position were also appended to the public files, without fsync.
  *
  * The journal does not say which positions its events had, and the public files may lack some of their lines. One step
  * writes to several files, and a process may be killed between two of them. Then one file has a line, while others lack
@@ -17,8 +16,8 @@
  * Example: the checkpoint is at position 10, and the journal's events sort as a, b, c, d. The files have only c, at
  * position 13. So a and b are written again at 11 and 12, c stays, and d waits to be ordered.
  *
- * A *tail* is the part of a public file after the checkpoint. A *seq* numbers the events of an origin. A *view* is a
- * list of members: `known` is the newest that the server has heard of, and `installed` the last that took effect here.
+ * A *tail* is the part of a public file after the checkpoint. `known` is the newest view that the server has heard of,
+ * and `installed` the last that took effect here.
  */
 
 import { viewOf } from '../../protocol/bytes.ts'

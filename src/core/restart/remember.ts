@@ -1,7 +1,5 @@
 /**
- * Rebuilds the *id window* after a restart. That window remembers the request ids of the last million events with their
- * outcomes, so that a repeated request has no second effect. It is filled from the stored events: JSON lines, each of
- * which has its position `n` in the common order, and its `id`. Lines with an ordinary id are not parsed, because
+ * Rebuilds the id window after a restart, from the stored lines. Lines with an ordinary id are not parsed, because
  * hashing their bytes is much faster. The file `skipped.jsonl` has the events that had no effect, each with its reason.
  */
 

@@ -3,9 +3,9 @@
  * log. Each server's journal may contain events that have no position in the common order yet.
  *
  * This works like a change of membership in which all servers leave. The disks together decide the *seal* of each
- * *origin*, that is, the last event that counts of each server that made events. The disk that is furthest then orders
- * all events up to there. If the disks are a quorum, no event that was answered `OK` is lost, and the files of the
- * other servers are prefixes of the result.
+ * origin, which is its last event that counts. The disk that is furthest then orders all events up to there. If the
+ * disks are a quorum, no event that was answered `OK` is lost, and the files of the other servers are prefixes of the
+ * result.
  */
 
 import { encodeDigest, readDigest } from '../../protocol/hash.ts'

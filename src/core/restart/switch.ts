@@ -1,8 +1,7 @@
 /**
- * The replica's part in switching to a new *snapshot*, the result of a compaction on which the servers have agreed. If
- * this server has ordered all events up to the snapshot, the switch is just a checkpoint. If it lacks events that the
- * others have removed, it needs a *snapshot installation* (the effect `rebase`): the snapshot replaces its files and
- * its state.
+ * The replica's part in switching to a new snapshot, on which the servers have agreed. If this server has ordered all
+ * events up to the snapshot, the switch is just a checkpoint. If it lacks events that the others have removed, it needs
+ * a *snapshot installation* (the effect `rebase`): the snapshot replaces its files and its state.
  *
  * An installation keeps the server's journal, because the events that it has acknowledged may be on no other disk that
  * is left (invariant K9 in src/store/compaction/INVARIANTS.md). The installation is durable before the replica learns

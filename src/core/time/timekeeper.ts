@@ -3,10 +3,10 @@
  * the others for their time and sends them corrections. The others only answer and correct their clocks. This is a
  * state machine without I/O: `stepTime` takes what happened and returns what to do.
  *
- * The coordinator is the member with the lowest *rank* (server number) in the installed *view*, the numbered list of
- * members, and its *term* is the number of that view. Two installed views with the same number have the same members,
- * so each term has one coordinator, and no election is needed. If the coordinator dies, the next view has another one.
- * Messages about any other view than the installed one are ignored, because their sender is behind or ahead.
+ * The coordinator is the member with the lowest rank in the installed view, and its *term* is the number of that view.
+ * Two installed views with the same number have the same members, so each term has one coordinator, and no election is
+ * needed. If the coordinator dies, the next view has another one. Messages about any other view than the installed one
+ * are ignored, because their sender is behind or ahead.
  */
 import type { ClockStatus } from '../../protocol/clock-status.ts'
 import { type LogEffect, logEffect, told } from '../../protocol/log-messages.ts'

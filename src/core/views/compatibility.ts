@@ -1,8 +1,7 @@
 /**
- * Makes sure that all servers that work together (the members of a *view*) have the same *write services*: the request
- * handlers that store events, including those of users' plug-ins. Every server decides by itself which events have an
- * effect. One that lacks a service, or has another version of it, would decide differently, and its state and files
- * would diverge.
+ * Makes sure that all members of a view have the same *write services*: the request handlers that store events,
+ * including those of users' plug-ins. Every server decides by itself which events have an effect. One that lacks a
+ * service, or has another version of it, would decide differently, and its state and files would diverge.
  *
  * So servers list their write services in their messages. The members ignore the `hello` of a joining server that
  * differs, so it is never admitted, and it stops itself when it copies its first lines. If a view begins with servers

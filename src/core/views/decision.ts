@@ -1,16 +1,15 @@
 /**
- * The decision at the heart of a change of membership. Every member of the new *view* has sent a *flush*, a report of
- * its position in the common order, of the last view that it installed, and of how many events it has of each *origin*
- * (a server that makes events, for the time that it is a member).
+ * The decision at the heart of a change of membership. Every member of the new view has sent a *flush*, a report of its
+ * position, of the last view that it installed, and of how many events it has of each origin.
  *
  * From these flushes follows up to which position the members must catch up, which events they must all have, and the
  * *seal* of each origin that has left: the number of its last event that counts. Later events of it are dropped for
  * ever. This is a pure function of the flushes, so all members get the same result (invariant R6 in
  * docs/internals/replication.md).
  *
- * A *seq* is the number of an event within its origin. Example: a server has left, and the two remaining members have
- * its events up to seq 40 and 42. Its seal is 42, and the first member must fetch 41 and 42. A *record* is the last
- * view that a member has installed, with the seals that were decided then. The newest record is the starting point.
+ * Example: a server has left, and the two remaining members have its events up to seq 40 and 42. Its seal is 42, and
+ * the first member must fetch 41 and 42. A *record* is the last view that a member has installed, with the seals that
+ * were decided then. The newest record is the starting point.
  */
 
 import {

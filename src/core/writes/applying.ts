@@ -1,10 +1,9 @@
 /**
  * Applies (*folds*) ordered events into the services' state, such as users and queues. Both engines and every restart
- * come here. An event is a JSON line in a *log*, and the log decides which service applies it.
+ * come here. An event's log decides which service applies it.
  *
  * The log of publications is large, so it is only *watched*: while the state asks for it, as when a queue exists, the
- * beginning of each line is read, and otherwise nothing. A *follow-up* is an event that counts only if the event that
- * caused it has had an effect; otherwise it is an *orphan*.
+ * beginning of each line is read, and otherwise nothing. A follow-up whose cause has had no effect is an *orphan*.
  */
 
 import type { ErrorCode } from '../../protocol/errors.ts'

@@ -1,7 +1,7 @@
 /**
  * A *chain* is an event with *follow-ups*: further events that have an effect if and only if the first one has, such as
  * a finished job and the messages that it publishes. This file makes and recognises the ids of follow-ups. It looks up
- * outcomes in the *id window*, which remembers for the last million request ids whether they succeeded.
+ * outcomes in the id window.
  *
  * - C1. A server makes all events of a chain in one step, so they have consecutive sequence numbers.
  * - C2. The id of a follow-up consists of the hash of the first event's id and an index. So if two servers make the

@@ -1,8 +1,7 @@
 /**
- * The in-memory buffer of one *origin's* events. An origin is a server as the maker of events (writes), from the time
- * it joins the cluster until it restarts or is expelled. It numbers its events 1, 2, 3 … (*seq*). The buffer contains
- * the events that have no position in the common order yet, and ordered ones that another member may still have to
- * fetch. Its counters say how far the events have come: received, on this disk, on a quorum's disks, and ordered.
+ * The in-memory buffer of one origin's events. It contains the events that have no position yet, and ordered ones that
+ * another member may still have to fetch. Its counters say how far the events have come: received, on this disk, on a
+ * quorum's disks, and ordered.
  */
 import { type Origin, type Rank, type Runs, readOrigin } from '../../protocol/replica.ts'
 import { type BufferedEvent, idOf } from '../records/event.ts'

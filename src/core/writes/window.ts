@@ -4,8 +4,8 @@
  *
  * It is a ring of 64-bit hashes (`hi`, `lo`), in which the event at position n has the slot n modulo the capacity. A
  * hash table with linear probing finds the slot of a hash. To avoid allocations, a look-up leaves its hash in
- * `scratch`, and the functions that change the window work on that hash. A *position* is an event's number in the order
- * of all events, so each new event overwrites the slot of the event a million positions before it.
+ * `scratch`, and the functions that change the window work on that hash. Each new event overwrites the slot of the
+ * event a million positions before it.
  */
 import { ERROR_CODES, type ErrorCode } from '../../protocol/errors.ts'
 import { type Hash, hashText } from '../../protocol/hash.ts'

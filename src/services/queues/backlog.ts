@@ -2,8 +2,8 @@
  * Drops and retries of jobs in a queue's *backlog*: the messages of its channel that are only on disk, because the
  * queue has not loaded them into memory yet. Such a job has no object that could be changed. So the queue keeps a
  * *mark* with the job's number, and acts on it when it loads the message: it skips a dropped job (invariant Q59 in
- * README.md), and makes a retried one due at once. A job's number `n` is its message's position in the cluster's order
- * of events, and `queue.loaded` is the position up to which the queue has loaded messages.
+ * README.md), and makes a retried one due at once. `queue.loaded` is the position up to which the queue has loaded
+ * messages.
  */
 
 import type { Data } from '../../protocol/envelope.ts'

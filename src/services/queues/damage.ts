@@ -1,8 +1,8 @@
 /**
- * Makes the jobs dead whose stored messages (*lines*) damage has destroyed (invariant Q96 in README.md). The state lists
- * the positions of the lost lines (protocol/losses.ts). A server finds the open jobs among them, and makes an event
- * `damage`, which names them as a `finish` names failed jobs. So reports, parents and those who await a result learn
- * of these deaths as of any other.
+ * Makes the jobs dead whose lines damage has destroyed (invariant Q96 in README.md). The state lists the positions of
+ * the lost lines (protocol/losses.ts). A server finds the open jobs among them, and makes an event `damage`, which
+ * names them as a `finish` names failed jobs. So reports, parents and those who await a result learn of these deaths as
+ * of any other.
  */
 import { z } from 'zod'
 import { isMap } from '../../protocol/envelope.ts'

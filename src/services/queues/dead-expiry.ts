@@ -1,8 +1,7 @@
 /**
- * Finds the dead jobs that are older than their queue's setting `dead_keep_ms`. A job is *dead* when it has failed for
- * good. A server then removes these jobs with an ordinary `queue.drop`. A wrong clock must not drop a job early, so a
- * job must be old by two measures: the date of its death, and the time that servers have measured since its last event
- * (invariant Q60 in README.md).
+ * Finds the dead jobs that are older than their queue's setting `dead_keep_ms`. A server then removes these jobs with
+ * an ordinary `queue.drop`. A wrong clock must not drop a job early, so a job must be old by two measures: the date of
+ * its death, and the time that servers have measured since its last event (invariant Q60 in README.md).
  *
  * An *exhausted* job is a dead AMQP message that has reached its default delivery limit. It expires after a fixed time
  * even if its queue has no `dead_keep_ms`.

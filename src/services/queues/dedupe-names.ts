@@ -1,12 +1,11 @@
 /**
  * Says whether a `dedupe` name is in use. A sender can give a job such a name, and the channel then refuses a second
- * job with it. A *channel* is a stream of messages, each of which becomes a job in every *queue* of that channel. A
- * job's number `n` is its message's position in the cluster's order of events, so a higher number means later.
+ * job with it.
  *
  * The latest names are kept as hashes in a ring buffer (dedupe.ts). Normally a name is in use for as long as the ring
- * remembers it. With `dedupe_until`, the name is free again once a worker has *taken* the job, or once the job is
- * *closed*, which means done or dropped (invariant Q45 in README.md). Nothing updates the ring then: `jobUsingName`
- * looks at the job instead. An open job keeps its name when the ring forgets it (name-keeping.ts).
+ * remembers it. With `dedupe_until`, the name is free again once a worker has taken the job, or once the job is done or
+ * dropped (invariant Q45 in README.md). Nothing updates the ring then: `jobUsingName` looks at the job instead. An open
+ * job keeps its name when the ring forgets it (name-keeping.ts).
  */
 
 import type { Data } from '../../protocol/envelope.ts'

@@ -1,14 +1,13 @@
 /**
  * Keeps erased jobs from being run. An *erasure* removes a user's, schedule's or other subject's data on request. The
- * queues in memory do not know who has added a job, so they may still have jobs whose stored messages (*lines*) are
- * erased: those of an erased user or schedule, and those that were being loaded from disk at that moment. Only a
- * server's files show which jobs these are. The server never hands them out, and drops them in a search called a
- * *sweep*.
+ * queues in memory do not know who has added a job, so they may still have jobs whose lines are erased: those of an
+ * erased user or schedule, and those that were being loaded from disk at that moment. Only a server's files show which
+ * jobs these are. The server never hands them out, and drops them in a search called a *sweep*.
  *
- * Reads hide the lines of an *open* erasure. A *compaction* then removes them from the files, which makes a new
- * *snapshot* and turns the erasure into a *receipt*. A *position* (`n`) is an event's number in the cluster's order. An
- * open erasure covers the lines up to the position `upTo`, which is 0 until a compaction includes it. In stored fields,
- * `cut` is a compaction's number, `bases` are the snapshots, and `pending` is the compaction under way.
+ * Reads hide the lines of an *open* erasure. A compaction then removes them from the files, which turns the erasure
+ * into a *receipt*. An open erasure covers the lines up to the position `upTo`, which is 0 until a compaction includes
+ * it. In stored fields, `cut` is a compaction's number, `bases` are the snapshots, and `pending` is the compaction
+ * under way.
  */
 
 import type { Data } from '../../protocol/envelope.ts'

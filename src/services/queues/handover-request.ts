@@ -1,7 +1,7 @@
 /**
- * The fields of a *handover* in a request to `enqueue`, and in the stored *line* of its message. In a handover, the
- * *listener*, the process that serves AMQP clients, adds a single job and asks for that job's lease. Its `term` shows
- * that it is the active listener, and `holder` is its name as a worker. handover.ts applies the line.
+ * The fields of a *handover* in a request to `enqueue`, and in the line of its message. In a handover, the listener
+ * adds a single job and asks for that job's lease. Its `term` shows that it is the active listener, and `holder` is its
+ * name as a worker. handover.ts applies the line.
  */
 
 import type { Data } from '../../protocol/envelope.ts'

@@ -1,8 +1,7 @@
 /**
- * A *handover* stores a message for a waiting AMQP consumer and leases its job, both in one event. The *listener* is the
- * process that serves AMQP clients, and its *term* is the time for which it is the active one. It sends a single job to
- * `enqueue` with its `term`, and names itself as the `holder` if a consumer waits. The message's stored *line* has these
- * fields (handover-request.ts), so every server decides alike when it applies that line:
+ * A *handover* stores a message for a waiting AMQP consumer and leases its job, both in one event. The listener sends a
+ * single job to `enqueue` with its `term`, and names itself as the `holder` if a consumer waits. The message's line has
+ * these fields (handover-request.ts), so every server decides alike when it applies that line:
  *
  * - The line counts only in its term, and only while its channel has a queue (invariant Q19 in README.md).
  * - Its job is leased only if a take would get exactly this job (Q95). Otherwise it waits like any other.

@@ -1,7 +1,7 @@
 /**
- * The fields that a sender can give for a job, and how a server turns them into the fields of the job's *line*, which
- * is its stored event in `publications.jsonl`. `enqueue`, the steps of workflows, and the *follow-ups* that a
- * `queue.finish` sends all use these schemas.
+ * The fields that a sender can give for a job, and how a server turns them into the fields of the job's line in
+ * `publications.jsonl`. `enqueue`, the steps of workflows, and the follow-ups of a `queue.finish` all use these
+ * schemas.
  */
 
 import { z } from 'zod'

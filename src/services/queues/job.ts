@@ -1,7 +1,7 @@
 /**
- * An open job as a server keeps it in memory, and the states in which it can be. A job is *open* until it is done or
- * dropped. Its stored fields are declared in protocol/job-fields.ts. Only the two functions at the end of this file
- * create such an object, so all jobs have one shape in V8.
+ * An open job as a server keeps it in memory, and the states in which it can be. Its stored fields are declared in
+ * protocol/job-fields.ts. Only the two functions at the end of this file create such an object, so all jobs have one
+ * shape in V8.
  */
 import { JOB_FIELD_NAMES, type JobField } from '../../protocol/job-fields.ts'
 import type { Message } from './message.ts'

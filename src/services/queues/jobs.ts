@@ -3,14 +3,13 @@
  * release, restart or close it. transitions.ts does the single changes of state; this file decides which state a job
  * gets.
  *
- * A waiting job is READY for a worker, TIMED until its due time, or BLOCKED behind other jobs with the same *key*. Jobs
- * of a key run one at a time and in order, unless the setting `per_key` gives each key several *slots*. A *serial*
- * queue runs all its jobs in order. To save memory, an idle job may be *packed* into a row of numbers, and it must be
- * unpacked before it is changed.
+ * A waiting job is READY for a worker, TIMED until its due time, or BLOCKED behind other jobs with the same key. Jobs
+ * of a key run one at a time and in order, unless the setting `per_key` gives each key several *slots*. A packed job
+ * must be unpacked before it is changed.
  *
- * A job is *open* until it is done or dropped, which *closes* it. `job.key` is a hash, or 0 for no key, and `job.after`
- * is the next job in memory with that key. A key is *held* while a worker has postponed all its jobs. `wakeKey` marks a
- * key's next packed job for unpacking.
+ * To *close* a job is to make it done or dropped. `job.key` is a hash, or 0 for no key, and `job.after` is the next job
+ * in memory with that key. A key is *held* while a worker has postponed all its jobs. `wakeKey` marks a key's next
+ * packed job for unpacking.
  */
 
 import { noteCreation } from './activity.ts'

@@ -1,14 +1,10 @@
 /**
- * Decides which jobs a *take* gets, and puts them into a lease. The
- * event of a take (take.ts) names no jobs. Every server chooses them in `applyTake`, from the same state, so two takes
- * never compete for a job. The event also ends the leases that have expired. The other functions tell from the state
- * what a take would find, without changing it.
+ * Decides which jobs a take gets, and puts them into a lease. The event of a take (take.ts) names no jobs. Every server
+ * chooses them in `applyTake`, from the same state, so two takes never compete for a job. The event also ends the
+ * leases that have expired. The other functions tell from the state what a take would find, without changing it.
  *
- * - A *serial* queue hands out its jobs strictly in order. Elsewhere, only jobs with the same *key* wait for each
- *   other.
- * - An event with a `term` comes from the *listener*, the process that serves AMQP clients.
- * - `n` is a *position* in the cluster's order of events. A job has that of its stored message, and a lease has that of
- *   the event that has made it.
+ * - An event with a `term` comes from the listener.
+ * - A lease's number `n` is the position of the event that has made it.
  */
 
 import type { Data } from '../../protocol/envelope.ts'

@@ -4,9 +4,8 @@
  * only in the files, one server reads them, and makes a `load` event with a row of numbers for each. All servers apply
  * that event, so their states stay equal although applying an event never reads a file.
  *
- * A *position* (`n`) is an event's number in the cluster's order, and a *line* is a stored message. The server asks
- * `wantsLoad`, reads the lines with `queryOf`, turns them into a request with `loadOf`, and all servers run
- * `applyLoad`.
+ * The server asks `wantsLoad`, reads the lines with `queryOf`, turns them into a request with `loadOf`, and all servers
+ * run `applyLoad`.
  */
 
 import { z } from 'zod'

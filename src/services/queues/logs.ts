@@ -1,8 +1,8 @@
 /**
- * Describes the two *logs* of the queues to the storage layer. A log is a file with one line of JSON for each event:
- * `queues.jsonl` has the takes, outcomes and settings, and the log of *pieces* has the parts of large values that were
- * uploaded. Retention, erasure and the file indexes know nothing of queues. They learn from these declarations which
- * fields of a line name a job, queue, channel or user. protocol/logs.ts explains each member.
+ * Describes the two logs of the queues to the storage layer. `queues.jsonl` has the takes, outcomes and settings, and
+ * the log of *pieces* has the parts of large values that were uploaded. Retention, erasure and the file indexes know
+ * nothing of queues. They learn from these declarations which fields of a line name a job, queue, channel or user.
+ * protocol/logs.ts explains each member.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { PIECES_LOG } from '../../protocol/large.ts'

@@ -6,8 +6,7 @@
  * that event on every server. A retry or drop changes all its jobs or none. It may also name jobs of the *backlog*,
  * which are only on disk.
  *
- * A *position* is an
- * event's number in the cluster's order; `queue.since` is the position at which the queue was created.
+ * `queue.since` is the position at which the queue was created.
  */
 
 import { z } from 'zod'

@@ -1,8 +1,7 @@
 /**
  * Bounds the memory of the queues, however long their backlogs are (invariant Q10 in README.md). To *load* a message is
  * to make it a job in memory. A queue that may not load leaves the message in its channel's *tail*, a short buffer, or
- * only on disk. Jobs that cannot run now are *packed* into compact rows. `entries` counts the unpacked jobs of all
- * queues.
+ * only on disk. Jobs that cannot run now are packed. `entries` counts the unpacked jobs of all queues.
  *
  * The limits, with their usual values:
  * 1. `freeCapacityFor`: all queues together load up to `sizes.entries` unpacked jobs (220,000).

@@ -1,6 +1,5 @@
 /**
  * A *message* is the few numbers that a queue needs from a stored line of its channel in order to make a job of it. A
- * *channel* is a stream of stored events, or *lines*, and a line's *position* is its number in the cluster's order. A
  * queue that keeps up with its channel gets each message from the line itself, when the line is applied. A queue that
  * has fallen behind gets it later from a *load row*, a list of numbers in a `load` event (load.ts). This file has both
  * conversions. Lines and rows may contain anything, because a faulty server may have made them, so an invalid value

@@ -1,12 +1,11 @@
 /**
- * Lists the stored events, or *lines*, that the queues still need, so that no retention policy removes them when the
- * files are compacted (invariant Q8 in README.md). Such a line is *pinned*: the message of an unfinished job, the lines
- * with its last error and outcome, and what workflows, reports and uploads need. The result has a sorted list of
- * positions for each file. For each channel, it also says up to where all its queues have loaded it, because later
- * messages must stay too.
+ * Lists the lines that the queues still need, so that no retention policy removes them when the files are compacted
+ * (invariant Q8 in README.md). Such a line is *pinned*: the message of an unfinished job, the lines with its last error
+ * and outcome, and what workflows, reports and uploads need. The result has a sorted list of positions for each file.
+ * For each channel, it also says up to where all its queues have loaded it, because later messages must stay too.
  *
- * A *position* is a line's number in the cluster's order of events. A job has three: `n` for its message, `failedAt`
- * for its last error, and `lastLine` for the last event that names it. The last two are in the file of job *histories*.
+ * A job has three positions: `n` for its message, `failedAt` for its last error, and `lastLine` for the last event that
+ * names it. The last two are in the file of job *histories*.
  */
 
 import { PIECES_LOG } from '../../protocol/large.ts'

@@ -3,8 +3,7 @@
  * more. Those wait briefly in the worker's prefetch buffer, which saves a replicated write for each of them.
  * Prefetching is allowed only where that wait cannot harm a job or another worker (invariant Q40 in README.md).
  *
- * The *listener* is the process that serves AMQP clients. It takes jobs as a worker does, but its takes have a `term`.
- * Other programs are *native*.
+ * The listener takes jobs as a worker does, but its takes have a `term`.
  */
 
 import { FROZEN } from '../../protocol/frozen.ts'

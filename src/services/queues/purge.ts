@@ -2,8 +2,7 @@
  * The service `queue.purge`, which drops all jobs of a queue that are not leased to a worker. One event does that
  * however many they are: the queue closes the jobs that it has loaded, and skips those that are only in the files by
  * moving its read position to the purge itself. `prepare` makes the event on the server that got the request, and every
- * server runs `applyPurge`. A request with a `term` comes from the *listener*, the process that serves AMQP clients. A
- * *position* (`n`) is an event's number in the cluster's order.
+ * server runs `applyPurge`. A request with a `term` comes from the listener.
  */
 
 import { z } from 'zod'

@@ -2,8 +2,7 @@
  * Lists all calls from the queues' basic services, such as `queue.take` and `queue.finish`, into the optional features.
  * The services import these *hooks* from here and never from a feature's folder, so that this one file shows how far
  * they depend on each feature. Most hooks handle a field that a feature adds to a request, and each is explained where
- * it is defined. A *listener* is the process that serves AMQP clients, and a *step* is a job that another job, its
- * parent, adds and awaits. job-hooks.ts and feed-hooks.ts list the other hooks.
+ * it is defined. job-hooks.ts and feed-hooks.ts list the other hooks.
  */
 import { endKeyHold } from './keys/postpone.ts'
 import type { MemoryState } from './memory-limits.ts'

@@ -6,8 +6,7 @@
  * makes an event. `applySet` runs on every server once that event has its position in the cluster's order. It repeats
  * the checks, because other events may have come between. `n` is that position.
  *
- * A *compaction* rewrites the files without their expired or erased messages, and may also remove a channel that
- * nothing uses.
+ * A compaction may remove a channel that nothing uses.
  */
 
 import { beginPolicy } from '../../protocol/calendar.ts'

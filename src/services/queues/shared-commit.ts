@@ -1,7 +1,7 @@
 /**
  * Predicts whether a job will be available once the server's previous events are applied. A worker's `take` often
- * follows directly on an `enqueue` or a `finish` that is still being replicated. If that event will free a job, the take
- * becomes an event at once, and both share one round of replication, or *commit*.
+ * follows directly on an `enqueue` or a `finish` that is still being replicated. If that event will free a job, the
+ * take becomes an event at once, and both share one commit.
  *
  * A take's jobs are chosen only when its event is applied. So a wrong prediction costs at most a useless event or a
  * short wait, and breaks no guarantee.

@@ -1,10 +1,8 @@
 /**
- * Encodes the state of all queues as bytes for a *snapshot*, from which a server starts without replaying all events,
- * and reads it back. The format is one line of JSON (`Head`), followed by binary parts: the jobs, the features'
- * numbers, the tables of compactly stored rows, and the `dedupe` names. Each optional feature, such as schedules,
- * encodes its own part (feature.ts). Idle jobs are *packed* into the tables to save memory; the other jobs are objects.
- * A channel's `tail` has its latest messages that some queue has not made into jobs yet. types.ts explains the other
- * fields.
+ * Encodes the state of all queues as bytes for a snapshot, and reads it back. The format is one line of JSON (`Head`),
+ * followed by binary parts: the jobs, the features' numbers, the tables of packed jobs and other rows, and the `dedupe`
+ * names. Each optional feature, such as schedules, encodes its own part (feature.ts). A channel's `tail` has its latest
+ * messages that some queue has not made into jobs yet. types.ts explains the other fields.
  *
  * Equal states have equal bytes, however their heaps are arranged. What later releases have added takes no bytes until
  * it is used, so a state without it keeps its stored bytes (invariant Q17 in README.md).

@@ -1,8 +1,7 @@
 /**
  * The part of the state file that has the jobs in memory: one row of 64-bit floats for each job, queue by queue. A row
  * has the ten fixed fields of protocol/job-fields.ts. Later fields, the *extensions*, follow only as far as any job
- * uses them, so a state without them keeps its stored bytes. Idle jobs that are *packed* into compact tables
- * are not in this part. The state file is the snapshot from which a server starts.
+ * uses them, so a state without them keeps its stored bytes. Packed jobs are not in this part.
  */
 import { EXTENSIONS, JOB_FIELD_NAMES } from '../../protocol/job-fields.ts'
 import { addJob } from './jobs.ts'

@@ -1,13 +1,9 @@
 /**
  * The types of the queues' state, which every server builds by applying the same events in the same order: those of
- * `queues.jsonl`, and the published messages. A *position* is an event's number in that order, and a field `n` is
- * always one. A *channel* is a named stream of messages, and a *queue* turns the messages of one channel into jobs,
- * which are *open* until they are done or dropped. A queue *loads* only some of its jobs into memory, and leaves the
- * rest on disk.
+ * `queues.jsonl`, and the published messages. A field `n` is always a position. A queue *loads* only some of its jobs
+ * into memory, and leaves the rest on disk.
  *
- * A *step* is a job that another job, its parent, adds and awaits. The *listener* is the process that serves AMQP
- * clients, and a *term* is the time for which one listener is active. Workers that do not use AMQP are *native*. A
- * server's *rank* is its number in the cluster. Begin with `Queues` and `Queue`.
+ * Begin with `Queues` and `Queue`.
  */
 
 import type { Data } from '../../protocol/envelope.ts'

@@ -4,9 +4,7 @@
  * that from its internal state and the time. One that has expired is shown as ended, even if no event has ended it yet.
  * Nothing here changes a queue.
  *
- * A job is *parked* while it sleeps or awaits a signal or a child job (*step*). Jobs with the same *key* run in order,
- * and a *serial* queue runs all its jobs in order. A key is *held* while a worker has postponed all its jobs. `n` is a
- * job's number, and a job is *open* until it is done or dropped.
+ * A key is *held* while a worker has postponed all its jobs.
  */
 
 import { type ExtensionsInReply, SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'

@@ -2,8 +2,8 @@
  * The service `channel.delete`, by which a program erases a channel with all its messages, so that temporary queues
  * leave nothing behind. Erasing is normally for operators. So the channel must have been created as `deletable`, must
  * have no queue, and must not be covered by an operator's retention policy. A channel that the AMQP listener has made
- * can be deleted only by the active listener. Its requests carry its *term*, a number that rises whenever another
- * listener takes over. This file makes the event, and erase.ts applies it.
+ * can be deleted only by the active listener. Its requests carry its term. This file makes the event, and erase.ts
+ * applies it.
  */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'

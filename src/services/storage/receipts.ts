@@ -1,8 +1,8 @@
 /**
  * The receipts of erasures, which let an operator prove that erased data is gone. An erasure gets its receipt when the
  * servers agree on the compaction that removes its lines from the log files. Each server then deletes its own old
- * files, and reports that with the event `clean`. `n` is the number of an erasure, `cut` that of a compaction, and a
- * *rank* that of a server. A receipt sorts the ranks into three lists, and is complete when `waiting` is empty:
+ * files, and reports that with the event `clean`. `n` is the number of an erasure, and `cut` that of a compaction. A
+ * receipt sorts the ranks into three lists, and is complete when `waiting` is empty:
  *
  * - `clean`: the server has reported that its files no longer have the lines.
  * - `waiting`: the server has not reported yet.

@@ -1,7 +1,7 @@
 /**
  * Tells the cluster what became of the jobs that a replicated AMQP queue has taken. The outcomes of one tick of the
- * event loop share few `queue.finish` requests. An outcome may have *follow-ups*: new jobs, such as dead letters, that
- * the same request adds to other queues.
+ * event loop share few `queue.finish` requests. The same request adds an outcome's follow-ups, such as dead letters, to
+ * other queues.
  */
 import { setImmediate as tick } from 'node:timers/promises'
 import type { Data } from '../../../protocol/envelope.ts'

@@ -1,15 +1,14 @@
 /**
- * A `Lease` manages the jobs that a worker has got from one *take* (a `queue.take` request), until the cluster has
- * answered the outcomes of all of them. Each job has an attempt, whose state is in `AttemptStates`. The work is done by
- * parts that this class connects: `PrefetchBuffer` has the jobs that wait for a free slot, `Runner` runs the handlers,
- * `Outbox` sends their outcomes, `Extender` keeps the lease alive, and `Checker` notices lost jobs.
+ * A `Lease` manages the jobs that a worker has got from one take, until the cluster has answered the outcomes of all of
+ * them. Each job has an attempt, whose state is in `AttemptStates`. The work is done by parts that this class connects:
+ * `PrefetchBuffer` has the jobs that wait for a free slot, `Runner` runs the handlers, `Outbox` sends their outcomes,
+ * `Extender` keeps the lease alive, and `Checker` notices lost jobs.
  *
  * The class itself decides what happens to each attempt when the worker stops, the queue's time limit is reached, or a
  * job is lost. To *release* a job is to return it to its queue without using up an attempt.
  *
  * - A *slot* runs one handler, and a worker has as many slots as its `concurrency`.
  * - A running job is *lost* if the cluster no longer counts it in this lease, as after a drop or the lease's expiry.
- * - The jobs of a *serial* queue must run strictly one after the other.
  */
 import { CallError } from '../../error.ts'
 import type { Attempt, Outcome } from '../job.ts'

@@ -1,8 +1,7 @@
 /**
  * Sends the outcomes of a lease's attempts, such as results and failures, to the cluster. An attempt is `ended` when
  * its outcome is added here, and `settled` when the cluster has answered it. Only one batch is under way at a time,
- * with as many waiting outcomes as fit. So the outcomes of a *serial* queue, whose jobs must be done strictly one after
- * the other, arrive in order.
+ * with as many waiting outcomes as fit. So the outcomes of a serial queue arrive in order.
  */
 import { countFitting, type Finishing, finishByParent } from '../finish.ts'
 import type { Outcome } from '../job.ts'

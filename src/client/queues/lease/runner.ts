@@ -1,8 +1,8 @@
 /**
  * Runs the user's handler for the jobs of one lease, and turns what it returns or throws into an outcome. It starts the
  * jobs whose state is `pending`, which means that they have a slot in the worker: all at once, or one after the other
- * if the queue is *serial*. Before a job begins, the runner fetches its payload if that is large, and checks that the
- * job is still leased if it has waited. To *release* a job is to return it to its queue without using up an attempt.
+ * if the queue is serial. Before a job begins, the runner fetches its payload if that is large, and checks that the job
+ * is still leased if it has waited.
  *
  * A job is *lost* if it has left the lease while its handler runs. A job is *postponed* if its handler has asked to run
  * again after a delay. `#afterHandler` decides the outcome.

@@ -1,7 +1,6 @@
 /**
- * The two inputs of a `Lease`, the object that runs the jobs that a worker has got from one *take* (a `queue.take`
- * request). `TakeReply` is the servers' reply to that request. `LeaseOwner` is what the lease needs from its worker:
- * options, ways to reach the cluster, and callbacks.
+ * The two inputs of a `Lease`. `TakeReply` is the servers' reply to its take. `LeaseOwner` is what the lease needs from
+ * its worker: options, ways to reach the cluster, and callbacks.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import type { ReadPayload } from '../../../protocol/msgpack/split-payloads.ts'

@@ -1,7 +1,4 @@
-/**
- * The public types of workflows. A *workflow* is a job whose handler runs from its start many times. Each of these
- * *replays* gets the stored outcomes of the *operations* that it has begun before: its runs, steps, sleeps and waits.
- */
+/** The public types of workflows. */
 import type { CallError } from '../../error.ts'
 import type {
   GetOptions,

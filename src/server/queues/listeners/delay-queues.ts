@@ -1,7 +1,7 @@
 /**
  * Recognises the AMQP queues in which messages wait for their TTL to end, and then move on as dead letters. Such a
  * *delay queue* has no consumers on purpose, so the watch for troubles must not report it. The queue's AMQP arguments
- * are in the *routes*, a map of JSON texts that the AMQP listener keeps in the state.
+ * are in the routes.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Queue, RouteState } from '../../../services/queues/types.ts'

@@ -1,7 +1,6 @@
 /**
- * The server's half of the feature *workflows*. A running job, the parent, waits for the jobs that it has added, its
- * steps, with the long poll `step:wait`. The server adds the results of the ended steps from its files, or parks the
- * request in the broker until a step ends.
+ * The server's half of the feature *steps*. A parent waits for its steps with the long poll `step:wait`. The server
+ * adds the results of the ended steps from its files, or parks the request in the broker until a step ends.
  */
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { EndedSteps } from '../../../protocol/steps.ts'

@@ -1,7 +1,6 @@
 /**
- * A job may sleep or wait for a signal; each such *wait* has a name, and a signal also has a value. The state keeps
- * only hashes and the positions of lines, so this file reads the names and values from the files: for the answer to
- * `step:wait`, and for the field `waits_for` in the description of a job that waits without a worker (a *parked* job).
+ * The state keeps only hashes and positions for waits, so this file reads their names and the signals' values from the
+ * files: for the answer to `step:wait`, and for the field `waits_for` in the description of a parked job.
  */
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { refuse } from '../../../protocol/errors.ts'

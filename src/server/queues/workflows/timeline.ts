@@ -1,6 +1,6 @@
 /**
  * Collects a page of a workflow's *timeline* for `queue.job`. The state forgets the record of a closed workflow, and
- * has only the last attempt of each run. So the timeline is made of the stored events (*lines*) that name the workflow.
+ * has only the last attempt of each run. So the timeline is made of the lines that name the workflow.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { splitError } from '../../../protocol/job-error.ts'

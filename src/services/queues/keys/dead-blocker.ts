@@ -1,7 +1,7 @@
 /**
  * Finds a dead job that blocks another one: a later job of its key, or the second job of a serial queue. The view of a
  * queue names that job as `held_by`, so that an operator can retry or drop it. The search is bounded, so it may miss
- * such a job in a very long queue. Jobs with the same key run in order, and so do all jobs of a *serial* queue.
+ * such a job in a very long queue.
  */
 
 import { BLOCKED, type Job, type Queue } from '../types.ts'

@@ -1,6 +1,6 @@
 /**
- * The erasure of a key in one channel. It drops the key's jobs in all queues of that channel, both those in memory and
- * the *packed* ones, which are idle jobs stored as compact rows. It also ends a postponement that holds the key.
+ * The erasure of a key in one channel. It drops the key's jobs in all queues of that channel, including the packed
+ * ones. It also ends a postponement that holds the key.
  */
 import { hashOf } from '../../../protocol/hash.ts'
 import { refill } from '../feed.ts'

@@ -1,11 +1,10 @@
 /**
  * The order of the open jobs that share a key. Those in memory form a doubly linked list, by their numbers, whose last
- * job is in `queue.lastOfKey`. Idle jobs may instead be *packed*, which means stored as compact rows; they are in no
- * list, but may lie between the linked ones, so most functions here ask both. A key is a hash, and 0 means that the job
- * has none.
+ * job is in `queue.lastOfKey`. Packed jobs are in no list, but may lie between the linked ones, so most functions here
+ * ask both. A key is a hash, and 0 means that the job has none.
  *
- * The order matters because a key's jobs normally run one at a time, oldest first, and the later ones are BLOCKED. A
- * job is *open* until it is done or dropped. NO_JOB is infinity, and so comes after every job number.
+ * The order matters because a key's jobs normally run one at a time, oldest first, and the later ones are BLOCKED.
+ * NO_JOB is infinity, and so comes after every job number.
  */
 
 import { NO_JOB } from '../packing/packed-jobs.ts'

@@ -1,8 +1,8 @@
 /**
  * Chooses the jobs for a take with `by_due`, which the AMQP listener uses for delayed messages. Such a take gets jobs
  * in the order of their due times, and then of their numbers (invariant Q82 in ../README.md). The queue's *timers*, its
- * jobs with a due time, already have that order, whether they are in memory or *packed* (stored as compact rows). So
- * the take leases directly from the timers, and makes no job ready.
+ * jobs with a due time, already have that order, whether they are in memory or packed. So the take leases directly from
+ * the timers, and makes no job ready.
  */
 import { isBehind } from '../feed.ts'
 import { hasCapacityToPack, type MemoryState, mayLoadMore } from '../memory-limits.ts'

@@ -7,9 +7,8 @@
  * priority. If the order is `fair`, every third of those is the oldest, whatever its priority (invariant Q91 in
  * ../README.md).
  *
- * A *take* is a request for jobs, and its *lease* has the jobs that it got; the *listener* takes jobs for the
- * consumers. The ready jobs are in three heaps: `#returned`, `#prioritised` and `#ordinary`. A `strict` order needs
- * only the first two. Stored events must replay alike on all servers, so this class is part of the replicated state.
+ * The ready jobs are in three heaps: `#returned`, `#prioritised` and `#ordinary`. A `strict` order needs only the first
+ * two. Stored events must replay alike on all servers, so this class is part of the replicated state.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { Heap, type Ranking } from '../heap.ts'

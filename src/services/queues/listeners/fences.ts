@@ -5,10 +5,8 @@
  * example, `made` identifies the queue, `turn` is the take's sequence number, and `known` is the newest lease that the
  * listener has received.
  *
- * Leases and queues are
- * numbered by the *position* of the event that created them, in the order that all servers share. A *term* is the time
- * for which one listener is active, and a *native* worker is one that uses Compasso's own protocol. The end of this
- * file computes the view of a queue from which the listener decides.
+ * Leases and queues are numbered by the position of the event that created them. The end of this file computes the view
+ * of a queue from which the listener decides.
  */
 
 import { z } from 'zod'

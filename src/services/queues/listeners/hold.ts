@@ -1,15 +1,14 @@
 /**
- * Elects the active *listener*, the process that serves AMQP clients. Only one is active at a time, for a period called
- * a *term*, whose number is the position of the event that began it. The service `listener.hold` begins, renews and
- * ends terms.
+ * Elects the active listener. The number of its term is the position of the event that began it. The service
+ * `listener.hold` begins, renews and ends terms.
  *
  * A listener gets a new term at once if none is active, or if the active one has its name, as after a restart.
  * Otherwise its request is a *challenge*, which the active listener answers by renewing its term. So two listeners that
  * cannot reach each other do not keep replacing each other, and an idle listener makes no events.
  *
- * A *position* is an event's number in the order that all servers share. The listener's *leases*, its rights to run
- * jobs, last as long as its term. A renewal may also carry `watch` and `closing`, with which the listener prepares to
- * delete a queue or channel safely. `prepare` builds an event on one server, and the `apply` functions run on all.
+ * The listener's leases last as long as its term. A renewal may also carry `watch` and `closing`, with which the
+ * listener prepares to delete a queue or channel safely. `prepare` builds an event on one server, and the `apply`
+ * functions run on all.
  */
 
 import { z } from 'zod'

@@ -1,9 +1,7 @@
 /**
- * The entry of the feature *listeners* (../feature.ts). A listener serves the clients of another protocol, such as
- * AMQP. Only one is active at a time, and its period of activity is a *term*. LISTENER_QUEUES is what listeners add to
- * the queues. LISTENERS has the services for terms and for *routes* (stored bindings and the like), and applies all
- * events of `routes.jsonl`. The two are separate, because a plug-in that uses a name from one part switches off only
- * that part.
+ * The entry of the feature *listeners* (../feature.ts). LISTENER_QUEUES is what listeners add to the queues. LISTENERS
+ * has the services for terms and routes, and applies all events of `routes.jsonl`. The two are separate, because a
+ * plug-in that uses a name from one part switches off only that part.
  */
 import type { ErrorCode } from '../../../protocol/errors.ts'
 import { isCount, readOrigin } from '../../../protocol/replica.ts'

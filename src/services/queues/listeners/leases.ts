@@ -1,7 +1,6 @@
 /**
- * Extends and ends the leases of the active AMQP listener. A lease has a time limit, and a *term* is the time for which
- * one listener is active. The leases that a listener takes belong to its term: each renewal of the term extends them
- * all, and they all end with the term.
+ * Extends and ends the leases of the active AMQP listener. The leases that a listener takes belong to its term: each
+ * renewal of the term extends them all, and they all end with the term.
  */
 import { leasingQueues } from '../activity.ts'
 import { failAttempt } from '../attempts.ts'

@@ -1,7 +1,6 @@
 /**
- * Declares the log (`routes.jsonl`) that has the events of AMQP listeners: which one is active, and the *routes*, such
- * as exchanges and bindings, that it stores for its successors. The declaration tells compaction and erasure how to
- * treat the log's lines.
+ * Declares the log (`routes.jsonl`) that has the terms and routes of AMQP listeners. The declaration tells compaction
+ * and erasure how to treat the log's lines.
  */
 import { CUSTOMARY, type LogDeclaration } from '../../../protocol/logs.ts'
 

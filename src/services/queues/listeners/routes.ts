@@ -1,8 +1,7 @@
 /**
- * The services that write and list *routes*: named JSON values in which the AMQP listener stores declarations such as
- * exchanges and bindings. The servers replicate this map, so that the next active listener finds it, but do not
- * interpret the values. Only the active listener may write; it proves that with its `term`, the number of its period of
- * activity.
+ * The services that write and list routes, which are named JSON values. The servers replicate this map, so that the
+ * next active listener finds it, but do not interpret the values. Only the active listener may write; it proves that
+ * with its `term`.
  */
 import { z } from 'zod'
 import { type Data, isMap } from '../../../protocol/envelope.ts'

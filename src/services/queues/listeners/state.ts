@@ -1,7 +1,6 @@
 /**
- * What the replicated state keeps for AMQP listeners, apart from the queues. The *term* says which listener is active.
- * The *routes* are named JSON values, such as bindings, that a listener stores for its successors; `routeBytes` is
- * their total size, which is limited.
+ * What the replicated state keeps for AMQP listeners, apart from the queues: the term and the routes. `routeBytes` is
+ * the total size of the routes, which is limited.
  */
 import type { QueueState, RouteState, Term } from '../types.ts'
 

@@ -5,7 +5,7 @@
  * row does not fit. A snapshot shares the buffer, and the page copies it before its next change.
  *
  * For example, the rows [1000, 7], [1003, 7] and [1200, 7] have the bases 1000 and 7, and take one byte each: 0, 3 and
- * 200. In the methods, `at` is a row's index. The *state file* is a snapshot on disk.
+ * 200. In the methods, `at` is a row's index.
  */
 
 export type Row = readonly number[]

@@ -3,8 +3,8 @@
  * have the same length, and are ordered by their first value, then by their second, and so on. Lookups take a *prefix*,
  * which is the first values of a row. The rows are kept in compressed pages (page.ts), and are found by binary search.
  *
- * The *state file*, a snapshot of the replicated state, has the pages as they are, and must be equal on all servers. So
- * the sizes at which pages split and merge may change only with a new feature level.
+ * The state file has the pages as they are, and must be equal on all servers. So the sizes at which pages split and
+ * merge may change only with a new feature level.
  */
 
 import { firstWhere } from '../../../protocol/search.ts'

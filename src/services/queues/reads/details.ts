@@ -1,7 +1,7 @@
 /**
  * Explains why the jobs of a queue do not move, for the reply of the service `queues`. A setting may limit the queue,
  * no worker may be asking for jobs, or an old lease may still be running. Most of these fields are sent only if the
- * request has `details`. A *take* is its request for them.
+ * request has `details`.
  */
 
 import { jobsLeasedBy } from '../jobs.ts'

@@ -1,12 +1,12 @@
 /**
  * Reconstructs the history of one job, for the reply of `queue.job`. The state has only a job's current status, so the
- * server reads the stored events (the *lines* of `queues.jsonl`) that name the job, passes each to `addToHistory`, and
- * then calls `completeHistory`. Some outcomes have no line, such as a lease that ran out; they are inferred from gaps
- * in the numbers of the attempts. The file also declares the types of the replies about single jobs.
+ * server reads the lines of `queues.jsonl` that name the job, passes each to `addToHistory`, and then calls
+ * `completeHistory`. Some outcomes have no line, such as a lease that ran out; they are inferred from gaps in the
+ * numbers of the attempts. The file also declares the types of the replies about single jobs.
  *
  * A line's `op` is its kind: `finish` reports outcomes, `extend` renews a lease and may report progress, and `wait` and
- * `signal` concern a job that sleeps. Such a job is *parked* while it has no worker. For example, if the only line is a
- * `finish` of attempt 3, attempts 1 and 2 expired.
+ * `signal` concern a job that sleeps. For example, if the only line is a `finish` of attempt 3, attempts 1 and 2
+ * expired.
  */
 
 import type { Data } from '../../../protocol/envelope.ts'

@@ -2,8 +2,7 @@
  * A queue with the setting `dead_to` publishes exactly one message, a *report*, to that channel for each job that
  * *dies*, that is, fails for good (invariant Q46 in ../README.md). It works in three stages:
  * 1. Every server notes the death in `queue.deaths` when it applies the event that kills the job.
- * 2. A server reads the job's error from its files, and stores a `report` event. The messages are its *follow-ups*,
- *    which count only if the event does.
+ * 2. A server reads the job's error from its files, and stores a `report` event. The messages are its follow-ups.
  * 3. `applyReport` removes the reported deaths. The event names the previous `report` in `follows`, by its position in
  *    the order of events, so only one counts if several servers try.
  *

@@ -1,15 +1,14 @@
 /**
  * Turns a schedule's due time into exactly one job, which is called *firing* (invariant Q18 in ../README.md). Each
  * server whose clock has passed that time stores a *reading* of its clock as an event. When a majority has done so, one
- * server stores a `fire` event, with the job as its *follow-up*: a message that counts only if that event succeeds.
+ * server stores a `fire` event, with the job as its follow-up.
  *
  * A `fire` names the position of the schedule's last change in `follows`, and is itself such a change. So only one
  * counts if several servers try. It uses the time that the majority has reached, by readings since that change, so a
  * clock that is far ahead uses up no times, even after it was corrected. firing.ts decides when to make these events.
  *
  * For example, a schedule is due at 12:00:00, and three servers read 12:00:01, 12:00:02 and, wrongly, 18:00. The
- * majority has reached 12:00:02. A *position* (`n`) is an event's number in the cluster's order, and a *rank* is a
- * server's number. `prepare` builds an event on one server, and the `apply` functions run on all servers.
+ * majority has reached 12:00:02. `prepare` builds an event on one server, and the `apply` functions run on all servers.
  */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'

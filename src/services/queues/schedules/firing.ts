@@ -5,8 +5,8 @@
  * rotation, to warn of their problems and to *rewind* those that wrong clocks have moved into the future. It only makes
  * requests; fire.ts and rewind.ts decide their effects.
  *
- * A *rank* is a server's number. The server that first found a schedule due has the first turn, the next server steps
- * in after 0.7 s in which the first has fired nothing, the third after 1.4 s, and so on.
+ * The server that first found a schedule due has the first turn, the next server steps in after 0.7 s in which the
+ * first has fired nothing, the third after 1.4 s, and so on.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import type { QueueState } from '../types.ts'

@@ -4,8 +4,8 @@
  * key, the cron expression, the clocks, the earlier jobs, or a delay. It uses this server's clock and list of keys, so
  * servers may disagree.
  *
- * A schedule *fires* when it adds a job; `last` and `next` are its last and next time. A *dead* job has failed for
- * good, and blocks the later jobs of its key or serial queue until somebody retries or drops it.
+ * A schedule *fires* when it adds a job; `last` and `next` are its last and next time. A dead job blocks the later jobs
+ * of its key or serial queue until somebody retries or drops it.
  */
 import { quote } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'

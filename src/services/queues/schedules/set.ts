@@ -5,8 +5,8 @@
  * `Plan` is the settings of a schedule. Setting the same plan again does not affect the schedule's times, so a program
  * can set its schedules at every start.
  *
- * A *channel* is the stream of messages from which queues get their jobs. A schedule's *owner* is the client key that
- * set it (owners.ts). `next` is UNPLANNED until the servers have computed the first time.
+ * A schedule's *owner* is the client key that set it (owners.ts). `next` is UNPLANNED until the servers have computed
+ * the first time.
  */
 
 import { z } from 'zod'

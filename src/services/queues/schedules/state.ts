@@ -2,7 +2,7 @@
  * The schedules in the replicated state: their types, their indexes, and their form in a snapshot. A schedule adds a
  * job to a channel at fixed times, which is called *firing*, and is identified by its name and channel. No single clock
  * is trusted, so the state also has each server's last *reading* of its clock, and a schedule fires when a majority has
- * reached its time. Events in `queues.jsonl` change all this; a *position* (`n`) is an event's number in their order.
+ * reached its time. Events in `queues.jsonl` change all this.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { Heap } from '../heap.ts'

@@ -1,12 +1,12 @@
 /**
- * The service `step:add`, with which a running job, the *parent*, adds other jobs as its *steps*. A parent's handler
- * may run many times, so each step has a name in its `dedupe` field, and a request for a name that exists returns the
- * existing step. New steps are stored like the jobs of `enqueue`, with further fields that *link* them to the parent in
- * the state. A job that has the right `dedupe` but no link is *adopted* as the step. A `void` step was dropped or
- * erased before its parent's retry, and may be added again.
+ * The service `step:add`, with which a running job adds its steps. A parent's handler may run many times, so each step
+ * has a name in its `dedupe` field, and a request for a name that exists returns the existing step. New steps are
+ * stored like the jobs of `enqueue`, with further fields that *link* them to the parent in the state. A job that has
+ * the right `dedupe` but no link is *adopted* as the step. A `void` step was dropped or erased before its parent's
+ * retry, and may be added again.
  *
- * `prepare` checks a request on one server and builds an `add` event, followed by one message (*line*) for each step.
- * Every server then applies them. A job's number `n` is its message's position in the cluster's order of events.
+ * `prepare` checks a request on one server and builds an `add` event, followed by one line for each step. Every server
+ * then applies them.
  */
 
 import { z } from 'zod'

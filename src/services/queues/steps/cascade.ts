@@ -1,8 +1,7 @@
 /**
- * Passes the drop or the retry of a job on to its *steps*, the child jobs that it has added, and on to their steps.
- * Dropping a parent drops its unfinished steps, and retrying a parent restarts its *dead* steps, which have failed for
- * good (invariants Q30 and Q31 in ../README.md). Steps are in other queues than the one that the event names, so those
- * queues are updated here too.
+ * Passes the drop or the retry of a job on to its steps, and on to their steps. Dropping a parent drops its unfinished
+ * steps, and retrying a parent restarts its dead steps (invariants Q30 and Q31 in ../README.md). Steps are in other
+ * queues than the one that the event names, so those queues are updated here too.
  */
 
 import { noteChange } from '../activity.ts'

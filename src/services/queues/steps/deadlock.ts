@@ -1,12 +1,12 @@
 /**
- * Detects a deadlock in a workflow: a *parent* job waits for its *steps*, while one of them needs something that the
- * parent occupies (invariant Q33 in ../README.md). That is a *slot* in a worker (`place` in replies), the parent's key,
- * or its position in a serial queue.
+ * Detects a deadlock in a workflow: a parent waits for its steps, while one of them needs something that the parent
+ * occupies (invariant Q33 in ../README.md). That is a *slot* in a worker (`place` in replies), the parent's key, or its
+ * position in a serial queue.
  *
  * The search goes depth first through what each job depends on. A leased job depends on its open steps, as does a
- * *parked* one, which waits without a worker, unless a deadline will wake it. A job behind its key, or in a serial
- * queue, depends on the job before it. Any other job needs a slot, and so depends on the leased jobs of its queue.
- * There is a deadlock if these dependencies lead back to the parent, and to no job that can move.
+ * parked one, unless a deadline will wake it. A job behind its key, or in a serial queue, depends on the job before it.
+ * Any other job needs a slot, and so depends on the leased jobs of its queue. There is a deadlock if these dependencies
+ * lead back to the parent, and to no job that can move.
  *
  * Servers do not know how many slots workers have, so the caller acts only on a finding that lasts. Failing a job frees
  * its slot, but not its key or position. So a cycle that includes a slot is reported only to jobs that occupy one.

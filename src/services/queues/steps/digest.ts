@@ -1,6 +1,6 @@
 /**
- * Hashes the payload of a *step*, a child job of a workflow. A parent may ask for the same step in each of its
- * attempts, and the hash shows whether it has sent the same payload again.
+ * Hashes the payload of a step. A parent may ask for the same step in each of its attempts, and the hash shows whether
+ * it has sent the same payload again.
  */
 import { isMap } from '../../../protocol/envelope.ts'
 import { hashOf } from '../../../protocol/hash.ts'

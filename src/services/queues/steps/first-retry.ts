@@ -1,8 +1,8 @@
 /**
- * Remembers which parent jobs were *revived*: restarted automatically, because the child job (*step*) that had caused
- * their death was retried. A program may retry the step and then the parent, without knowing that the parent has run in
- * between. That first retry of the parent must succeed without running it twice (invariant Q93 in ../README.md). So a
- * parent stays in this set until it is retried or dropped.
+ * Remembers which parents were *revived*: restarted automatically, because the step that had caused their death was
+ * retried. A program may retry the step and then the parent, without knowing that the parent has run in between. That
+ * first retry of the parent must succeed without running it twice (invariant Q93 in ../README.md). So a parent stays in
+ * this set until it is retried or dropped.
  */
 import type { Queue, Queues } from '../types.ts'
 

@@ -1,6 +1,6 @@
 /**
- * The entry of the feature *workflows* (../feature.ts). A running job, the *parent*, adds other jobs as its *steps* and
- * waits for their results. The state *links* each open parent to its steps. Begin with links.ts and add.ts.
+ * The entry of the feature *steps* (../feature.ts). The state *links* each open parent to its steps. Begin with
+ * links.ts and add.ts.
  */
 import { type Feature, leasesWith } from '../feature.ts'
 import { withUploads } from '../request-hooks.ts'

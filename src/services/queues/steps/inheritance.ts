@@ -1,6 +1,6 @@
 /**
- * Decides what becomes of the unfinished *steps* of a job that is done. The dead steps whose errors the job's handler
- * has received are dropped, because the job has succeeded without them (invariant Q78 in ../README.md). If the job is
+ * Decides what becomes of the unfinished steps of a job that is done. The dead steps whose errors the job's handler has
+ * received are dropped, because the job has succeeded without them (invariant Q78 in ../README.md). If the job is
  * itself a step, its parent, the *heir*, inherits the other dead steps and the open ones, so that dropping any open
  * ancestor still drops them (Q79). A step is *open* if it may still run. A `finish` is the stored event with a worker's
  * report; the server that makes it computes two fields for it here, by which all servers then decide alike.

@@ -1,13 +1,10 @@
 /**
- * Maintains the *links* between open jobs and their *steps*, the child jobs that they add and await. Each parent has a
- * `Workflow`, with one step for each name (invariant Q27 in ../README.md), the open steps by queue, and `ends`, the
- * steps in the order in which they have ended. A step is also indexed by its job number, globally and in its own queue.
- * The functions here are called when jobs die, close or are erased, and change no job themselves. `mayLink` limits the
- * memory that links use.
+ * Maintains the *links* between open jobs and their steps. Each parent has a `Workflow`, with one step for each name
+ * (invariant Q27 in ../README.md), the open steps by queue, and `ends`, the steps in the order in which they have
+ * ended. A step is also indexed by its job number, globally and in its own queue. The functions here are called when
+ * jobs die, close or are erased, and change no job themselves. `mayLink` limits the memory that links use.
  *
- * A job is *open* until it is *closed*, which means done or dropped. A dead job stays open so that it can be retried. A
- * step *ends* when it dies or closes. A job's number `n` is the *position* of its message in the cluster's order of
- * events.
+ * A job is *closed* once it is done or dropped. A step *ends* when it dies or closes.
  *
  * The endings are ordered because a parent's handler may run again, and a race of steps must then have the same winner.
  * When a parent that is itself a step is done, its own parent *inherits* its unfinished steps, so that dropping any

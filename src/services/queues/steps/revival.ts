@@ -1,8 +1,7 @@
 /**
- * Restarts a dead parent job when the *step* that caused its death is retried; this is called *reviving* the parent.
- * For example, A awaits B, B awaits C, and C's death makes B and then A die. Retrying C revives B and A, and no other
- * job (invariants Q53 and Q54 in ../README.md). A `finish` is the event with a worker's report. A *position* is an
- * event's number in the order that all servers share.
+ * Restarts a dead parent when the step that caused its death is retried; this is called *reviving* the parent. For
+ * example, A awaits B, B awaits C, and C's death makes B and then A die. Retrying C revives B and A, and no other job
+ * (invariants Q53 and Q54 in ../README.md). A `finish` is the event with a worker's report.
  *
  * A dead step does not show why its parent has died, because the handler may have caught its error; only the parent's
  * own error does. The server that makes the `finish` event reads that text, and writes the job numbers that it finds

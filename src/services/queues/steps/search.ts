@@ -3,8 +3,8 @@
  * is closed, but each step's message names the parent in its `dedupe`. Steps are added only while the parent is leased,
  * so `LeasedSpans` works out from the parent's history which ranges of positions must be searched.
  *
- * A *position* is an event's number in the cluster's order. A lease is numbered by the position at which it was taken.
- * If job 10 was taken at 500 and done at 520, only 500 to 520 is searched.
+ * A lease is numbered by the position at which it was taken. If job 10 was taken at 500 and done at 520, only 500 to
+ * 520 is searched.
  */
 
 import type { Data } from '../../../protocol/envelope.ts'

@@ -1,10 +1,10 @@
 /**
- * The service `step:wait`, a long poll with which a running job learns which of its *steps* and *waits* (sleeps, or
- * waits for signals) have ended. They are numbered in the order in which they have ended; that number is called `end`,
- * and the request's cursor `after` refers to it. The state has no results or errors, so this file notes for each entry
- * where the server finds them in its files. A reply without newly ended entries reports a deadlock, if there is one.
+ * The service `step:wait`, a long poll with which a running job learns which of its steps and waits have ended. They
+ * are numbered in the order in which they have ended; that number is called `end`, and the request's cursor `after`
+ * refers to it. The state has no results or errors, so this file notes for each entry where the server finds them in
+ * its files. A reply without newly ended entries reports a deadlock, if there is one.
  *
- * A *position* is an event's number in the cluster's order, and a field `line` is the position of a stored event.
+ * A field `line` is the position of a stored event.
  */
 
 import { z } from 'zod'

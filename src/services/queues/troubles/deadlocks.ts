@@ -1,9 +1,8 @@
 /**
- * Watches for deadlocks among *parked* jobs, which wait for their steps without a worker. A parked job still blocks the
- * later jobs of its key, or of its serial queue, so it never wakes if its steps depend on one of those. A running job
- * learns of a deadlock through `step:wait`, but a parked one has no worker to tell, so the queue reports a *trouble* to
- * operators (invariant Q73 in ../waits/README.md). The search visits only jobs with steps in memory, so sleeping jobs
- * cost nothing.
+ * Watches for deadlocks among parked jobs. A parked job still blocks the later jobs of its key, or of its serial queue,
+ * so it never wakes if its steps depend on one of those. A running job learns of a deadlock through `step:wait`, but a
+ * parked one has no worker to tell, so the queue reports a trouble (invariant Q73 in ../waits/README.md). The search
+ * visits only jobs with steps in memory, so sleeping jobs cost nothing.
  */
 
 import { isParked } from '../job-hooks.ts'

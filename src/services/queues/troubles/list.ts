@@ -1,7 +1,6 @@
 /**
- * Prepares the *troubles* of queues for the command line and the console. A trouble is a condition that needs an
- * operator, such as jobs without a worker. Servers report troubles in the reply of `queues` (watch.ts); this file
- * sorts queues by how many jobs their troubles affect.
+ * Prepares the troubles of queues for the command line and the console. Servers report troubles in the reply of
+ * `queues` (watch.ts); this file sorts queues by how many jobs their troubles affect.
  */
 import type { QueueDetails, QueueView, Trouble } from '../view.ts'
 

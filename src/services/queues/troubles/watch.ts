@@ -7,7 +7,6 @@
  * Each server watches by itself. No event or snapshot has its observations, so after a restart it counts from its first
  * one. All times are in ms, by the clock on which the servers agree.
  *
- * A job may await *steps*, and is *parked* if it waits without a worker.
  * - `no_worker`: jobs could run, but for 5 s no worker has been active.
  * - `untaken_job`: workers have capacity, but have left the same next job for a minute.
  * - `no_progress`: workers are active, but for at least a minute no job has closed or reported progress.

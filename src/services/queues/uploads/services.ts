@@ -5,9 +5,8 @@
  * abandons it. A committing write first *claims* the upload, after which it cannot be abandoned. The state keeps only
  * the positions of the pieces; their bytes stay in the file.
  *
- * A *position* is an event's number in the order that all servers share, and `began` is the position of an upload's
- * first event. Each `prepare` checks a request on one server; the `apply` functions run on all servers, and check
- * again, because other events may have come between.
+ * `began` is the position of an upload's first event. Each `prepare` checks a request on one server; the `apply`
+ * functions run on all servers, and check again, because other events may have come between.
  */
 import { z } from 'zod'
 import type { Data } from '../../../protocol/envelope.ts'

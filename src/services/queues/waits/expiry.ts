@@ -1,8 +1,7 @@
 /**
- * Ends the expired last lease of a *step* (a child job) whose parent may be waiting without a worker. Usually the next
- * take ends a lease that has run out. But the step may have crashed its queue's last worker, so that no take comes, the
- * step never dies, and its parent never wakes. So the servers store an `expire` event themselves (invariant Q71 in
- * README.md).
+ * Ends the expired last lease of a step whose parent may be parked. Usually the next take ends a lease that has run
+ * out. But the step may have crashed its queue's last worker, so that no take comes, the step never dies, and its
+ * parent never wakes. So the servers store an `expire` event themselves (invariant Q71 in README.md).
  */
 import { z } from 'zod'
 import type { ErrorCode } from '../../../protocol/errors.ts'

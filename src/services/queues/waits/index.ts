@@ -1,6 +1,6 @@
 /**
  * The entry of the feature *waits* (../feature.ts). A job sleeps, or waits for a signal, without occupying a worker.
- * The feature builds on workflows, because a job's waits and its steps end in one common order (README.md).
+ * The feature builds on steps, because a job's waits and its steps end in one common order (README.md).
  */
 import type { Feature } from '../feature.ts'
 import { strict } from '../strict.ts'

@@ -4,8 +4,8 @@
  * deadline, so only signals and steps need to wake it. The job counts how many of its waits and steps have ended, its
  * *ends*. The worker sends the count that it has seen, and the job stays awake if that is outdated.
  *
- * A `finish` is the event with a worker's report, and a *take* is a worker's request for jobs. While a job has no
- * worker, `packSteps` stores its finished steps as compact rows to save memory.
+ * A `finish` is the event with a worker's report. While a job has no worker, `packSteps` stores its finished steps as
+ * compact rows to save memory.
  */
 
 import type { Data } from '../../../protocol/envelope.ts'

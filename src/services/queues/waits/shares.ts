@@ -6,7 +6,7 @@
  * A *wait* is a sleep or the wait for a signal. With a budget of 600,000 rows, the limits are, in rising order:
  * 1. A queue's *share* is four times what is still free, so a single queue gets 480,000 rows (`isWithinShare`).
  * 2. Beyond its queue's share, a job that is under way may wait until there are 675,000 to 750,000 waits (`mayWait`).
- * 3. From 1,200,000 rows on, a queue beyond its share may add no *steps*, or child jobs (`mayPackMoreSteps`).
+ * 3. From 1,200,000 rows on, a queue beyond its share may add no steps (`mayPackMoreSteps`).
  *
  * The cap `waits` counts *records*: one for a job that has waited, and one for each of its waits, signals and finished
  * steps. A queue may have 4.8 of them for each job of JOBS_IN_MEMORY.

@@ -4,9 +4,7 @@
  * has the name and the value, and the state has a hash of the name and the event's position. The job may be in the
  * backlog, which is only in the files; the server then confirms from those that it exists.
  *
- * A job is *open* until it is done or dropped. A *position* is an event's number in the cluster's order, and an
- * *erasure* removes somebody's data on request. `prepare` checks a request on one server, and `applySignal` then runs
- * on every server.
+ * `prepare` checks a request on one server, and `applySignal` then runs on every server.
  */
 import { z } from 'zod'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../../protocol/errors.ts'

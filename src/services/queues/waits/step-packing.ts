@@ -4,8 +4,7 @@
  * (packed-steps.ts), and the parent's next take unpacks them. Either all steps of a job are packed or none is, and
  * packing changes no step (invariant Q70 in README.md). The lookups at the end of this file search both forms.
  *
- * Packing saves memory, because a job may sleep for days. A *take* is the request that gets one, and a step is *closed*
- * once it is done or dropped.
+ * Packing saves memory, because a job may sleep for days. A step is *closed* once it is done or dropped.
  */
 
 import { isClosed, link, setState, unlink, workflowOf } from '../steps/links.ts'

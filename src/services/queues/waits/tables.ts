@@ -1,8 +1,8 @@
 /**
  * Stores the waits and signals of one queue's jobs, as compact sorted rows of numbers. A *wait* is a sleep or the wait
- * for a named signal, and a job is *parked* while it waits without a worker. The waits and steps of a job are numbered
- * in the order in which they end, and that number is called their `end`. Names are hashes here; the texts and the
- * signals' values stay in the stored events, to whose positions the rows refer. Reads return copies.
+ * for a named signal. The waits and steps of a job are numbered in the order in which they end, and that number is
+ * called their `end`. Names are hashes here; the texts and the signals' values stay in the stored events, to whose
+ * positions the rows refer. Reads return copies.
  */
 
 import { WAIT_KINDS, type WaitKind } from '../../../protocol/steps.ts'

@@ -1,5 +1,5 @@
 /**
- * The entry of the feature *records* (../feature.ts): queues of *workflows*, whose past is final. It builds on steps
+ * The entry of the feature *workflows* (../feature.ts): queues of workflows, whose past is final. It builds on steps
  * and waits, and keeps its rows beside those of the waits (README.md).
  */
 import type { Feature } from '../feature.ts'
