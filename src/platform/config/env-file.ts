@@ -34,8 +34,7 @@ export function readEnvFile(path: string, own: readonly string[], outer: Record<
   const causeOf = (statement: Statement): string | undefined => {
     const { line, text, name, value } = statement
     if (name === undefined) return malformed(text, known)
-    if (!known.includes(name) && !OF_TOOLS.test(name))
-      return unknown(name, known) + (/\S#/.test(text) && !value.includes('#') ? '; its value ends before the #' : '')
+    if (!known.includes(name) && !OF_TOOLS.test(name)) return unknown(name, known)
     const last = statements.findLast((other) => other.name === name)!
     if (last.value !== value) return `it has no effect, because line ${last.line} sets ${name} again`
     if (!own.includes(name) || outer[name] !== undefined) return undefined
@@ -49,12 +48,20 @@ export function readEnvFile(path: string, own: readonly string[], outer: Record<
     const cause = causeOf(statement)
     return cause === undefined ? [] : [`.env, line ${statement.line}: ${cause}`]
   })
-  const values = statements.flatMap(({ name, value }) => (name === undefined ? [] : [[name, value]]))
+  const values = statements.flatMap((one) => (one.name === undefined ? [] : [[one.name, wholeValue(one)]]))
   return { values: Object.fromEntries(values), warnings }
 }
 
+const writtenIn = (text: string): string => text.slice(text.search(/[=:]/) + 1)
+
+/** dotenv ends a value without quotes at any `#`. A plug-in's password is not refused, so it must not be cut there. */
+function wholeValue({ text, value }: Statement): string {
+  const written = writtenIn(text)
+  return /^\s*["'`]/.test(written) ? value : written.replace(/\s#.*/, '').trim()
+}
+
 function doubtOf({ text, name, value }: Statement, own: readonly string[]): string | undefined {
-  const written = text.slice(text.search(/[=:]/) + 1)
+  const written = writtenIn(text)
   const isQuoted = /^\s*["']/.test(written)
   const second = [...value.matchAll(/[\s;,](\w+)=/g)].find(([, word]) => own.includes(word!))?.[1]
   if (second !== undefined && !isQuoted) return `${name} and ${second} are on one line; give each a line of its own`

@@ -91,6 +91,8 @@ function createSplitter(encoding: string, source: string, options: DecodeOptions
       rest += parts.at(-1)
       if (rest.length > maxBytes + 1) refuse()
     }
-    if (isLast && rest + decode(Buffer.alloc(0), false) !== '') yield complete('')
+    if (!isLast) return
+    rest += decode(Buffer.alloc(0), false)
+    if (rest !== '') yield complete('')
   }
 }

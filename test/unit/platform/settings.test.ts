@@ -14,6 +14,7 @@ import {
   readEnvironment,
   VARIABLE_NAMES,
 } from '../../../src/platform/config/config.ts'
+import { readEnvFile } from '../../../src/platform/config/env-file.ts'
 
 const checkout = join(import.meta.dirname, '../../../..')
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'compasso-settings-')))
@@ -44,8 +45,15 @@ test('a .env from PowerShell or Notepad is read', () => {
 test('Latin-1 is refused in a value, and does no harm in a comment', () => {
   assert.equal(configOf(Buffer.from('# configuração\nBOTS=0 # não\n', 'latin1')).bots, 0)
   assert.throws(() => configOf(Buffer.from('\nDATA_DIR=./ação', 'latin1')), /\.env, line 2: it is not UTF-8/)
+  // Without a line end, the last letter is the beginning of a character of UTF-8.
+  assert.throws(() => configOf(Buffer.from('DATA_DIR=./josé', 'latin1')), /line 1: it is not UTF-8/)
   assert.throws(() => configOf(Buffer.from('DATA_DIR="a #ç"', 'latin1')), /line 1: it is not UTF-8/)
   assert.throws(() => configOf(Buffer.from('# a\r\nACCESS=keys\r\n', 'utf16le')), /it is not UTF-8/)
+})
+
+test('the value of a plug-in keeps a # that Compose takes for a part of it', () => {
+  enter(['A=pass#word # a note', 'B=#1', 'C= # a note', 'D="a#b"#c', 'export E=http://a/#b'].join('\n'))
+  assert.deepEqual(readEnvFile('.env', [], {}).values, { A: 'pass#word', B: '#1', C: '', D: 'a#b', E: 'http://a/#b' })
 })
 
 const NO_FORM = 'it sets nothing, because it does not have the form NAME=value'
@@ -61,10 +69,6 @@ const WARNED: [line: string, warning: string][] = [
   ['AMQP_URL amqp://ana:secret@host', `${NO_FORM}; did you mean AMQP_URL=…?`],
   ['; a remark', `${NO_FORM}; a comment begins with #`],
   ['ACCESS=keys\nACCESS=open', 'it has no effect, because line 3 sets ACCESS again'],
-  [
-    'COLOUR=a#b',
-    `COLOUR is not a variable of Compasso; ${packageFile('.env.example')} lists them all; its value ends before the #`,
-  ],
 ]
 for (const [line, warning] of WARNED)
   test(`the line ${JSON.stringify(line)} gets one warning`, () => {
