@@ -19,7 +19,7 @@ export async function writeCommonJs(folder, entries) {
     await build({
       absWorkingDir: root,
       entryPoints: [join(root, 'dist', `${entry}.js`)],
-      // src/run/launcher/launch.ts finds its programs from any folder directly below dist/src.
+      // src/run/launcher/launch.ts finds its programs from any folder two levels below dist/src.
       outfile: join(folder, 'dist', `${entry}.cjs`),
       bundle: true,
       packages: 'external',

@@ -30,7 +30,7 @@ export class CallError extends Error {
     this.retriable = retriable
   }
 }
-recogniseInCopies(CallError, 'CallError', ['code', 'description', 'retriable'])
+recogniseInCopies(CallError, 'CallError')
 
 /** The codes that the methods of queues, jobs and workers can throw. Only an RPC worker can choose others. */
 export type QueueErrorCode =

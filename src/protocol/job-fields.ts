@@ -23,7 +23,7 @@ type SenderExtension = {
 
 /** The order of the entries is the order of the stored columns, so a new entry goes at the end. */
 export const JOB_FIELDS = {
-  /** The job's number, which is the position of its line in the cluster's order of events. */
+  /** The job's number, which is the position of its line. */
   n: { setBy: 'cluster' },
   /** The size of its line, which counts against the size limit of a lease. */
   bytes: { setBy: 'cluster' },
@@ -31,7 +31,7 @@ export const JOB_FIELDS = {
   time: { setBy: 'cluster' },
   /** The hash of its key, or 0 if it has no key. */
   key: { setBy: 'sender' },
-  /** The earliest time to run it, in Unix ms, or 0. From level 17 on, a dead job has the time of its death here. */
+  /** The earliest time to run it, in Unix ms, or 0. A dead job has the time of its death here. */
   due: { setBy: 'sender' },
   /** A higher priority runs first. Only jobs from the AMQP listener can have a negative one. */
   priority: { setBy: 'sender' },

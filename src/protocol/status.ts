@@ -61,7 +61,7 @@ export type ServerStatus = Partial<DiskStatus> &
     base?: SnapshotReport
     /** The caps that are at least half full, if the request has `caps`. */
     caps?: CapUse[]
-    /** Only a member has this, and none of a version that knows only the first level. */
+    /** Only a member has this. */
     rules?: RulesStatus | undefined
   }
 

@@ -6,7 +6,7 @@ import type { Audit } from '../platform/logger/audit.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import type { MessageLog } from '../platform/logger/message-log.ts'
 import type { ThrottledWarn } from '../platform/logger/throttled-warnings.ts'
-import { isMismatch, PORT_NAMES, type Port } from '../platform/net/ports.ts'
+import { isMismatch, type Port } from '../platform/net/ports.ts'
 import type { Clock } from '../protocol/lamport.ts'
 import type { Instance } from '../protocol/replica.ts'
 import type { ClusterTime } from './time.ts'
@@ -37,6 +37,5 @@ export const withClusterKey = ({ clusterKey, warn }: ServerContext, url: string,
   port,
   credentials: clusterKey.credentials,
   onRefused: (why: string) => warn(isMismatch(why) ? WRONG_PORT : WRONG_KEY, { url, why }),
-  onStray: () => warn(`dropped a message that does not come from ${PORT_NAMES[port]}`, { url }),
   onFailed: (why: string) => warn(`closed a connection to another process: ${why}`, { url }),
 })

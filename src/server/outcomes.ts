@@ -97,7 +97,7 @@ export function createOutcomes(
   kept: Pick<VisibleFiles, 'query' | 'isWithheld'> & Partial<VisibleFiles>,
   queueReplies: QueueReplies | null = null,
 ): Outcomes {
-  const chat = createChat(context.logger)
+  const logChat = createChat(context.logger)
   const proven = new WeakMap<Query, string>()
   const checkReader = createReaderCheck(createTokens(context.clusterKey), state, proven)
   const lookups = createLookups<Question>(async ({ query, rights }, upTo) => {
@@ -158,7 +158,7 @@ export function createOutcomes(
       reply(replyTo as ReplyTo, checkReader(replyTo as ReplyTo, outcome), position)
     },
     notify({ event, origin, replyTo, n }) {
-      chat.tell(event)
+      logChat(event)
       notify(event, origin, (replyTo as ReplyTo | undefined)?.batch, n)
     },
   }

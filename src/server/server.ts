@@ -35,7 +35,7 @@ import { type Guard, guardFiles } from '../store/directory/guard.ts'
 import { hasCheckpoint } from '../store/directory/layout.ts'
 import type { StoreOptions } from '../store/directory/store.ts'
 import type { Remnant } from '../store/files/remnant.ts'
-import { type Authoriser, createAuthoriser } from './accounts/authorise.ts'
+import { createAuthoriser } from './accounts/authorise.ts'
 import { isHiddenFromAnonymous } from './accounts/privacy.ts'
 import { checkSelfErasure } from './accounts/self-erasure.ts'
 import { startBuiltinEngine } from './builtin/start.ts'
@@ -121,7 +121,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
 
   // Messages may arrive before the engine runs. Until then, they are ignored.
   let engine: Engine | null = null
-  let authorise: Authoriser | null = null
+  let authorise: Engine['onRequests'] | null = null
   let storage: ServerStorage | null = null
   let noteHosts: (() => void) | null = null
 
@@ -214,7 +214,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
     own: ownBroker,
     anonymousRights: anonymousRights(() => engine?.state() ?? null),
     app,
-    onRequests: (requests) => authorise?.onRequests(requests),
+    onRequests: (requests) => authorise?.(requests),
     onExchange: (count) => engine?.onExchange?.(count),
     beforeReply: () => engine?.beforeReply?.(),
   })

@@ -7,13 +7,24 @@ import { type Refusal, refuse } from '../protocol/errors.ts'
 import type { LevelState } from '../protocol/levels.ts'
 import type { Service } from '../protocol/service.ts'
 
-/**
- * Returns a refusal until the level is in force, and then null. @param feature the service or field, for the message
- */
+/** Returns a refusal until the level is in force, and then null. @param feature the service or field, for the text */
 export function untilLevel(state: LevelState, level: number, feature: string): { refusal: Refusal } | null {
   if (state.level >= level) return null
   const why = `${feature} needs level ${level} of the rules, and level ${state.level} is in force`
   return { refusal: refuse('unavailable', `${why}; compasso status says what the upgrade waits for`) }
+}
+
+/**
+ * Refuses a request that gives one of these fields before its level `since`.
+ * @param path where the fields are in the request, for the text
+ */
+export function refuseNewField(
+  state: LevelState,
+  given: readonly { name: string; since?: number }[],
+  path = '',
+): { refusal: Refusal } | null {
+  const tooNew = given.find(({ since = 0 }) => state.level < since)
+  return tooNew === undefined ? null : untilLevel(state, tooNew.since!, path + tooNew.name)
 }
 
 /** Wraps a service so that it is refused below its level `since`. Other services are returned as they are. */

@@ -1,8 +1,7 @@
 /**
- * Collects every module's declarations of its logs. A log is a public file with one JSON line for each event, and its
- * declaration says when those lines expire, which of their fields name something that can be erased, and which are
- * indexed. Compaction and the store know the services only through this catalogue. This file loads no service, so tools
- * and threads can import it cheaply.
+ * Collects every module's declarations of its logs. A log's declaration says when its lines expire, which of their
+ * fields name something that can be erased, and which are indexed. Compaction and the store know the services only
+ * through this catalogue. This file loads no service, so tools and threads can import it cheaply.
  */
 import { RULES_LOG } from '../protocol/levels.ts'
 import { CUSTOMARY, type LogCatalog, type LogDeclaration } from '../protocol/logs.ts'

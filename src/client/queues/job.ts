@@ -48,7 +48,7 @@ export class JobError extends Error {
     this.delayMs = delayMs ?? (others as { delay_ms?: number }).delay_ms
   }
 }
-recogniseInCopies(JobError, 'JobError', ['final', 'delayMs'])
+recogniseInCopies(JobError, 'JobError')
 
 /**
  * The handler has succeeded, but its result or a follow-up cannot be stored. The job is dead at once, because another

@@ -5,8 +5,8 @@
  * the servers do check rights.
  */
 import { onAbort } from '../../platform/base/waiting.ts'
+import { KEY_RIGHTS } from '../../protocol/rights.ts'
 import type { Requests } from '../calls/requests.ts'
-import { askRights } from '../rights.ts'
 import type { Subscription } from '../types.ts'
 
 export type ProxyRefusal = {
@@ -25,8 +25,8 @@ export function watchProxyRefusal(call: Requests['call'], ending: AbortSignal): 
   const limitedKey = new AbortController()
   let asking: Promise<void> | null = null
   const ask = async (): Promise<void> => {
-    const rights = await askRights(call, { deadlineMs: DEADLINE_MS, signal: ending }).catch(() => null)
-    if (rights !== null) limitedKey.abort()
+    const reply = await call(KEY_RIGHTS, {}, { deadlineMs: DEADLINE_MS, signal: ending }).catch(() => null)
+    if (reply?.rights != null) limitedKey.abort()
     asking = null
   }
   return {

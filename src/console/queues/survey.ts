@@ -42,9 +42,7 @@ export function createSurvey(client: Pick<Client, 'call'>): Survey {
       const fields: object = { after, queue, details: true }
       const page: QueuePage & { stale?: boolean } = await client.call('queues', fields, { deadlineMs: DEADLINE_MS })
       reading.stale ||= page.stale === true
-      // The oldest servers ignore `queue`.
-      for (const view of page.queues)
-        if ((queue ?? view.queue) === view.queue) reading.queues.push(keepOnsets(view as JudgedQueue))
+      for (const view of page.queues) reading.queues.push(keepOnsets(view as JudgedQueue))
       after = page.next
     } while (after !== null)
     return reading

@@ -3,7 +3,7 @@
  * files. The *ledger* is what the records say about the log's members, each of which is one *session* (run) of a
  * server.
  *
- * A `join` adds a member, if its sender had seen all earlier joins. A `batch` has events (writes), and counts only if
+ * A `join` adds a member, if its sender had seen all earlier joins. A `batch` has events, and counts only if
  * it is the next one of a current member, so repeated and late records have no effect. Each event takes the next
  * position, and is applied unless its request id was seen before. A server's own `probe` shows that it has read the
  * whole log.

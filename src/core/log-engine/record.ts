@@ -1,6 +1,6 @@
 /**
  * The format of the records that servers append to an external log (etcd or RabbitMQ), which orders their writes. A
- * record is one line of JSON with its sender and type. In a batch, the lines of its events (writes) follow. Appends may
+ * record is one line of JSON with its sender and type. In a batch, the lines of its events follow. Appends may
  * be lost or repeated, and a record counts only when it is read back, so each says enough to recognise a repeat.
  */
 import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'

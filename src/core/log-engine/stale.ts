@@ -1,10 +1,9 @@
 /**
- * Recognises *stale* batches of events (writes) in the external log that orders all servers' writes. A server may be
- * paused between making an event and appending it, for as long as a whole erasure of data takes. The event would then
- * bring erased text back, even if only as a duplicate in `skipped.jsonl`. So each batch says at which position it was
- * `made`, and the state has a *barrier*, the position of the last erasure or similar change that a maker must have
- * known. A batch from before the barrier counts as empty, and its clients are told to try again (invariant L11 in
- * src/core/log-engine/README.md).
+ * Recognises *stale* batches of events in the external log. A server may be paused between making an event and
+ * appending it, for as long as a whole erasure of data takes. The event would then bring erased text back, even if only
+ * as a duplicate in `skipped.jsonl`. So each batch says at which position it was `made`, and the state has a *barrier*,
+ * the position of the last erasure or similar change that a maker must have known. A batch from before the barrier
+ * counts as empty, and its clients are told to try again (invariant L11 in src/core/log-engine/README.md).
  *
  * The same goes for a batch from before the *rise* of the feature level at which request ids came to belong to their
  * client keys (invariant U6 in src/protocol/levels.ts).

@@ -64,7 +64,7 @@ export type Ledger = {
 /** With the public files, this is all that a server needs to read on. It is valid for every server of the cluster. */
 export type FollowerCheckpoint = { cluster: Cluster; position: Position; digest: string; clock: number; ledger: Ledger }
 
-/** What the membership process `ref` says: the ranks that count, and those whose servers run. */
+/** What `ref` says: the ranks that count, and those whose servers run. */
 export type Roster = { ranks: readonly number[]; live: readonly number[] }
 
 export type FollowerInput =

@@ -1,5 +1,5 @@
 /**
- * A fast reader for the JSON lines in which events (writes) are replicated and stored. It validates a line as bytes,
+ * A fast reader for the JSON lines in which events are replicated and stored. It validates a line as bytes,
  * without making a string or an object, and leaves its first fields in `lastHead`. An event's line is
  * `{"clock":…,"origin":…,"seq":…,"id":…,"time":…,…body}`; a *public* line, as stored, also begins with its position
  * `n`.

@@ -6,8 +6,8 @@
  * - The extra time never exceeds MAX_MS, and decays once no member keeps the others waiting.
  * - It does not delay a report of a closed connection, or of a member that lags too far.
  *
- * It follows from the heartbeats alone, so the membership process `ref` and its deputies in the servers all have about
- * the same value without telling each other. It is not stored: a process that restarts begins without any.
+ * It follows from the heartbeats alone, so `ref` and its deputies in the servers all have about the same value without
+ * telling each other. It is not stored: a process that restarts begins without any.
  */
 import { type LogEffect, told } from '../../protocol/log-messages.ts'
 import type { Report } from '../../protocol/replica.ts'

@@ -1,6 +1,6 @@
 /**
- * Decides when the membership process `ref` may found a new cluster from empty servers, and logs why it is waiting. A
- * server that has not started yet may have a restored backup, and a new cluster would lock it out.
+ * Decides when `ref` may found a new cluster from empty servers, and logs why it is waiting. A server that has not
+ * started yet may have a restored backup, and a new cluster would lock it out.
  *
  * - Invariant V10: a cluster is founded only when every rank has reported, and no server has found the data of a
  *   cluster in its folder. A quorum is enough only where no backup can be out of sight (`isAllNew`).

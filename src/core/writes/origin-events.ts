@@ -13,7 +13,7 @@ export type OriginEvents = {
   origin: Origin
   /** The number of the server. */
   rank: Rank
-  /** The number of the view (list of members) in which it joined. */
+  /** The number of the view in which it joined. */
   incarnation: number
   /** `events[i]` has the seq `firstSeq + i`. The first `releasedCount` events are no longer needed. */
   events: BufferedEvent[]

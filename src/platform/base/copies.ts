@@ -2,7 +2,6 @@
  * A process may hold several copies of the library: in a monorepo, in the bundles of a framework, or as an ES module
  * beside CommonJS. They may be of different releases, so whatever changes its shape must also get a new name here.
  */
-import { types } from 'node:util'
 
 const REGISTRY = Symbol.for('compasso.shared')
 
@@ -15,20 +14,12 @@ export function sharedByCopies<Value>(name: string, create: () => Value): Value 
   return values.get(name) as Value
 }
 
-/**
- * Lets `instanceof` accept the errors of this class from any copy. Its subclasses keep the usual `instanceof`.
- * @param fields the errors of releases up to 0.3 have no mark, and are known by their name and these fields
- */
-export function recogniseInCopies(errorClass: { prototype: Error }, name: string, fields: readonly string[]): void {
+/** Lets `instanceof` accept the errors of this class from any copy. Its subclasses keep the usual `instanceof`. */
+export function recogniseInCopies(errorClass: { prototype: Error }, name: string): void {
   const mark = Symbol.for(`compasso.${name}`)
-  const isMarked = (value: unknown): boolean => value != null && Object.getPrototypeOf(value)?.[mark] === true
-  const isOfOldRelease = (value: unknown): boolean =>
-    types.isNativeError(value) &&
-    Object.getOwnPropertyDescriptor(value, 'name')?.value === name &&
-    fields.every((field) => Object.hasOwn(value, field))
   function hasInstance(this: unknown, value: unknown): boolean {
     if (this !== errorClass) return Function.prototype[Symbol.hasInstance].call(this, value)
-    return isMarked(value) || isOfOldRelease(value)
+    return value != null && Object.getPrototypeOf(value)?.[mark] === true
   }
   Object.defineProperty(errorClass.prototype, mark, { value: true })
   Object.defineProperty(errorClass, Symbol.hasInstance, { value: hasInstance })

@@ -1,7 +1,7 @@
 /**
- * `cluster.json` has no checksum, and takes no other field. So a node leaves an empty file beside
- * it, whose name ends in the key's *tag*. That proves which bit has flipped. It never refuses a key, because people
- * replace `cluster.json` by copying.
+ * `cluster.json` has no checksum, and takes no other field. So a node leaves an empty file beside it, whose name ends
+ * in the key's *tag*. That proves which bit has flipped. It never refuses a key, because people replace `cluster.json`
+ * by copying.
  */
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

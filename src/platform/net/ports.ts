@@ -40,13 +40,3 @@ export function mismatchOf(meant: string | null, reached: string | null): string
 
 /** Whether a handshake was refused by `mismatchOf`. ZMTP's ERROR has only a text, so these words are part of the wire. */
 export const isMismatch = (why: string): boolean => why.includes(', but reached ')
-
-/**
- * Whether a message from a port that has not named itself cannot come from the port that was meant. The port may be an
- * older broker's, which passes on whatever clients write, but always after a route and a stamp. Only such a broker
- * makes this check necessary.
- */
-export function isStray(meant: Port | undefined, frames: readonly unknown[]): boolean {
-  if (meant === 'ref') return frames.length !== 2
-  return meant === 'peers' && frames.length > 2
-}

@@ -21,14 +21,13 @@ import { createLogin } from './login.ts'
 
 const NO_STATE = refuse('unavailable', 'this server is still loading its files; try again')
 
-export type Authoriser = Pick<Engine, 'onRequests'>
-
+/** @returns the function that checks requests, and passes those that are allowed to the engine */
 export function createAuthoriser(
   { clusterKey, audit }: ServerContext,
   app: Application,
   engine: Engine,
   checks: readonly RequestCheck[],
-): Authoriser {
+): Engine['onRequests'] {
   const tokens = createTokens(clusterKey)
   const logIn = createLogin(engine, clusterKey, audit)
 
@@ -112,7 +111,7 @@ export function createAuthoriser(
     answer(replyTo, { refusal })
   }
 
-  const onRequests = (requests: readonly ClientRequest[]): void => {
+  return (requests) => {
     const state = engine.isCurrent() ? engine.state() : null
     const passed: ClientRequest[] = []
     let caughtUp: Promise<unknown> | undefined
@@ -131,5 +130,4 @@ export function createAuthoriser(
     }
     engine.onRequests(passed)
   }
-  return { onRequests }
 }

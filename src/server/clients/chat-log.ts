@@ -9,16 +9,12 @@ import type { Data } from '../../protocol/envelope.ts'
 import { sentId } from '../../protocol/id-scope.ts'
 import type { Chat } from '../../protocol/log-messages.ts'
 
-export type ChatLog = { tell(event: Notice): void }
-
-export function createChat(logger: Pick<Logger, 'tell'>): ChatLog {
+export function createChat(logger: Pick<Logger, 'tell'>): (event: Notice) => void {
   const isShown = createFew((messages) => logger.tell('info', 'said more', { messages }))
-  return {
-    tell(event) {
-      const fields = chatFields(event.service.name, event.body)
-      if (fields !== null && isShown(event.time))
-        logger.tell('info', 'said', { id: sentId(event.id), ...fields, event_clock: event.clock })
-    },
+  return (event) => {
+    const fields = chatFields(event.service.name, event.body)
+    if (fields !== null && isShown(event.time))
+      logger.tell('info', 'said', { id: sentId(event.id), ...fields, event_clock: event.clock })
   }
 }
 

@@ -40,9 +40,14 @@ export const replierFor = <Service>(
   replier: ServiceReplier<Service>['replier'],
 ): ServiceReplier<Service> => ({ service, replier })
 
+/** Reads a reply from the lines up to the position `upTo`. */
 type Work = (upTo: number) => Promise<Data>
 
-/** Answers with what `work` has read. `park` is asked afterwards. */
+/**
+ * Answers with what `work` has read.
+ * @param stale whether the state may have been behind when the service answered
+ * @param park called after the read; if it returns a value, the broker keeps the request as a long poll
+ */
 type ReplyFromFiles = (replyTo: ReplyTo, stale: boolean, work: Work, park?: () => Park | undefined) => void
 
 export type Answering = {

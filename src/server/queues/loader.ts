@@ -11,7 +11,7 @@ import { createBacklogReader } from './lost-backlog.ts'
 /** The pause after a load that has failed, ms. */
 const AGAIN_MS = 500
 const AT_ONCE = 4
-/** The same for the loads that takes wait for, which is one for each queue of earlier levels. */
+/** The same for the loads that takes wait for. */
 const MOST_AWAITED = 1000
 /** A review looks at this many queues, and the next one goes on from there. */
 const REVIEWED = 200

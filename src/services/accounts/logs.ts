@@ -1,7 +1,7 @@
 /**
- * Declares the logs of logins and of password hashes. A log is a public file with one JSON line for each event. These
- * lines expire only by the cluster's fallback retention policy, and the erasure of a user removes the lines whose field
- * `user` names that user. protocol/logs.ts describes each field.
+ * Declares the logs of logins and of password hashes. These lines expire only by the cluster's fallback retention
+ * policy, and the erasure of a user removes the lines whose field `user` names that user. protocol/logs.ts describes
+ * each field.
  */
 import type { LogDeclaration } from '../../protocol/logs.ts'
 import { PASSWORDS_LOG } from '../../protocol/names.ts'

@@ -1,6 +1,6 @@
 /**
- * The service `channels`, which lists the names of the channels in pages. A channel is a named stream of messages. A
- * client whose access key has limited rights sees only the channels that it may read.
+ * The service `channels`, which lists the names of the channels in pages. A client whose access key has limited rights
+ * sees only the channels that it may read.
  */
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'

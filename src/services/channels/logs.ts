@@ -1,7 +1,7 @@
 /**
- * Declares the logs of channels and direct messages. A log is a public file with one JSON line for each event. Its
- * declaration tells compaction what makes its lines expire (`ends`), which fields name a user, channel or key that can
- * be erased, and which fields are indexed. protocol/logs.ts describes each field.
+ * Declares the logs of channels and direct messages. Its declaration tells compaction what makes its lines expire
+ * (`ends`), which fields name a user, channel or key that can be erased, and which fields are indexed. protocol/logs.ts
+ * describes each field.
  */
 import type { LogDeclaration, NamedValue } from '../../protocol/logs.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'

@@ -1,6 +1,6 @@
 /**
- * The part of the replicated state that says which channels exist. A channel is a named stream of messages. The
- * messages themselves are not in the state, but only in the file `publications.jsonl`.
+ * The part of the replicated state that says which channels exist. The messages themselves are not in the state, but
+ * only in the file `publications.jsonl`.
  */
 
 import { SpeltNames } from '../look-alikes.ts'

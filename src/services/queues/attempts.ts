@@ -2,9 +2,8 @@
  * What a failed attempt does to its job: the job waits for its next attempt with exponential back-off, or it becomes
  * *dead* if it has no attempts left. A dead job stays in its queue until somebody retries or drops it.
  *
- * Only a replicated event ends a lease, and without
- * workers none may come. So a job whose last lease has expired is *dead in its lease*: it counts as dead while its
- * state is still LEASED. Ask `isDead`, which knows both cases.
+ * Only a replicated event ends a lease, and without workers none may come. So a job whose last lease has expired is
+ * *dead in its lease*: it counts as dead while its state is still LEASED. Ask `isDead`, which knows both cases.
  */
 import { datesDeaths } from '../../upgrade/stored-rules.ts'
 import { jobsLeasedBy, letWait } from './jobs.ts'
@@ -83,7 +82,7 @@ export const leasesToReport = (queue: Queue, jobs: readonly Job[], now: number):
   jobs.flatMap((job) => (queue.deaths && job.state === LEASED && isDead(queue, job, now, 'server') ? job.lease : []))
 
 /**
- * Call this when a *step*, a child job, is retried or dropped together with its parent. The parent's event ends no
+ * Call this when a step is retried or dropped together with its parent. The parent's event ends no
  * leases in the step's queue, so a step that is dead in its lease would never be reported. This notes that death
  * without making the step DEAD, which would add an entry to the parent's stored list of ended steps.
  */

@@ -1,6 +1,6 @@
 /**
  * The service `queue.extend`, with which a worker renews its lease.
- * The request may also report the progress of those jobs, or only ask which of them the lease still has.
+ * The request may also report the progress of its jobs, or only ask which of them the lease still has.
  *
  * `prepare` checks the request on the server that got it, and makes an event. Every server then applies that event with
  * `applyExtend`. Progress is kept only in the stored event, where reads/job-history.ts finds it.

@@ -12,7 +12,7 @@ import type { LevelState } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
 import { readTime } from '../../protocol/time.ts'
-import { untilLevel } from '../levels.ts'
+import { refuseNewField } from '../levels.ts'
 import { name, oneOf, optional, optionalText, payloadField, shown } from '../schema.ts'
 import { checkKeyPriority, type KeyPriorityState } from './key-priority.ts'
 import { metaField, metaInLine } from './meta.ts'
@@ -20,7 +20,7 @@ import { metaField, metaInLine } from './meta.ts'
 const DAY_MS = 86_400_000
 
 /**
- * Only the *listener*, the process that serves AMQP clients, may send `yields`, for a message that ranks below ordinary
+ * Only the listener may send `yields`, for a message that ranks below ordinary
  * ones. The queue stores it as a negative priority.
  * @internal
  */
@@ -112,8 +112,9 @@ export function lineFieldsOf(
   if (keyRefusal !== null) return keyRefusal
   if (dedupeUntil != null && dedupe == null)
     return refuse('bad_request', `${path}dedupe_until: needs dedupe, the job's name`)
-  for (const { name, since } of SENDER_EXTENSIONS)
-    if ((sent as Data)[name] && state.level < since) return untilLevel(state, since, path + name)!.refusal
+  const extensions = SENDER_EXTENSIONS.filter(({ name }) => (sent as Data)[name])
+  const tooNew = refuseNewField(state, extensions, path)
+  if (tooNew !== null) return tooNew.refusal
   return {
     key: key ?? undefined,
     due: due != null ? Math.max(0, due) : delayMs ? now + delayMs : undefined,

@@ -13,7 +13,7 @@ type Notes = { from: number; leased: Map<number, number[]> }
 
 const notesByState = new WeakMap<Queues, Notes>()
 
-/** Whether the job or any of its descendants is leased. A job's *steps* are the child jobs that it has added. */
+/** Whether the job or any of its descendants is leased. */
 function isRunning({ byName }: Queues, rootQueue: Queue, { n: root }: Job): boolean {
   const reached: [Queue, number][] = [[rootQueue, root]]
   for (const [queue, n] of reached) {

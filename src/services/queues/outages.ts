@@ -1,5 +1,5 @@
 /**
- * Keeps leases from expiring because of an outage of the cluster. A worker cannot extend it during an outage. So the
+ * Keeps leases from expiring because of an outage of the cluster. A worker cannot extend its lease then. So the
  * clock alone ends no lease (invariant Q13 in README.md). While a lease is near its end, each server *probes* the
  * cluster: it makes a read that needs all servers, and pings its brokers, through which workers reach it. A lease has
  * run out only if a probe has succeeded at about its end. A failed or late probe shows an outage, and the leases that

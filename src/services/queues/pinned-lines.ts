@@ -42,7 +42,7 @@ export function pinnedLinesOf({ queues }: QueueState): Holds {
       if (lastLine > 0 && lastLine !== failedAt) histories[historyCount++] = lastLine
     })
   }
-  // The next attempt of an unfinished job needs the results of its child jobs, or *steps* (Q32).
+  // The next attempt of an unfinished job needs the results of its steps (Q32).
   visitLinks(queues, (n, line) => {
     messages[messageCount++] = n
     if (line > 0) histories[historyCount++] = line

@@ -19,7 +19,7 @@ import { CAPACITY, capacityOf } from '../capacity.ts'
 import { CLOSED, isClosed } from '../closed.ts'
 import { orderedService } from '../define.ts'
 import { hasJustEnded, noteUse } from '../ends.ts'
-import { untilLevel } from '../levels.ts'
+import { refuseNewField } from '../levels.ts'
 import { markOf } from '../look-alikes.ts'
 import { findQueue } from './fields.ts'
 import { addQueue } from './jobs.ts'
@@ -90,8 +90,8 @@ function checkFields(request: SetRequest, state: QueueState): { refusal: Refusal
     return { refusal: refuse('bad_request', `${policyField}: needs keep_ms`) }
   if (request.workflow && request.channel != null && request.channel.normalize() !== request.queue.normalize())
     return { refusal: refuse('bad_request', 'channel: a queue of workflows reads the channel of its own name') }
-  const tooNew = OPTIONAL_SETTINGS.find(({ name, since = 0 }) => request[name] != null && state.level < since)
-  return tooNew === undefined ? null : untilLevel(state, tooNew.since!, tooNew.name)
+  const given = OPTIONAL_SETTINGS.filter(({ name }) => request[name] != null)
+  return refuseNewField(state, given)
 }
 
 /** The channel that a request means, in the spelling with which that channel was created. */

@@ -3,9 +3,6 @@
  * the queue's jobs. The settings themselves are declared in the table of protocol/queue-settings.ts, and set.ts has the
  * service `queue.set`, which calls these functions. Servers replay stored events with them, so their results may change
  * only with a new feature level.
- *
- * Jobs with the same *key* run one at a time and in order. `per_key` lets several run at once, and `serial` puts all
- * jobs into one order. `dead_to` names a channel that gets a *report* for each job that dies.
  */
 
 import { type Data, isMap } from '../../protocol/envelope.ts'

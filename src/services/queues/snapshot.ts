@@ -41,7 +41,7 @@ type Head = {
     jobs: number
     /** The queue's `recentTakes`, for its rate limit. */
     handed?: Queue['recentTakes']
-    /** The numbers of the leases of the active *listener*, the process that serves AMQP clients. */
+    /** The numbers of the leases of the active listener. */
     ofTerm?: number[] | undefined
     /**
      * With the setting `per_key`: each ready job's place in the order of becoming ready, and then the last place given.

@@ -5,9 +5,8 @@
  * state needs a row in NEXT_STATES, and a case in `leave` and in `enter`.
  *
  * With the setting `per_key`, each key has that many *slots* for ready or leased jobs, which this file also hands on. A
- * job's `key` is a hash, or 0 for none. `lease.held` counts the jobs that a lease
- * still has. No event can make an assertion here fail, not even that of a faulty server, because its `apply` refuses
- * such an event first.
+ * job's `key` is a hash, or 0 for none. `lease.held` counts the jobs that a lease still has. No event can make an
+ * assertion here fail, not even that of a faulty server, because its `apply` refuses such an event first.
  */
 
 import { inMemoryOfKey, isKeyHeld, updateLinks, wakeKey } from './job-hooks.ts'

@@ -1,8 +1,8 @@
 /**
  * Describes queues and jobs for clients: the types of the replies to reads, and the functions that fill them from the
  * state in memory. Clients see an unfinished job as `waiting`, `delayed`, `leased` or `dead`, and `viewJob` derives
- * that from its internal state and the time. One that has expired is shown as ended, even if no event has ended it yet.
- * Nothing here changes a queue.
+ * that from its internal state and the time. A lease that has expired is shown as ended, even if no event has ended it
+ * yet. Nothing here changes a queue.
  *
  * A key is *held* while a worker has postponed all its jobs.
  */
@@ -247,7 +247,7 @@ export function freeSince(queue: Queue): number {
   return Math.min(...times, deadlines.first?.until ?? Number.POSITIVE_INFINITY)
 }
 
-/** What `queues` adds with `listener`, for the process that serves AMQP clients. Its *term* is its time in office. */
+/** What `queues` adds with `listener`. */
 export type ListenerView = {
   /** Unlike `waiting`, it has no job of the term's leases, whatever the server's clock says. */
   ready: number

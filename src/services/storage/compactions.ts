@@ -1,7 +1,6 @@
 /**
  * How the servers agree on a compaction, which rewrites the log files without their expired and erased lines and yields
- * a snapshot. In stored fields, `cut` is a compaction's number, `bases` lists the agreed snapshots, `n` is an event's
- * position in the cluster's order of events, and a `rank` is a server's number.
+ * a snapshot. In stored fields, `cut` is a compaction's number, and `bases` lists the agreed snapshots.
  *
  * 1. One server proposes a compaction with the event `cut`, which makes it *pending*.
  * 2. Each server builds the snapshot, and reports its SHA-256 with the event `built`.

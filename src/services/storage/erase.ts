@@ -1,7 +1,7 @@
 /**
  * Opens erasures, and reports their progress. An erasure destroys everything about one *subject*: a message, a key of a
  * channel, a channel, a schedule or a user. The internal service `(erase)` is for operators, and the public service
- * `erasure` returns the progress. An erasure's number `n` is the position of its event in the cluster's order.
+ * `erasure` returns the progress. An erasure's number `n` is the position of its event.
  *
  * 1. The event removes the subject from the replicated state, and hides its lines in the log files. The erasure is
  *    *open*.
@@ -124,7 +124,7 @@ export type ErasureStatus = {
   lines: number | null
   /** Only after the compaction of a user's own erasure: how many lines stay, and need an operator. */
   kept?: number
-  /** The ranks (numbers) of the servers that have removed every trace. */
+  /** The ranks of the servers that have removed every trace. */
   clean: number[]
   /** The time at which each server of `clean` reported that. */
   clean_at: number[]

@@ -102,7 +102,7 @@ export const keep = orderedService({
 export const asFallback = ({ passwords, claims }: State, policy: RetentionPolicy): RetentionPolicy =>
   [...passwords.keys()].every((user) => claims.has(user)) ? policy : { ...policy, sparesState: true }
 
-/** Sets or removes the policy. @param n the position of the event in the cluster's order of events */
+/** Sets or removes the policy. @param n the position of the event */
 export function applyKeep(n: number, now: number, body: Data, state: State): ErrorCode | null {
   const { data } = event.safeParse(body)
   const code = data === undefined ? 'bad_request' : refusalOf(state, data)

@@ -5,8 +5,7 @@
  * written in the staging folder while the server goes on appending to the old file. Once the copy has caught up, it
  * collects further lines in memory until the switch.
  *
- * The caller runs `fill`, and then `activate` or `abandon`. A line's position is its event's number in the total order,
- * and the compaction covers all lines up to one position.
+ * The caller runs `fill`, and then `activate` or `abandon`. The compaction covers all lines up to one position.
  */
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'

@@ -5,7 +5,7 @@
  * intact. Then the log files are brought into line with the write-ahead journal, and a new journal segment begins.
  *
  * The checkpoint file `server.json` records up to which position (an event's number) the log files are durable, and
- * their checksums. The journal has the later events. A snapshot is the result of a compaction, which removes old lines.
+ * their checksums. The journal has the later events.
  */
 import { existsSync } from 'node:fs'
 import { rm, stat, truncate } from 'node:fs/promises'
@@ -119,7 +119,7 @@ async function damageError(directory: string, damages: readonly Damage[]): Promi
 }
 
 /**
- * What a server under repair tells the others: its position, and the views (numbered lists of members) in its journal.
+ * What a server under repair tells the others: its position, and the views in its journal.
  * `known` is the newest view that it has heard of, and `recorded` is the number of the last view that it has installed.
  * A `fresh` server has never installed a view, and counts for no quorum.
  */

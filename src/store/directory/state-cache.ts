@@ -12,8 +12,7 @@
  * - S3: Making one does not block the event loop for long, and needs no second state in memory. Only the queues' jobs
  *   are copied at once, 80 bytes for each, which is slow if hundreds of thousands are delayed or dead.
  *
- * A position is an event's number in the total order, and a checkpoint is a position up to which the log files are
- * durable. A state cache is captured in memory when a checkpoint begins, and written once that checkpoint is durable.
+ * A state cache is captured in memory when a checkpoint begins, and written once that checkpoint is durable.
  */
 
 import type { FoldFrom } from '../../core/restart/fold.ts'

@@ -1,13 +1,13 @@
 /**
  * A running server's data directory, which does the I/O that the replication logic asks for (core/types.ts has the
- * contract). Events are first made durable in the journal, a write-ahead log, and are appended to the public files
- * `<log>.jsonl` once they are ordered. A checkpoint fsyncs those files and records their checksums in `server.json`, so
- * that the older journal can be deleted. A checkpoint also commits the "switch" to the snapshot of a new compaction,
- * and the "purge" of erased lines from private files. open.ts creates a `Store` at the start.
+ * contract). Events are first made durable in the journal, and are appended to the public files `<log>.jsonl` once they
+ * are ordered. A checkpoint fsyncs those files and records their checksums in `server.json`, so that the older journal
+ * can be deleted. A checkpoint also commits the "switch" to the snapshot of a new compaction, and the "purge" of erased
+ * lines from private files. open.ts creates a `Store` at the start.
  *
  * A position is an event's number in the total order. A compaction removes old lines, and its result is a snapshot,
- * which the checkpoint file calls `base`. The state cache is a disposable copy of the services' state that speeds up a
- * start. The journal's "free files" are preallocated or recycled files for its next segments.
+ * which the checkpoint file calls `base`. The journal's "free files" are preallocated or recycled files for its next
+ * segments.
  */
 
 import type { Checkpoint } from '../../core/types.ts'
@@ -93,7 +93,7 @@ export class Store {
     return this.#journal.append(records, done)
   }
 
-  /** Durably bars older programs from the directory: those that do not know this version of the cluster's behaviour. */
+  /** Durably bars the programs that do not know this feature level from the directory. */
   requireLevel(level: number): void {
     putMarker(this.#options.directory, BUILTIN_CHECKPOINT_FILE, level)
   }

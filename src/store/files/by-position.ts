@@ -1,9 +1,9 @@
 /**
- * Reads single lines of a log file by their positions, while reading as few other bytes as possible. A position is an
- * event's number in the cluster's total order, and the lines of a file are sorted by it. The index gives the "stretch"
- * that contains a line: a range of about 64 KiB, with its first and last position. `planRuns` interpolates the line's
- * offset from these and groups nearby lines into runs, and `readRun` reads the likely blocks of a run, and more if the
- * estimate was wrong. Nothing is stored for this, so it works for every indexed file, also just after a start.
+ * Reads single lines of a log file by their positions, while reading as few other bytes as possible. The lines of a
+ * file are sorted by position. The index gives the "stretch" that contains a line: a range of about 64 KiB, with its
+ * first and last position. `planRuns` interpolates the line's offset from these and groups nearby lines into runs, and
+ * `readRun` reads the likely blocks of a run, and more if the estimate was wrong. Nothing is stored for this, so it
+ * works for every indexed file, also just after a start.
  *
  * For example, if a stretch of 64 KiB has positions 100 to 199, position 160 is expected near 38 KiB. Files are read
  * and checksummed in blocks of 16 KiB, so the first read takes only the block around that offset.

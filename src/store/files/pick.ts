@@ -1,7 +1,7 @@
 /**
- * Finds lines by position in a buffer of whole log lines, by binary search and without parsing their JSON. A position
- * is an event's number in the total order; each line begins with `{"n":<position>,` and the lines are sorted by it. The
- * server uses this to get the lines of the jobs that a worker takes.
+ * Finds lines by position in a buffer of whole log lines, by binary search and without parsing their JSON. Each line
+ * begins with `{"n":<position>,` and the lines are sorted by that. The server uses this to get the lines of the jobs
+ * that a worker takes.
  */
 import { NEWLINE, positionAt } from '../../core/records/lines.ts'
 

@@ -1,9 +1,9 @@
 /**
- * Answers a query about one log, such as a channel's history, with a page of matching lines, oldest first. Each line is
- * an event as JSON, and its position `n` is its number in the total order. The log is scanned in chunks, except for the
- * parts that its index rules out, and only lines that contain the exact text of a wanted field are parsed. A page scans
- * a limited number of bytes; at that limit it returns the matches so far and where to continue. Lines that are erased
- * never match, nor do those up to their channel's low-water mark, the position of its newest expired line.
+ * Answers a query about one log, such as a channel's history, with a page of matching lines, oldest first. The log is
+ * scanned in chunks, except for the parts that its index rules out, and only lines that contain the exact text of a
+ * wanted field are parsed. A page scans a limited number of bytes; at that limit it returns the matches so far and
+ * where to continue. Lines that are erased never match, nor do those up to their channel's low-water mark, the position
+ * of its newest expired line.
  *
  * A query matches a line that has all field values of any one alternative in `anyOf`. A query with `job` also requires
  * that the line names that job. With `after`, pages go forwards from that position; without it, the first page has the

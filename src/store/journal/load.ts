@@ -1,9 +1,8 @@
 /**
- * Reads the journal, a server's write-ahead log, at the start, and makes sure that nothing of it is missing. The
- * journal consists of numbered files, the segments, which contain checksummed groups of records. The checkpoint file
- * `server.json` lists the segments that existed when it was written, each with its minimum length and number of groups.
- * Each later segment is announced by a note at the end of the one before it, so the loss of a whole file is noticed
- * too.
+ * Reads the journal at the start, and makes sure that nothing of it is missing. The journal consists of numbered files,
+ * the segments, which contain checksummed groups of records. The checkpoint file `server.json` lists the segments that
+ * existed when it was written, each with its minimum length and number of groups. Each later segment is announced by a
+ * note at the end of the one before it, so the loss of a whole file is noticed too.
  */
 
 import { readFile } from 'node:fs/promises'

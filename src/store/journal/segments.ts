@@ -1,6 +1,6 @@
 /**
- * Creates, finds and deletes the files of the journal, a server's write-ahead log. They are the segments
- * `journal-<n>.wal`, where n counts up, and the free files `journal-<k>.free`, which become segments later.
+ * Creates, finds and deletes the files of the journal. They are the segments `journal-<n>.wal`, where n counts up, and
+ * the free files `journal-<k>.free`, which become segments later.
  *
  * Writing to a file that already has its disk blocks takes half as long as extending a file. So a segment is made from
  * a free file, which was filled beforehand or is an old segment. Records are written in groups, and the commit line

@@ -1,8 +1,8 @@
 /**
- * Writes and fsyncs the groups of records of the journal, a server's write-ahead log. Groups are written in order, and
- * each is durable before the next is written. A small group is fsynced in the event loop, which takes about 0.1 ms,
- * less than handing it to a thread and back. A large group is fsynced by a thread, and so is every group while the disk
- * is slow. On a full disk, the write is repeated every second.
+ * Writes and fsyncs the groups of records of the journal. Groups are written in order, and each is durable before the
+ * next is written. A small group is fsynced in the event loop, which takes about 0.1 ms, less than handing it to a
+ * thread and back. A large group is fsynced by a thread, and so is every group while the disk is slow. On a full disk,
+ * the write is repeated every second.
  */
 
 import { fdatasync, fdatasyncSync, writevSync } from 'node:fs'

@@ -31,8 +31,6 @@ test("instanceof accepts the other copy's errors, and still tells classes apart"
   const namesake = Object.assign(new Error(), { name: 'JobError', final: true })
   const others = [null, undefined, 'no', Object.create(null), namesake, new second.CallError('full', '', false)]
   for (const other of others) assert.ok(!(other instanceof first.JobError))
-  const ofOldRelease = Object.assign(new Error(), { name: 'JobError', final: true, delayMs: undefined })
-  assert.ok(ofOldRelease instanceof first.JobError)
 })
 
 test("the other copy's errors end a job, and choose the code of a call", async () => {

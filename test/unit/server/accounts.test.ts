@@ -94,10 +94,10 @@ function eraseAna(hash: string | null, token: string, isLogKept = false): Promis
     const request = { service: 'account.erase', data: { user: 'ana', token } }
     const complete = () => resolve(JSON.stringify(batch.answers[0]))
     const batch = { requests: [request], answers: [null], missing: 1, complete }
-    const authoriser = createAuthoriser({ clusterKey, audit() {} } as never, app as never, engine as never, [
+    const authorise = createAuthoriser({ clusterKey, audit() {} } as never, app as never, engine as never, [
       checkSelfErasure(createTokens(clusterKey), engine as never, isLogKept),
     ])
-    authoriser.onRequests([{ ...request, replyTo: { batch, index: 0 } } as never])
+    authorise([{ ...request, replyTo: { batch, index: 0 } } as never])
   })
 }
 

@@ -7,7 +7,7 @@ test('a few messages per second are logged, direct ones without their text, and 
   const logged: unknown[] = []
   const chat = createChat({ tell: (_, msg, fields) => void logged.push({ msg, ...fields }) })
   const tell = (name: string, body: object, time: number): void =>
-    chat.tell({ service: { name }, body, time, id: 'a', clock: 7 } as unknown as Notice)
+    chat({ service: { name }, body, time, id: 'a', clock: 7 } as unknown as Notice)
   tell('message', { src: 'ana', dst: 'rui', message: 'secret' }, 1000)
   tell('vote', { choice: 'samba' }, 1000)
   for (let i = 0; i < 7; i++) tell('publish', { user: 'ana', channel: 'samba', message: `${i}` }, 1500)
@@ -22,8 +22,7 @@ test('the last second of a burst is summed up without a further message', (t) =>
   t.mock.timers.enable({ apis: ['setTimeout'] })
   const logged: unknown[] = []
   const chat = createChat({ tell: (_, msg, fields) => void logged.push({ msg, ...fields }) })
-  for (let i = 0; i < 9; i++)
-    chat.tell({ service: { name: 'publish' }, body: {}, id: 'a', time: 0 } as unknown as Notice)
+  for (let i = 0; i < 9; i++) chat({ service: { name: 'publish' }, body: {}, id: 'a', time: 0 } as unknown as Notice)
   t.mock.timers.tick(1000)
   assert.deepEqual(logged.slice(5), [{ msg: 'said more', messages: 4 }])
 })

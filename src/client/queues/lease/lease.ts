@@ -5,7 +5,7 @@
  * `Extender` keeps the lease alive, and `Checker` notices lost jobs.
  *
  * The class itself decides what happens to each attempt when the worker stops, the queue's time limit is reached, or a
- * job is lost. To *release* a job is to return it to its queue without using up an attempt.
+ * job is lost.
  *
  * - A *slot* runs one handler, and a worker has as many slots as its `concurrency`.
  * - A running job is *lost* if the cluster no longer counts it in this lease, as after a drop or the lease's expiry.

@@ -1,7 +1,7 @@
 /**
- * Stores the sleeps of one attempt at a workflow, and its waits for signals. They are
- * sent in batches with `wait:add`, one request at a time. The servers notice that a wait's time is over only when they
- * process a request. So such a wait is sent again at that time, which ends it and stores no second wait.
+ * Stores the sleeps of one attempt at a workflow, and its waits for signals. They are sent in batches with `wait:add`,
+ * one request at a time. The servers notice that a wait's time is over only when they process a request. So such a wait
+ * is sent again at that time, which ends it and stores no second wait.
  */
 import { pause } from '../../../platform/base/waiting.ts'
 import { LIMITS } from '../../../protocol/limits.ts'

@@ -66,12 +66,11 @@ export type Side = {
 
 export type Transport = { inlet: Inlet; write(bytes: Buffer): void }
 
-/** `identity`, `publicKey` and `cluster` are those of the other side. For `namesPort`, see `Peer`. */
+/** `identity`, `publicKey` and `cluster` are those of the other side. */
 type Agreement = {
   framing: Framing
   identity: Buffer
   publicKey: Buffer | null
-  namesPort?: boolean
   cluster?: string | undefined
 }
 export type Steps<T> = Generator<void, T>
@@ -218,7 +217,6 @@ function* asClient(
     identity: theirs.identity,
     cluster: theirs.cluster,
     publicKey: serverKey,
-    namesPort: theirs.port !== null,
   }
 }
 

@@ -103,8 +103,6 @@ export class Peer {
   identity: Buffer = Buffer.alloc(0)
   /** The key that the other side has proved to have; null on a connection without keys. */
   publicKey: Buffer | null = null
-  /** Whether the port that this side has called has named its kind, which is then the one that was meant. */
-  namesPort = false
   isOpen = false
   /** Bytes that the kernel has not taken yet. */
   unsent = 0
@@ -320,7 +318,6 @@ export class Peer {
       this.#knowsPing = value.knowsPing
       this.identity = value.identity
       this.publicKey = value.publicKey
-      this.namesPort = value.namesPort === true
       const refusal = this.#clusterCheck.begin(value.cluster ?? '', () => this.close())
       this.#events.onNamed?.(value.cluster ?? '', refusal)
       if (refusal !== null) {

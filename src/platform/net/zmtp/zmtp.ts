@@ -11,7 +11,7 @@ import type { Credentials } from '../../keys/pair.ts'
 import { admit } from '../descriptors.ts'
 import { isFormerAddress } from '../former-addresses.ts'
 import type { Gate } from '../gates.ts'
-import { isStray, PORT_NAMES, type Port } from '../ports.ts'
+import { PORT_NAMES, type Port } from '../ports.ts'
 import { closeWhenMoved, readUrl, routeTo } from './address.ts'
 import { type OnFailed, Peer, type PeerEvents, type PeerOptions } from './peer.ts'
 import type { PortLog } from './port-log.ts'
@@ -149,8 +149,6 @@ export type DialOptions = Reading & {
   credentials?: Credentials | undefined
   /** The kind of port that `url` must lead to. Only a connection with credentials names it to the other side. */
   port?: Port | undefined
-  /** A message was dropped, because it cannot come from that kind of port. See `isStray`. */
-  onStray?(): void
   /** An attempt to connect has failed because of keys or the kind of port. Further attempts follow. */
   onRefused?(why: string): void
   /** The other side is not a socket that this one can talk to, or has broken the protocol. Further attempts follow. */
@@ -207,15 +205,10 @@ export function dial(
     onRefused,
     onFailed,
     onNamed,
-    onStray,
-    onMessage,
     ...reading
   }: DialOptions,
 ): Connection {
-  const reader = new Reader({
-    ...reading,
-    onMessage: (frames, from) => (!from.namesPort && isStray(port, frames) ? onStray?.() : onMessage(frames, from)),
-  })
+  const reader = new Reader(reading)
   const options: PeerOptions = { kind: 'DEALER', identity, credentials, port, frameBytes, url }
   let timer: NodeJS.Timeout | null = null
   let pause = FIRST_PAUSE_MS

@@ -1,4 +1,4 @@
-/** The server's half of the feature *records*: it completes the pages of `workflow:record` from its files. */
+/** The server's half of the feature *workflows*: it completes the pages of `workflow:record` from its files. */
 import { refuse } from '../../../protocol/errors.ts'
 import type { RecordEntry, RecordPage } from '../../../protocol/records.ts'
 import { damage, isLostJob } from '../../../services/queues/damage.ts'

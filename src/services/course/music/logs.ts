@@ -1,7 +1,7 @@
 /**
- * Declares the logs of the course's music services. A log is a public file with one JSON line for each event. `ends`
- * says which retention policy makes its lines expire: the file's own, or only the cluster's fallback. `authors` has the
- * field by which the erasure of a user finds that user's lines.
+ * Declares the logs of the course's music services. `ends` says which retention policy makes its lines expire: the
+ * file's own, or only the cluster's fallback. `authors` has the field by which the erasure of a user finds that user's
+ * lines.
  */
 import type { LogDeclaration } from '../../../protocol/logs.ts'
 

@@ -31,7 +31,7 @@ export function findDeadBlocker(queue: Queue, isDead: (job: Job) => boolean): [d
 const MAX_KEYS_VISITED = 300
 
 /**
- * The same for a queue with packed jobs, which are idle ones stored as compact rows. Its dead jobs may be too many to
+ * The same for a queue with packed jobs. Its dead jobs may be too many to
  * visit. So this checks the keys of the oldest blocked jobs, and a sample of all keys.
  */
 function findAmongPacked(queue: Queue, isDead: (job: Job) => boolean): [dead: Job, next: Job] | null {

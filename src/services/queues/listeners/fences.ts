@@ -1,9 +1,8 @@
 /**
- * Checks the *fences* in the requests of the AMQP listener, the process that takes jobs for AMQP consumers. A listener
- * decides from what it has read, but its request may arrive much later. So the request states the facts on which the
- * decision rests, and the event has no effect if they have changed (invariants Q22 to Q25 in ../README.md). For
- * example, `made` identifies the queue, `turn` is the take's sequence number, and `known` is the newest lease that the
- * listener has received.
+ * Checks the *fences* in the requests of the AMQP listener. A listener decides from what it has read, but its request
+ * may arrive much later. So the request states the facts on which the decision rests, and the event has no effect if
+ * they have changed (invariants Q22 to Q25 in ../README.md). For example, `made` identifies the queue, `turn` is the
+ * take's sequence number, and `known` is the newest lease that the listener has received.
  *
  * Leases and queues are numbered by the position of the event that created them. The end of this file computes the view
  * of a queue from which the listener decides.

@@ -4,8 +4,7 @@
  * only while too many of its jobs have not been begun by a worker. The times that pass meanwhile are counted as
  * `missed` in its next job.
  *
- * A job's number `n` is the position of
- * its message in the cluster's order. A schedule remembers only its last job, and a `count` of jobs since `runs.first`.
+ * A schedule remembers only its last job, and a `count` of jobs since `runs.first`.
  */
 
 import type { Data } from '../../../protocol/envelope.ts'

@@ -84,7 +84,7 @@ export type Schedules = {
   /** The total length of the payloads: `bytes` in bytes, and `size` in UTF-16 units. */
   bytes: number
   size: number
-  /** Each server's last reading, by the server's rank (its number in the cluster). */
+  /** Each server's last reading, by rank. */
   readings: Map<number, Reading>
   /** How often each rank has fired since this state was loaded. No event or snapshot has it. */
   fired: Map<number, number>

@@ -1,8 +1,7 @@
 /**
- * Links a *step* to its parent when the step's message, a line of `publications.jsonl`, is applied. The
- * message itself names the parent and the parent's lease, so a step cannot be stored without its link. It has no effect
- * if the parent has left that lease, or already has a step with that name. The step's name is
- * its `dedupe` field.
+ * Links a *step* to its parent when the step's message, a line of `publications.jsonl`, is applied. The message itself
+ * names the parent and the parent's lease, so a step cannot be stored without its link. It has no effect if the parent
+ * has left that lease, or already has a step with that name. The step's name is its `dedupe` field.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { type ErrorCode, quote } from '../../../protocol/errors.ts'

@@ -87,7 +87,7 @@ function commit(events: Events, { queues }: QueueState): Prepared {
   const followUps = (events.followUps ?? []).map((line): FollowUp => {
     const { payload, meta, ...head } = line.body
     if (!(payload instanceof Uploaded)) return line
-    // The upload for a *step* (a child job) belongs to the running parent, which the step's message names.
+    // The upload for a step belongs to the running parent, which the step's message names.
     const large = nameUpload(payload, { ...head, queue: head.parent_queue, job: head.parent })
     // Readers that know no `large` see an ordinary message, which needs a user.
     return { ...line, body: { ...head, user: head.user ?? '', large, meta, message: large && noticeOf(large) } }

@@ -4,7 +4,7 @@
  *
  * A request also says what the handler has done since its last one:
  * - `after` is the number of the last outcome that it has had. A new wait makes the failures up to there final.
- * - `received` is the same for a plain parent, as a list of its dead steps.
+ * - `received` is the same for a job of a plain queue, as a list of its dead steps.
  * - `withdraw` names waits that have taken a signal after they had lost a race. They give it to the first wait asked
  *   for.
  *
@@ -188,8 +188,9 @@ export function applyWait(event: QueueEvent, queue: Queue, allQueues: Queues): E
     known.set(idOf(wait), wait)
     waits.setWait(wait)
   }
-  // Signals that came before their waits end them in the order of their arrival, and before a time-out of 0 does.
+  // The first wait asked for gets the signals that `withdraw` takes from others.
   const heir = data.waits[0] && known.get(idOfAsked(data.waits[0]))
+  // Signals that came before their waits end them in the order of their arrival, and before a time-out of 0 does.
   if (!queue.isWorkflow) endSignalledWaits(queue, job)
   else if (data.withdraw === undefined || heir === undefined) deliverSignals(queue, job)
   else moveSignals(queue, heir, data.after ?? Number.POSITIVE_INFINITY, data.withdraw)

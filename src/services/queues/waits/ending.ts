@@ -53,9 +53,7 @@ export function endDueWaits(queue: Queue, n: number, now: number): boolean {
   return due.length > 0
 }
 
-/**
- * Call this for each job that a worker has taken. Its steps, stored as compact rows meanwhile, become objects again.
- */
+/** Call this for each job that a worker has taken. Its packed steps become objects again. */
 export function resume(allQueues: Queues, queue: Queue, { n }: Job, now: number): void {
   if (!queue.waits?.hasWaited(n)) return
   queue.waits.unpark(n)

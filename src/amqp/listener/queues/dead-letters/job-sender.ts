@@ -1,6 +1,6 @@
 /**
  * Moves messages from one replicated AMQP queue to other replicated queues, exactly once and in order. The messages of
- * such a queue are jobs in the cluster. One request closes the job and adds its copies as *follow-ups*, so both happen
+ * such a queue are jobs in the cluster. One request closes the job and adds its copies as follow-ups, so both happen
  * or neither does. If the copies need several requests, only the last one closes the job, and each copy has a `dedupe`
  * name, so that the cluster ignores it if this listener or the next one sends it again.
  */
