@@ -1,5 +1,5 @@
 /**
- * Declares the logs of channels and direct messages. Its declaration tells compaction what makes its lines expire
+ * Declares the logs of channels and direct messages. A declaration tells compaction what makes its lines expire
  * (`ends`), which fields name a user, channel or key that can be erased, and which fields are indexed. protocol/logs.ts
  * describes each field.
  */

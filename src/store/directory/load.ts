@@ -5,9 +5,7 @@
  * journal's later events, and the id window, which is the ids of recent requests by which duplicates are detected.
  * Otherwise it lists the damage, which repair.ts deals with.
  *
- * A position is an event's number in the total order. The checkpoint names the snapshot as `base`. The snapshot's
- * manifest lists its files, and its state file has the services' state at the compaction. To "fold" is to apply later
- * events to that state.
+ * The checkpoint names the snapshot as `base`. To "fold" is to apply later events to the snapshot's state.
  */
 import { existsSync } from 'node:fs'
 import { open, readFile } from 'node:fs/promises'

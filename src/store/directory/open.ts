@@ -4,8 +4,8 @@
  * checksums. Damage is repaired with bytes from the other servers, and the directory is loaded again until it is
  * intact. Then the log files are brought into line with the write-ahead journal, and a new journal segment begins.
  *
- * The checkpoint file `server.json` records up to which position (an event's number) the log files are durable, and
- * their checksums. The journal has the later events.
+ * The checkpoint file `server.json` records up to which position the log files are durable, and their checksums. The
+ * journal has the later events.
  */
 import { existsSync } from 'node:fs'
 import { rm, stat, truncate } from 'node:fs/promises'

@@ -5,9 +5,8 @@
  * can be deleted. A checkpoint also commits the "switch" to the snapshot of a new compaction, and the "purge" of erased
  * lines from private files. open.ts creates a `Store` at the start.
  *
- * A position is an event's number in the total order. A compaction removes old lines, and its result is a snapshot,
- * which the checkpoint file calls `base`. The journal's "free files" are preallocated or recycled files for its next
- * segments.
+ * The checkpoint file calls the snapshot `base`. The journal's "free files" are preallocated or recycled files for its
+ * next segments.
  */
 
 import type { Checkpoint } from '../../core/types.ts'

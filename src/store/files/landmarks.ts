@@ -1,8 +1,8 @@
 /**
  * A sparse index in memory for one archived file of the log `_pieces`, which stores large values in very long lines.
  * Such a file has no stored index, and a binary search in it reads much of each line that it meets. So searches record
- * "landmarks": the position `n` (the event's number) and the byte offset of lines that they have found. Later searches
- * begin between the two nearest landmarks. The landmarks last until the next compaction.
+ * "landmarks": the position `n` and the byte offset of lines that they have found. Later searches begin between the two
+ * nearest landmarks. The landmarks last until the next compaction.
  */
 import type { Range } from './lines.ts'
 

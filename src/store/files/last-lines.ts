@@ -1,7 +1,7 @@
 /**
  * A ring buffer with the newest lines of a log, so that a worker that takes a job soon after it was added causes no
- * read of a file. It contains only whole lines, exactly as they were written, sorted by position (the event's number in
- * the total order). A line that it lacks may still be in the files.
+ * read of a file. It contains only whole lines, exactly as they were written, sorted by position. A line that it lacks
+ * may still be in the files.
  *
  * The ring outlasts a compaction, which removes old lines from the files, so up to the compaction's position it may
  * contain lines that have expired. There, callers may ask only for the lines of unfinished jobs, which never expire. A

@@ -1,5 +1,5 @@
 /**
- * Declares the logs of the course's music services. `ends` says which retention policy makes its lines expire: the
+ * Declares the logs of the course's music services. `ends` says which retention policy makes the lines expire: the
  * file's own, or only the cluster's fallback. `authors` has the field by which the erasure of a user finds that user's
  * lines.
  */

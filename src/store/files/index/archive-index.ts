@@ -9,8 +9,8 @@
  *   segment.
  * - X6: A start reads no index. Only the outlines that queries have needed stay in memory, and a few trees.
  *
- * An index answers three lookups: `around` and `stretchOf` give a byte range for a position (an event's number in the
- * total order), and `narrow` gives the next byte range that may match a query.
+ * An index answers three lookups: `around` and `stretchOf` give a byte range for a position, and `narrow` gives the
+ * next byte range that may match a query.
  */
 import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,9 +1,8 @@
 /**
  * The index of a live log file, the one to which a server appends. It tells a query which ranges of the file can match,
- * and where the line of a position (an event's number in the total order) is. The data structure is in tree.ts. A leaf
- * covers about 2 MiB of lines, and stays in memory until it is full. This class keeps it up to date, and stores its
- * full leaves in the background. Lines are indexed as they are appended, and those that the index has missed are read
- * from the file.
+ * and where the line of a position is. The data structure is in tree.ts. A leaf covers about 2 MiB of lines, and stays
+ * in memory until it is full. This class keeps it up to date, and stores its full leaves in the background. Lines are
+ * indexed as they are appended, and those that the index has missed are read from the file.
  *
  * - X1: A query has the same items with and without the index. What is not indexed yet counts as a possible match.
  * - X2: A stored part is used only if the file's checksum up to its end is the one that it was made from. While a file

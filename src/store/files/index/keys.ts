@@ -9,8 +9,8 @@
  *
  * Lines are JSON, but are searched as bytes, because parsing every appended line would be too slow. For example, if
  * `channel` is indexed, a line with `,"channel":"news"` gets the key of "news", and a query for that channel wants the
- * same key. A job is identified by a position (an event's number), and a line about jobs names them in lists. A query
- * has alternatives (`anyOf`), each a set of field values, and a line must match one alternative completely.
+ * same key. A job is identified by a position, and a line about jobs names them in lists. A query has alternatives
+ * (`anyOf`), each a set of field values, and a line must match one alternative completely.
  */
 
 import { NEWLINE } from '../../../core/records/lines.ts'

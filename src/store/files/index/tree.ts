@@ -1,9 +1,9 @@
 /**
  * The search tree that indexes a log file from its beginning, without a gap. Its smallest units are "stretches" of
  * about 64 KiB of lines, and each node knows in which of its children a key (a hash of an indexed value) occurs. It
- * finds the byte ranges that may match a query, and the range that contains a position (an event's number). New lines
- * go into leaves in memory, and full leaves are stored. As soon as 32 stored nodes have the same level, they get a
- * parent, so only a few nodes have none; those are the roots.
+ * finds the byte ranges that may match a query, and the range that contains a position. New lines go into leaves in
+ * memory, and full leaves are stored. As soon as 32 stored nodes have the same level, they get a parent, so only a few
+ * nodes have none; those are the roots.
  *
  * So a leaf covers 32 stretches (2 MiB), its parent 64 MiB, and so on. A file of 133 MiB has four roots, two of 64 MiB
  * and two of 2 MiB, followed by a leaf in memory with the last 1 MiB. A `Branch` describes a stored node, a `Leaf` is
