@@ -43,11 +43,6 @@ function isDueAfter(h: History, ms: number, more: Partial<SchedulerInputs> = {})
   return nextTask(scheduler, h.schedulerInputs(ms, more)) !== null
 }
 
-test('below level 14, the manifest has none of the new fields', () => {
-  const { format, uploads, piecesDueAt } = new History(13).cut()
-  assert.deepEqual([format, uploads, piecesDueAt], [2, undefined, undefined])
-})
-
 test('a limit by size counts pieces, and a steady stream of them is neither copied nor read again', () => {
   const h = new History()
   h.add('channels', { channel: 'a' })

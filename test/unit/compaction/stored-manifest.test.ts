@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { encodeManifest, readManifest } from '../../../src/store/compaction/manifest.ts'
@@ -25,7 +25,6 @@ test('the same history gives the stored manifest, with all fields of level 17', 
   history.age(2 * HOUR, routine)
   const manifest = history.age(2 * HOUR, routine)
   const fixture = join(ROOT, 'test/vectors/manifest-level-17.bin')
-  if (process.env.UPDATE) writeFileSync(fixture, encodeManifest(manifest))
   const stored = readFileSync(fixture)
   for (const field of ['pins', 'ending', 'remains']) assert.ok(stored.includes(`"${field}":`), field)
   for (const one of [manifest, readManifest(stored)]) assert.deepEqual(encodeManifest(one), stored)

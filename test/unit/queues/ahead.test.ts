@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { encodeQueues } from '../../../src/services/queues/snapshot.ts'
-import { createAheadBench } from './ahead-state.ts'
 import { createBench } from './harness.ts'
+import { applyFixture, readFixture } from './stored.ts'
 
 const queue = 'q'
 
@@ -63,17 +62,6 @@ test('a listener hears how many jobs are left, unless a key, a delay or a native
 })
 
 test('the stored lines of level 13 give the stored state', () => {
-  const pathOf = (ending: string) => new URL(`../../../../test/vectors/ahead-level-13.${ending}`, import.meta.url)
-  if (process.env.UPDATE) {
-    const { lines, state } = createAheadBench(13)
-    writeFileSync(pathOf('jsonl'), lines.map((line) => `${line.trimEnd()}\n`).join(''))
-    writeFileSync(pathOf('bin'), Buffer.concat(encodeQueues(state.queues)))
-  }
-  const { apply, state } = createBench({}, 13)
-  for (const line of readFileSync(pathOf('jsonl'), 'utf8').trimEnd().split('\n')) {
-    const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
-    const log = 'queue' in body ? 'queues' : 'op' in body ? 'routes' : 'payload' in body ? 'publications' : 'channels'
-    apply(log, body)
-  }
-  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), readFileSync(pathOf('bin')))
+  const { state } = applyFixture(createBench({}, 13), 'ahead-level-13.jsonl')
+  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), readFixture('ahead-level-13.bin'))
 })

@@ -1,6 +1,5 @@
 /** `dedupe_until`, `dead_to`, `per_key` and `replace`. The simulator's program `tenants` runs them under faults. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { hiddenBy } from '../../../src/protocol/erasure.ts'
 import { stepPrefix } from '../../../src/protocol/steps.ts'
@@ -11,8 +10,8 @@ import { setQueue } from '../../../src/services/queues/set.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { findDeadlock } from '../../../src/services/queues/steps/deadlock.ts'
 import { stateBytes } from '../../../src/services/snapshot.ts'
-import { createFairBench } from './fair-state.ts'
 import { createBench } from './harness.ts'
+import { applyFixture, readFixture } from './stored.ts'
 
 function begin(settings: object = {}, sizes: object = {}, level?: number) {
   const bench = createBench({ dedupe: 100, ...sizes }, level)
@@ -223,35 +222,12 @@ test('mistakes are refused with their cause', () => {
   assert.equal(set({ dead_to: 'alarm' }).reason, 'unknown_dead_to')
 })
 
-/** A `retry` and a `drop` that have both `ends` and `dead_since`. */
-function manageExpiredJobs(level: number) {
-  const bench = createBench({}, level)
-  const { call, lines } = bench
-  call('queue.set', { queue: 'alarms' })
-  call('queue.set', { queue: 'q', attempts: 1, dead_to: 'alarms' })
-  for (const service of ['queue.drop', 'queue.retry']) {
-    const { n } = call('enqueue', { channel: 'q', payload: 1 })
-    call('queue.take', { queue: 'q' })
-    bench.now += 60_000
-    call(service, { queue: 'q', jobs: [n], dead_since: lines.length })
-  }
-  return bench
-}
-
-for (const [name, make] of Object.entries({ 'fair-level-16': createFairBench, 'managed-level-16': manageExpiredJobs }))
+// The second fixture has a `retry` and a `drop` with both `ends` and `dead_since`.
+for (const name of ['fair-level-16', 'managed-level-16'])
   test(`the stored lines of ${name} give the stored state, also from a snapshot after each`, () => {
-    const pathOf = (ending: string) => new URL(`../../../../test/vectors/${name}.${ending}`, import.meta.url)
-    if (process.env.UPDATE) {
-      const { lines, state } = make(16)
-      writeFileSync(pathOf('jsonl'), lines.map((line) => `${line.trimEnd()}\n`).join(''))
-      writeFileSync(pathOf('bin'), Buffer.concat(encodeQueues(state.queues)))
-    }
     const bench = createBench({}, 16)
-    for (const line of readFileSync(pathOf('jsonl'), 'utf8').trimEnd().split('\n')) {
-      const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
-      bench.now = time
-      bench.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
+    applyFixture(bench, `${name}.jsonl`, () => {
       bench.state.queues = readQueues([Buffer.concat(encodeQueues(bench.state.queues))])
-    }
-    assert.deepEqual(Buffer.concat(encodeQueues(bench.state.queues)), readFileSync(pathOf('bin')))
+    })
+    assert.deepEqual(Buffer.concat(encodeQueues(bench.state.queues)), readFixture(`${name}.bin`))
   })

@@ -1,6 +1,5 @@
 /** Q77 to Q79, Q81: what the end of a job does to its steps, and what its dropper and its worker learn. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
@@ -8,6 +7,7 @@ import { encodeStorage, readStorage } from '../../../src/services/storage/snapsh
 import { createBench } from './harness.ts'
 import { createReceivedBench } from './received-state.ts'
 import { createRevivalBench, deathOf, type Running } from './revival-state.ts'
+import { applyFixture, readFixture } from './stored.ts'
 
 function setUp(level?: number) {
   const bench = createRevivalBench(level)
@@ -188,21 +188,10 @@ test('a drop names its leased jobs, and their worker can tell them from retried 
 })
 
 test('the stored lines of level 18 give the stored state, which still knows its revived parent and its leases', () => {
-  const fixture = (name: string): URL => new URL(`../../../../test/vectors/${name}`, import.meta.url)
-  const { state, lines, call, top } = createReceivedBench()
-  const files = {
-    'received-level-18.jsonl': Buffer.from(lines.join('')),
-    'received-level-18.bin': Buffer.concat(encodeQueues(state.queues)),
-    'policies-level-18.bin': Buffer.concat(encodeStorage(state.storage)),
-  }
-  if (process.env.UPDATE) for (const [name, bytes] of Object.entries(files)) writeFileSync(fixture(name), bytes)
-  const replay = createBench({}, 18)
-  for (const line of readFileSync(fixture('received-level-18.jsonl'), 'utf8').trimEnd().split('\n')) {
-    const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
-    replay.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
-  }
-  const queues = readFileSync(fixture('received-level-18.bin'))
-  const storage = readFileSync(fixture('policies-level-18.bin'))
+  const { state, call, top } = createReceivedBench()
+  const replay = applyFixture(createBench({}, 18), 'received-level-18.jsonl')
+  const queues = readFixture('received-level-18.bin')
+  const storage = readFixture('policies-level-18.bin')
   Object.assign(state, { queues: readQueues([queues]), storage: readStorage(storage) })
   for (const one of [state, replay.state])
     assert.deepEqual([Buffer.concat(encodeQueues(one.queues)), ...encodeStorage(one.storage)], [queues, storage])

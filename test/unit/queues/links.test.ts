@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { createMatcher } from '../../../src/protocol/erasure.ts'
 import { hashOf } from '../../../src/protocol/hash.ts'
@@ -11,23 +10,19 @@ import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.
 import { digestOf } from '../../../src/services/queues/steps/digest.ts'
 import { createBench } from './harness.ts'
 import { createLinkedBench } from './linked-state.ts'
+import { applyFixture, readFixture } from './stored.ts'
 
-const fixture = (ending: string) =>
-  readFileSync(new URL(`../../../../test/vectors/links-level-12.${ending}`, import.meta.url))
+const STORED = readFixture('links-level-12.bin')
 
 test('the stored lines of level 12 give the stored state', () => {
-  const { apply, state } = createBench({ ready: 8, tail: 100, load: 2 }, 12)
-  for (const line of `${fixture('jsonl')}`.trimEnd().split('\n')) {
-    const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
-    apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
-  }
-  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), fixture('bin'))
+  const { state } = applyFixture(createBench({ ready: 8, tail: 100, load: 2 }, 12), 'links-level-12.jsonl')
+  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), STORED)
 })
 
 test('a workflow goes on from the stored state of level 12', () => {
   const { state, call, parent, steps, add } = createLinkedBench()
-  state.queues = readQueues([fixture('bin')])
-  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), fixture('bin'))
+  state.queues = readQueues([STORED])
+  assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), STORED)
   const ended = ['done', 'dead', 'dropped', 'erased'].map((state, i) => ({ n: steps[i + 1], state }))
   assert.deepEqual(call('step:wait', parent).ended, ended)
   assert.deepEqual(add(parent, 'adopted', 'done').ns, steps.slice(0, 2))

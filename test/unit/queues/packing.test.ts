@@ -1,6 +1,6 @@
 /** Q55 to Q57: a queue that packs its idle jobs behaves like one that keeps them all in memory. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
 import { forgetMessage } from '../../../src/services/queues/forget.ts'
@@ -213,7 +213,6 @@ test('a late result counts for a job that was packed when its lease ran out', ()
 test('the same events give the stored state of level 17, with its packed jobs and its marks in a backlog', () => {
   const fixture = new URL('../../../../test/vectors/packed-level-17.bin', import.meta.url)
   const { bench, backlog } = createPackedBench()
-  if (process.env.UPDATE) writeFileSync(fixture, Buffer.concat(encodeQueues(bench.state.queues)))
   assert.ok(readFileSync(fixture).equals(Buffer.concat(encodeQueues(bench.state.queues))))
   bench.state.queues = readQueues([readFileSync(fixture)])
   const counts = bench

@@ -1,6 +1,6 @@
 /** Q75, Q76, Q80: postponed jobs, held keys, and priorities within a key. The queues are so small that they pack. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
@@ -157,7 +157,6 @@ test('the stored state of level 17 has its hold, its priorities and its inherite
   const fixture = new URL('../../../../test/vectors/held-level-17.bin', import.meta.url)
   const { state, call, take, retry, top } = createHeldBench()
   const bytes = Buffer.concat(encodeQueues(state.queues))
-  if (process.env.UPDATE) writeFileSync(fixture, bytes)
   state.queues = readQueues([readFileSync(fixture)])
   assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), bytes)
   assert.deepEqual(call('queue.take', { queue: 'calls' }).jobs, [])

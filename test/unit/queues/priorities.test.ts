@@ -1,6 +1,6 @@
 /** Priorities, the pace of a queue, time limits and purges, on one state. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { readHead } from '../../../src/core/records/head.ts'
@@ -230,7 +230,6 @@ test('a stored state with priorities, a rate and a time limit is read, and writt
   const urgent = [add({ priority: 200 }), add({ priority: 3 }), add({ priority: 1, delay_ms: 500 })]
   const first = take(1)
   const bytes = Buffer.concat(encodeQueues(bench.state.queues))
-  if (process.env.UPDATE === '1') writeFileSync(FIXTURE, bytes, { flag: 'wx' })
   assert.deepEqual(bytes, readFileSync(FIXTURE))
   bench.state.queues = readQueues([readFileSync(FIXTURE)])
   assert.deepEqual([...done(first), ...drain()], urgent.slice(0, 2))

@@ -1,6 +1,6 @@
 /** Q43: what a purge does to the jobs that a listener holds. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
@@ -51,7 +51,6 @@ test('the stored state of level 13 is written alike, and its purged lease drops 
   const path = new URL('../../../../test/vectors/purged-level-13.bin', import.meta.url)
   const { state, held, release, isOpen } = purged()
   const bytes = Buffer.concat(encodeQueues(state.queues))
-  if (process.env.UPDATE === '1') writeFileSync(path, bytes, { flag: 'wx' })
   assert.deepEqual(bytes, readFileSync(path))
   state.queues = readQueues([readFileSync(path)])
   assert.ok(isOpen(held))

@@ -1,6 +1,5 @@
 /** The rules of workflows (Q98 to Q109). e2e/queues/records has what needs the files. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
@@ -15,6 +14,7 @@ import { createWatch } from '../../../src/services/queues/troubles/watch.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
 import { createBench } from './harness.ts'
 import { createFilledRecordBench, createRecordBench, SMALL } from './record-state.ts'
+import { applyFixture, readFixture } from './stored.ts'
 import { sleep, waitFor } from './waiting-state.ts'
 
 const DAY_MS = 86_400_000
@@ -499,20 +499,9 @@ test('Q109: a retry of all dead jobs that is overtaken by their parent is repeat
 })
 
 test('the stored lines of level 18 give the stored state, in which a workflow goes on', () => {
-  const fixture = (ending: string): URL =>
-    new URL(`../../../../test/vectors/records-level-18.${ending}`, import.meta.url)
-  const { bench, state, endless, order, outcomes, signal, take } = createFilledRecordBench(18)
-  if (process.env.UPDATE) {
-    writeFileSync(fixture('jsonl'), bench.lines.join(''))
-    writeFileSync(fixture('bin'), Buffer.concat(encodeQueues(state.queues)))
-  }
-  const replay = createBench(SMALL, 18)
-  const stored = readFileSync(fixture('bin'))
-  for (const line of readFileSync(fixture('jsonl'), 'utf8').trimEnd().split('\n')) {
-    const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
-    replay.now = time
-    replay.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
-  }
+  const { state, endless, order, outcomes, signal, take } = createFilledRecordBench(18)
+  const replay = applyFixture(createBench(SMALL, 18), 'records-level-18.jsonl')
+  const stored = readFixture('records-level-18.bin')
   state.queues = readQueues([stored])
   for (const { queues } of [replay.state, state]) assert.deepEqual(Buffer.concat(encodeQueues(queues)), stored)
   assert.equal(findDedupe(state.queues, 'orders', 'a name that the ring forgets'), order.n)

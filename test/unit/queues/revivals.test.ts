@@ -1,6 +1,5 @@
 /** Q53, Q54: what the retry of a step does to its ancestors. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { noteRevival } from '../../../src/services/queues/steps/first-retry.ts'
@@ -9,6 +8,7 @@ import { LeasedSpans } from '../../../src/services/queues/steps/search.ts'
 import type { QueueState } from '../../../src/services/queues/types.ts'
 import { createBench } from './harness.ts'
 import { createRevivalBench, deathOf, type Running } from './revival-state.ts'
+import { applyFixture, readFixture } from './stored.ts'
 
 const dead = ({ queues }: QueueState): number[] =>
   ['top', 'middle', 'leaves'].map((name) => queues.byName.get(name)!.dead)
@@ -87,19 +87,10 @@ test('the search for steps covers the running attempt of a revived parent', () =
 })
 
 test('the stored lines of level 17 give the stored state, in which a retry revives the ancestors', () => {
-  const fixture = (ending: string): URL =>
-    new URL(`../../../../test/vectors/revivals-level-17.${ending}`, import.meta.url)
-  const { state, lines, first, second, killParents, retry } = createRevivalBench()
+  const { state, first, second, killParents, retry } = createRevivalBench()
   killParents(`${deathOf(first)}; ${deathOf(second)}`)
-  if (process.env.UPDATE) {
-    writeFileSync(fixture('jsonl'), lines.join(''))
-    writeFileSync(fixture('bin'), Buffer.concat(encodeQueues(state.queues)))
-  }
-  const [replay, stored] = [createBench({}, 17), readFileSync(fixture('bin'))]
-  for (const line of readFileSync(fixture('jsonl'), 'utf8').trimEnd().split('\n')) {
-    const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
-    replay.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
-  }
+  const replay = applyFixture(createBench({}, 17), 'revivals-level-17.jsonl')
+  const stored = readFixture('revivals-level-17.bin')
   state.queues = readQueues([stored])
   for (const { queues } of [replay.state, state]) assert.deepEqual(Buffer.concat(encodeQueues(queues)), stored)
   retry(second)

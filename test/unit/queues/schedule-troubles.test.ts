@@ -1,6 +1,6 @@
 /** Schedules with other runtimes, wrong clocks, missing workers and limited keys. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
@@ -333,7 +333,6 @@ test('a stored schedule with an owner, a last job and a place that it has left i
   set({ ...DAILY, timezone: 'Asia/Tokyo', overlap: false }, keyOf('aa'))
   at(0, 400 * DAY, 0)
   const bytes = Buffer.concat(encodeQueues(state.queues))
-  if (process.env.UPDATE === '1') writeFileSync(FIXTURE, bytes, { flag: 'wx' })
   assert.deepEqual(bytes, readFileSync(FIXTURE))
   assert.deepEqual(readQueues([readFileSync(FIXTURE)]).schedules.byId, state.queues.schedules.byId)
 })
@@ -442,7 +441,6 @@ test('if another job takes the name just after a fire, the next job counts its t
   assert.equal(fire(0, 4000), 'full')
   work('done')
   const [bytes, file] = [Buffer.concat(encodeQueues(state.queues)), FIXTURE.replace('12.bin', '16.bin')]
-  if (process.env.UPDATE === '1') writeFileSync(file, bytes, { flag: 'wx' })
   assert.deepEqual(bytes, readFileSync(file))
   state.queues.schedules = readQueues([readFileSync(file)]).schedules
   set({ ...naming, payload: 2 })

@@ -1,6 +1,6 @@
 /** What the servers accept of uploads. The simulators check the invariants under faults. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { restorePiece, storePiece } from '../../../src/protocol/piece.ts'
@@ -95,7 +95,6 @@ test('the lines and the state of level 14 are written alike, and a stored upload
   const pathOf = (ending: string) => new URL(`../../../../test/vectors/uploads-level-14.${ending}`, import.meta.url)
   const files = { jsonl: Buffer.from(lines.join('')), bin: Buffer.concat(encodeQueues(state.queues)) }
   for (const [ending, bytes] of Object.entries(files)) {
-    if (process.env.UPDATE === '1') writeFileSync(pathOf(ending), bytes, { flag: 'wx' })
     assert.deepEqual(bytes, readFileSync(pathOf(ending)))
   }
   state.queues = readQueues([readFileSync(pathOf('bin'))])

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
@@ -11,6 +10,7 @@ import { createWatch, LOOK_MS } from '../../../src/services/queues/troubles/watc
 import { signal as signalService } from '../../../src/services/queues/waits/signal.ts'
 import { createWaking } from '../../../src/services/queues/waking.ts'
 import { createBench, START } from './harness.ts'
+import { applyFixture, readFixture } from './stored.ts'
 import { createFilledWaitingBench, createWaitingBench, sleep, waitFor } from './waiting-state.ts'
 
 type Tools = ReturnType<typeof createWaitingBench>
@@ -310,19 +310,9 @@ test('bad input and the limits of one job get clear errors', () => {
 })
 
 test('the stored lines of level 17 give the stored state, in which a signal wakes its job', () => {
-  const fixture = (ending: string): URL => new URL(`../../../../test/vectors/waits-level-17.${ending}`, import.meta.url)
-  const { bench, state, approved, take, read, signal } = createFilledWaitingBench(17)
-  if (process.env.UPDATE) {
-    writeFileSync(fixture('jsonl'), bench.lines.join(''))
-    writeFileSync(fixture('bin'), Buffer.concat(encodeQueues(state.queues)))
-  }
-  const replay = createBench(SMALL, 17)
-  const stored = readFileSync(fixture('bin'))
-  for (const line of readFileSync(fixture('jsonl'), 'utf8').trimEnd().split('\n')) {
-    const { clock, origin, seq, id, time, ...body } = JSON.parse(line)
-    replay.now = time
-    replay.apply('op' in body ? 'queues' : 'payload' in body ? 'publications' : 'channels', body)
-  }
+  const { state, approved, take, read, signal } = createFilledWaitingBench(17)
+  const replay = applyFixture(createBench(SMALL, 17), 'waits-level-17.jsonl')
+  const stored = readFixture('waits-level-17.bin')
   state.queues = readQueues([stored])
   for (const { queues } of [replay.state, state]) assert.deepEqual(Buffer.concat(encodeQueues(queues)), stored)
   assert.ok(state.queues.byName.get('orders')!.waits!.tables.every(({ size }) => size > 0))
