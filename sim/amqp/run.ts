@@ -4,7 +4,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { SLICE } from '../../src/amqp/listener/slices.ts'
 import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import { SERVED_LEVEL } from '../../src/upgrade/levels.ts'
-import { Violation } from '../checks/violation.ts'
 import type { Random } from '../random.ts'
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts'
 import type { Line } from './cluster/log.ts'
@@ -15,7 +14,7 @@ import { LineJudge } from './ledger/lines.ts'
 import { findOutstanding, STUCK_SECONDS, watchProgress } from './ledger/progress.ts'
 import { fail, NEVER, type QueueRecord, REASONS, vhostOf } from './ledger/records.ts'
 import { LOSSES_PROFILE, runLosses } from './losses/run.ts'
-import type { AmqpOutcome } from './outcome.ts'
+import { type AmqpOutcome, outcomeOf } from './outcome.ts'
 import { checkQuotas, SMALL_PIECES, usePieces } from './pieces.ts'
 import { FIRST_PROGRAMS, PROGRAMS } from './programs/index.ts'
 import { jobs } from './programs/jobs/jobs.ts'
@@ -124,30 +123,24 @@ export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs?: numbe
     judge.take(line)
   }
   let calmAt = NEVER
-  const error = await cluster
-    .run({ ...options, hasManagement: programs.some((name) => WITH_MANAGEMENT.includes(name)) }, async () => {
-      cluster.note(`${programs.join(', ')}; ${JSON.stringify(options)}`)
-      if (hasPieces) usePieces(stage)
-      if (isSliced) cluster.override(SLICE, { steps: SLICE_STEPS })
-      if (isLinked) disturbDirectLinks(stage)
-      await runBusy(stage, programs, busyMs ?? (isOfJobs ? JOBS_BUSY_MS : BUSY_MS))
-      calmAt = performance.now()
-      if (!isOfJobs) await drainAndCheck(stage)
-      for (const epilogue of stage.epilogues) await epilogue()
-    })
-    .catch((thrown: Error) => thrown)
-  const { now } = cluster.scheduler
+  const hasManagement = programs.some((name) => WITH_MANAGEMENT.includes(name))
+  const run = cluster.run({ ...options, hasManagement }, async () => {
+    cluster.note(`${programs.join(', ')}; ${JSON.stringify(options)}`)
+    if (hasPieces) usePieces(stage)
+    if (isSliced) cluster.override(SLICE, { steps: SLICE_STEPS })
+    if (isLinked) disturbDirectLinks(stage)
+    await runBusy(stage, programs, busyMs ?? (isOfJobs ? JOBS_BUSY_MS : BUSY_MS))
+    calmAt = performance.now()
+    if (!isOfJobs) await drainAndCheck(stage)
+    for (const epilogue of stage.epilogues) await epilogue()
+  })
+  const outcome = await outcomeOf(cluster, run)
   return {
+    ...outcome,
     profile: `amqp ${programs.join('+')}${hasNodes ? NODES : ''}${isDirect ? DIRECT : ''}${isLinked ? LINKED : ''}${hasPieces ? PIECES : ''}${isDormant ? DORMANT : ''}${isSliced ? SLICED : ''}${isMixed ? MIXED : ''}`,
-    servers: cluster.servers.length,
-    failures: error ? [error instanceof Violation ? error.message : String(error.stack ?? error)] : [],
-    crashed: error !== undefined && !(error instanceof Violation),
-    trace: cluster.trace,
     faults: ledger.cases,
-    positions: cluster.log.position,
     acknowledged: ledger.cases.get('message confirmed') ?? 0,
-    virtualMs: now,
-    wholeAfterMs: Math.max(0, Math.round(now - calmAt)),
+    wholeAfterMs: Math.max(0, Math.round(outcome.virtualMs - calmAt)),
   }
 }
 

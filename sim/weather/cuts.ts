@@ -10,7 +10,7 @@ export type CutWeather = {
   room: number
   /** The share of the operator's orders that are erasures. The others are retention policies. */
   erasing: number
-  /** How many servers have a wrong time while the faults last. The first feature level bears only a minority. */
+  /** How many servers have a wrong time while the faults last. During an upgrade, only a minority has. */
   liars: number
   /** The probability that a process dies before a step of a switch, a snapshot installation or a purge. */
   strikes: number

@@ -7,7 +7,7 @@ import type { Process, Scheduler } from '../../virtual/scheduler.ts'
 export type Leases = {
   leased?: number[]
   stillLeased?: ReadonlySet<number>
-  /** For a finish: the attempts in which its jobs were, unless the run has begun without `newest_lease`. */
+  /** For a finish: the attempts in which its jobs were. */
   attemptsOfJobs?: ReadonlyMap<number, number | undefined>
   /** The dead steps that it has closed. */
   closedSteps?: number[]

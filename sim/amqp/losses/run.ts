@@ -4,12 +4,11 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError } from '../../../src/client/client.ts'
-import { Violation } from '../../checks/violation.ts'
 import { amqplib } from '../../virtual/seam.ts'
 import { Cluster } from '../cluster/cluster.ts'
 import { installSnapshot } from '../cluster/compaction.ts'
 import { fail } from '../ledger/records.ts'
-import type { AmqpOutcome } from '../outcome.ts'
+import { type AmqpOutcome, outcomeOf } from '../outcome.ts'
 import { SMALL_PIECES } from '../pieces.ts'
 import { damageLines, LEASE_MS } from './damage.ts'
 import { LossLedger, type Message } from './ledger.ts'
@@ -39,21 +38,9 @@ export async function runLosses(seed: number): Promise<AmqpOutcome> {
     cluster.note(JSON.stringify(rest))
     ledger.take(line)
   }
-  const error = await cluster
-    .run(options, () => play({ cluster, ledger, isBusy: true }, seed))
-    .catch((thrown: Error) => thrown)
-  return {
-    profile: LOSSES_PROFILE,
-    servers: options.servers,
-    failures: error ? [error instanceof Violation ? error.message : String(error.stack ?? error)] : [],
-    crashed: error !== undefined && !(error instanceof Violation),
-    trace: cluster.trace,
-    faults: ledger.cases,
-    positions: cluster.log.position,
-    acknowledged: ledger.messages.length,
-    virtualMs: cluster.scheduler.now,
-    wholeAfterMs: 0,
-  }
+  const run = cluster.run(options, () => play({ cluster, ledger, isBusy: true }, seed))
+  const outcome = await outcomeOf(cluster, run)
+  return { ...outcome, profile: LOSSES_PROFILE, faults: ledger.cases, acknowledged: ledger.messages.length }
 }
 
 async function play(scene: Scene, seed: number): Promise<void> {

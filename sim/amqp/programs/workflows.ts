@@ -10,6 +10,7 @@ import { skipAhead } from '../faults.ts'
 import { fail } from '../ledger/records.ts'
 import { type JobRecord, type Task, WorkflowLedger } from '../ledger/workflows.ts'
 import type { Program, Stage } from '../stage.ts'
+import { unless } from './jobs/scene.ts'
 
 /** Only `seats` is a plain queue. */
 const QUEUES = ['trips', 'legs', 'seats']
@@ -166,6 +167,22 @@ async function dropWideParent(scene: Scene, client: Client): Promise<void> {
   await settle(scene, client)
 }
 
+/** A worker asks for a step after its job was taken again. The faults hardly ever cause that. */
+async function addInFormerLease(scene: Scene, client: Client): Promise<void> {
+  const { sizes, entries } = scene.stage.cluster.servers[0]!.state.queues
+  if (entries >= sizes.entries / 2) return
+  const { n } = await client.workflow<Task>('trips').start('late', { kind: 'endless' })
+  await sleep(1000)
+  const job = scene.ledger.jobs.get(n)!
+  const [lease] = job.runs.keys()
+  await retry(client, job)
+  await sleep(1000)
+  const jobs = [{ payload: { kind: 'leaf', parent: n, name: 'late' }, dedupe: `${n}/trips/late` }]
+  if (lease !== undefined)
+    await client.call('step:add', { queue: 'trips', n, lease, to: 'seats', jobs }).catch(unless('lease_lost'))
+  await settle(scene, client)
+}
+
 export const workflows: Program = async (stage) => {
   const { cluster, random } = stage
   const ledger = new WorkflowLedger(QUEUES)
@@ -198,5 +215,5 @@ export const workflows: Program = async (stage) => {
     stage.native('operator', async (client) => {
       for (; stage.isBusy; await sleep(random.between(1, 2000))) await operate(scene, client)
     })
-  stage.epilogues.push(() => settle(scene, own).then(() => dropWideParent(scene, own)))
+  for (const epilogue of [settle, dropWideParent, addInFormerLease]) stage.epilogues.push(() => epilogue(scene, own))
 }

@@ -3,11 +3,10 @@
  * drops and expires their dead jobs at random. effects.ts, witness.ts and ledger.ts have the checks.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Violation } from '../../checks/violation.ts'
 import { Cluster } from '../cluster/cluster.ts'
 import { injectFaults, setClockWrong, skipAhead } from '../faults.ts'
 import { Ledger } from '../ledger/ledger.ts'
-import type { AmqpOutcome } from '../outcome.ts'
+import { type AmqpOutcome, outcomeOf } from '../outcome.ts'
 import { unless } from '../programs/jobs/scene.ts'
 import { Stage } from '../stage.ts'
 import { ACTS } from './acts.ts'
@@ -43,24 +42,12 @@ export async function runRecords(seed: number, busyMs = BUSY_MS): Promise<AmqpOu
     cluster.note(JSON.stringify(rest))
     ledger.take(line)
   }
-  const error = await cluster
-    .run(options, () => {
-      cluster.note(JSON.stringify({ ...options, ...drawn }))
-      return play(scene, busyMs)
-    })
-    .catch((thrown: Error) => thrown)
-  return {
-    profile: RECORDS_PROFILE,
-    servers: options.servers,
-    failures: error ? [error instanceof Violation ? error.message : String(error.stack ?? error)] : [],
-    crashed: error !== undefined && !(error instanceof Violation),
-    trace: cluster.trace,
-    faults: stage.ledger.cases,
-    positions: cluster.log.position,
-    acknowledged: ledger.roots.length,
-    virtualMs: cluster.scheduler.now,
-    wholeAfterMs: 0,
-  }
+  const run = cluster.run(options, () => {
+    cluster.note(JSON.stringify({ ...options, ...drawn }))
+    return play(scene, busyMs)
+  })
+  const outcome = await outcomeOf(cluster, run)
+  return { ...outcome, profile: RECORDS_PROFILE, faults: stage.ledger.cases, acknowledged: ledger.roots.length }
 }
 
 async function declareQueues({ stage, attempts }: Scene, client: Client): Promise<void> {
