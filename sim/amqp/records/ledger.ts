@@ -34,6 +34,9 @@ export type Task = {
   isTimed: boolean
   /** Whether its waits are in async functions, where they cannot tell that they have lost a race. */
   isWrapped: boolean
+  /** For a drill: when its bookings fail, and whether its own code fails once at each chance. */
+  failsAfterMs?: number
+  stumbles?: boolean
   /** For a step: the path of its effects, and the beginning of the paths that it undoes. */
   path?: string
   undoes?: string | undefined
@@ -68,6 +71,8 @@ export class Job {
   readonly finalIn = new Set<number>()
   /** The leases in which its handler was called. */
   readonly calledIn = new Set<number>()
+  /** How many outcomes its handler had got when it last failed for a drill. */
+  stumbledAt = 0
   /** The takes since its last progress, and that number for each lease. */
   takes = 0
   readonly takesAt = new Map<number, number>()

@@ -10,6 +10,7 @@ import { type AmqpOutcome, outcomeOf } from '../outcome.ts'
 import { unless } from '../programs/jobs/scene.ts'
 import { Stage } from '../stage.ts'
 import { ACTS } from './acts.ts'
+import { DRILLS } from './drills.ts'
 import { ACCOUNTS, CHORES, RecordLedger, WORKFLOW_QUEUES } from './ledger.ts'
 import type { Client, Scene } from './scene.ts'
 import { settle } from './settle.ts'
@@ -44,7 +45,7 @@ export async function runRecords(seed: number, busyMs = BUSY_MS): Promise<AmqpOu
   }
   const run = cluster.run(options, () => {
     cluster.note(JSON.stringify({ ...options, ...drawn }))
-    return play(scene, busyMs)
+    return play(scene, seed, busyMs)
   })
   const outcome = await outcomeOf(cluster, run)
   return { ...outcome, profile: RECORDS_PROFILE, faults: stage.ledger.cases, acknowledged: ledger.roots.length }
@@ -62,7 +63,7 @@ async function declareQueues({ stage, attempts }: Scene, client: Client): Promis
     await client.queue(queue).set({ ...drawSettings(), attempts: random.pick([1, 2]) })
 }
 
-async function play(scene: Scene, busyMs: number): Promise<void> {
+async function play(scene: Scene, seed: number, busyMs: number): Promise<void> {
   const { stage } = scene
   const { cluster, random } = stage
   const own = cluster.connect()
@@ -87,5 +88,7 @@ async function play(scene: Scene, busyMs: number): Promise<void> {
   await faults
   cluster.note('the faults have ended')
   if (isClockWrong) skipAhead(stage)
+  await settle(scene, own)
+  await DRILLS[seed % DRILLS.length]!(scene, own)
   await settle(scene, own)
 }

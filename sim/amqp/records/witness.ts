@@ -68,6 +68,11 @@ export class Witness {
     }
     await sleep(random.pick([1, 1, 30, 300]))
     if (stage.isBusy && random.chance(failing)) throw new JobError(`no ${value}`, { final: random.chance(0.4) })
+    const { failsAfterMs, ms } = this.task
+    if (failsAfterMs !== undefined && path.includes('/book')) {
+      await sleep(failsAfterMs)
+      throw new JobError(`no ${value}`, this.job.queue === CHORES ? { final: true } : { delayMs: 1.5 * ms })
+    }
     ledger.pathsOfValues.set(value, path)
     return value
   }
@@ -76,6 +81,9 @@ export class Witness {
   stumble(): void {
     const { isBusy, random } = this.scene.stage
     if (isBusy && !this.#isTrial && random.chance(this.scene.stumbling)) throw new Error('a passing fault')
+    if (!this.task.stumbles || this.job.stumbledAt >= this.#seen.length) return
+    this.job.stumbledAt = this.#seen.length
+    throw new Error('a passing fault')
   }
 
   /** The first run of each workflow. Once that is recorded, a deployment may give it another name. */
