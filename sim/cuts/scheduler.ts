@@ -6,6 +6,7 @@ import { lacksSnapshot, trackReplication } from '../../src/core/restart/switch.t
 import type { CapturedState, Input } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import type { Application } from '../../src/protocol/service.ts'
+import { limitsOf } from '../../src/protocol/storage.ts'
 import type { State } from '../../src/services/index.ts'
 import { lastSweptErasure } from '../../src/services/queues/erased.ts'
 import { compact } from '../../src/services/storage/compactions.ts'
@@ -178,6 +179,13 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
     else release(input)
   }
 
+  /** The measured ages would hide such a vote from the judge of removals. */
+  const checkVote = (time: number): void => {
+    const { pending, policies } = state.storage
+    if (time < pending!.now && limitsOf(policies).some(({ ms }) => ms > 0))
+      check.fail(`K10: ${server.name} votes for cut ${pending!.cut}, whose time has not come`)
+  }
+
   const begin = (task: CompactionTask): void => {
     switch (task.type) {
       case 'build':
@@ -194,6 +202,7 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
       case 'purge':
         return askReplica(task)
       case 'event':
+        if (task.body.op === 'built') checkVote(task.body.now as number)
         return request(task.body)
     }
   }

@@ -80,8 +80,8 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     file: 'store/compaction/scheduler.js',
     find: 'time < now && ',
     replace: 'false && ',
-    profile: 'calm, cuts, mixed',
-    seeds: 300,
+    profile: 'calm, cuts',
+    seeds: 100,
   },
   {
     name: 'K13: a user erases lines from before the password',
