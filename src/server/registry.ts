@@ -12,7 +12,7 @@ import type { ThrottledWarn } from '../platform/logger/throttled-warnings.ts'
 import { escapeJson } from '../protocol/escape.ts'
 import type { Names } from '../services/names.ts'
 
-export const REGISTRY_FILE = 'registry.json'
+const REGISTRY_FILE = 'registry.json'
 
 /** This many names take about a millisecond. The server does its other work between two pieces. */
 const NAMES_IN_PIECE = 2000

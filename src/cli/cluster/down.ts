@@ -17,7 +17,7 @@ const IN_A_CONTAINER = 'with Docker, run the command in a container: docker comp
 
 export type Process = keyof typeof PROCESSES
 
-export const urlsOf = (who: Process, config: Config): readonly string[] =>
+const urlsOf = (who: Process, config: Config): readonly string[] =>
   ({ broker: config.brokerUrls, proxy: config.proxyOutUrls, ref: [config.refUrl] })[who]
 
 export const presenceOf = (who: Process, config: Config): Promise<Presence> => probeAny(urlsOf(who, config))

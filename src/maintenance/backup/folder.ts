@@ -15,7 +15,7 @@ const NO_CONTENT =
   /^(?:lost\+found|\.git(?:keep|ignore)|\.peers|\.DS_Store|\._.+|Thumbs\.db|desktop\.ini|\.?lock-[0-9a-z]{9}-[0-9a-f]{8}(?:\.json)?)$/
 const SHOWN_NAMES = 3
 
-export const isContent = (name: string): boolean => !NO_CONTENT.test(name)
+const isContent = (name: string): boolean => !NO_CONTENT.test(name)
 
 /** The names that keep a folder from being empty. */
 export const contentOf = async (folder: string): Promise<string[]> =>

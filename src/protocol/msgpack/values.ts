@@ -6,7 +6,7 @@
 export const NIL = 0xc0
 export const FALSE = 0xc2
 export const TRUE = 0xc3
-export const FLOAT32 = 0xca
+const FLOAT32 = 0xca
 export const FLOAT64 = 0xcb
 export const UINT32 = 0xce
 export const UINT64 = 0xcf

@@ -78,7 +78,7 @@ export function follow(name: string, child: ChildProcess, output: Output): () =>
 }
 
 /** Calls `onLine` for every line of a stream. */
-export function readLines(stream: Readable, onLine: (line: string) => void): void {
+function readLines(stream: Readable, onLine: (line: string) => void): void {
   createInterface({ input: stream, crlfDelay: Number.POSITIVE_INFINITY }).on('line', onLine)
 }
 

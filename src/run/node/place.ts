@@ -52,7 +52,7 @@ export async function nodeVariables(given: Environment): Promise<Environment> {
  * @returns this node, and the name of its server
  * @throws {ConfigError | StartError}
  */
-export async function placeNode(config: Config): Promise<{ self: Peer; name: string }> {
+async function placeNode(config: Config): Promise<{ self: Peer; name: string }> {
   const self = config.peerName === null ? await findSelf(config) : findNamed(config, config.peerName)
   return { self, name: `server-${config.peers.indexOf(self) + 1}` }
 }

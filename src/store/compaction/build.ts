@@ -45,7 +45,7 @@ export type BuildOptions = FoldOptions & { cut: number }
 /** With policies, `cuts.jsonl` keeps this share of a segment. */
 const OWN_LOG_SHARE = 1 / 32
 
-export const ownLogPolicyOf = (policies: RetentionPolicies, segmentBytes: number): RetentionPolicy | null =>
+const ownLogPolicyOf = (policies: RetentionPolicies, segmentBytes: number): RetentionPolicy | null =>
   hasLimits(policies) ? { ms: 0, bytes: Math.ceil(segmentBytes * OWN_LOG_SHARE) } : null
 
 /** The logs that a compaction may change: all but those of plug-ins. */

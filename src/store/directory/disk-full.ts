@@ -47,7 +47,7 @@ export type SpaceWatch = {
  * The numbers of free bytes below which the disk is `full` and `exhausted` (invariant F2 in server/disk/README.md).
  * Leaving a state takes a little more free space than entering it, so that the state does not flap.
  */
-export function spaceLimits(total: number, { drain, compaction }: SpaceNeeds, state: DiskState) {
+function spaceLimits(total: number, { drain, compaction }: SpaceNeeds, state: DiskState) {
   const fixedReserve = Math.min(FIXED_RESERVE_BYTES, total / 20)
   return {
     full: fixedReserve + compaction + drain + (state === 'room' ? 0 : fixedReserve / 4),

@@ -17,7 +17,7 @@ import { explainMistake, strangeCharacter } from './mistakes.ts'
 export type Timing = { cron: string; timezone: string } | { every_ms: number }
 
 /** At most this many missed times of a cron expression are counted. */
-export const MAX_MISSED_COUNTED = 1000
+const MAX_MISSED_COUNTED = 1000
 const DAY_MS = 86_400_000
 /** By how much two releases of the time zone data usually differ, if they do. */
 export const ZONE_CHANGE_MS = 3_600_000
