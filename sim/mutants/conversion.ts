@@ -15,7 +15,9 @@ export const CONVERSION_MUTANTS: readonly Mutant[] = [
   mutant(
     'Q115: a failure that was not reported is not final',
     'record',
-    'earliestFailureOf(allQueues, step) < lastBegunAt',
+    'earliestFailureOf(allQueues, step) < wentOnAt',
     'false',
   ),
+  mutant('Q115: a step without a link makes no failure final', 'record', 'findings.lastUnlinkedOf(n)', '0'),
+  mutant('Q110: a step dies because its queue is plain', 'kept', 'kept === undefined', 'true'),
 ]

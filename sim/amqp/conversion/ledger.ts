@@ -7,7 +7,7 @@ import { type Operation, ORDERS } from './story.ts'
 
 export const CONVERSION_CASES = [
   ...['queue converted', 'conversion refused', 'parent converted', 'kept job signalled', 'plain step refused'],
-  ...['converted job retried', 'converted job done'],
+  ...['converted job retried', 'converted job done', 'unlinked step found', 'plain step kept'],
 ] as const
 
 type Job = {
@@ -17,6 +17,9 @@ type Job = {
   operations: Operation[]
   /** Whether it has got a step, wait or signal in a plain queue. */
   hasPlainPast: boolean
+  isLinked: boolean
+  /** Whether a worker that may have lost its lease has added it without a link, after the rise. */
+  isLate: boolean
   isDone: boolean
   /** The values of the signals that count, in their order. */
   signals: unknown[]
@@ -46,7 +49,7 @@ export class ConversionLedger {
     const jobs = ((line.jobs ?? []) as number[]).flatMap((n) => this.#jobs.get(n) ?? [])
     if (line.log === RULES_LOG) this.hasRisen = true
     else if (line.log === 'publications') this.#add(line)
-    else if (op === 'convert') this.#convert(line.queue)
+    else if (op === 'convert') this.#convert(line)
     else if (op === 'take') for (const n of line.leased!) this.#lease(this.#jobs.get(n)!)
     else if (op === 'wait') this.#notePast(jobs[0]!)
     else if (op === 'signal') this.#signal(jobs[0]!, JSON.parse(line.json as string))
@@ -56,7 +59,9 @@ export class ConversionLedger {
 
   #add({ n, channel, dedupe, payload, parent }: Line): void {
     const [queue, operations] = [channel as string, (payload ?? []) as Operation[]]
-    const job = { n, queue, dedupe, operations, hasPlainPast: false, isDone: false, signals: [] }
+    const isLinked = parent !== undefined
+    const origin = { isLinked, isLate: !isLinked && this.hasRisen }
+    const job = { n, queue, dedupe, operations, ...origin, hasPlainPast: false, isDone: false, signals: [] }
     const namesake = this.#byDedupe.get(dedupe)
     if (namesake !== undefined && (parent !== undefined || !namesake.isDone))
       fail('doubled', `job ${n} repeats ${dedupe}, which is job ${namesake.n}`)
@@ -69,8 +74,9 @@ export class ConversionLedger {
     job.hasPlainPast ||= !this.converted.has(job.queue)
   }
 
-  #convert(queue: unknown): void {
+  #convert({ queue, unlinked }: Line): void {
     if (this.converted.has(queue)) return
+    if (unlinked !== undefined) this.count('unlinked step found')
     this.converted.add(queue)
     this.count('queue converted')
     for (const job of this.#jobs.values())
@@ -90,14 +96,23 @@ export class ConversionLedger {
 
   #finish(line: Line): void {
     for (const { n, error } of entriesOf(line.diverged)) fail('wrong', `job ${n} diverges with the same code: ${error}`)
-    for (const { error } of entriesOf(line.failed))
-      if (String(error).includes('queue convert')) this.count('plain step refused')
+    for (const { n, error } of entriesOf(line.failed)) {
+      if (!String(error).includes('queue convert')) continue
+      if (this.#jobs.get(n)!.isLinked) fail('wrong', `step ${n} fails because its queue is plain`)
+      this.count('plain step refused')
+    }
+    for (const { n } of entriesOf(line.parked)) {
+      const job = this.#jobs.get(n)!
+      if (!job.hasPlainPast && !this.converted.has(job.queue)) this.count('plain step kept')
+      this.#notePast(job)
+    }
     for (const { n, result } of entriesOf(line.done)) {
       const job = this.#jobs.get(n)!
       job.isDone = true
       if (job.hasPlainPast && this.converted.has(job.queue)) this.count('converted job done')
       const fallback = this.#byDedupe.get(String(job.dedupe).replace('/first card', '/second card'))
-      if (fallback !== undefined && fallback !== job) fail('doubled', `${job.dedupe} is charged after its fallback`)
+      if (fallback !== undefined && fallback !== job && !fallback.isLate)
+        fail('doubled', `${job.dedupe} is charged after its fallback`)
       const [had, sent] = [result, job.signals.slice(0, approvalsOf(job))].map((list) => JSON.stringify(list))
       if (job.queue === ORDERS && had !== sent) fail('wrong', `job ${n} has had the signals ${had}, and not ${sent}`)
     }

@@ -20,8 +20,19 @@ class GivenBack extends Error {
   }
 }
 
-/** @param reportsCaught whether the worker names the dead steps from which it goes on */
-async function attempt(client: Client, held: Held, payload: Operation[], reportsCaught: boolean): Promise<Data> {
+type Habits = {
+  /** Whether the worker names the dead steps from which it goes on. */
+  reportsCaught: boolean
+  /** Whether a fallback gets no link, as at the limit of links. Its parent then dies. */
+  lacksLink(): boolean
+}
+
+async function attempt(
+  client: Client,
+  held: Held,
+  payload: Operation[],
+  { reportsCaught, lacksLink }: Habits,
+): Promise<Data> {
   const { queue, n } = held
   const call = (service: string, fields: Data = {}): Promise<Data> => client.call(service, { ...held, ...fields })
   const received: number[] = []
@@ -45,6 +56,10 @@ async function attempt(client: Client, held: Held, payload: Operation[], reports
   }
   const step = async (name: string, to: string, payload: unknown): Promise<unknown> => {
     const dedupe = stepPrefix(n, queue) + name
+    if (name.startsWith('second card') && lacksLink()) {
+      await client.call('enqueue', { channel: to, dedupe, payload })
+      throw new GivenBack({ failed: [{ n, error: 'a bug', final: true }] })
+    }
     await begin('step:add', { to, jobs: [{ dedupe, payload }] })
     const entry = await outcomeOf((one) => one.dedupe === dedupe)
     if (entry.state === 'done') return entry.result
@@ -68,8 +83,13 @@ async function attempt(client: Client, held: Held, payload: Operation[], reports
 }
 
 /** Works until `isOver`, or until the queue has workflows. */
-export async function workPlainly(stage: Stage, client: Client, queue: string, isOver: () => boolean): Promise<void> {
-  const reportsCaught = stage.random.chance(0.5)
+export async function workPlainly(
+  { random }: Stage,
+  client: Client,
+  queue: string,
+  { isOver, mayLackLinks }: { isOver(): boolean; mayLackLinks(): boolean },
+): Promise<void> {
+  const habits = { reportsCaught: random.chance(0.5), lacksLink: () => mayLackLinks() && random.chance(0.4) }
   while (!isOver())
     try {
       const { lease, jobs } = await client.call('queue.take', { queue, waits: true, wait_ms: 200 })
@@ -77,7 +97,7 @@ export async function workPlainly(stage: Stage, client: Client, queue: string, i
       if (job === undefined) await sleep(10)
       else {
         const held = { queue, n: job.n, lease: lease! }
-        const outcome = await attempt(client, held, job.payload as Operation[], reportsCaught)
+        const outcome = await attempt(client, held, job.payload as Operation[], habits)
         await client.call('queue.finish', { queue, lease, ...outcome })
       }
     } catch (error) {

@@ -26,7 +26,13 @@ const TINY_SIZES = { ready: 4, tail: 2, load: 4, dedupe: 30 }
 const MOST_ORDERS = 25
 
 type Client = ReturnType<Cluster['connect']>
-type Scene = { stage: Stage; ledger: ConversionLedger; arePlainWorkersStopped: boolean; signals: number }
+type Scene = {
+  stage: Stage
+  ledger: ConversionLedger
+  keepsNames: boolean
+  arePlainWorkersStopped: boolean
+  signals: number
+}
 
 export async function runConversion(seed: number): Promise<AmqpOutcome> {
   const cluster = new Cluster(seed)
@@ -41,7 +47,9 @@ export async function runConversion(seed: number): Promise<AmqpOutcome> {
     ledger.take(line)
   }
   const error = await cluster
-    .run(options, () => play({ stage, ledger, arePlainWorkersStopped: false, signals: 0 }))
+    .run(options, () =>
+      play({ stage, ledger, keepsNames: sizes !== TINY_SIZES, arePlainWorkersStopped: false, signals: 0 }),
+    )
     .catch((thrown: Error) => thrown)
   return {
     profile: CONVERSION_PROFILE,
@@ -93,7 +101,11 @@ function deploy(scene: Scene, name: string): void {
   })
   for (const queue of [ORDERS, PARTS])
     stage.native(`${queue} ${name}`, async (client) => {
-      await workPlainly(stage, client, queue, () => scene.arePlainWorkersStopped)
+      await workPlainly(stage, client, queue, {
+        isOver: () => scene.arePlainWorkersStopped,
+        // Only its name keeps a step without a link from being added again.
+        mayLackLinks: () => scene.keepsNames && !ledger.hasRisen,
+      })
       // A server that lags would still refuse the worker.
       while (!ledger.converted.has(queue) || stage.cluster.servers.some(({ state }) => isPlain(state, queue)))
         await sleep(100)

@@ -4,6 +4,7 @@
  */
 
 import type { FEATURES } from '../../services/queues/features.ts'
+import { serveConversion } from './conversion/index.ts'
 import type { FeatureHost, ServerHalf } from './feature.ts'
 import { serveReports } from './reports/index.ts'
 import { serveSchedules } from './schedules/index.ts'
@@ -24,4 +25,5 @@ export const serveFeatures = (host: FeatureHost): { [Name in NameWithServer]: Se
   uploads: serveUploads(host),
   reports: serveReports(host),
   workflows: serveWorkflows(host),
+  conversion: serveConversion(host),
 })

@@ -19,6 +19,7 @@ export {
   describeKeptJobs,
   describePlainOperation,
   isKept,
+  keepingSteps,
   keepsJobs,
   needsConversion,
   upgradeStepFor,

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
+import type { JudgedQueue } from '../../../src/services/queues/troubles/list.ts'
 import { succeeds } from '../../support/backup.ts'
 import { planNodes } from '../../support/cluster/nodes.ts'
 import { convertQueue } from '../../support/fixtures/converting.ts'
@@ -103,5 +104,60 @@ test('converted jobs repeat no step, and each approval needs its own signal', as
     ...['declined card of died', 'pay 100 of approvals', 'pay 100 of approvals', 'pay 1000000 of approvals'],
     ...['pay 1000000 of approvals', 'print of leased', 'ship of unlinked'],
   ])
+  await client.close(0)
+})
+
+test('a caught failure stays final if its fallback has no link, and a plain step waits for its conversion', async (t) => {
+  const { nodes, remove } = await planNodes(1)
+  t.after(remove)
+  const node = nodes[0]!
+  void node.start({ HOLD_RULES: '1' })
+  await node.ready()
+  const client = connect({ broker: node.broker })
+  t.after(() => client.close(0))
+  const within = { signal: AbortSignal.timeout(120_000) }
+  const options = { onError() {} }
+  const [orders, cards, parcels] = [client.workflow('orders'), client.queue('cards'), client.queue('parcels')]
+  for (const queue of ['orders', 'cards', 'parcels']) await client.queue(queue).set({ attempts: 1 })
+  const charges: unknown[] = []
+  cards.work(options, ({ payload }) => {
+    charges.push(payload)
+    if (charges.length === 1) throw new Error('declined')
+    return payload
+  })
+
+  const { n } = await client.queue('orders').add(null, { dedupe: 'order' })
+  const { lease } = await client.call('queue.take', { queue: 'orders', waits: true })
+  const jobs = [{ dedupe: `${n}/orders/first`, payload: 'first' }]
+  const { ns } = await client.call('step:add', { queue: 'orders', n, lease: lease!, to: 'cards', jobs })
+  await assert.rejects(client.result('cards', ns[0]!, within), { code: 'job_dead' })
+  await (await cards.add('second', { dedupe: `${n}/orders/second` })).result(within)
+  await client.call('queue.finish', { queue: 'orders', lease, failed: [{ n, error: 'a bug' }] })
+  await node.end()
+  void node.start()
+  await node.ready()
+  await convertQueue(client, 'orders')
+  await orders.retry('order')
+
+  const pack = (job: object) => (job as { sleep(name: string, ms: number): Promise<unknown> }).sleep('pack', 1)
+  const plain = parcels.work(options, pack)
+  orders.work(options, async (job) => [
+    await job.step('first', cards, 'first').catch(() => job.step('second', cards, 'second')),
+    await job.step('parcel', parcels, null).catch(() => job.step('refund', cards, 'refund')),
+  ])
+  await waitFor(async () => {
+    const [{ troubles }] = (await client.call('queues', { queue: 'parcels', details: true })).queues as [JudgedQueue]
+    return charges.length > 2 || troubles.some(({ kind }) => kind === 'unconverted')
+  }, 'the parcel to be kept')
+  await plain.stop()
+  await convertQueue(client, 'parcels')
+  client.workflow('parcels').work(options, (job) => pack(job).then(() => 'sent'))
+  assert.deepEqual(
+    [await orders.result('order', within), charges],
+    [
+      ['second', 'sent'],
+      ['first', 'second'],
+    ],
+  )
   await client.close(0)
 })

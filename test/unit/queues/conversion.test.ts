@@ -2,50 +2,22 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
-import type { Data } from '../../../src/protocol/envelope.ts'
+import { describeRemoval } from '../../../src/client/queues/upgrade/plain-steps.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
-import { backlogQuestionIn } from '../../../src/services/queues/backlog-question.ts'
+import type { RecordEntry } from '../../../src/protocol/records.ts'
+import { describePlainOperation } from '../../../src/services/queues/conversion/kept.ts'
+import { stepQuestionIn } from '../../../src/services/queues/conversion/unlinked.ts'
 import { findDedupe } from '../../../src/services/queues/dedupe-names.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { createWatch } from '../../../src/services/queues/troubles/watch.ts'
-import type { Sizes } from '../../../src/services/queues/types.ts'
 import { createBench } from './harness.ts'
-import { createRecordBench, SMALL } from './record-state.ts'
-import { type Held, sleep, waitFor } from './waiting-state.ts'
+import { createPlainBench } from './plain-state.ts'
+import { SMALL } from './record-state.ts'
+import { sleep, waitFor } from './waiting-state.ts'
 
 const BEFORE = LEVELS.conversions - 1
 const UPGRADE_STEP = /compasso queue convert orders, .*client\.workflow.*CHANGELOG\.md#steps-in-plain-queues/
 const queue = 'orders'
-
-/** `orders` is plain, and the level has not risen. */
-function createPlainBench(settings: Data = {}, sizes: Partial<Sizes> = {}) {
-  const tools = createRecordBench({}, sizes, BEFORE)
-  const { call, state, finish, take, addStep } = tools
-  call('queue.set', { queue, ...settings })
-  const begin = (id?: string): Held => tools.begin(id, queue)
-  const add = (job: Data = {}): number => tools.start(undefined, job, queue).n
-  const rise = (): void => void Object.assign(state, { level: LEVELS.conversions })
-  const convert = (name = queue): void => {
-    rise()
-    assert.deepEqual(call('queue:convert', { queue: name }), { status: 'OK', existed: false })
-  }
-  const signal = (n: number, name = 'approval') => {
-    const send = () => call('queue:signal', { queue, n, name })
-    const reply = send()
-    const question = backlogQuestionIn(reply)
-    question?.confirm(new Set([n]))
-    return question === undefined ? reply : send()
-  }
-  const runStep = (job: Held, name: string): number => {
-    const n = addStep(job, name)
-    finish(take('steps'), 'done', { result: name })
-    return n
-  }
-  const release = ({ queue, lease, n }: Held) => call('queue.finish', { queue, lease, released: [n] })
-  const dieOf = (job: Held, step: number) =>
-    finish(job, 'failed', { error: `job ${step} of queue "steps" is dead: declined`, final: true })
-  return { ...tools, begin, add, rise, convert, signal, runStep, release, dieOf }
-}
 
 test('Q110: a plain queue begins no step or wait, and says what to do', () => {
   const { bench, call, begin, add, rise, wait, signal, runStep, outcomes } = createPlainBench()
@@ -295,17 +267,101 @@ test('Q111: the retry of a converted job does not reach a step that is still a p
   assert.deepEqual([take('steps').n, take('parcels').n, take(queue).n], [label, parcel, job.n])
 })
 
-test('a workflow adopts the step that its plain parent has added without a link', () => {
-  const { start, add, convert, take, finish, addStep, record } = createPlainBench()
-  const n = add()
-  const step = start(`${n}/orders/charge`, {}, 'steps').n
-  finish(take('steps'))
-  convert()
-  const job = take(queue)
-  addStep(job, 'charge')
-  const [{ n: adopted, state }] = record(job).entries
-  assert.deepEqual([adopted, state, take('steps').n], [step, 'done', undefined])
+for (const ending of ['dies of a bug', 'dies of that failure', 'loses its lease'])
+  test(`Q115: a failure is final if a step without a link has followed it, and the job then ${ending}`, () => {
+    const { bench, begin, convert, take, finish, failStep, addUnlinked, dieOf, retry, outcomes } = createPlainBench()
+    const [job, innocent] = [begin(), begin()]
+    const [first, own] = [failStep(job, 'first card'), failStep(innocent, 'first card')]
+    addUnlinked(job, 'instead')
+    finish(take('steps'))
+    finish(innocent, 'failed', { error: 'the payment has failed', final: true })
+    if (ending === 'dies of a bug') finish(job, 'failed', { error: 'a bug', final: true })
+    else if (ending === 'dies of that failure') dieOf(job, first)
+    bench.now += 60_000
+    convert()
+    assert.equal(retry(queue, job.n).reason, ending === 'dies of that failure' ? 'final' : undefined)
+    assert.equal(retry(queue, innocent.n).status, 'OK')
+    assert.deepEqual([outcomes(job), take('steps').n, take('steps').n], [['step dead 1'], own, undefined])
+  })
+
+test('Q115: all failures are final if the steps without a link are too many for the event', () => {
+  const { bench, call, begin, rise, failStep, dieOf, retry } = createPlainBench()
+  const job = begin()
+  dieOf(job, failStep(job, 'charge'))
+  rise()
+  const others = new Map(Array.from({ length: 10_001 }, (_, at) => [1000 + at, 1]))
+  stepQuestionIn(call('queue:convert', { queue }))!.confirm(others)
+  call('queue:convert', { queue })
+  assert.deepEqual([JSON.parse(bench.lines.at(-1)!).unlinked, retry(queue, job.n).reason], [true, 'final'])
 })
+
+test('a job that has died of one of its parallel steps is retried, or is told that it can only be dropped', () => {
+  const { call, begin, convert, take, finish, addStep, dieOf, retry } = createPlainBench()
+  const [together, staggered] = [begin(), begin()]
+  const flights = [together, staggered].map((job) => {
+    const flight = addStep(job, 'flight')
+    addStep(job, 'hotel')
+    finish(take('steps'), 'failed', { error: 'full' })
+    finish(take('steps'))
+    return flight
+  })
+  addStep(staggered, 'taxi to the hotel')
+  dieOf(together, flights[0]!)
+  dieOf(staggered, flights[1]!)
+  convert()
+  assert.equal(retry(queue, together.n).status, 'OK')
+  assert.match(retry(queue, staggered.n).description, /is final; drop it, and start a new workflow/)
+  assert.equal(call('queue.drop', { queue, jobs: [staggered.n] }).status, 'OK')
+  assert.deepEqual([take('steps').n, take('steps').n], [flights[0], undefined])
+})
+
+test('a job whose steps have no links dies in a plain worker, and adopts them after the conversion', () => {
+  const { call, begin, rise, convert, take, finish, addStep, addUnlinked, release, retry, record } = createPlainBench()
+  const plain = begin()
+  const [first, second] = [addUnlinked(plain, 'first card'), addUnlinked(plain, 'second card')]
+  finish(take('steps'), 'failed', { error: 'declined' })
+  finish(take('steps'))
+  release(plain)
+  rise()
+  const refused = take(queue)
+  const jobs = [{ dedupe: `${plain.n}/orders/first card`, payload: 0 }]
+  finish(refused, 'failed', { error: call('step:add', { ...refused, to: 'steps', jobs }).description, final: true })
+  convert()
+  assert.equal(retry(queue, plain.n).status, 'OK')
+  const job = take(queue)
+  addStep(job, 'first card')
+  addStep(job, 'second card', { after: 1 })
+  const entries = record(job).entries.map(({ n, state }: RecordEntry) => `${n} ${state}`)
+  assert.deepEqual(entries, [`${first} dead`, `${second} done`])
+  assert.deepEqual([retry('steps', first).code, take('steps').n], ['not_found', undefined])
+})
+
+for (const error of [describeRemoval('job.sleep of a plain queue'), describePlainOperation(queue)])
+  test(`Q110: a step is kept, and its parent sees no failure, if it ends with "${error.slice(0, 40)}"`, () => {
+    const { bench, start, add, rise, convert, take, finish, addStep, outcomes, queueOf } = createPlainBench()
+    rise()
+    start()
+    const trip = take()
+    const step = addStep(trip, 'order', { to: queue })
+    finish(take(queue), 'failed', { error, final: true })
+    addStep(trip, 'other order', { to: queue })
+    finish(take(queue), 'failed', { error: describeRemoval('signal of a plain queue'), final: true })
+    add()
+    finish(take(queue), 'failed', { error, final: true })
+    assert.deepEqual(
+      [outcomes(trip), take(queue).n, queueOf(queue).dead],
+      [['step open 0', 'step dead 1'], undefined, 2],
+    )
+    assert.ok(
+      createWatch(() => false)
+        .troublesOf(queueOf(queue), bench.now)
+        .some(({ kind }) => kind === 'unconverted'),
+    )
+    convert()
+    const converted = take(queue)
+    finish(converted)
+    assert.deepEqual([converted.n, outcomes(trip)[0]], [step, 'step done 2'])
+  })
 
 test('the stored lines of a conversion give the stored state', () => {
   const fixture = (ending: string): URL =>

@@ -27,6 +27,7 @@ import { createBench } from '../queues/harness.ts'
 import { createHeldBench } from '../queues/held-state.ts'
 import { createLinkedBench } from '../queues/linked-state.ts'
 import { createPackedBench } from '../queues/packed-state.ts'
+import { createConvertedBench } from '../queues/plain-state.ts'
 import { createReceivedBench } from '../queues/received-state.ts'
 import { createFilledRecordBench } from '../queues/record-state.ts'
 import { createRevivalBench } from '../queues/revival-state.ts'
@@ -37,7 +38,7 @@ const app = createApplication()
 
 const KNOWN: Record<number, object> = {
   18: { effects: '02e20a9a05e4f924', erasures: 'd45a617fa7914f84' },
-  19: { effects: 'bf7192553c3dc4a5', erasures: '544d04e381c68cb1' },
+  19: { effects: 'fa7d6392647d4315', erasures: '544d04e381c68cb1' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in docs/internals/levels.md'
 
@@ -142,6 +143,7 @@ function effects(level: number): unknown {
   outcomes.push(stateBytes(createHandoverBench(level).state).toString('hex'))
   outcomes.push(losses(level))
   outcomes.push(stateBytes(createFilledRecordBench(level).state).toString('hex'))
+  if (!hasPlainSteps) outcomes.push(conversion())
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
@@ -324,6 +326,12 @@ function revivals(level: number): unknown {
 function received(level: number): unknown {
   const { lines, state } = createReceivedBench(level)
   return [lines, stateBytes(state).toString('hex')]
+}
+
+/** The event of a conversion, and the records that it makes. */
+function conversion(): unknown {
+  const { bench, state } = createConvertedBench()
+  return [bench.lines, stateBytes(state).toString('hex')]
 }
 
 /** Which jobs a busy worker gets after leases have run out. */

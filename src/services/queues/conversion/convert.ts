@@ -17,7 +17,8 @@ import { expiredStepsOf } from '../steps/inheritance.ts'
 import { DEAD, type Queue, type QueueEvent, type QueueState, type Queues } from '../types.ts'
 import { packSteps, unpackSteps } from '../waits/step-packing.ts'
 import { needsConversion } from './kept.ts'
-import { makeRecord } from './record.ts'
+import { type Findings, makeRecord } from './record.ts'
+import { findUnlinked, unlinkedIn } from './unlinked.ts'
 
 function describe(code: ErrorCode, { queue }: { queue: string }): string {
   if (code === 'not_found') return noQueue(queue)
@@ -38,7 +39,7 @@ export const convert = orderedService({
   schema: z.object({ queue: queueField }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ manage: [queue] }),
-  prepare(request, state: QueueState, { now }) {
+  prepare(request, state: QueueState, { id, now }) {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
     if (queue.isWorkflow) return { data: { status: 'OK', existed: true } }
@@ -46,9 +47,11 @@ export const convert = orderedService({
       return { refusal: refuse('bad_request', describe('bad_request', request), 'wrong_kind') }
     if (![...queue.leases.values()].every((lease) => hasRunOut(queue, lease, now)))
       return { refusal: refuse('already_exists', describe('already_exists', request)) }
+    const unlinked = findUnlinked(state.queues, queue, id)
+    if ('data' in unlinked) return unlinked
     const parents = Array.from(queue.workflows.keys(), (n) => ({ n }))
     const expired = expiredStepsOf(state.queues, queue, parents, now).slice(0, LIMITS.leaseJobs)
-    const body = { op: 'convert', queue: queue.name, now, made: queue.since }
+    const body = { op: 'convert', queue: queue.name, now, made: queue.since, ...unlinked }
     return { body: expired.length > 0 ? { ...body, expired_steps: expired } : body }
   },
   reasons: { not_found: 'unknown_queue', bad_request: 'wrong_kind' },
@@ -67,17 +70,18 @@ export function applyConvert(event: QueueEvent, queue: Queue, allQueues: Queues,
   queue.isWorkflow = true
   for (const workflow of queue.workflows.values()) workflow.hasRecord = true
   const expired = new Set(Array.isArray(body.expired_steps) ? body.expired_steps : [])
+  const findings = { expired, lastUnlinkedOf: unlinkedIn(body) }
   const kept = new Set([...queue.workflows.keys(), ...(queue.waits?.jobs ?? [])])
   // A job with a signal may still be in the backlog.
   for (const n of [...kept].sort((a, b) => a - b))
-    if (queue.jobs.has(n)) convertJob(allQueues, queue, n, expired, event)
+    if (queue.jobs.has(n)) convertJob(allQueues, queue, n, findings, event)
   return null
 }
 
-function convertJob(allQueues: Queues, queue: Queue, n: number, expired: Set<unknown>, event: QueueEvent): void {
+function convertJob(allQueues: Queues, queue: Queue, n: number, findings: Findings, event: QueueEvent): void {
   const { now } = event
   unpackSteps(allQueues, queue, n)
-  if (queue.workflows.has(n) || queue.waits?.hasWaited(n)) makeRecord(allQueues, queue, n, expired, event)
+  if (queue.workflows.has(n) || queue.waits?.hasWaited(n)) makeRecord(allQueues, queue, n, findings, event)
   forgetRevival(allQueues, queue, n)
   // The job may have been its own dead step, which is closed once it is final.
   if (!queue.jobs.has(n)) return

@@ -7,4 +7,5 @@ import { applyConvert, convert } from './convert.ts'
 export const CONVERSION = {
   services: [strict(convert)],
   queueEvents: { convert: applyConvert },
+  server: { replies: [convert], tasks: [] },
 } as const satisfies Feature

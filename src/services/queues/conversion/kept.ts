@@ -6,7 +6,8 @@ import { type ErrorCode, quote, type Reason, refuse } from '../../../protocol/er
 import { LEVELS, type LevelState } from '../../../protocol/levels.ts'
 import type { Refused } from '../../../protocol/service.ts'
 import { shellWord } from '../../../protocol/shell.ts'
-import { isInherited, withAncestors } from '../steps/links.ts'
+import { isDead } from '../attempts.ts'
+import { countEnds, isInherited, withAncestors } from '../steps/links.ts'
 import type { Queue, QueueState, Queues } from '../types.ts'
 
 export const needsConversion = ({ isWorkflow, workflows, waits }: Queue): boolean =>
@@ -29,8 +30,10 @@ export const upgradeStepFor = (queue: string): string =>
 export const describeKeptJobs = (queue: string): string =>
   `queue ${quote(queue)} keeps its jobs with steps, waits or signals until it is converted; ${upgradeStepFor(queue)}`
 
-export const describePlainOperation = (queue: string): string =>
-  `only workflows have steps, waits and signals, and ${quote(queue)} is a plain queue; ${upgradeStepFor(queue)}`
+const describePlainness = (queue: string): string =>
+  `only workflows have steps, waits and signals, and ${quote(queue)} is a plain queue`
+
+export const describePlainOperation = (queue: string): string => `${describePlainness(queue)}; ${upgradeStepFor(queue)}`
 
 const refusal = (code: ErrorCode, description: string, reason: Reason): Refused => ({
   refusal: refuse(code, description, reason),
@@ -44,6 +47,33 @@ export const checkBeginning = ({ level }: LevelState, queue: Queue): Refused | n
   queue.isWorkflow || level < LEVELS.conversions
     ? null
     : refusal('already_exists', describePlainOperation(queue.name), 'wrong_kind')
+
+/** How both libraries end an attempt that begins a step or wait in a plain queue. */
+const REMOVED_OPERATION = /^(?:\w+: )?job\.\w+ of a plain queue was removed, because/
+
+type Outcomes = {
+  failed?: { n: number; error: string }[] | null | undefined
+  parked?: { n: number; after: number }[] | null | undefined
+}
+
+/**
+ * Parks the steps that a `queue.finish` reports as failed because their queue is plain, which makes them kept jobs.
+ * Their parents would take such a death for a failure of the work, and might refund an order.
+ */
+export function keepingSteps<Request extends Outcomes>(request: Request, queue: Queue, now: number): Request {
+  if (queue.isWorkflow || queue.steps.size === 0 || request.failed == null) return request
+  const { kept, failed } = Object.groupBy(request.failed, ({ n, error }) =>
+    queue.steps.has(n) &&
+    (REMOVED_OPERATION.test(error) || error.includes(describePlainness(queue.name))) &&
+    !isDead(queue, queue.jobs.get(n)!, now, 'server')
+      ? 'kept'
+      : 'failed',
+  )
+  if (kept === undefined) return request
+  // With an `after` that is not its number of ends, a parked job is due at once.
+  const parked = kept.map(({ n }) => ({ n, after: countEnds(queue, n) + 1 }))
+  return { ...request, failed, parked: [...(request.parked ?? []), ...parked] }
+}
 
 /** A kept job still gets its signals, because its senders cannot know when its queue is converted. */
 export const checkSignal = ({ level }: LevelState, queue: Queue, n: number): Refused | null =>

@@ -11,24 +11,47 @@ import { wake } from '../waits/parking.ts'
 import { endLastLease, makeFinal } from '../workflows/going-on.ts'
 import { recordsFor } from '../workflows/rows.ts'
 
-/**
- * The job's steps must not be packed.
- * @param expired the steps whose last lease has run out
- */
-export function makeRecord(allQueues: Queues, queue: Queue, n: number, expired: Set<unknown>, event: QueueEvent): void {
+/** What the server has put into the event: the steps whose last lease has run out, and those without a link. */
+export type Findings = { expired: Set<unknown>; lastUnlinkedOf(parent: number): number }
+
+const ownStepsOf = ({ workflows }: Queue, n: number): Step[] =>
+  [...(workflows.get(n)?.steps.values() ?? [])].filter((step) => !isInherited(step))
+
+/** The position at which the job has begun its last linked step or wait. */
+function lastBeginningOf(queue: Queue, n: number): number {
+  const waits = queue.waits?.waitsOf(n) ?? []
+  const beginnings = [...ownStepsOf(queue, n).map((step) => step.n), ...waits.map(({ line }) => line)]
+  return beginnings.reduce((last, at) => Math.max(last, at), 0)
+}
+
+/** The position of the first failure of a step that no linked step or wait has followed, or else infinity. */
+export function firstDoubtfulFailure(allQueues: Queues, queue: Queue, n: number): number {
+  const lastBegunAt = lastBeginningOf(queue, n)
+  const mayHaveFailed = (step: Step): boolean =>
+    step.state === 'open'
+      ? isDeadInLease(allQueues, step, Number.POSITIVE_INFINITY, 'event')
+      : step.state === 'dropped' || (step.state === 'dead' && !step.isCaught)
+  return ownStepsOf(queue, n)
+    .filter(mayHaveFailed)
+    .map((step) => earliestFailureOf(allQueues, step))
+    .reduce((first, at) => (at < lastBegunAt ? first : Math.min(first, at)), Number.POSITIVE_INFINITY)
+}
+
+/** The job's steps must not be packed. */
+export function makeRecord(allQueues: Queues, queue: Queue, n: number, findings: Findings, event: QueueEvent): void {
   const records = recordsFor(queue, n)
   const waits = queue.waits!.waitsOf(n)
   const workflow = queue.workflows.get(n)
-  const steps = [...(workflow?.steps.values() ?? [])].filter((step) => !isInherited(step))
-  const beginnings = [...steps.map((step) => step.n), ...waits.map(({ line }) => line)]
-  const lastBegunAt = beginnings.reduce((last, at) => Math.max(last, at), 0)
+  const steps = ownStepsOf(queue, n)
+  const lastBegunAt = lastBeginningOf(queue, n)
 
   if (spendSignals(queue, n, lastBegunAt)) wake(allQueues, queue, n, event.now)
   voidSurplusWaits(queue, n)
 
-  const mayHaveGoneOn = (step: Step): boolean => earliestFailureOf(allQueues, step) < lastBegunAt
+  const wentOnAt = Math.max(lastBegunAt, findings.lastUnlinkedOf(n))
+  const mayHaveGoneOn = (step: Step): boolean => earliestFailureOf(allQueues, step) < wentOnAt
   for (const step of steps)
-    if (expired.has(step.n) && isDeadInLease(allQueues, step, event.now, 'event') && mayHaveGoneOn(step))
+    if (findings.expired.has(step.n) && isDeadInLease(allQueues, step, event.now, 'event') && mayHaveGoneOn(step))
       endLastLease(allQueues, step, event)
   const failed = steps.filter(({ state }) => state === 'dead' || state === 'dropped' || state === 'failed')
   const caught = [
