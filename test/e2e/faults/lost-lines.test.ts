@@ -31,7 +31,7 @@ async function untilDiverged(client: Client, queue: string): Promise<void> {
     async () => (await client.call('queue.jobs', { queue, diverged: true })).jobs[0],
     queue,
   )
-  assert.match(error!, /step was erased, or is lost/)
+  assert.match(error!, /step was erased, or is lost; no retry can help, so drop the workflow/)
 }
 
 const payloadOf = (queue: string, index: number, bytes: number): string => `${queue}-${index}-`.padEnd(bytes, '.')

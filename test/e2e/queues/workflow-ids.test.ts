@@ -84,6 +84,7 @@ test('workflows that have left their path are listed, and retried together', asy
   await waitFor(async () => (await client.call('queues', { queue: 'changing' })).queues[0]!.diverged === 2, 'both')
   assert.match(await run('queue jobs changing --state diverged'), / a +diverged .*recorded run "charge"/)
   assert.match(await run('job changing b'), /is diverged, and waits for a retry/)
+  assert.match(await run('doctor'), /erased or lost\s+can\s+only\s+be\s+dropped:[\s\S]*queue\s+drop\s+changing\s+ID/)
   name = 'charge'
   assert.equal(await run('queue retry changing --diverged'), '0: 2 jobs will run again\n')
   assert.deepEqual([await flows.result('a'), await flows.result('b')], ['a', 'b'])

@@ -105,7 +105,7 @@ workflowTest('a parent whose step is erased diverges, and a retry runs nothing',
   await sleep(10_000)
   await parents.retry(id)
   await sleep(10_000)
-  assert.match((await parents.get(id))!.error!, /was erased, or is lost/)
+  assert.match((await parents.get(id))!.error!, /was erased, or is lost; no retry can help, so drop the workflow/)
   assert.deepEqual([(await scene.counts('parents')).diverged, runs], [1, 1])
 })
 

@@ -74,14 +74,18 @@ def read_record(parent: Parent, on_read: OnReply) -> None:
     ask({})
 
 
+def _lacking(what: str) -> Diverged:
+    return Diverged(f"{what} was erased, or is lost; no retry can help, so drop the workflow")
+
+
 def record_of(pages: Data) -> Record:
     """Raises Diverged if a value of the record is gone."""
     beginning: Data = next((entry for entry in pages["entries"] if entry["kind"] == "again"), {})
     if pages["round"] > 0 and beginning.get("state") != "done":
-        raise Diverged("the payload of this round was erased, or is lost")
+        raise _lacking("the payload of this round")
     for entry in pages["entries"]:
         if entry["state"] in GONE:
-            raise Diverged(f"the value of a {_word_for(entry['kind'])} was erased, or is lost")
+            raise _lacking(f"the value of a {_word_for(entry['kind'])}")
     entries = {key_of_entry(entry): entry for entry in pages["entries"] if entry is not beginning}
     return Record(entries, pages["ends"], pages["final"], pages["round"], beginning.get("result"), pages["timestamp"])
 
@@ -139,7 +143,7 @@ def ending_of(key: str, entry: Data) -> Ending:
     if state == "done":
         return Ending(key, end, entry.get("result"))
     if state in GONE:
-        raise Diverged(f"the value of the {label_of(kind, entry.get('name'))} was erased, or is lost")
+        raise _lacking(f"the value of the {label_of(kind, entry.get('name'))}")
     if kind == "run":
         failure = RunError("run_failed", f"run {name!r} has failed: {entry.get('error', '')}")
         failure.original_code = entry.get("code")

@@ -60,7 +60,7 @@ function remedyFor({ kind, job }: Trouble, queue: string, workflow: true | undef
   if (kind === 'damaged_jobs')
     return `their messages are lost, so add them again as ${commandName()} damage says, and drop these: ${command} drop ${queue} --group ${DAMAGED_GROUP} --yes`
   if (kind === 'diverged')
-    return `deploy code that follows the path in ${command} jobs ${queue} --state diverged, and run: ${command} retry ${queue} --diverged`
+    return `deploy code that follows the path in ${command} jobs ${queue} --state diverged, and run: ${command} retry ${queue} --diverged; one whose value was erased or lost can only be dropped: ${command} drop ${queue} ID`
   if (kind === 'unconverted')
     return `its jobs with steps or waits go on only as workflows, so stop its workers, write client.workflow for client.queue and start for add, and run: ${command} convert ${queue}`
   if (kind === 'dead_jobs') return `retry or drop the dead jobs, which this lists: ${command} dead ${queue}`

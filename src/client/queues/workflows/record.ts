@@ -32,6 +32,9 @@ export const EMPTY_RECORD: WorkflowRecord = { entries: new Map(), ends: 0, final
 /** The workflow cannot go on with this code or this record. It waits for a retry, and uses no attempt. */
 export class Diverged extends Error {}
 
+const lacking = (what: string): Diverged =>
+  new Diverged(`${what} was erased, or is lost; no retry can help, so drop the workflow`)
+
 /** What `job.run` throws. It has only what the record keeps, so that it is the same in every replay. */
 export class RunError extends FinalStepError implements RunFailure {
   readonly originalCode: string | undefined
@@ -81,11 +84,11 @@ const keyOfEntry = ({ kind, name = '', index = 0, dedupe }: RecordEntry): string
 export async function loadRecord(parent: Parent, ask: Ask): Promise<WorkflowRecord> {
   const { entries: all, ends, final, round, timestamp } = await readRecord(parent, ask)
   const beginning = all.find(({ kind }) => kind === 'again')
-  if (round > 0 && beginning?.state !== 'done') throw new Diverged('the payload of this round was erased, or is lost')
+  if (round > 0 && beginning?.state !== 'done') throw lacking('the payload of this round')
   const entries = new Map<string, Entry>()
   for (const entry of all) {
     // Such an entry has no name, so it cannot be matched.
-    if (entry.state === 'erased') throw new Diverged(`the value of a ${kindOf(entry.kind)} was erased, or is lost`)
+    if (entry.state === 'erased') throw lacking(`the value of a ${kindOf(entry.kind)}`)
     if (entry !== beginning) entries.set(keyOfEntry(entry), entry as Entry)
   }
   return { entries, ends, final, round, timestamp, payload: beginning?.result ?? null }
@@ -128,7 +131,7 @@ export const labelOf = ({ kind, name }: Pick<Outcome, 'kind' | 'name'>): string 
 export function endingOf(key: string, outcome: Outcome): Ending {
   const { kind, name = '…', state, end, result } = outcome
   if (state === 'done') return { key, end, value: kind === 'signal' ? (result ?? null) : result }
-  if (state === 'erased') throw new Diverged(`the value of the ${labelOf(outcome)} was erased, or is lost`)
+  if (state === 'erased') throw lacking(`the value of the ${labelOf(outcome)}`)
   if (kind === 'run') return { key, end, error: new RunError(name, outcome.error ?? '', outcome.code) }
   if (kind !== 'step')
     return { key, end, error: new FinalStepError('wait_timeout', `the signal ${quote(name)} has not come in time`) }

@@ -22,7 +22,8 @@ export function whyStaysDead(allQueues: Queues, queue: Queue, n: number): string
   const { cause, final } = headOf(queue, n)
   if (cause === 0) return null
   const workflow = labelOf(queue.name, n)
-  if (cause <= final) return `${workflow} has gone on after the failure that it died of, so that failure is final`
+  if (cause <= final)
+    return `${workflow} has gone on after the failure that it died of, so that failure is final; drop it, and start a new workflow for the work that is left`
   const step =
     queue.workflows.get(n)?.ends[cause - 1] ?? queue.waits!.packedSteps.stepsOf(n).find(({ end }) => end === cause)
   if (step === undefined) return null
