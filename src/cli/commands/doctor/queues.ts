@@ -50,8 +50,7 @@ function remedyFor({ kind, job }: Trouble, queue: string, workflow: true | undef
   const isOfLostKey = queue.includes('amqp.amq.rabbitmq.lost_')
   if (kind === 'no_worker' && isOfLostKey) return `its messages wait for a lost key: ${commandName()} keys lost`
   if (kind === 'no_worker') return START_A_WORKER
-  if (kind === 'untaken_job')
-    return `start another up-to-date worker for job ${job}; if waiting parents fill the workers, set their option park`
+  if (kind === 'untaken_job') return `start another worker for job ${job}`
   if (kind === 'deadlock')
     return `a step of job ${job} waits behind that job, so give such steps another key or queue, and run: ${command} drop ${queue} ${byNumber(job!, workflow)}`
   if (kind === 'hidden_namesake') return `an AMQP queue with this name is hidden from its workers; ${NAMESAKE_REMEDY}`
@@ -62,7 +61,7 @@ function remedyFor({ kind, job }: Trouble, queue: string, workflow: true | undef
   if (kind === 'diverged')
     return `deploy code that follows the path in ${command} jobs ${queue} --state diverged, and run: ${command} retry ${queue} --diverged; one whose value was erased or lost can only be dropped: ${command} drop ${queue} ID`
   if (kind === 'unconverted')
-    return `its jobs with steps or waits go on only as workflows, so stop its workers, write client.workflow for client.queue and start for add, and run: ${command} convert ${queue}`
+    return `its jobs with steps or waits go on only as workflows, so stop its workers, write client.workflow for client.queue and start for add, and run: ${command} convert ${queue}; but if compasso work runs its jobs, see CHANGELOG.md#steps-in-scripts`
   if (kind === 'dead_jobs') return `retry or drop the dead jobs, which this lists: ${command} dead ${queue}`
   return `this shows the workers and errors: ${command} jobs ${queue}`
 }

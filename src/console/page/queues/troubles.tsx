@@ -79,8 +79,8 @@ function explain({ kind }: Trouble, { dead }: SeenQueue): string {
       'O código de alguns workflows não segue mais o caminho registrado. Implante um código que o siga e repita-os. Descarte aqueles cujos valores foram apagados ou perdidos.',
     ),
     unconverted: t(
-      'Its jobs with steps or waits go on only as workflows. Stop its workers, run compasso queue convert, and start them with client.workflow.',
-      'Suas tarefas com etapas ou esperas só continuam como workflows. Pare os workers, execute compasso queue convert e inicie-os com client.workflow.',
+      'Its jobs with steps or waits go on only as workflows. Stop its workers, run compasso queue convert, and start them with client.workflow. Do not convert a queue whose jobs compasso work runs.',
+      'Suas tarefas com etapas ou esperas só continuam como workflows. Pare os workers, execute compasso queue convert e inicie-os com client.workflow. Não converta uma fila cujas tarefas são executadas por compasso work.',
     ),
     dead_jobs:
       dead === 1

@@ -25,7 +25,7 @@ export const keepsJobs = ({ level }: LevelState, queue: Queue): boolean =>
   level >= LEVELS.conversions && needsConversion(queue)
 
 export const upgradeStepFor = (queue: string): string =>
-  `stop its workers, run compasso queue convert ${shellWord(queue)}, and write client.workflow for client.queue and start for add (see CHANGELOG.md#steps-in-plain-queues)`
+  `stop its workers, run compasso queue convert ${shellWord(queue)}, and write client.workflow for client.queue and start for add, unless compasso work runs its jobs (see CHANGELOG.md#steps-in-plain-queues and #steps-in-scripts)`
 
 export const describeKeptJobs = (queue: string): string =>
   `queue ${quote(queue)} keeps its jobs with steps, waits or signals until it is converted; ${upgradeStepFor(queue)}`
