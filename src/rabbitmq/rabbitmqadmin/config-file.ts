@@ -5,8 +5,9 @@ import { misuse, type Values } from './words.ts'
 
 type Sections = Record<string, object | undefined>
 
-/** Only INI has a text without quotes. */
-const BARE_TEXT = /^[ \t]*\w+[ \t]*[=:][ \t]*(?!["'[{]|(?:true|false|0|[1-9]\d*)(?:[ \t]+#|[ \t]*$))\S/m
+/** Only INI has a text without quotes. A port or time-out is no text, however its number is written. */
+const BARE_TEXT =
+  /^[ \t]*(?!(?:port|\w*timeout)[ \t]*=)\w+[ \t]*[=:][ \t]*(?!["'[{]|(?:true|false|0|[1-9]\d*)(?:[ \t]+#|[ \t]*$))\S/m
 
 export function readSection(file: string, name: string | undefined): Values {
   const text = readText(file)

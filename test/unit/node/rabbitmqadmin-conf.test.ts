@@ -18,6 +18,14 @@ test('in TOML, comments and escapes are no part of a password', (t) => {
   assert.deepEqual(read(t, ['["a b"]', "password = 'c\\d'"], 'a b'), { password: 'c\\d' })
 })
 
+test('a port or time-out in any of the forms of TOML does not make the file INI', (t) => {
+  for (const port of ['15_672', '+15672', '0x3D38']) {
+    const lines = ['[default]', `port = ${port}`, 'timeout = 1_000 # s', 'password = "a\\\\b"']
+    assert.deepEqual(read(t, lines), { port: '15672', timeout: '1000', password: 'a\\b' })
+  }
+  assert.deepEqual(read(t, ['[default]', 'password = 1_000']), { password: '1_000' })
+})
+
 test('in INI, a value is the rest of its line', (t) => {
   const lines = ['; ours', '[default]', 'hostname: localhost', 'password = a #b ', 'ssl = True', '[other]', 'port = 1']
   assert.deepEqual(read(t, lines), { hostname: 'localhost', password: 'a #b', ssl: 'True' })
