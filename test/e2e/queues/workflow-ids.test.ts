@@ -68,7 +68,7 @@ test('digits are an id among workflows, and a number in a plain queue, also for 
   await client.queue('plain').set()
   const { n } = await client.queue('plain').add(1)
   assert.match(await run('queue drop plain first'), /^2: .*it must be a job's number/)
-  assert.match(await run(`queue signal plain ${n} go`, key), /^0: job \d+ has signal "go"/)
+  assert.match(await run(`queue signal plain ${n} go`, key), /^1: .*"plain" is a plain queue; stop its workers/)
   assert.equal(await run(`queue drop plain ${n}`, key), `0: job ${n} will not run\n`)
 })
 
