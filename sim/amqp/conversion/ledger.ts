@@ -7,7 +7,13 @@ import { type Operation, ORDERS } from './story.ts'
 
 export const CONVERSION_CASES = [
   ...['queue converted', 'conversion refused', 'parent converted', 'kept job signalled', 'plain step refused'],
-  ...['converted job retried', 'converted job done', 'unlinked step found', 'plain step kept'],
+  ...[
+    'converted job retried',
+    'converted job done',
+    'unlinked step found',
+    'plain step kept',
+    'step of a kept job retried',
+  ],
 ] as const
 
 type Job = {
@@ -17,7 +23,8 @@ type Job = {
   operations: Operation[]
   /** Whether it has got a step, wait or signal in a plain queue. */
   hasPlainPast: boolean
-  isLinked: boolean
+  /** The parent to which its line has linked it. */
+  parent: unknown
   /** Whether a worker that may have lost its lease has added it without a link, after the rise. */
   isLate: boolean
   isDone: boolean
@@ -53,14 +60,13 @@ export class ConversionLedger {
     else if (op === 'take') for (const n of line.leased!) this.#lease(this.#jobs.get(n)!)
     else if (op === 'wait') this.#notePast(jobs[0]!)
     else if (op === 'signal') this.#signal(jobs[0]!, JSON.parse(line.json as string))
-    else if (op === 'retry' && jobs[0]?.hasPlainPast) this.count('converted job retried')
+    else if (op === 'retry') for (const job of jobs) this.#retry(job)
     else if (op === 'finish') this.#finish(line)
   }
 
   #add({ n, channel, dedupe, payload, parent }: Line): void {
     const [queue, operations] = [channel as string, (payload ?? []) as Operation[]]
-    const isLinked = parent !== undefined
-    const origin = { isLinked, isLate: !isLinked && this.hasRisen }
+    const origin = { parent, isLate: parent === undefined && this.hasRisen }
     const job = { n, queue, dedupe, operations, ...origin, hasPlainPast: false, isDone: false, signals: [] }
     const namesake = this.#byDedupe.get(dedupe)
     if (namesake !== undefined && (parent !== undefined || !namesake.isDone))
@@ -87,6 +93,14 @@ export class ConversionLedger {
     if (this.hasRisen && hasPlainPast && !this.converted.has(queue)) fail('wrong', `the kept job ${n} is handed out`)
   }
 
+  #retry(job: Job): void {
+    if (job.hasPlainPast && !this.converted.has(job.queue)) fail('wrong', `the kept job ${job.n} is retried`)
+    if (job.hasPlainPast) this.count('converted job retried')
+    const parent = this.#jobs.get(job.parent)
+    if (parent !== undefined && !parent.isDone && !this.converted.has(parent.queue))
+      this.count('step of a kept job retried')
+  }
+
   #signal(job: Job, value: unknown): void {
     const isPlain = !this.converted.has(job.queue)
     if (!isPlain || job.signals.length === 0) job.signals.push(value)
@@ -98,7 +112,7 @@ export class ConversionLedger {
     for (const { n, error } of entriesOf(line.diverged)) fail('wrong', `job ${n} diverges with the same code: ${error}`)
     for (const { n, error } of entriesOf(line.failed)) {
       if (!String(error).includes('queue convert')) continue
-      if (this.#jobs.get(n)!.isLinked) fail('wrong', `step ${n} fails because its queue is plain`)
+      if (this.#jobs.get(n)!.parent !== undefined) fail('wrong', `step ${n} fails because its queue is plain`)
       this.count('plain step refused')
     }
     for (const { n } of entriesOf(line.parked)) {

@@ -211,8 +211,7 @@ for (const isReported of [true, false])
     finish(take('steps'), 'failed', { error: 'declined' })
     dieOf(job, second)
     rise()
-    for (const refusal of [retry('steps', first), retry('steps', second), retry(queue, job.n)])
-      assert.match(refusal.description, UPGRADE_STEP)
+    for (const refusal of [retry('steps', first), retry(queue, job.n)]) assert.match(refusal.description, UPGRADE_STEP)
     assert.deepEqual(retry('steps', first, { skip_final: true }).skipped, [first])
     convert()
     assert.deepEqual([retry('steps', first).code, retry('steps', second).reason], ['not_found', 'final'])
@@ -249,6 +248,38 @@ test('Q115: a time-out, a dropped step and a step that has crashed its worker ar
     jobs.map(outcomes),
     ['signal timeout 1', 'step dropped 1', 'step dead 1'].map((failure) => [failure, 'step open 0']),
   )
+})
+
+test('Q111: a dead step is retried before the conversion only if its ancestors have died of it, and no more', () => {
+  const { call, begin, rise, convert, take, finish, addStep, failStep, runStep, dieOf, release, retry, outcomes } =
+    createPlainBench()
+  call('queue.set', { queue: 'parcels' })
+  const [died, refunded, living, nested, catching] = [begin(), begin(), begin(), begin(), begin()]
+  const [charge, beforeRefund, unseen] = [died, refunded, living].map((job) => failStep(job, 'charge'))
+  runStep(refunded, 'refund')
+  dieOf(died, charge!)
+  dieOf(refunded, beforeRefund!)
+  const [label, caughtLabel] = [nested, catching].map((job) => {
+    const parcel = addStep(job, 'parcel', { to: 'parcels' })
+    const child = take('parcels')
+    const step = failStep(child, 'label')
+    dieOf(child, step)
+    if (job === catching) runStep(job, 'refund')
+    dieOf(job, parcel)
+    return step
+  })
+  release(living)
+  rise()
+  for (const step of [beforeRefund, unseen, caughtLabel]) assert.match(retry('steps', step!).description, UPGRADE_STEP)
+  for (const step of [charge, label]) {
+    assert.equal(retry('steps', step!).status, 'OK')
+    finish(take('steps'))
+  }
+  assert.deepEqual([take(queue).n, take('parcels').n], [undefined, undefined])
+  convert()
+  const { jobs } = call('queue.take', { queue, max: 5, waits: true, workflow: true })
+  const taken = [...jobs, take(queue), take(queue)].map(({ n }) => n)
+  assert.deepEqual([taken.filter(Boolean), outcomes(died)], [[died.n, living.n, nested.n], ['step done 2']])
 })
 
 test('Q111: the retry of a converted job does not reach a step that is still a plain parent', () => {
@@ -362,6 +393,20 @@ for (const error of [describeRemoval('job.sleep of a plain queue'), describePlai
     finish(converted)
     assert.deepEqual([converted.n, outcomes(trip)[0]], [step, 'step done 2'])
   })
+
+test('Q110: nor does its parent see a failure that a plain worker reports after the conversion', () => {
+  const { bench, start, rise, convert, call, take, finish, addStep, outcomes } = createPlainBench({ attempts: 2 })
+  rise()
+  call('queue.set', { queue: 'trips', lease_ms: 600_000 })
+  start()
+  const trip = take()
+  addStep(trip, 'order', { to: queue })
+  const late = take(queue)
+  bench.now += 60_000
+  convert()
+  assert.equal(finish(late, 'failed', { error: describePlainOperation(queue), final: true }).status, 'OK')
+  assert.deepEqual([outcomes(trip), take(queue).n], [['step open 0'], late.n])
+})
 
 test('the stored lines of a conversion give the stored state', () => {
   const fixture = (ending: string): URL =>

@@ -9,6 +9,7 @@ import { shellWord } from '../../../protocol/shell.ts'
 import { isDead } from '../attempts.ts'
 import { countEnds, isInherited, withAncestors } from '../steps/links.ts'
 import type { Queue, QueueState, Queues } from '../types.ts'
+import { hasOnlyDiedOf } from './record.ts'
 
 export const needsConversion = ({ isWorkflow, workflows, waits }: Queue): boolean =>
   !isWorkflow && (workflows.size > 0 || waits !== undefined)
@@ -61,9 +62,11 @@ type Outcomes = {
  * Their parents would take such a death for a failure of the work, and might refund an order.
  */
 export function keepingSteps<Request extends Outcomes>(request: Request, queue: Queue, now: number): Request {
-  if (queue.isWorkflow || queue.steps.size === 0 || request.failed == null) return request
+  if (queue.steps.size === 0 || request.failed == null) return request
   const { kept, failed } = Object.groupBy(request.failed, ({ n, error }) =>
     queue.steps.has(n) &&
+    // The report may come after the conversion, from a worker whose lease has run out.
+    !(queue.isWorkflow && queue.waits?.hasWaited(n)) &&
     (REMOVED_OPERATION.test(error) || error.includes(describePlainness(queue.name))) &&
     !isDead(queue, queue.jobs.get(n)!, now, 'server')
       ? 'kept'
@@ -99,13 +102,20 @@ function findRestartedParent(allQueues: Queues, jobQueue: Queue, job: number): Q
   return undefined
 }
 
+/** The queue of a plain parent that may have gone on from the failure of this dead step, or of one of its ancestors. */
 function findPlainAncestor(allQueues: Queues, queue: Queue, n: number): Queue | undefined {
   if (queue.steps.get(n)?.state !== 'dead') return undefined
-  return [...withAncestors(allQueues, queue, n)].find((job) => isPlainParent(job.queue, job.n))?.queue
+  for (const job of withAncestors(allQueues, queue, n)) {
+    const step = job.queue.steps.get(job.n)
+    const parentQueue = step && allQueues.byName.get(step.workflow.queue)!
+    if (parentQueue?.isWorkflow === false && !hasOnlyDiedOf(allQueues, parentQueue, step!)) return parentQueue
+  }
+  return undefined
 }
 
 /**
- * Only the conversion decides which failures of a plain parent are final, so no retry may repeat one before that.
+ * Only the conversion decides which failures of a plain parent are final, so until then a retry may repeat only one
+ * that the parent has died of. That revives the parent, which is then kept.
  * @returns why a request may not retry this job, or null
  */
 export function whyKept({ level, queues: allQueues }: QueueState, queue: Queue, n: number): string | null {

@@ -24,6 +24,12 @@ function lastBeginningOf(queue: Queue, n: number): number {
   return beginnings.reduce((last, at) => Math.max(last, at), 0)
 }
 
+/** Whether a plain parent has died of this step, and has begun nothing after its failure. */
+export const hasOnlyDiedOf = (allQueues: Queues, queue: Queue, step: Step): boolean =>
+  step.workflow.diedOf?.includes(step.n) === true &&
+  !step.isCaught &&
+  earliestFailureOf(allQueues, step) >= lastBeginningOf(queue, step.workflow.parent)
+
 /** The position of the first failure of a step that no linked step or wait has followed, or else infinity. */
 export function firstDoubtfulFailure(allQueues: Queues, queue: Queue, n: number): number {
   const lastBegunAt = lastBeginningOf(queue, n)
