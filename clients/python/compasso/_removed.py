@@ -32,7 +32,7 @@ def refusing_removed_options(work: Work) -> Work:
     @functools.wraps(work)
     def checked(*arguments: Any, **options: Any) -> Any:
         for option in ("park", "strict_steps"):
-            if option in options:
+            if options.pop(option, False):
                 _refuse(f"the option {option}")
         return work(*arguments, **options)
 

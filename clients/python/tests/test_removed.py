@@ -78,6 +78,11 @@ class Removed(Case):
         self.orders.work(handle)
         self.assert_dead("job.sleep", "job.step")
 
+    def test_a_worker_may_have_the_removed_options_turned_off(self) -> None:
+        off: dict[str, Any] = {"park": False, "strict_steps": False}
+        self.orders.work(lambda _: "done", **off)
+        self.assertEqual(self.result(self.orders.add(None).n), "done")
+
     def test_outside_a_handler_it_is_a_type_error(self) -> None:
         clients: list[Any] = [self.client, aio.Client(key=KEY)]
         for client in clients:

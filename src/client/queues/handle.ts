@@ -33,7 +33,7 @@ import type {
   WorkflowQueue,
   WorkOptions,
 } from './types.ts'
-import { refuseOptions, refuseSignal } from './upgrade/plain-steps.ts'
+import { refuseSignal, withoutRemovedOptions } from './upgrade/plain-steps.ts'
 
 /** The protocol's name for each option of `set` and `declare`. */
 const FIELD_BY_OPTION = new Map([
@@ -129,8 +129,7 @@ export function createQueue<Payload, Result>(
     work(options: WorkOptions | WorkflowHandler<Payload, Result>, handler?: WorkflowHandler<Payload, Result>) {
       if (typeof options === 'function' && handler === undefined) return client.work(name, options)
       if (typeof options === 'function') throw new TypeError('the options come first: work(options, handler)')
-      refuseOptions(options)
-      checkOptions(options, WORK_OPTIONS)
+      checkOptions(withoutRemovedOptions(options), WORK_OPTIONS)
       return client.work(name, options, handler!)
     },
     result,

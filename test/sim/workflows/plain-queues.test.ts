@@ -64,6 +64,12 @@ workflowTest('a step after the end of its job is logged', async ({ queue, warnin
   assert.match(warnings(), UPGRADE_STEP)
 })
 
+workflowTest('a worker may have the removed options turned off', async ({ queue }) => {
+  const orders = await queue('orders')
+  orders.work({ park: false, strictSteps: false } as object, () => 'done')
+  assert.equal(await (await orders.add(null)).result(), 'done')
+})
+
 workflowTest('a removed option or a signal names the upgrade step', async ({ client, queue }) => {
   const orders = await queue('orders')
   for (const options of [{ park: true }, { strictSteps: true }] as object[]) {

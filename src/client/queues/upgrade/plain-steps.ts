@@ -38,10 +38,17 @@ function callingJob(): Attempt | undefined {
 export const refuseSignal = <Queue>(queue: Queue): Queue =>
   Object.defineProperty(queue, 'signal', { value: () => refuse('signal of a plain queue', callingJob()) })
 
-/** @throws {TypeError} */
+/** @throws {TypeError} unless these options are off, because only then do they ask for nothing that is gone */
 export function refuseOptions(options: unknown, removed: readonly string[] = ['park', 'strictSteps']): void {
-  const given = removed.find((option) => Object(options)[option] != null)
+  const given = removed.find((option) => Object(options)[option])
   if (given !== undefined) throw new TypeError(describeRemoval(`the option ${given}`))
+}
+
+/** @throws {TypeError} if one of them is on */
+export function withoutRemovedOptions(options: unknown): unknown {
+  refuseOptions(options)
+  const { park, strictSteps, ...others } = Object(options)
+  return park === undefined && strictSteps === undefined ? options : others
 }
 
 /** @throws {TypeError} */
