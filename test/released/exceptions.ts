@@ -3,11 +3,122 @@
  * break, or a reason why no correct program could rely on the old result. The list is emptied with each release.
  */
 
-export type Exception = {
-  file: string
-  test: string
-  /** The test must fail with this message, so that the entry hides no other failure. With null, it is not run. */
-  message: RegExp | null
-} & ({ /** The anchor of a heading in CHANGELOG.md. */ step: string } | { reason: string })
+type Excuse = { /** The anchor of a heading in CHANGELOG.md. */ step: string } | { reason: string }
 
-export const EXCEPTIONS: readonly Exception[] = []
+type Excused =
+  /** No test of the file is run. */
+  | { isWhole: true }
+  /** The tests must fail with this message, so that the entry hides no other failure. With null, they are not run. */
+  | { test: RegExp; message: RegExp | null }
+  /** These classes and methods of the files in clients/python/tests are not run. */
+  | { cases: Readonly<Record<string, readonly string[]>> }
+
+export type Exception = { file: string } & Excused & Excuse
+
+const PYTHON = 'e2e/clients/python-package'
+
+const PLAIN_STEPS: readonly ({ file: string } & Excused)[] = [
+  { file: 'e2e/clients/python-parking', isWhole: true },
+  { file: 'e2e/queues/sleepers', isWhole: true },
+  { file: 'e2e/queues/workflows', isWhole: true },
+  { file: 'e2e/clients/cases', test: /step|parent|replay|deadlock/, message: null },
+  { file: 'e2e/clients/temporary', test: /^two clusters at once/, message: /queue convert/ },
+  { file: 'e2e/clients/unknown-runtimes', test: /^a job keeps its slot/, message: null },
+  { file: 'e2e/hosts/javascript', test: /^a bundle as|^Bun runs jobs/, message: /queue convert/ },
+  { file: 'e2e/operating/metrics', test: /^every process serves its metrics/, message: null },
+  { file: 'e2e/queues/handle', test: /\bsteps\b/, message: null },
+  { file: 'e2e/queues/signals', test: /signal|^values from|has waited/, message: null },
+  { file: 'e2e/queues/workflow-ids', test: /^retry --dead skips a step/, message: null },
+  { file: PYTHON, test: /^test_(past|readme|waits|workflow_cases|workflows)\.py|^Node|^a trace goes/, message: null },
+  {
+    file: PYTHON,
+    cases: {
+      'test_aio.py': ['Workers.test_many_workflows_run_at_once_without_threads_and_repeat_no_step'],
+      'test_closing.py': ['Threads.test_a_handler_that_is_cut_short_adds_no_step'],
+      'test_large.py': [
+        'Values.test_a_value_arrives_on_every_way_as_a_small_one',
+        'Values.test_nothing_is_uploaded_for_a_full_queue_or_a_duplicate',
+        'Values.test_a_step_is_the_same_in_any_order_of_keys',
+      ],
+      'test_leases.py': [
+        'Postponing.test_a_task_postpones_its_job_beside_a_wait',
+        'Crashes.test_all_parents_resume_and_new_jobs_begin',
+        'Crashes.test_so_do_parents_that_park',
+        'Contents.test_a_step_inherits_the_priority_unless_it_has_one',
+      ],
+      'test_operations.py': ['FairJobs.test_follow_ups_and_schedules_take_names_that_end_and_steps_do_not'],
+      'test_queues.py': ['Steps'],
+      'test_tracing.py': [
+        'Tracing.test_one_trace_goes_through_attempts_steps_in_threads_and_follow_ups',
+        'Tracing.test_tasks_that_share_a_request_and_a_batch_keep_their_own_traces',
+        'Tracing.test_an_attempt_links_to_its_sender_and_says_how_it_has_ended',
+      ],
+      'test_values.py': ['Values.test_a_test_of_a_handler_can_make_its_own_job'],
+    },
+  },
+]
+
+const HELD =
+  'It uses HOLD_RULES=1 to get a cluster at level 6, but that variable only keeps the rules of the last release.'
+
+export const EXCEPTIONS: readonly Exception[] = [
+  ...PLAIN_STEPS.map((one) => ({ ...one, step: 'steps-in-plain-queues' })),
+  {
+    file: 'e2e/security/passwords',
+    test: /^an older release's folder stays open/,
+    message: null,
+    step: 'passwords-of-older-clusters',
+  },
+  { file: 'e2e/backup/old-copy', test: /without marks$/, message: /true !== false/, reason: HELD },
+  { file: 'e2e/security/erase-account', test: /^a password of the first level/, message: null, reason: HELD },
+  {
+    file: PYTHON,
+    cases: {
+      'test_gathering.py': ['Gathering.test_a_cluster_below_the_level_is_asked_once_and_gets_single_jobs'],
+      'test_large.py': ['Values.test_a_lower_level_is_named'],
+      'test_leases.py': ['Postponing.test_on_an_older_cluster_a_job_neither_dies_nor_passes_its_wait'],
+      'test_tracing.py': ['Tracing.test_a_cluster_that_knows_no_meta_gets_none'],
+    },
+    reason: HELD,
+  },
+  {
+    file: PYTHON,
+    cases: {
+      'test_cases.py': ['Reasons'],
+      'test_operations.py': ['OlderServers'],
+      'test_results.py': ['Results.test_the_outcomes_are_those_that_an_older_server_gives'],
+      'test_rules.py': ['Rules.test_busy_is_sent_only_to_servers_that_know_it'],
+    },
+    reason: 'They imitate servers from before the release, with which no later library has to work.',
+  },
+  {
+    file: PYTHON,
+    cases: { 'test_operations.py': ['Handle.test_a_worker_can_start_before_its_queue'] },
+    reason: 'It changes a private constant of the library, which has another name.',
+  },
+  {
+    file: 'e2e/hosts/javascript',
+    test: /^Jest without a configuration/,
+    message: /Could not resolve .*testing/,
+    reason: "It calls a script of the checkout with the path of one of the package's private files.",
+  },
+  {
+    file: 'e2e/nodes/remedies',
+    test: /^all advice in the source code is known/,
+    message: null,
+    reason: 'It reads the source code.',
+  },
+  {
+    file: 'e2e/nodes/transient-routes',
+    test: /also to 0\.4\.0 and back/,
+    message: null,
+    reason: 'It runs 0.4.0 beside this build, but only the last release may run there.',
+  },
+  {
+    file: 'e2e/queues/workflow-handle',
+    test: /^with exact payloads, a run gives a Payload/,
+    message: /value instanceof Payload/,
+    reason:
+      'It takes the class `Payload` from a private file of the release, because the library exports only its type.',
+  },
+]

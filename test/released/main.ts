@@ -6,24 +6,27 @@ import { ROOT } from '../runner/files.ts'
 import { NEWEST_RELEASE } from '../support/fixtures/releases.ts'
 import { temporaryFolder } from '../support/temporary.ts'
 import { EXCEPTIONS } from './exceptions.ts'
-import { runFile, skipTest, usesLibraries } from './run.ts'
+import { leaveOutCases } from './python.ts'
+import { runFile, usesLibraries } from './run.ts'
 import { makeTree } from './tree.ts'
 
 const file = process.argv[2]!
 const exceptions = EXCEPTIONS.filter((one) => one.file === file)
-const unused = new Set(exceptions.filter(({ message }) => message !== null))
+const ofTests = exceptions.filter((one) => 'test' in one)
+const notRun = ofTests.filter(({ message }) => message === null).map(({ test }) => test)
+const unused = new Set(ofTests.filter(({ message }) => message !== null))
 
 async function treeFor(t: TestContext, hasNewLibraries: boolean): Promise<string> {
   const tree = realpathSync(temporaryFolder(t))
   await makeTree(tree, NEWEST_RELEASE.commit, { build: ROOT, hasNewLibraries, buildsImage: file.startsWith('docker/') })
-  for (const { test, message } of exceptions) if (message === null) skipTest(tree, file, test)
+  for (const one of exceptions) if ('cases' in one) leaveOutCases(tree, one.cases)
   return tree
 }
 
 async function assertPasses(t: TestContext, tree: string): Promise<void> {
-  const { passed, skipped, failed, output } = await runFile(tree, file, ROOT)
+  const { passed, skipped, failed, output } = await runFile(tree, file, ROOT, notRun)
   const unexcused = failed.filter(({ test, message }) => {
-    const exception = exceptions.find((one) => one.test === test && one.message?.test(message))
+    const exception = ofTests.find((one) => one.test.test(test) && one.message?.test(message))
     if (exception !== undefined) unused.delete(exception)
     return exception === undefined
   })

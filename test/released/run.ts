@@ -19,22 +19,19 @@ export function usesLibraries(tree: string, file: string): boolean {
   return own.some((path) => /client\/client\.js|python-package\.js/.test(readFileSync(path, 'utf8')))
 }
 
-/** For a test that would wait for ever instead of failing. */
-export function skipTest(tree: string, file: string, name: string): void {
-  const parts = readFileSync(pathIn(tree, file), 'utf8').split(`test('${name}'`)
-  if (parts.length !== 2) throw new Error(`${file} does not have exactly one test '${name}'`)
-  writeFileSync(pathIn(tree, file), parts.join(`test.skip('${name}'`))
-}
-
-/** @param build the working directory, because the commands print their own path unless they run in their checkout */
-export async function runFile(tree: string, file: string, build: string): Promise<Outcome> {
+/**
+ * @param build the working directory, because the commands print their own path unless they run in their checkout
+ * @param notRun the names of the tests that are left out
+ */
+export async function runFile(tree: string, file: string, build: string, notRun: readonly RegExp[]): Promise<Outcome> {
   const report = join(tree, 'report.json')
   const reporters = [
     ...['--test-reporter=spec', '--test-reporter-destination=stdout'],
     ...[`--test-reporter=${import.meta.resolve('./reporter.js')}`, `--test-reporter-destination=${report}`],
   ]
+  const skips = notRun.map((name) => `--test-skip-pattern=${name}`)
   const env = { ...process.env, COMPASSO_PYTHON: pythonOf(tree) }
-  const child = spawn(process.execPath, ['--import', STUCK, ...reporters, pathIn(tree, file)], {
+  const child = spawn(process.execPath, ['--import', STUCK, ...reporters, ...skips, pathIn(tree, file)], {
     cwd: build,
     env,
     stdio: ['ignore', 'pipe', 'pipe'],

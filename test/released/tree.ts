@@ -3,7 +3,18 @@
  * at those paths are enough. Whatever a test imports stays the release's own code, so no refactoring concerns it.
  */
 
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { programFolderOf } from '../../src/platform/process/programs.ts'
@@ -16,9 +27,13 @@ const MOVED = {
   'dist/src/node/rabbitmqctl/main.js': 'dist/src/rabbitmq/rabbitmqctl/main.js',
   'dist/src/node/rabbitmqadmin/main.js': 'dist/src/rabbitmq/rabbitmqadmin/main.js',
 }
-const INSTALLED_TOOLS = ['.ci/hosts', '.ci/libraries']
-/** The tests check programs against the types in `src`. */
-const LIBRARIES = ['dist/src/client/client.js', 'src', 'clients/python/compasso']
+const INSTALLED_TOOLS = ['node_modules', '.ci/hosts', '.ci/libraries']
+const LIBRARIES = ['dist/src/client/client.js', 'clients/python/compasso', 'tsconfig.json']
+/** The tests check programs against the types of these files of the release, which this build has there. */
+const TYPES = {
+  'src/client/client.ts': 'src/client/client.ts',
+  'src/testing/testing.ts': 'src/run/testing/testing.ts',
+}
 /** Docker follows no link that leaves the folder, so these are copied. */
 const IMAGE_SOURCES = ['Dockerfile', '.dockerignore', '.npmrc', 'package-lock.json', 'tsconfig.json', 'scripts', 'src']
 
@@ -34,7 +49,7 @@ export type TreeOptions = {
 /** Fills an empty folder. */
 export async function makeTree(folder: string, commit: string, options: TreeOptions): Promise<void> {
   const { build, hasNewLibraries, buildsImage } = options
-  await compileCommit(commit, folder)
+  await unpackRelease(folder, commit, build)
   const roles = readdirSync(join(folder, 'dist/src')).filter((role) =>
     existsSync(join(folder, 'dist/src', role, 'main.js')),
   )
@@ -54,9 +69,26 @@ export async function makeTree(folder: string, commit: string, options: TreeOpti
     return join(folder, path)
   }
   for (const [path, target] of links) symlinkSync(join(build, target), clear(path))
+  if (hasNewLibraries)
+    for (const [path, target] of Object.entries(TYPES))
+      writeFileSync(clear(path), `export * from ${JSON.stringify(join(build, target))}\n`)
   for (const path of ['package.json', ...(buildsImage ? IMAGE_SOURCES : [])])
     cpSync(join(build, path), clear(path), { recursive: true })
   await takeNewestLevel(folder, build)
+}
+
+/** Compiling costs more than most files' tests, so the build's `dist` keeps the result. */
+async function unpackRelease(folder: string, commit: string, build: string): Promise<void> {
+  const archive = join(build, 'dist', `${commit}.tar`)
+  if (existsSync(archive)) {
+    execFileSync('tar', ['-xf', archive], { cwd: folder })
+    return
+  }
+  await compileCommit(commit, folder)
+  // Several files may run at once.
+  const part = `${archive}.${process.pid}`
+  execFileSync('tar', ['-cf', part, '--exclude=./node_modules', '.'], { cwd: folder })
+  renameSync(part, archive)
 }
 
 /** A test that waits for the newest feature level means that of the build. */

@@ -58,7 +58,7 @@ test("npm test does a job, and the core has Compose, kills, the upgrade, a backu
     'e2e/backup/copying',
     'docker/rabbitmq-image',
     'sim/seeds',
-    'released/e2e/queues/workflows',
+    'released/e2e/queues/workflow-handle',
   ])
     assert.equal(partOf(table, name), 'core', name)
 })
