@@ -121,4 +121,10 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason:
       'It takes the class `Payload` from a private file of the release, because the library exports only its type.',
   },
+  {
+    file: 'e2e/clients/copies',
+    test: /^instanceof accepts the other copy/,
+    message: /ofOldRelease/,
+    reason: 'It imitates an error of a library of 0.3.0 or earlier, which had no mark.',
+  },
 ]
