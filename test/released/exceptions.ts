@@ -29,6 +29,7 @@ const PLAIN_STEPS: readonly ({ file: string } & Excused)[] = [
   { file: 'e2e/queues/handle', test: /\bsteps\b/, message: null },
   { file: 'e2e/queues/signals', test: /signal|^values from|has waited/, message: null },
   { file: 'e2e/queues/workflow-ids', test: /^retry --dead skips a step/, message: null },
+  { file: 'e2e/queues/workflow-ids', test: /^digits are an id/, message: /only workflows have steps/ },
   { file: PYTHON, test: /^test_(past|readme|waits|workflow_cases|workflows)\.py|^Node|^a trace goes/, message: null },
   {
     file: PYTHON,
@@ -69,6 +70,11 @@ export const EXCEPTIONS: readonly Exception[] = [
     message: null,
     step: 'passwords-of-older-clusters',
   },
+  {
+    file: PYTHON,
+    cases: { 'test_values.py': ['Errors.test_a_stored_error_names_its_class_and_its_causes'] },
+    step: 'runtimes',
+  },
   { file: 'e2e/backup/old-copy', test: /without marks$/, message: /true !== false/, reason: HELD },
   { file: 'e2e/security/erase-account', test: /^a password of the first level/, message: null, reason: HELD },
   {
@@ -87,7 +93,11 @@ export const EXCEPTIONS: readonly Exception[] = [
       'test_cases.py': ['Reasons'],
       'test_operations.py': ['OlderServers'],
       'test_results.py': ['Results.test_the_outcomes_are_those_that_an_older_server_gives'],
-      'test_rules.py': ['Rules.test_busy_is_sent_only_to_servers_that_know_it'],
+      'test_rules.py': [
+        'Rules.test_busy_is_sent_only_to_servers_that_know_it',
+        'Rules.test_a_late_lease_is_extended_at_once_and_no_take_overtakes_that',
+        'Rules.test_an_extension_leaves_a_silent_broker',
+      ],
     },
     reason: 'They imitate servers from before the release, with which no later library has to work.',
   },
@@ -126,5 +136,24 @@ export const EXCEPTIONS: readonly Exception[] = [
     test: /^instanceof accepts the other copy/,
     message: /ofOldRelease/,
     reason: 'It imitates an error of a library of 0.3.0 or earlier, which had no mark.',
+  },
+  {
+    file: PYTHON,
+    cases: { 'test_large.py': ['Workers.test_a_lease_is_extended_during_both_transfers'] },
+    reason:
+      "It expects a worker to ask for the servers' level before its first take, which is no part of the interface.",
+  },
+  {
+    file: 'e2e/clients/served',
+    test: /^the Python client stays with the broker/,
+    message: /No module named 'compasso\._released'/,
+    reason: 'It changes a private module of the library.',
+  },
+  {
+    file: 'e2e/commands/text',
+    test: /^the command that keys add suggests can be pasted/,
+    message: /try it: KEY_FILE='ana'\\''s \$key' .+\/compasso'? channels\n$/,
+    reason:
+      'It expects the command to print the path of the checkout that has the test, but the command is in another.',
   },
 ]

@@ -71,7 +71,7 @@ export async function makeTree(folder: string, commit: string, options: TreeOpti
   for (const [path, target] of links) symlinkSync(join(build, target), clear(path))
   if (hasNewLibraries)
     for (const [path, target] of Object.entries(TYPES))
-      writeFileSync(clear(path), `export * from ${JSON.stringify(join(build, target))}\n`)
+      writeFileSync(clear(path), `export * from ${JSON.stringify(join(build, target).replace(/ts$/, 'js'))}\n`)
   for (const path of ['package.json', ...(buildsImage ? IMAGE_SOURCES : [])])
     cpSync(join(build, path), clear(path), { recursive: true })
   await takeNewestLevel(folder, build)
