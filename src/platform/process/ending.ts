@@ -63,7 +63,8 @@ export async function unwind(stoppers: Stopper[], logger: Logger): Promise<boole
 }
 
 const ADDRESS_FAILURES: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'is in use by another process; PORT_OFFSET=100 moves every port',
+  EADDRINUSE:
+    "is in use by another process; set that port's variable, such as HEALTH_PORT, or move a whole cluster with PORT_OFFSET=100",
   EACCES: 'may not be used by this user; PORT_OFFSET=10000 moves every port',
   EADDRNOTAVAIL: 'is not an address of this machine',
 }

@@ -165,7 +165,7 @@ test('a port in use is reported in one line with its number and a hint', async (
   const started = run('', { HEALTH_PORT: String(port) })
   assert.equal(await started.closed, 1)
   assert.deepEqual(messages(started), [
-    `address 127.0.0.1:${port} is in use by another process; PORT_OFFSET=100 moves every port`,
+    `address 127.0.0.1:${port} is in use by another process; set that port's variable, such as HEALTH_PORT, or move a whole cluster with PORT_OFFSET=100`,
   ])
   server.close()
 })
