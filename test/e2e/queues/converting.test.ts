@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import type { JudgedQueue } from '../../../src/services/queues/troubles/list.ts'
 import { succeeds } from '../../support/backup.ts'
+import { compasso } from '../../support/clients/command.ts'
 import { planNodes } from '../../support/cluster/nodes.ts'
 import { convertQueue } from '../../support/fixtures/converting.ts'
 import { CROWD, handlerOf, PLAIN_PARENTS } from '../../support/fixtures/plain-parents.ts'
@@ -36,6 +37,10 @@ test('converted jobs repeat no step, and each approval needs its own signal', as
   await plain.stop()
   assert.equal(await isUnconverted('parcels'), true)
   assert.match(await run('doctor'), /queue parcels: unconverted[\s\S]*queue convert parcels/)
+  assert.match(await run('job', 'parcels', String(parcel!.n)), /^job \d+ is kept until its queue is converted\n/)
+  assert.match(await run('queue', 'jobs', 'parcels'), /^\d+ +delayed +0 +its conversion/m)
+  const { errors } = await compasso(['queue', 'retry', 'orders', '--dead'], env)
+  assert.match(errors, /dead — queue "orders" is unconverted, and .*compasso doctor/)
 
   for (const name of ['orders', 'parcels', 'audits'])
     assert.equal(await run('queue', 'convert', name), `queue ${name} now has workflows\n`)

@@ -6,6 +6,7 @@ import { escapeControls } from '../../../platform/text/controls.ts'
 import { showLarge } from '../../../protocol/display/payloads.ts'
 import { showPayload } from '../../../protocol/payload/shown.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
+import { NEVER } from '../../../services/queues/job.ts'
 import type { JobHistory } from '../../../services/queues/reads/job-history.ts'
 import { mayRead, ownRights } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
@@ -89,6 +90,7 @@ function describeState(
 ): string {
   if (diverged === true) return `diverged, and waits for a retry: ${escapeControls(error)}`
   if (parked !== undefined) return `parked since ${timeOf(parked)}`
+  if (due === NEVER) return 'kept until its queue is converted'
   const by = worker === undefined ? '' : ` to ${escapeControls(worker)}`
   const waits =
     behind === undefined

@@ -2,6 +2,7 @@
 import { type Command, Option } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
+import { NEVER } from '../../../services/queues/job.ts'
 import type { OpenJob, OpenState } from '../../../services/queues/view.ts'
 import { wholeBetween } from '../../arguments/numbers.ts'
 import { withClient } from '../../cluster/session.ts'
@@ -92,7 +93,7 @@ function printJobs(jobs: readonly OpenJob[]): void {
       ...(hasIds ? [job.id ?? ''] : []),
       stateOf(job),
       job.attempt,
-      timeOf(job.due ?? job.until),
+      job.due === NEVER ? 'its conversion' : timeOf(job.due ?? job.until),
       job.worker ?? '',
       timeOf(job.since ?? job.parked),
       ...(hasWaits ? [summariseWaits(job)] : []),

@@ -85,7 +85,7 @@ async function run(client: Client, verb: Verb, queue: string, words: string[], o
   }
   const { jobs, ids, leased, skipped } = changes
   if (skipped.length > 0) {
-    sayWhySkipped(skipped)
+    sayWhySkipped(skipped, await findUnconverted(client, queue, skipped[0]!))
     await sayRemedy(client, queue, { n: skipped[0]! })
   }
   const count = jobs.length + ids.length
@@ -140,11 +140,25 @@ const sendOne = (client: Client, verb: Verb, queue: string, request: Request): P
     ? client.call('queue.retry', { queue, ...request, skip_final: true })
     : client.call(`queue.${verb}`, { queue, ...request })
 
-function sayWhySkipped(skipped: number[]): void {
+/** The unconverted queue that keeps a dead job from being retried: that of its parent, or its own. */
+async function findUnconverted(client: Client, queue: string, n: number): Promise<string | undefined> {
+  // The key may lack the right to read this queue.
+  const job = await client.call('queue.job', { queue, n, content: true }).catch(() => null)
+  const names = [queue.normalize(), job?.item?.parent_queue]
+  const { queues } = await readTroubles(client)
+  return queues.find((one) => names.includes(one.queue) && one.troubles.some(({ kind }) => kind === 'unconverted'))
+    ?.queue
+}
+
+function sayWhySkipped(skipped: number[], unconverted: string | undefined): void {
   const more = skipped.length > MAX_NAMED ? ` and ${skipped.length - MAX_NAMED} more` : ''
   const jobs =
     skipped.length === 1 ? `job ${skipped[0]} stays` : `jobs ${skipped.slice(0, MAX_NAMED).join(', ')}${more} stay`
-  say(`${jobs} dead — a workflow or parent job has gone on from the failure, or must repeat it itself`)
+  const why =
+    unconverted === undefined
+      ? 'a workflow or parent job has gone on from the failure, or must repeat it itself'
+      : `queue ${quotedName(unconverted)} is unconverted, and ${commandName()} doctor says what to do`
+  say(`${jobs} dead — ${why}`)
 }
 
 /**
