@@ -82,7 +82,8 @@ async function actAsUser(scene: Scene, client: Client): Promise<void> {
   if (orders.length < MOST_ORDERS && random.chance(0.4)) {
     const payload = Array.from({ length: random.between(1, 4) }, () => random.pick(OPERATIONS))
     const names = { dedupe: stage.maybe(0.6, `order ${orders.length}`), key: stage.maybe(0.2, 'ana') }
-    await client.call('enqueue', { channel: ORDERS, payload, ...names })
+    // An order that has timed out may have been stored since, with this name.
+    await client.call('enqueue', { channel: ORDERS, payload, ...names }).catch(unless('already_exists'))
   }
   if (orders.length > 0 && random.chance(0.5)) await signal(scene, client, random.pick(orders).n)
   // Before the rise, a retry may repeat a failure that a plain parent has caught.
