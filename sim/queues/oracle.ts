@@ -7,6 +7,7 @@ import { PIECES_LOG } from '../../src/protocol/large.ts'
 import { hasErased } from '../../src/services/queues/erased.ts'
 import { jobsLeasedBy } from '../../src/services/queues/jobs.ts'
 import { ROUTES_LOG } from '../../src/services/queues/listeners/logs.ts'
+import { encodeQueues } from '../../src/services/queues/snapshot.ts'
 import { DEAD, LEASED, type Queue, type Queues } from '../../src/services/queues/types.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { countFault } from '../world.ts'
@@ -18,8 +19,8 @@ import { ScheduleLedger } from './schedules.ts'
 import { TermLedger } from './terms.ts'
 import { createWitness, type Witness } from './witness.ts'
 
-/** The state's bytes are checked at every so many positions. */
-const NAMES_EVERY = 13
+/** The state's names and bytes are checked at every so many positions. */
+const STATE_EVERY = 13
 
 function handedBy({ leases }: Queue, position: number): Handed[] {
   const lease = leases.get(position)
@@ -93,7 +94,7 @@ export class Oracle {
       else if (line.log === 'publications') this.#published(line)
       else if (line.log === 'queues') this.#changed(line)
       else if (line.log === PIECES_LOG && line.body.op === 'claim') this.#claims.add(line.id)
-      if (line.n % NAMES_EVERY === 0) this.#checkNames()
+      if (line.n % STATE_EVERY === 0) this.#checkState()
     }
   }
 
@@ -107,10 +108,14 @@ export class Oracle {
     }
   }
 
-  #checkNames(): void {
+  #checkState(): void {
     for (const { name, names } of this.queues.byName.values())
       if (names !== undefined && !this.#names.mayKeepAny(this.ledgers.get(name)!))
         this.#judge.fail(`Q99: queue ${name} keeps the name of a job that is not open`)
+    // No queue of the plan loses its time limit.
+    for (const { name, settings, leases } of JSON.parse(`${Buffer.from(encodeQueues(this.queues)[0]!)}`).queues)
+      if (!settings.timeout_ms && leases.some((fields: unknown[]) => fields.length > 3))
+        this.#judge.fail(`Q17: queue ${name} has no time limit, and a lease stores one`)
   }
 
   #ledgersOf(channel: unknown): Ledger[] {
