@@ -193,8 +193,8 @@ const retryOrDropService = <const Op extends 'retry' | 'drop', Reply extends { s
  *
  * The retry of a dead [workflow](protocol.md#workflows) repeats the failures from which it has not gone on. If it has
  * died of another one, the answer is `bad_request` with the reason `final`, and so it is for a workflow's dead step. A
- * job that a plain queue [keeps](converting.md) is refused alike, and so are its dead steps. The retry of a living
- * workflow only replays it. With `skip_final`, such jobs stay dead, and `skipped` lists them.
+ * job that a plain queue [keeps](converting.md) is refused alike, and so are most of its dead steps. The retry of a
+ * living workflow only replays it. With `skip_final`, such jobs stay dead, and `skipped` lists them.
  */
 export const retry = retryOrDropService(
   'retry',
