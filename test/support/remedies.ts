@@ -120,6 +120,7 @@ export const REMEDIES: Readonly<Record<string, Readonly<Record<string, Scene | E
   'compasso new-log': { 'src/server/server.ts': NEEDS_LOG },
   'compasso reset': { 'src/rabbitmq/rabbitmqctl/choose.ts': { not: 'the operator has asked to delete everything' } },
   'compasso keys lost': { '*': { not: 'it needs ACCESS=keys and a lost key; e2e/backup/secret performs it' } },
+  'compasso work': { '*': NO_ADVICE },
   'compasso serve': { '*': { not: "it runs a program of the user's until it is stopped" } },
   'another folder': {
     'src/cli/commands/doctor/cluster.ts': 'lost node',

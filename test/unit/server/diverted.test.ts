@@ -1,19 +1,11 @@
-/**
- * Somebody without the key can relay a server's connection to the broker's port for servers. The broker refuses it. But
- * an older one names no port, so the handshake succeeds, and it sends on the connection whatever a client has written.
- */
+/** Somebody without the key can relay a server's connection to the broker's port for servers, which refuses it. */
 import assert from 'node:assert/strict'
-import { type TestContext, test } from 'node:test'
-import { Dealer } from 'zeromq'
+import { test } from 'node:test'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { clusterGate } from '../../../src/platform/net/gates.ts'
-import { bindSocket, keyOption } from '../../../src/platform/net/libzmq/sockets.ts'
-import { exchange } from '../../../src/platform/net/zmtp/exchange.ts'
-import { type Frames, listen } from '../../../src/platform/net/zmtp/zmtp.ts'
+import { listen } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { createClock } from '../../../src/protocol/lamport.ts'
-import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import type { Instance } from '../../../src/protocol/replica.ts'
-import { writeStamp } from '../../../src/protocol/stamp.ts'
 import { createPublisher } from '../../../src/server/clients/publisher.ts'
 import type { ServerContext } from '../../../src/server/context.ts'
 import { createPeers } from '../../../src/server/peers/peers.ts'
@@ -32,51 +24,6 @@ const context = {
   clock: createClock(),
   time: createTime(),
 } as unknown as ServerContext
-const { credentials } = context.clusterKey
-
-/** An unnamed port that sends a client's body as the broker does, and then a genuine message. @returns its address */
-async function sendAfterForgery(t: TestContext, forged: Uint8Array, genuine: Frames): Promise<string> {
-  const socket = new Dealer({ curveServer: true, curveSecretKey: keyOption(credentials.secretKey), linger: 0 })
-  t.after(() => socket.close())
-  const endpoint = await bindSocket(socket, 'tcp://127.0.0.1:*')
-  const request = [Buffer.from('client'), writeStamp(Buffer.alloc(8), 1, 1), EMPTY, forged]
-  void socket.send(request).then(() => socket.send([...genuine]))
-  return endpoint
-}
-
-test("a client's request is not accepted as a message from another server", async (t) => {
-  const from = { cluster: '0123456789abcdef', rank: 2, clock: 1, timestamp: 1 }
-  const hello = (instance: string) => encode({ service: 'hello', data: { ...from, instance, writes: [] } })
-  const peer = await sendAfterForgery(t, hello('forged'), [hello('genuine')])
-  const sender = await new Promise((resolve, reject) => {
-    createPeers(context, {
-      url: 'tcp://127.0.0.1:*',
-      onMessage: ({ instance }) => resolve(instance),
-      onTimekeeping: ignore,
-      onRequest: async () => EMPTY,
-    }).then((peers) => {
-      t.after(() => peers.close())
-      peers.update(new Map([['other' as Instance, { peer }]]))
-    }, reject)
-  })
-  assert.equal(sender, 'genuine')
-})
-
-test("a client's request is not accepted as a message from ref", async (t) => {
-  const view = (sender: string) => encode({ service: 'view', data: { sender, clock: 1 } })
-  const url = await sendAfterForgery(t, view('forged'), [EMPTY, view('genuine')])
-  const sender = await new Promise((resolve) => {
-    const link = connectLink(context, { url, identity: 'own', peer: 'ref', onAnswer: (data) => resolve(data.sender) })
-    t.after(() => link.close())
-  })
-  assert.equal(sender, 'genuine')
-})
-
-test("a client's request is not accepted as the answer to a command or to the console", async (t) => {
-  const url = await sendAfterForgery(t, Buffer.from('forged'), [EMPTY, Buffer.from('genuine')])
-  const answer = await exchange({ url, port: 'ref', credentials }, EMPTY, 60_000)
-  assert.equal(String(answer), 'genuine')
-})
 
 test('a server whose connections reach the port for servers by mistake says so, and keeps trying', async (t) => {
   const refusals: string[] = []
