@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { pauseOf, type RefEffect } from '../../../src/core/ref/ref.ts'
-import { createRefState, persistedOf, readPersisted } from '../../../src/core/ref/state.ts'
+import { countsForQuorum, createRefState, persistedOf, readPersisted } from '../../../src/core/ref/state.ts'
 import type { Instance, Rank } from '../../../src/protocol/replica.ts'
 import { beat, fresh, members, rank, run, type Server, settled } from './ref-harness.ts'
 
@@ -253,6 +253,13 @@ test('a disk restored to an older view does not count toward a quorum, even afte
     for (const n of [1, 2, 3])
       beat(restarted, now, { ...fresh(n, 'c'), fresh: false, known: 1 }, { recorded: n === 2 ? 0 : 1 })
   assert.deepEqual(members(restarted.view), [1, 2, 3])
+})
+
+test("a heartbeat that a later one has overtaken does not make its server's disk an old copy", () => {
+  const { ref, servers } = settled()
+  const [first] = servers as [Server]
+  beat(ref, 30, fresh(1))
+  assert.equal(countsForQuorum(ref, first.instance as Instance), true)
 })
 
 test('a server that repairs its files is in no view, and its rank counts', () => {
