@@ -15,12 +15,12 @@ const ENTRIES = [
   'core/restart/recovery',
   'core/records/journal',
   'core/log-engine/record',
-  'compaction/build',
+  'store/compaction/build',
   'store/files/item',
 ]
 /** All that these files declare reads or rewrites stored data. */
 const READERS =
-  /^(core\/(records|restart)\/|core\/log-engine\/record|compaction\/|services\/snapshot|store\/files\/item)/
+  /^(core\/(records|restart)\/|core\/log-engine\/record|services\/snapshot|store\/(compaction\/|files\/item))/
 /** The member `apply` of an object, with all lines that are indented further; or as part of a line. */
 const APPLY = /^( +)apply\b.*(?:\n\1 .*)*|(?<=[{,] )apply(?:: \w+)?(?=,| \})/gm
 
