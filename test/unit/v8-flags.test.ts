@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { MALLOC_ENV, V8_FLAGS } from '../../src/run/launcher/launch.ts'
+import { temporaryFolder } from '../support/temporary.ts'
 
 for (const [file, start] of [
   ['Dockerfile', /^ENTRYPOINT \[.*/m],
@@ -17,4 +20,16 @@ for (const [file, start] of [
 test("the image's rabbitmq-server has those flags too", () => {
   const text = readFileSync(new URL('../../../scripts/container/bin/rabbitmq-server', import.meta.url), 'utf8')
   assert.deepEqual(/^start=.*container\.mjs/ms.exec(text)?.[0].match(/--[\w=-]+/g), V8_FLAGS)
+})
+
+test('deploy/run names a program that exists for each of its roles', (t) => {
+  const [script, PATH] = [join(import.meta.dirname, '../../../deploy/run'), temporaryFolder(t)]
+  writeFileSync(join(PATH, 'node'), '#!/bin/sh\nfor word; do :; done; printf %s "$word"', { mode: 0o755 })
+  for (const role of /usage: \$0 ([a-z|]+)/.exec(readFileSync(script, 'utf8'))![1]!.split('|')) {
+    const program = execFileSync('sh', [script, role], {
+      env: { PATH: `${PATH}:${process.env.PATH}` },
+      encoding: 'utf8',
+    })
+    assert.ok(existsSync(program), program)
+  }
 })
