@@ -51,7 +51,7 @@ export const open: OpenDriver<CompassoTarget> = async (target, bytes) => {
   await makeChannels([channel])
 
   const listen = async (onText: (text: string) => void): Promise<void> => {
-    const subscription = connect({ broker, proxy }).subscribe(channel)
+    const subscription = connect({ broker, proxy }).subscribe(channel, { live: true })
     void (async () => {
       for await (const { message } of subscription) onText(String(message))
     })()

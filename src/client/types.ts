@@ -123,11 +123,17 @@ export type Positioned<Item> = Item & { n: number }
 /** Selects the direct messages to a user. A user with a password needs a token, here or in `tokens`. */
 export type OfUser = { user: string; token?: string | undefined }
 
-/** Aborting `signal` ends the subscription, as `close` does. */
-export type LiveOptions = { signal?: AbortSignal | undefined; from?: undefined }
 export type OrderedOptions = {
-  /** Every message after this position; `last`: every message after the newest one that exists now. */
-  from: number | 'last'
+  /** Every message after this position. The default is `last`: every message after the newest one that exists now. */
+  from?: number | 'last' | undefined
+  live?: false | undefined
+  /** Aborting it ends the subscription, as `close` does. */
+  signal?: AbortSignal | undefined
+}
+export type LiveOptions = {
+  /** Takes messages from the proxy alone. That is faster, and needs no channel, but may skip or reorder messages. */
+  live?: boolean | undefined
+  from?: undefined
   signal?: AbortSignal | undefined
 }
 export type SubscribeOptions = LiveOptions | OrderedOptions
@@ -135,18 +141,18 @@ export type SubscribeOptions = LiveOptions | OrderedOptions
 /** A subscription is read with `for await`, in one loop. Leaving the loop closes it. */
 export type Subscription<Item = Data> = AsyncIterable<Item> & {
   /**
-   * For a live subscription, it resolves when a proxy and its servers know the subscription. Delivery remains best
-   * effort. It rejects with `bad_request` if the topic has more than 256 bytes or is not well-formed Unicode.
+   * It resolves when the starting position is known, and every message after that arrives. It rejects with the same
+   * error as the first read (`unknown_channel`, `unknown_user`, `expired`).
    *
-   * With `from`, it resolves when the starting position is known, and every message after that arrives. It rejects with
-   * the same error as the first read (`unknown_channel`, `unknown_user`, `expired`).
+   * With `live`, it resolves when a proxy and its servers know the subscription. It rejects with `bad_request` if the
+   * topic has more than 256 bytes or is not well-formed Unicode.
    *
    * It also resolves when the subscription is closed.
    */
   ready: Promise<void>
-  /** How many publications were dropped, oldest first, because the program read too slowly. Always 0 with `from`. */
+  /** How many publications a live subscription has dropped, oldest first, because the program read too slowly. */
   readonly missed: number
-  /** Ends the subscription. The loop still gets the messages that have already arrived. */
+  /** Ends the subscription. The loop of a live one still gets the messages that have already arrived. */
   close(): void
 }
 
@@ -164,15 +170,15 @@ export type Client = {
     options?: CallOptions,
   ): Promise<ReplyOf<Name>>
   /**
-   * With `from`: all messages in a channel or to a user after a position, old and new, in order, each once, without
+   * All messages in a channel or to a user, from now on or after the position `from`: in order, each once, without
    * gaps. The loop throws a `CallError` with the code `expired` if a retention policy has removed messages before they
    * were read.
    */
-  subscribe(channel: string, options: OrderedOptions): Subscription<Positioned<Publication>>
-  subscribe(of: OfUser, options: OrderedOptions): Subscription<Positioned<DirectMessage>>
-  /** Without `from`: new publications on exactly this topic. Some may be lost; repeated ones are left out. */
-  subscribe(topic: string, options?: LiveOptions): Subscription
-  subscribe(of: OfUser, options?: LiveOptions): Subscription<DirectMessage>
+  subscribe(channel: string, options?: OrderedOptions): Subscription<Positioned<Publication>>
+  subscribe(of: OfUser, options?: OrderedOptions): Subscription<Positioned<DirectMessage>>
+  /** With `live`: new publications on exactly this topic. Some may be lost; repeated ones are left out. */
+  subscribe(topic: string, options: LiveOptions): Subscription
+  subscribe(of: OfUser, options: LiveOptions): Subscription<DirectMessage>
   subscribe(of: string | OfUser, options?: SubscribeOptions): Subscription
   /** A queue with the types of its payloads and results. This makes no request; its `set` makes the queue. */
   queue<Payload = unknown, Result = unknown>(name: string): Queue<Payload, Result>

@@ -276,7 +276,7 @@ test('a second broker and proxy join, and clients survive the loss of the first 
   await client.call('channel', { channel: 'redundant' })
   const heard: unknown[] = []
   const listening = (async () => {
-    for await (const { message } of client.subscribe('redundant', { signal: t.signal })) heard.push(message)
+    for await (const { message } of client.subscribe('redundant', { live: true, signal: t.signal })) heard.push(message)
   })()
   listening.catch(() => {})
   const isServed = async (message: string): Promise<void> => {

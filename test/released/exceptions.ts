@@ -64,6 +64,8 @@ const HELD =
 
 export const EXCEPTIONS: readonly Exception[] = [
   ...PLAIN_STEPS.map((one) => ({ ...one, step: 'steps-in-plain-queues' })),
+  { file: 'e2e/clients/cases', test: /^a client takes the endpoint/, message: /live: true/, step: 'subscriptions' },
+  { file: 'e2e/clients/many-topics', test: /^100,000 topics/, message: null, step: 'subscriptions' },
   {
     file: 'e2e/security/passwords',
     test: /^an older release's folder stays open/,

@@ -73,14 +73,17 @@ class BaseClient:
         user: str | None,
         token: str | None,
         from_: int | Literal["last"] | None,
+        live: bool,
     ) -> Kind:
         if (channel is None) == (user is None):
             raise ValueError("subscribe needs either a channel or a user")
+        if live and from_ is not None:
+            raise ValueError("a live subscription has no position, so give from_ or live")
         # The proxy does not carry the texts for a user with a password, so they come from the history.
-        if from_ is None and user is not None and token is not None:
+        if from_ is None and (not live or (user is not None and token is not None)):
             from_ = "last"
         if from_ is None and not self._proxies:
-            raise ValueError("a subscription without from_ needs a client with a proxy")
+            raise ValueError("a live subscription needs a client with a proxy")
         of = {"channel": channel} if user is None else {"user": user, "token": token}
         return kind(self._brokers, self._proxies, of, from_)
 

@@ -1,7 +1,7 @@
-"""Subscriptions, live or from a position.
+"""Subscriptions.
 
-With a position, the messages come from `history`, page by page, and each page continues exactly where the last one
-ended. Live publications only say that there is something to read. Regular polls find what a proxy has lost.
+Unless a subscription is live, the messages come from `history`, page by page, and each page continues exactly where the
+last one ended. Live publications only say that there is something to read. Regular polls find what a proxy has lost.
 """
 
 import math
@@ -203,8 +203,14 @@ class BaseSubscription:
         return any(one.encode() in self._topics for one in (user, unicodedata.normalize("NFC", user)))
 
     def _newest(self) -> Plan[int]:
-        while (page := (yield self._read({"limit": 1}, READY_SECONDS, Call))).get("stale"):
-            yield Pause(STALE_SECONDS)
+        try:
+            while (page := (yield self._read({"limit": 1}, READY_SECONDS, Call))).get("stale"):
+                yield Pause(STALE_SECONDS)
+        except CallError as error:
+            if error.code not in (("unknown_user", "unauthorised") if "user" in self._of else ("unknown_channel",)):
+                raise
+            remedy = "a subscription reads stored messages, unless you pass live=True, which may skip some"
+            raise CallError(error.code, f"{error.description}; {remedy}", False, error.reason) from None
         return int(max([page.get("position") or 0, *(item["n"] for item in page["items"])]))
 
     def _read(self, fields: Data, seconds: float, kind: type[Call] = WholeCall) -> Ask:

@@ -132,7 +132,7 @@ class Cases(Case):
     def test_a_subscription_takes_other_spellings(self) -> None:
         def check(stored: str, given: str) -> None:
             self.client.call("channel", {"channel": self.name + stored})
-            with self.client.subscribe(self.name + given) as messages:
+            with self.client.subscribe(self.name + given, live=True) as messages:
                 limit = threading.Timer(LIMIT_SECONDS, messages.close)
                 limit.start()
                 self.addCleanup(limit.cancel)
@@ -150,7 +150,7 @@ class Cases(Case):
     def test_a_subscriber_hears_the_same_id_from_two_keys(self) -> None:
         self.fill()
         other = self.connect(key=worker_key("mirror"))
-        with self.client.subscribe(self.name) as messages:
+        with self.client.subscribe(self.name, live=True) as messages:
             for payload, (client, id) in enumerate([(self.client, self.name), (other, self.name), (other, None)]):
                 client.call("publish", {"channel": self.name, "payload": payload}, id=id)
             self.assertEqual([next(messages)["payload"] for _ in range(2)], [0, 1])

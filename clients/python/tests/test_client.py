@@ -9,7 +9,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from support import BROKER, KEY, LIMIT_SECONDS, Case, worker_key
+from support import BROKER, KEY, LIMIT_SECONDS, PROXY, Case, worker_key
 
 from compasso import CallError, Client, Data, Job, JobError
 
@@ -94,12 +94,27 @@ class Subscriptions(Case):
     def test_last_and_live_give_only_new_messages_of_exactly_their_channel(self) -> None:
         self.fill("old")
         self.client.call("channel", {"channel": f"{self.name}x"})
-        with self.client.subscribe(self.name, from_="last") as ordered, self.client.subscribe(self.name) as live:
+        with self.client.subscribe(self.name) as ordered, self.client.subscribe(self.name, live=True) as live:
             self.client.call("publish", {"channel": f"{self.name}x", "payload": "other"})
             self.fill("new")
             self.assertEqual([next(ordered)["payload"], next(live)["payload"]], ["new", "new"])
         with self.refused("unknown_channel"):
             self.client.subscribe("nowhere", from_=0)
+
+    def test_a_subscription_skips_nothing_while_its_proxy_is_gone(self) -> None:
+        self.fill("old")
+        relay = self.relay(PROXY)
+        with Client(key=KEY, proxy=relay.url) as client, client.subscribe(self.name) as messages:
+            limit = threading.Timer(LIMIT_SECONDS, messages.close)
+            limit.start()
+            self.addCleanup(limit.cancel)
+            relay.end()
+            self.fill(*range(5))
+            self.assertEqual([one["payload"] for one in islice(messages, 5)], list(range(5)))
+        with self.refused("unknown_channel", "live=True"):
+            self.client.subscribe("nowhere")
+        with self.assertRaisesRegex(ValueError, "from_ or live"):
+            self.client.subscribe(self.name, from_=0, live=True)
 
     def test_a_user_with_a_token_gets_the_texts_of_new_messages(self) -> None:
         token = self.client.call("login", {"user": self.name, "password": "a long password"})["token"]

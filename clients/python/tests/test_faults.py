@@ -18,7 +18,7 @@ class Outages(Case):
             def publish(payload): client.call("publish", dict(channel=NAME, payload=payload))
             def repeat():
                 while True: publish("new"); time.sleep(0.1)
-            messages = compasso.Client(proxy="{relay.url}", key=os.environ["KEY"]).subscribe(NAME)
+            messages = compasso.Client(proxy="{relay.url}", key=os.environ["KEY"]).subscribe(NAME, live=True)
             list(ThreadPoolExecutor(20).map(publish, range(1200)))
             print("behind")
             sys.stdin.read()

@@ -308,7 +308,7 @@ class Workers(Gated):
 class Readers(Gated):
     def test_subscriptions_keep_the_order_past_erased_and_invalid_values(self) -> None:
         self.fill()
-        with self.client.subscribe(self.name) as live:
+        with self.client.subscribe(self.name, live=True) as live:
             self.client.call("publish", {"channel": self.name, "payload": TEXT})
             invalid = self.add_invalid()
             self.add_erasable()
@@ -330,7 +330,7 @@ class Readers(Gated):
 
     def test_a_cancelled_read_loses_no_message(self) -> None:
         async def main() -> Data:
-            async with aio.Client(key=KEY) as client, await client.subscribe(self.name) as messages:
+            async with aio.Client(key=KEY) as client, await client.subscribe(self.name, live=True) as messages:
                 self.fill(BYTES, "last")
                 while True:
                     with suppress(asyncio.TimeoutError):

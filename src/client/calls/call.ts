@@ -35,6 +35,8 @@ export type Call = {
   batch: number
   /** Whether the caller has got its answer or error. */
   settled: boolean
+  /** While this is true, the call is not sent, but its deadline runs. */
+  isHeld?: boolean
   /**
    * Whether it gets a batch to itself: on request, as a long poll, or because a batch with it has failed as a whole.
    */

@@ -47,6 +47,8 @@ export type Requests = {
    * one write under way at a time, so what follows an earlier write of the same event waits for the next tick.
    */
   flush(): void
+  /** Calls that add messages, and are made from now on, are not sent before `ready` has settled. */
+  holdMessages(ready: Promise<void>): void
   /** Whether there is a connection to any broker. */
   isConnected(): boolean
   /** Accepts no more calls, ends the long polls, gives the other calls `graceMs`, and disconnects. */
@@ -59,6 +61,7 @@ const SWEEP_MS = 50
 /** A sweep visits every call. If more than this many are pending, and all are long polls, most sweeps are skipped. */
 const MANY_LONG_POLLS = 200
 const SWEEP_ONE_IN = 8
+const ADDS_MESSAGES: ReadonlySet<string> = new Set(['publish', 'message', 'enqueue'])
 /** The most calls of one client that may wait for an answer. Further calls fail at once. */
 export const MAX_PENDING = 100_000
 export const tooManyError = (): CallError =>
@@ -148,8 +151,16 @@ export function createRequests<Large extends LargeCalls>(
     schedule.settled()
   }
   let closed = false
+  /** Settles when all promises that `holdMessages` has got so far have settled. */
+  let hold: Promise<void> | null = null
   return {
     large,
+    holdMessages(ready) {
+      const own = Promise.allSettled([hold, ready]).then(() => {
+        if (hold === own) hold = null
+      })
+      hold = own
+    },
     call(service, data, options) {
       if (options?.signal?.aborted) return Promise.reject(options.signal.reason)
       return closed ? Promise.reject(closedError()) : start(service, data, options)
@@ -205,6 +216,13 @@ export function createRequests<Large extends LargeCalls>(
         options,
         resolve,
         reject,
+      }
+      if (hold !== null && ADDS_MESSAGES.has(service)) {
+        call.isHeld = true
+        void hold.then(() => {
+          call.isHeld = false
+          if (!call.settled) schedule.added()
+        })
       }
       table.add(call)
       schedule.added()

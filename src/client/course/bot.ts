@@ -129,7 +129,8 @@ async function callUntilAnswered(options: BotOptions, service: string, data: Dat
 }
 
 async function listen(options: BotOptions, topic: string, logReceived: (publication: Data) => void): Promise<void> {
-  const subscription = options.client.subscribe(topic, { signal: options.signal })
+  // The course demands that bots receive their messages from the proxy.
+  const subscription = options.client.subscribe(topic, { live: true, signal: options.signal })
   options.logger.tell('info', 'subscribed', { topic })
   for await (const publication of subscription) logReceived(publication)
 }

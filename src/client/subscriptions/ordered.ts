@@ -1,5 +1,5 @@
 /**
- * Implements subscriptions with the option `from`, which deliver every message after a position once, in order, and
+ * Implements the usual subscriptions, which deliver every message after a position once, in order, and
  * without gaps. The messages are read from the service `history`, one page at a time, at the reader's pace. All servers
  * store the same sequence of messages, or a prefix of it, so each page continues exactly where the last one ended,
  * whichever server answers. If the next messages have expired, the subscription ends with that error.
@@ -80,6 +80,17 @@ export function subscribeOrdered(
     }),
   }
 }
+
+/** Adds the remedy to the refusal of a name that has no readable history, but on which a proxy may publish. */
+export const suggestingLive =
+  (ask: OrderedContext['ask']): OrderedContext['ask'] =>
+  (data, signal) =>
+    ask(data, signal).catch((error) => {
+      const codes = data.user === undefined ? ['unknown_channel'] : ['unknown_user', 'unauthorised']
+      if (data.after !== undefined || !(error instanceof CallError) || !codes.includes(error.code)) throw error
+      const remedy = 'a subscription reads stored messages, unless you pass live: true, which may skip some'
+      throw new CallError(error.code, `${error.description}; ${remedy}`, false, error.reason)
+    })
 
 /** Yields all items from the first page on. Ends when `ended` is aborted, and aborts it when it ends. */
 async function* follow(

@@ -142,8 +142,7 @@ export async function beginExperiment(
     },
     /** Subscribes until the experiment ends. @returns a list that grows with each of the experiment's messages */
     async listen(from?: number): Promise<Publication[]> {
-      const subscription =
-        from === undefined ? client.subscribe(CHANNEL, { signal }) : client.subscribe(CHANNEL, { from, signal })
+      const subscription = client.subscribe(CHANNEL, from === undefined ? { live: true, signal } : { from, signal })
       const heard: Publication[] = []
       const collect = async (): Promise<void> => {
         for await (const item of subscription as AsyncIterable<Publication>)

@@ -146,7 +146,7 @@ for (const { delay_ms: delayMs, hours } of CASES.failures)
 for (const { stored, given } of CASES.spellings)
   test(`a subscription takes another spelling of ${stored}`, async () => {
     await client.call('channel', { channel: stored })
-    const messages = client.subscribe(given, { signal: AbortSignal.timeout(60_000) })
+    const messages = client.subscribe(given, { live: true, signal: AbortSignal.timeout(60_000) })
     await messages.ready
     await client.call('publish', { channel: given, payload: 1 })
     assert.equal((await messages[Symbol.asyncIterator]().next()).value?.channel, stored)
@@ -163,7 +163,7 @@ for (const endpoint of CASES.endpoints)
     const other = connect({ broker: at(cluster.config.brokerUrls), proxy: [at(cluster.config.proxyOutUrls)] })
     t.after(() => other.close())
     assert.ok('users' in (await other.call('users', {})))
-    await other.subscribe('news', { signal: AbortSignal.timeout(60_000) }).ready
+    await other.subscribe('news', { live: true, signal: AbortSignal.timeout(60_000) }).ready
   })
 
 test('workflows and stops', { concurrency: true }, async (t) => {

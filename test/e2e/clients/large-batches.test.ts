@@ -25,7 +25,7 @@ before(async () => {
   for (const channel of CHANNELS) await prepareChat(ask, channel, ['ana'])
   token = (await ask('login', { user: 'inês', password: 'hush-hush one' })).token
   assert.equal(typeof token, 'string')
-  for (const subscription of CHANNELS.map((channel) => client.subscribe(channel))) {
+  for (const subscription of CHANNELS.map((channel) => client.subscribe(channel, { live: true }))) {
     await subscription.ready
     void (async () => {
       for await (const publication of subscription) heard.push(publication)

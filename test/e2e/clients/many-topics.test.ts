@@ -101,7 +101,7 @@ test('a subscription with another spelling receives the existing channel', async
   await create(['baião', 'xote'])
   const client = reader(t)
   const names = ['baião'.normalize('NFD'), 'xote ']
-  const subscriptions = names.map((name) => client.subscribe(name))
+  const subscriptions = names.map((name) => client.subscribe(name, { live: true }))
   await Promise.all(subscriptions.map(({ ready }) => ready))
   const heard = subscriptions.map(collect)
   for (const name of names) await publish(name, 'oi')
@@ -110,7 +110,7 @@ test('a subscription with another spelling receives the existing channel', async
 
 test('with the settings, a plain subscriber gets an envelope and seconds, and the library gets milliseconds', async (t) => {
   const messages = await plainSubscriber(t, '')
-  const live = reader(t).subscribe('samba')
+  const live = reader(t).subscribe('samba', { live: true })
   await live.ready
   await publish('samba', 'to all')
   await writer.call('message', { src: 'ana', dst: 'ana', message: 'to one' })
@@ -146,7 +146,7 @@ test('1,200 subscriptions made at once are active when they are ready, and take 
   const names = namesOf('burst', 1200)
   await create(names)
   const client = reader(t)
-  const subscriptions = names.map((name) => client.subscribe(name))
+  const subscriptions = names.map((name) => client.subscribe(name, { live: true }))
   const heard = subscriptions.map(collect)
   await Promise.all(subscriptions.map(({ ready }) => ready))
   await Promise.all(names.toReversed().map((name) => publish(name, 'oi')))
@@ -167,7 +167,9 @@ test('the subscriber in Python serves 3,000 topics', { skip: pythonIsMissing() }
 test('100,000 topics are served after a restart of each server and of the proxy', async (t) => {
   const client = reader(t)
   const names = namesOf('topic', 100_000)
-  const subscriptions = new Map<string, Subscription>(names.map((name) => [name, client.subscribe(name)]))
+  const subscriptions = new Map<string, Subscription>(
+    names.map((name) => [name, client.subscribe(name, { live: true })]),
+  )
   await Promise.all([...subscriptions.values()].map(({ ready }) => ready))
   const chosen = new Set<string>()
   while (chosen.size < 1000) chosen.add(names[randomInt(names.length)]!)
@@ -183,7 +185,7 @@ test('100,000 topics are served after a restart of each server and of the proxy'
   await assertServed(heard, 'after the servers')
   await restart('proxy')
   // This subscription is confirmed after all that the client repeats, and it is one more than the proxy counts.
-  const further = client.subscribe('samba')
+  const further = client.subscribe('samba', { live: true })
   await further.ready
   await assertServed(heard.set('samba', collect(further)), 'after the proxy')
   assertPeaks(cluster, 512)

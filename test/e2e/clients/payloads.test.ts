@@ -133,7 +133,7 @@ test('a program gets the values that it sent, live and from the history', async 
   ])
   const payloads = [null, 'a', -(2n ** 53n) - 1n, odd, { at: new Date(5), raw: Buffer.of(255), n: 2 ** 53 - 1 }]
   const sent = [...payloads, ...payloads, ...payloads, ...payloads]
-  const live = client.subscribe('values')
+  const live = client.subscribe('values', { live: true })
   await live.ready
   const calls = [...sent, `${'a'.repeat(60)}\ud800`].map((payload) =>
     client.call('publish', { channel: 'values', payload }),
@@ -151,7 +151,7 @@ test('a program gets the values that it sent, live and from the history', async 
 
 test('the payloads that are longest in MessagePack reach subscribers and readers', async () => {
   const payload = Array(65_000).fill(0.5)
-  const subscriptions = [client.subscribe('floats'), client.subscribe('floats', { from: 0 })]
+  const subscriptions = [client.subscribe('floats', { live: true }), client.subscribe('floats', { from: 0 })]
   await subscriptions[0]!.ready
   for (let sent = 0; sent < 2; sent++) await client.call('publish', { channel: 'floats', payload })
   assert.equal((await client.call('history', { channel: 'floats' })).items.length, 1)

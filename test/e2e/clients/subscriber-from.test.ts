@@ -124,3 +124,22 @@ test('subscribers get every event once and in order while servers, proxy and bro
   await reading.close()
   await Promise.all([all.done, tail.done, direct.done])
 })
+
+test('a subscription without options skips nothing, even without its proxy or a wait for `ready`', async (t) => {
+  const cluster = await startCluster()
+  t.after(() => cluster.stop())
+  await cluster.ready
+  const client = connect({ broker: cluster.config.brokerUrls, proxy: 'tcp://127.0.0.1:9' })
+  t.after(() => client.close(0))
+  await client.queue('prices').set()
+  await client.call('publish', { channel: 'prices', payload: 'old' })
+  for (let price = 0; price < 10; price++) {
+    const messages = client.subscribe('prices', { signal: AbortSignal.timeout(CATCH_UP_MS) })
+    await (price % 2 === 0
+      ? client.call('publish', { channel: 'prices', payload: price })
+      : client.queue('prices').add(price))
+    assert.equal((await messages[Symbol.asyncIterator]().next()).value?.payload, price)
+    messages.close()
+  }
+  await assert.rejects(client.subscribe('nowhere').ready, { code: 'unknown_channel', description: /live: true/ })
+})

@@ -133,12 +133,10 @@ test('tail reports when the proxy is gone, and when it is back', async () => {
   await tail.printed('listening to choro')
   cluster.kill('proxy', 'SIGSTOP')
   await tail.printed(/compasso: the proxy at tcp:\S+ does not answer any more — waiting\n/)
+  await done('publish choro meanwhile --user rui')
+  await tail.printed('rui: meanwhile')
   cluster.kill('proxy', 'SIGCONT')
   await tail.printed('compasso: the proxy is back')
-  await waitFor(async () => {
-    await done('publish choro again --user rui')
-    return tail.out().includes('rui: again')
-  }, 'what is said then')
   // The launcher starts it again at once.
   const told = tail.errors().length
   cluster.kill('proxy')

@@ -92,7 +92,7 @@ test('while the proxy is down, publish is answered OK; subscribers continue when
   const { cluster, client, ask } = await start(t)
   await prepareChat(ask, 'samba', ['ana'])
   const received = new Set<unknown>()
-  const subscription = client.subscribe('samba')
+  const subscription = client.subscribe('samba', { live: true })
   void (async () => {
     for await (const { message } of subscription) received.add(message)
   })()

@@ -57,7 +57,8 @@ test('single links are cut: from a server to ref, to the broker, to the proxy, a
   // The link to the proxy has no heartbeats, so a new subscription provides the traffic.
   const listener = connect({ broker: cluster.config.brokerUrls, proxy: cluster.config.proxyOutUrls })
   t.after(() => listener.close(0))
-  const subscribed = (): Promise<unknown> => Promise.all([listener.subscribe('news').ready, trial.load.more(20)])
+  const subscribed = (): Promise<unknown> =>
+    Promise.all([listener.subscribe('news', { live: true }).ready, trial.load.more(20)])
   held.push(await cutWhile(trial, between('server-1', ['proxy']), subscribed))
   for (const other of ['broker', 'server-3']) held.push(await cutWhile(trial, between('server-1', [other])))
   t.diagnostic(`held back: ${held.join(', ')}`)

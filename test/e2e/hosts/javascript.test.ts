@@ -44,7 +44,7 @@ const JEST_TEST = `const library = require('compasso-client')
 
   test('values of both realms arrive', async () => {
     await queue.set(outside({ attempts: 1 }))
-    const live = client.subscribe(queue.name)
+    const live = client.subscribe(queue.name, { live: true })
     await live.ready
     queue.work({ concurrency: 4 }, async (job) => outside(job.payload))
     const value = { at: new Date(5), bytes: Buffer.of(1), map: new Map([[1, {}]]), list: [2n ** 60n] }

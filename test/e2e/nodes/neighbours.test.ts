@@ -87,7 +87,7 @@ test('connections on any port leave the store its descriptors', { skip: process.
   t.after(() => client.close(0))
   await client.call('channel', { channel: 'chat' })
   await client.call('login', { user: 'ana' })
-  const subscription = client.subscribe('chat')
+  const subscription = client.subscribe('chat', { live: true })
   await subscription.ready
   const amqp = (await amqplib.connect(node.amqp)).on('error', () => {})
   const channel = await amqp.createConfirmChannel()
@@ -178,7 +178,7 @@ test("under a high limit, the proxy's ports move behind a relay before the descr
   t.after(() => client.close(0))
   await client.call('channel', { channel: 'chat' })
   await client.call('login', { user: 'ana' })
-  const subscription = client.subscribe('chat')
+  const subscription = client.subscribe('chat', { live: true })
   await subscription.ready
   await client.call('publish', { user: 'ana', channel: 'chat', message: 'still here' })
   assert.match(JSON.stringify((await subscription[Symbol.asyncIterator]().next()).value), /still here/)
@@ -211,13 +211,13 @@ test('behind the relay of a low limit, subscribers go on when a key is removed',
   const [kept, removed] = [await clientOf('kept'), await clientOf('removed')]
   await kept.call('channel', { channel: 'chat' })
   await kept.call('login', { user: 'ana' })
-  await removed.subscribe('chat').ready
+  await removed.subscribe('chat', { live: true }).ready
   await succeeds(['keys', 'remove', 'removed'], node.env)
   await waitFor(
     () => /refused 127\.0\.0\.7 at the port for subscribers: key .* was removed/.test(node.log()),
     () => node.log(),
   )
-  const subscription = kept.subscribe('chat')
+  const subscription = kept.subscribe('chat', { live: true })
   await subscription.ready
   await kept.call('publish', { user: 'ana', channel: 'chat', message: 'still here' })
   assert.match(JSON.stringify((await subscription[Symbol.asyncIterator]().next()).value), /still here/)

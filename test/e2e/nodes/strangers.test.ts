@@ -146,7 +146,7 @@ async function rehearse(t: TestContext, engine: TestEngine): Promise<void> {
       client.call('publish', { user: 'ana', channel: 'news', message }, PATIENT)
     const tail = startCommand(['tail', 'news'], staging.env)
     t.after(() => tail.child.kill())
-    const news = real.subscribe('news')
+    const news = real.subscribe('news', { live: true })
     await news.ready
     await waitFor(() => publish(trial, 'of staging').then(() => tail.out().includes('of staging')), 'tail', 60_000, 300)
     await publish(real, 'of production')

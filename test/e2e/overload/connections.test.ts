@@ -55,7 +55,7 @@ test('a proxy works with two thousand idle subscribers', async (t) => {
     const source = publisher(ports.in, atEnd)
     const open = () => openPeer({ port: ports.out, kind: 'SUB', topic: 'nobody writes here' })
     const peers = await openMany(IDLE, open, atEnd)
-    const messages = collect(subscriber(ports.out, atEnd).subscribe('samba'))
+    const messages = collect(subscriber(ports.out, atEnd).subscribe('samba', { live: true }))
     await publishUntil(
       source,
       () => ['samba', encode(publication('1', 'one'))],

@@ -54,7 +54,7 @@ test('garbage to publishers and subscribers does not break a subscription', asyn
   await client.call('login', { user: 'ana' })
   await client.call('channel', { channel: 'noisy' })
   const received: unknown[] = []
-  const subscription = client.subscribe('noisy')
+  const subscription = client.subscribe('noisy', { live: true })
   void (async () => {
     for await (const { message } of subscription) received.push(message)
   })()

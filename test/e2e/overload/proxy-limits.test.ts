@@ -14,7 +14,7 @@ test('garbage on both sides is dropped, and the proxy goes on', async () => {
     const { ports, proxy } = await startProxy(atEnd)
     const source = publisher(ports.in, atEnd)
     const client = subscriber(ports.out, atEnd)
-    const subscription = client.subscribe('samba')
+    const subscription = client.subscribe('samba', { live: true })
     const messages = collect(subscription)
     await publishUntil(
       source,
@@ -64,7 +64,7 @@ test('a subscriber that does not read does not delay the others', async () => {
     lazy.connect(local(ports.out))
     lazy.subscribe('samba')
     const client = subscriber(ports.out, atEnd)
-    const subscription = client.subscribe('samba')
+    const subscription = client.subscribe('samba', { live: true })
     const messages = collect(subscription)
     await publishUntil(
       source,

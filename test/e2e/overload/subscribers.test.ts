@@ -64,7 +64,7 @@ test('stalled subscribers do not affect the others, and one that resumes finds t
     const client = connect({ broker: `tcp://127.0.0.1:${brokerPort}`, proxy })
     atEnd(() => client.close(0))
     await prepareChat(retrying(client), 'samba', ['ana'])
-    const subscription = client.subscribe('samba')
+    const subscription = client.subscribe('samba', { live: true })
     await subscription.ready
     const good = collect(subscription)
     const stopped = await subscriberProcess(proxy, atEnd)

@@ -10,8 +10,8 @@ test('publications reach subscribers of the whole topic, also from arrays, in or
     const { ports, proxy } = await startProxy(atEnd)
     const source = publisher(ports.in, atEnd)
     const client = subscriber(ports.out, atEnd)
-    const ana = client.subscribe('ana')
-    const anabela = client.subscribe('anabela')
+    const ana = client.subscribe('ana', { live: true })
+    const anabela = client.subscribe('anabela', { live: true })
     const toAna = collect(ana)
     const toAnabela = collect(anabela)
     await ana.ready
@@ -39,7 +39,7 @@ test('each new subscription becomes ready and receives its publications', async 
     const { ports } = await startProxy(atEnd)
     const source = publisher(ports.in, atEnd)
     const client = subscriber(ports.out, atEnd)
-    const warm = client.subscribe('warm')
+    const warm = client.subscribe('warm', { live: true })
     const warmed = collect(warm)
     await publishUntil(
       source,
@@ -47,7 +47,7 @@ test('each new subscription becomes ready and receives its publications', async 
       () => warmed.length > 0,
     )
     for (let i = 0; i < 20; i++) {
-      const subscription = client.subscribe(`topic-${i}`)
+      const subscription = client.subscribe(`topic-${i}`, { live: true })
       const messages = collect(subscription)
       await subscription.ready
       await publishUntil(
@@ -74,7 +74,7 @@ test('a subscriber that did not ask for a welcome message gets none', async () =
       for await (const [topic, body] of plain) received.push(`${topic} ${body?.length}`)
     })()
     const client = subscriber(ports.out, atEnd)
-    await client.subscribe('samba').ready
+    await client.subscribe('samba', { live: true }).ready
     await publishUntil(
       source,
       () => ['samba', 'x'],
@@ -89,7 +89,7 @@ test('subscriptions survive a restart of the proxy', async () => {
     const { ports, proxy } = await startProxy(atEnd)
     const source = publisher(ports.in, atEnd)
     const client = subscriber(ports.out, atEnd)
-    const subscription = client.subscribe('samba')
+    const subscription = client.subscribe('samba', { live: true })
     const messages = collect(subscription)
     await publishUntil(
       source,

@@ -24,7 +24,7 @@ test('a handover shows in the reads, the files and the history, and its repeated
     const { n, lease, lease_ms } = await client.call('enqueue', request, { id: 'handover' })
     return { n, lease, lease_ms }
   }
-  const heard = client.subscribe(queue)
+  const heard = client.subscribe(queue, { live: true })
   await heard.ready
   const first = await hand()
   const { n } = first

@@ -110,7 +110,7 @@ test('a rogue server at the broker gets no request', async (t) => {
 
 test('a forged publication reaches no subscriber', async (t) => {
   const url = cluster.config.proxyInUrls[0]!
-  const heard = collect(client.subscribe('samba'))
+  const heard = collect(client.subscribe('samba', { live: true }))
   for (const key of KEYS) {
     const socket = createSocket('xpub')
     t.after(() => socket.close())

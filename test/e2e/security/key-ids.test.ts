@@ -115,7 +115,7 @@ for (const length of [1, 100])
   test(`a subscriber hears both keys' batches of ${length}`, async () => {
     const channel = `news${length}`
     await clients[0]!.call('channel', { channel })
-    const messages = clients[0]!.subscribe(channel, { signal: AbortSignal.timeout(60_000) })
+    const messages = clients[0]!.subscribe(channel, { live: true, signal: AbortSignal.timeout(60_000) })
     await messages.ready
     const ids = Array.from({ length }, (_, index) => `${channel}-${index}`.padEnd(64, 'x'))
     const publish = (key: number, id: string) =>

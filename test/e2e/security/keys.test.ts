@@ -84,7 +84,10 @@ test('the Python of docs/reference/access.md gets an answer', { skip: pythonIsMi
 test('a removed key loses its open connections, and the others go on', async (t) => {
   const [ana, rui] = [connectAs(t, 'ana'), connectAs(t, 'rui')]
   await prepareChat(retrying(rui), 'samba', ['ana'])
-  const [heardByAna, heardByRui] = [collect(ana.subscribe('samba')), collect(rui.subscribe('samba'))]
+  const [heardByAna, heardByRui] = [
+    collect(ana.subscribe('samba', { live: true })),
+    collect(rui.subscribe('samba', { live: true })),
+  ]
   const sayUntil = (message: string, isHeard: () => boolean) =>
     waitFor(() => retrying(ana)('publish', { user: 'ana', channel: 'samba', message }).then(isHeard), message)
   await sayUntil('before', () => heardByAna.length > 0 && heardByRui.length > 0)
@@ -138,7 +141,7 @@ test('broker, proxy and a server restart under load, and 400 connections repeat 
   const users = ['writer-1', 'writer-2', 'writer-3', 'writer-4']
   const call = retrying(clients[0]!)
   await prepareChat(call, 'load', users)
-  const heard = clients.map((client) => collect(client.subscribe('samba')))
+  const heard = clients.map((client) => collect(client.subscribe('samba', { live: true })))
   const reachAll = async (message: string): Promise<void> => {
     await Promise.all(clients.map((client) => client.call('info', {}, { deadlineMs: 60_000 })))
     await waitFor(async () => {

@@ -102,7 +102,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       void (async () => {
         for await (const frames of spy) seen += frames.join()
       })()
-      const inbox = owner.subscribe({ user: 'rita' })
+      const inbox = owner.subscribe({ user: 'rita' }, { live: true })
       await inbox.ready
       await waitFor(async () => {
         await retrying(owner)('message', { src: 'rita', dst: 'rui', message: 'secret sent' })

@@ -154,11 +154,14 @@ const firstOf = async (subscription: AsyncIterable<Data>): Promise<unknown> => {
 test('a limited key follows a channel that it may read, and nothing else', async (t) => {
   const follower = connectAs(t, 'follower', { read: ['emails'] })
   // The client learns only now that its key is limited.
-  const early = [follower.subscribe('emails'), follower.subscribe('emails', { from: 'last' })]
-  const [other, messages] = [follower.subscribe('payroll'), follower.subscribe({ user: 'ana' })]
+  const early = [follower.subscribe('emails', { live: true }), follower.subscribe('emails', { from: 'last' })]
+  const [other, messages] = [
+    follower.subscribe('payroll', { live: true }),
+    follower.subscribe({ user: 'ana' }, { live: true }),
+  ]
   await assert.rejects(other.ready, NO_RIGHT)
   await assert.rejects(firstOf(messages), NO_RIGHT)
-  const subscriptions = [...early, follower.subscribe('emails')]
+  const subscriptions = [...early, follower.subscribe('emails', { live: true })]
   await Promise.all(subscriptions.map(({ ready }) => ready))
   await operator.call('publish', { user: 'ana', channel: 'emails', message: 'olá' })
   assert.deepEqual(await Promise.all(subscriptions.map(firstOf)), ['olá', 'olá', 'olá'])
@@ -174,6 +177,19 @@ test('tail goes on when its key is limited, and ends when that loses the right',
   await waitFor(() => publish().then(() => tail.out().includes('still here')), 'a message')
   await asOperator('keys', 'set', 'tailer', '--read', 'other')
   assert.match((await tail.ended).errors, /key tailer lacks the right --read for "emails"/)
+})
+
+test('tail of all channels shows a limited key those that it may read, also new ones', async (t) => {
+  await operator.call('channel', { channel: 'seen.old' })
+  await operator.call('publish', { channel: 'seen.old', payload: 'before' })
+  const rights = { send: [], work: [], read: ['seen.*'], manage: [] }
+  const tail = startCommand(['tail'], { KEY_FILE: makeKey(cluster.config, 'all-tailer', rights) })
+  t.after(() => tail.child.kill('SIGKILL'))
+  await tail.printed('listening to all channels')
+  await operator.call('channel', { channel: 'seen.new' })
+  for (const channel of ['seen.old', 'seen.new']) await operator.call('publish', { channel, payload: `in ${channel}` })
+  for (const text of ['in seen.old', 'in seen.new']) await tail.printed(text)
+  assert.doesNotMatch(tail.out(), /before/)
 })
 
 test('a follow-up without the right kills only its own job', async (t) => {
@@ -200,7 +216,7 @@ try:
     client.result("snakes", ${n}, deadline_ms=30_000)
 except compasso.CallError as error:
     print(error)
-with client.subscribe("snakes") as subscription:
+with client.subscribe("snakes", live=True) as subscription:
     client.call("publish", {"user": "ana", "channel": "snakes", "message": "hiss"})
     print(next(subscription)["message"])
 try:
@@ -217,7 +233,7 @@ test('a subscription in Python goes on when its key is limited', { skip: package
 sys.path.insert(0, ${JSON.stringify(join(CHECKOUT, 'clients/python'))})
 import compasso
 client = compasso.Client(key=${JSON.stringify(key)})
-with client.subscribe("orders.new") as subscription:
+with client.subscribe("orders.new", live=True) as subscription:
     client.call("channel", {"channel": "adder-listens"})
     print(next(subscription)["message"])`
   let ended: { stdout: string; stderr: string } | undefined
@@ -313,7 +329,7 @@ test('a key learns its rights, and following a channel is no refusal', async (t)
   const polite = connectAs(t, 'polite', rights)
   assert.deepEqual((await polite.call('key:rights', {})).rights, rights)
   assert.equal((await operator.call('key:rights', {})).rights, null)
-  await polite.subscribe('emails').ready
+  await polite.subscribe('emails', { live: true }).ready
   assert.doesNotMatch(audited('key_refused').join(), /is limited/)
   assert.deepEqual(
     audited('right_refused').filter((line) => line.includes('key polite')),
@@ -372,7 +388,7 @@ test('large values need only the usual rights, and reach live and ordered subscr
     connectAs(t, `large-${right}`, { [right]: [name] }),
   )
   await operator.queue(name).set()
-  const subscriptions = [operator.subscribe(name), reader!.subscribe(name, { from: 'last' })]
+  const subscriptions = [operator.subscribe(name, { live: true }), reader!.subscribe(name, { from: 'last' })]
   await Promise.all(subscriptions.map(({ ready }) => ready))
   await assert.rejects(reader!.queue(name).add(payload), NO_RIGHT)
   const { n } = await sender!.queue(name).add(payload)

@@ -90,7 +90,7 @@ async function whileConnected(operator: Client): Promise<void> {
   const warnings = hosts.map((): string[] => [])
   const clients = hosts.map((host, index) => connectTo(host, file, warnings[index]))
   await untilAll(clients, 'payroll', 'OK')
-  await Promise.all(clients.map((client) => client.subscribe('orders').ready))
+  await Promise.all(clients.map((client) => client.subscribe('orders', { live: true }).ready))
   for (const list of warnings) list.length = 0
   const atProxies = waitFor(
     () => warnings.every((list) => list.includes('a proxy refused the key')),

@@ -1,7 +1,7 @@
 /** Following all channels: the cases that a healthy cluster does not produce. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { followAll } from '../../../src/cli/commands/tail/follow.ts'
+import { followEach } from '../../../src/cli/commands/tail/follow.ts'
 import { CallError, type Client, type Data } from '../../../src/client/client.ts'
 
 /** Subscriptions give what is in `events`, or fail where that is an error; then they wait for the signal. */
@@ -26,9 +26,9 @@ function clientWith(events: Record<string, Data[] | CallError>): Client {
 test('all channels are followed until the signal aborts', async () => {
   const ending = new AbortController()
   const seen: unknown[] = []
-  await followAll({
+  await followEach({
     client: clientWith({ a: [{ message: 'one' }], b: [{ message: 'two' }] }),
-    from: undefined,
+    from: 'last',
     show: ({ message }) => {
       seen.push(message)
     },
@@ -41,9 +41,9 @@ test('all channels are followed until the signal aborts', async () => {
 test('a channel that cannot be followed is reported without waiting for the others', async () => {
   const refused = new CallError('internal', 'no', false)
   let ready = 0
-  const following = followAll({
+  const following = followEach({
     client: clientWith({ a: [], b: refused }),
-    from: undefined,
+    from: 'last',
     show: () => {},
     onReady: () => {
       ready++

@@ -111,6 +111,7 @@ test('an invalid subscription is refused', async () => {
   const client = connect({ broker: 'tcp://127.0.0.1:9', proxy: 'tcp://127.0.0.1:9' })
   for (const from of [-1, 1.5, Number.NaN, 'first' as 'last', '3' as unknown as number])
     assert.throws(() => client.subscribe('samba', { from }), /^TypeError: from must be/)
+  assert.throws(() => client.subscribe('samba', { from: 0, live: true } as never), /^TypeError: .* give from or live/)
   assert.throws(() => client.subscribe({} as { user: string }), /^TypeError: subscribe needs/)
   const ended = client.subscribe('samba', { signal: AbortSignal.abort() })
   await ended.ready

@@ -26,7 +26,7 @@ async function use(client: Client, round: number, closes: boolean): Promise<void
   const roundAbort = new AbortController()
   for (let i = 0; i < 100; i++) {
     const channel = `channel-${round}-${i}`
-    const live = client.subscribe(channel, { signal: program.signal })
+    const live = client.subscribe(channel, { live: true, signal: program.signal })
     if (i % 2 === 0 || !closes) live.close()
     void (async () => {
       for await (const _ of live) break

@@ -64,9 +64,10 @@ class Client(BaseClient):
         user: str | None = None,
         token: str | None = None,
         from_: int | Literal["last"] | None = None,
+        live: bool = False,
     ) -> Subscription:
         """Subscribes to a channel, or to the direct messages to `user`. Returns when the subscription is active."""
-        subscription = self._subscription(Subscription, channel, user, token, from_)
+        subscription = self._subscription(Subscription, channel, user, token, from_, live)
         try:
             if await anext(subscription, None) is None:
                 raise CallError("closed", "the client is closed")

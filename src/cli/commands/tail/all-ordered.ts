@@ -37,7 +37,7 @@ export async function followAllOrdered(
   const listen = async (channel: string): Promise<void> => {
     if (heard.has(channel) || heard.size >= MAX_SIGNALS) return
     heard.add(channel)
-    for await (const _ of client.subscribe(channel, { signal })) bell.ring()
+    for await (const _ of client.subscribe(channel, { live: true, signal })) bell.ring()
   }
   try {
     let page = await (from === 'last' ? readNewest(reading, '', signal) : pageAfter(from))

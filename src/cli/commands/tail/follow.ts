@@ -1,6 +1,6 @@
 /** Follows the messages of one channel, of all channels, or to a user. */
 
-import type { Client, Data, Subscription } from '../../../client/client.ts'
+import type { Client, Data, OfUser } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { endedBy, pause } from '../../../platform/base/waiting.ts'
@@ -15,8 +15,8 @@ import { namesAfter, storedName } from '../../names.ts'
 import { say } from '../../terminal/output.ts'
 import { followAllOrdered } from './all-ordered.ts'
 
-/** The start: a position, or `last` for the newest message; both without gaps. Undefined: live, and messages may be lost. */
-export type From = number | 'last' | undefined
+/** The start: a position, or `last` for the newest message. */
+export type From = number | 'last'
 
 export type Follow = {
   client: Client
@@ -38,7 +38,7 @@ export async function followChannel(follow: Follow, typed: string): Promise<void
     throw new Failure(
       `there is no channel ${JSON.stringify(typed)} — ${commandName()} channels lists all channels, ${commandName()} channel NAME creates one`,
     )
-  await read(follow, subscribe(follow, channel, follow.from), follow.onReady)
+  await read(follow, channel)
 }
 
 /** Follows the direct messages to a user until the signal is aborted. @throws {Failure} if the user does not exist */
@@ -46,76 +46,58 @@ export async function followUser(follow: Follow, typed: string): Promise<void> {
   const user = await storedName(follow.client, 'users', typed)
   if (user === null)
     throw new Failure(`there is no user ${JSON.stringify(typed)} — ${commandName()} users lists all users`)
-  await read(follow, subscribe(follow, { user }, follow.from), follow.onReady)
+  await read(follow, { user })
 }
 
 /** The interval between two searches for new channels. */
 const LOOK_MS = 2000
 
-/** Follows all channels until the signal is aborted. A channel that is created later is followed from its first message. */
+/** Follows all channels that the key may read, including those that are created later, until the signal is aborted. */
 export async function followAll(follow: Follow): Promise<void> {
-  if (follow.from !== undefined) return followAllOrdered(follow, follow.from)
+  return (await ownRights(follow.client)) === null ? followAllOrdered(follow, follow.from) : followEach(follow)
+}
+
+/** Follows each channel by a subscription of its own, for a limited key, which may not read `publications`. */
+export async function followEach(follow: Follow): Promise<void> {
   const { client, signal } = follow
   const followed = new Set<string>()
   const ended = endedBy(signal)
   let failure: unknown = null
   const add = (channel: string, from: From): Promise<void> =>
-    new Promise((resolve) => {
+    new Promise((onReady) => {
       followed.add(channel)
-      const subscription = subscribe({ ...follow, signal: ended.signal }, channel, from)
-      read(follow, subscription, resolve)
+      read({ ...follow, from, onReady, signal: ended.signal }, channel)
         .catch((error) => {
-          if (error instanceof CallError && error.code === 'unknown_channel') return void followed.delete(channel)
+          const code = error instanceof CallError ? error.code : null
+          if (code === 'unknown_channel') return void followed.delete(channel)
+          if (code === 'expired') {
+            say(`some messages of ${JSON.stringify(channel)} have expired, and are not shown`)
+            return add(channel, 0)
+          }
           failure ??= error
-          ended.abort()
+          return ended.abort()
         })
         // If following fails, the others do not wait for it.
-        .finally(resolve)
+        .finally(onReady)
     })
-  // A channel that a search does not find has no message up to this position, so nobody has to scan the file before it.
-  let position = (await newestPosition(client)) ?? 0
   const first = await namesAfter(client, 'channels')
   let { last } = first
-  if (first.stale === true) position = 0
-  await Promise.all(first.names.map((channel) => add(channel, undefined)))
+  await Promise.all(first.names.map((channel) => add(channel, follow.from)))
   if (!ended.signal.aborted) follow.onReady()
   while (!ended.signal.aborted) {
     await pause(LOOK_MS, ended.signal)
     if (ended.signal.aborted) break
-    const newest = await newestPosition(client)
     const found = await namesOrNone(client, last)
-    for (const channel of found.names) if (!followed.has(channel)) void add(channel, position)
+    for (const channel of found.names) if (!followed.has(channel)) void add(channel, 0)
     last = found.last
-    if (found.stale !== true) position = newest ?? position
   }
   if (failure !== null) throw failure
 }
 
-function subscribe({ client, signal }: Follow, of: string | { user: string }, from: From): Subscription {
-  return client.subscribe(of, from === undefined ? { signal } : { from, signal })
-}
-
-async function read(follow: Follow, subscription: Subscription, onReady: () => void): Promise<void> {
+async function read({ client, from, signal, show, onReady }: Follow, of: string | OfUser): Promise<void> {
+  const subscription = client.subscribe(of, { from, signal })
   subscription.ready.then(onReady, () => {})
-  let missed = 0
-  for await (const event of subscription) {
-    await follow.show(event)
-    if (subscription.missed === missed) continue
-    say(
-      `${subscription.missed - missed} messages were dropped because they came faster than they were read — see ${commandName()} history`,
-    )
-    missed = subscription.missed
-  }
-}
-
-/** Null if the cluster cannot tell. */
-async function newestPosition(client: Client): Promise<number | null> {
-  try {
-    return (await client.call('publications', { limit: 1 })).position
-  } catch (error) {
-    if (error instanceof CallError) return null
-    throw error
-  }
+  for await (const event of subscription) await show(event)
 }
 
 /** The channels that were created after `last`; none if the cluster cannot answer now. */
@@ -132,7 +114,7 @@ async function namesOrNone(client: Client, last: string | null): ReturnType<type
 
 const WATCH_MS = 3000
 
-/** Reports when the proxy stops answering, and when it is back: in between, no messages arrive. */
+/** Reports when the proxy stops answering, and when it is back. In between, messages arrive late. */
 export async function watchProxy(signal: AbortSignal): Promise<void> {
   const config = loadConfig()
   const { proxyOutUrls } = config

@@ -16,16 +16,14 @@ type Options = { user?: string; from?: number | 'last'; json?: true }
 const HELP = `
 Without a channel, the command shows all channels, including those created later. Ctrl-C ends it.
 
-Without --from, it shows messages as they are published, and may miss some. With --from, it shows everything after that
-position, then new messages: each once, in the order of its channel, even if processes die in between. --from 0 starts at
-the oldest message that is kept, --from last now.
+It shows each new message once, in the order of its channel, even if processes die in between. --from 0 starts at the
+oldest message that is kept.
 
 If messages expire before they are shown, tail of one channel or user ends with the error "expired". Tail of all
 channels warns and continues.
 
---json prints type, user, channel (or src and dst), message, timestamp, clock, origin, seq and id. It adds payload, key
-and meta if the message has them, and with --from the position n. Only --json prints the whole of a payload above
-256 KiB.
+--json prints the position n, type, user, channel (or src and dst), message, timestamp, clock, origin, seq and id. It
+adds payload, key and meta if the message has them. Only --json prints the whole of a payload above 256 KiB.
 
 Examples:
   ./compasso tail
@@ -40,13 +38,13 @@ export function addTail(program: Command): void {
     .description('Show new messages, live: in a channel, in all channels, or to a user.')
     .argument('[channel]')
     .option('-u, --user <name>', 'direct messages to this user')
-    .option('--from <position>', 'everything after this position; or "last": from now on, without gaps', readFrom)
+    .option('--from <position>', 'everything after this position (default: "last", from now on)', readFrom)
     .option('--json', 'print one line of JSON for each message')
     .addHelpText('after', HELP)
     .action((channel: string | undefined, { user, from, json }: Options) => {
       if (channel !== undefined && user !== undefined)
         throw misuse(`give either a channel or --user — ${commandName()} tail --help`)
-      return tail(channel, user, from, json === true)
+      return tail(channel, user, from ?? 'last', json === true)
     })
 }
 
@@ -60,7 +58,7 @@ function tail(channel: string | undefined, user: string | undefined, from: From,
       const { wholeItem } = await import('../../../client/large/whole-item.ts')
       const printWhole = async (event: Data): Promise<void> => {
         const whole = await wholeItem(client.call, event, { signal, deadlineMs: Infinity }).catch((error) => {
-          if (error.code !== 'expired' || (channel !== undefined && from !== undefined)) throw error
+          if (error.code !== 'expired' || channel !== undefined) throw error
           say(`message #${event.n} has expired, and is not shown`)
           return null
         })

@@ -103,7 +103,7 @@ const listen: Entry = {
     const following = followChannel(
       {
         client,
-        from: undefined,
+        from: 'last',
         show: (event) => print(describeEvent(event)),
         onReady: () => {
           print(`listening to ${show(channel)}; Enter ends`)
