@@ -13,7 +13,7 @@ name: compasso
 # The cluster's key. The first container makes it.
 x-keys: &keys keys:/keys
 
-# If the data folder cannot hold sockets, its locks are in TMPDIR, which ref and the servers must then share.
+# If the data folder cannot hold sockets, release 0.5.0 has its locks in TMPDIR, where an upgrade checks them.
 x-locks: &locks locks:/locks
 
 # The console orders the Lab's faults here, and the servers read them (docs/reference/lab.md).

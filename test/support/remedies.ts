@@ -163,7 +163,7 @@ export const REMEDIES: Readonly<Record<string, Readonly<Record<string, Scene | E
   delete: {
     'src/cli/commands/doctor/storage.ts': { not: 'it needs a lost write; e2e/salvage/last-write performs it' },
     'src/rabbitmq/rabbitmqadmin/requests.ts': { not: 'it is the name of a command' },
-    'src/platform/disk/lock-pointer.ts': { not: 'it concerns a lock' },
+    'src/platform/disk/lock.ts': { not: 'it needs two mounts of a folder; e2e/faults/shared-folder performs it' },
     'src/platform/process/peers-note.ts': 'peers gone',
     'src/server/ref/restored.ts': 'stray files',
   },

@@ -4,18 +4,18 @@ import { readdir, rm, stat, truncate } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { StartError } from '../../platform/base/start-error.ts'
 import { syncPath } from '../../platform/disk/atomic.ts'
+import { isLockFile } from '../../platform/disk/lock.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
 import { BUILTIN_CHECKPOINT_FILE, LOG_CHECKPOINT_FILE } from '../../store/directory/format.ts'
 import { hasMarker } from '../../store/directory/marker.ts'
 import { serversIn } from '../../store/files/server-folders.ts'
 import { type BackupFile, FILES, HEAD_FILE, isFileName, pathIn } from './format.ts'
 
-/** What file systems, git and file managers leave in a folder, and Compasso's locks and note of peers. */
-const NO_CONTENT =
-  /^(?:lost\+found|\.git(?:keep|ignore)|\.peers|\.DS_Store|\._.+|Thumbs\.db|desktop\.ini|\.?lock-[0-9a-z]{9}-[0-9a-f]{8}(?:\.json)?)$/
+/** What file systems, git and file managers leave in a folder, and Compasso's note of peers. */
+const NO_CONTENT = /^(?:lost\+found|\.git(?:keep|ignore)|\.peers|\.DS_Store|\._.+|Thumbs\.db|desktop\.ini)$/
 const SHOWN_NAMES = 3
 
-const isContent = (name: string): boolean => !NO_CONTENT.test(name)
+const isContent = (name: string): boolean => !NO_CONTENT.test(name) && !isLockFile(name)
 
 /** The names that keep a folder from being empty. */
 export const contentOf = async (folder: string): Promise<string[]> =>

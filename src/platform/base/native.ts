@@ -1,5 +1,5 @@
 /**
- * The two packages with native code. They are loaded on first use, because most clients need neither, and npm does not
+ * The packages with native code. They are loaded on first use, because most clients need none, and npm does not
  * install them with `compasso-client`.
  */
 import { createRequire } from 'node:module'

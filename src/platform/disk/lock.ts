@@ -1,13 +1,13 @@
 /**
- * A lock that lets only one process use a directory. The lock is a Unix socket in the directory on which the process
- * listens. So it ends with the process, however that ends, and it also works between containers that share the
- * directory.
+ * A lock that lets only one process use a directory. It ends with the process, however that ends, and it also works
+ * between containers and machines that share the directory.
  *
- * Every candidate creates a socket under a new, unique name and then looks for all others. Of two candidates, the one
- * that looks later sees the other, so two processes can never both believe that they are alone. A socket that refuses
- * connections has lost its process, and any candidate may remove it.
+ * A lock's claim (lock-claim.ts) decides whether its process lives. Release 0.5.0 knows no claims, so a lock also has
+ * what that release makes and looks for: a Unix socket on which the process listens, or a pointer (lock-pointer.ts).
  *
- * If the directory cannot hold sockets, a file that points to the socket takes its place (lock-pointer.ts).
+ * Every candidate creates a lock under a new, unique name and then looks for all others. Of two candidates, the one
+ * that looks later sees the other, so two processes can never both believe that they are alone. Any candidate may
+ * remove a lock whose process has ended.
  *
  * A holder may move its lock into the directory's private folder. It appears there before it leaves the top, and
  * everybody looks at the top first, so nobody misses it.
@@ -15,10 +15,11 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, rename, stat, unlink } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { StartError, unusable } from '../base/start-error.ts'
-import { followPointer, POINTER_ENDING, publishPointer } from './lock-pointer.ts'
+import { CLAIM_ENDING, followClaim, mayBeShared, publishClaim } from './lock-claim.ts'
+import { askPointer, POINTER_ENDING, publishPointer } from './lock-pointer.ts'
 import { ask, type Listener, listen } from './lock-socket.ts'
 import { privateFolder } from './private-folder.ts'
 
@@ -41,7 +42,11 @@ export type DirectoryLock = {
   moveInside(): Promise<void>
 }
 
-const LOCK_NAME = /^lock-[0-9a-z]{9}-[0-9a-f]{8}$/
+const LOCK_FILE = /^(\.?)(lock-[0-9a-z]{9}-[0-9a-f]{8})(?:\.json|\.claim)?$/
+
+/** Whether a file of this name is a part of a lock, or was about to become one. */
+export const isLockFile = (name: string): boolean => LOCK_FILE.test(name)
+
 /** How long an older candidate waits for younger ones to give up, before it gives up itself. */
 const CONTEST_MS = 1000
 /** It also looks this often. Otherwise, on a disk that stalls for that long, all candidates would give up. */
@@ -60,12 +65,10 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const name = `lock-${Date.now().toString(36).padStart(9, '0')}-${randomBytes(4).toString('hex')}`
   let own: Listener | null = null
   let moving = Promise.resolve()
-  const publish = async (folder: string): Promise<Listener> =>
-    (await publishSocket(folder, name)) ?? (await publishPointer(folder, name))
   const move = async (): Promise<void> => {
     const outside = own
     if (outside === null) return
-    own = await publish(privateFolder(directory)).catch(() => outside)
+    own = await publish(privateFolder(directory), name).catch(() => outside)
     if (own !== outside) await outside.close()
   }
   const release = async (): Promise<void> => {
@@ -75,7 +78,7 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   }
   try {
     await makeDirectory(directory)
-    own = await publish(directory)
+    own = await publish(directory, name)
     await contest(directory, name)
   } catch (error) {
     await release()
@@ -105,6 +108,20 @@ async function makeDirectory(directory: string, parentIsThere = false): Promise<
   }
 }
 
+/** The claim comes first and goes last, so a lock that stays without one is that of release 0.5.0. */
+async function publish(directory: string, name: string): Promise<Listener> {
+  const claim = await publishClaim(directory, name)
+  // Release 0.5.0 takes the socket of another machine for abandoned.
+  const [first, second] = mayBeShared(directory) ? [publishPointer, publishSocket] : [publishSocket, publishPointer]
+  const sign = (await first(directory, name)) ?? (await second(directory, name))
+  return {
+    async close() {
+      await sign?.close()
+      await claim.close()
+    },
+  }
+}
+
 /**
  * Creates this process's socket in the directory. It listens before it becomes visible.
  * @returns null if that fails; file systems without sockets give many different errors
@@ -122,7 +139,7 @@ async function publishSocket(directory: string, name: string): Promise<Listener 
     // A socket that can be made but not reached would look abandoned to the next candidate.
     if ((await ask(directory, name)).state === 'listening') return { close }
   } catch {
-    // If the directory cannot be written at all, writing the pointer fails with the reason.
+    // The claim works without it.
   }
   await close()
   return null
@@ -159,21 +176,28 @@ async function livingLocks(directory: string, search: Search): Promise<Living[]>
 }
 
 async function livingIn(directory: string, { own, tidy }: Search): Promise<Living[]> {
-  const entries = await readdir(directory)
-  const names = new Set(entries.map((entry) => basename(entry, POINTER_ENDING)).filter((name) => LOCK_NAME.test(name)))
+  const files = (await readdir(directory)).map((entry) => LOCK_FILE.exec(entry))
+  const names = new Set(files.flatMap((file) => (file?.[1] === '' && file[2] !== own ? file[2]! : [])))
   const living: Living[] = []
   for (const name of names) {
-    if (name === own) continue
-    const follow = entries.includes(`${name}${POINTER_ENDING}`) ? followPointer : followSocket
-    const holder = await follow(directory, name, tidy)
+    const holder = await follow(directory, name)
     if (holder !== null) living.push({ name, holder })
+    else if (tidy)
+      for (const ending of ['', POINTER_ENDING, CLAIM_ENDING])
+        await unlink(join(directory, name + ending)).catch(() => {})
   }
   return living
 }
 
-async function followSocket(directory: string, name: string, tidy: boolean): Promise<string | null> {
-  const answer = await ask(directory, name)
-  if ('holder' in answer) return answer.holder
-  if (tidy) await unlink(join(directory, name)).catch(() => {})
-  return null
+/** The process behind a lock, or null if it has ended. */
+async function follow(directory: string, name: string): Promise<string | null> {
+  const pointer = join(directory, `${name}${POINTER_ENDING}`)
+  const hasPointer = existsSync(pointer)
+  const answer = await (hasPointer ? askPointer : ask)(directory, name)
+  if (answer.state === 'listening') return answer.holder
+  if (existsSync(join(directory, `${name}${CLAIM_ENDING}`))) return followClaim(directory, name)
+  // The socket of another machine refuses connections, too. That of a pointer is on a local disk.
+  if (answer.state === 'abandoned' && (hasPointer || !mayBeShared(directory))) return null
+  const path = hasPointer ? pointer : join(directory, name)
+  return existsSync(path) ? `of release 0.5.0, which cannot be asked from here; if it has ended, delete ${path}` : null
 }

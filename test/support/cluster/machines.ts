@@ -30,9 +30,11 @@ const FAULTS = {
     const { fsync, fsyncSync } = fs
     fs.fsyncSync = (file) => { refuse(file); fsyncSync(file) }
     fs.fsync = (file, done) => { try { refuse(file) } catch (error) { return done(error) } fsync(file, done) }`,
-  macOS: "Object.defineProperty(process, 'platform', { value: 'darwin' })",
+  /** The native code stays that of this machine. */
+  macOS: `
+    createRequire(${JSON.stringify(import.meta.url)})('fs-native-extensions')
+    Object.defineProperty(process, 'platform', { value: 'darwin' })`,
   Windows: "Object.defineProperty(process, 'platform', { value: 'win32' })",
-  'another host': "os.hostname = () => 'elsewhere'",
   'umask 0': 'process.umask(0)',
 }
 
@@ -41,9 +43,8 @@ export type MachineFault = keyof typeof FAULTS
 /** The variables that bring these faults about. @param folder the shared folder */
 export function imitating(faults: readonly MachineFault[], folder: string): Record<string, string> {
   const preload = `import fs from 'node:fs'
-    import { syncBuiltinESMExports } from 'node:module'
+    import { createRequire, syncBuiltinESMExports } from 'node:module'
     import net from 'node:net'
-    import os from 'node:os'
     import { dirname } from 'node:path'
     const folder = ${JSON.stringify(folder)}
     const failure = (code) => Object.assign(new Error(code), { code })

@@ -9,6 +9,7 @@ export type Tool =
   | 'strace'
   | 'faketime'
   | 'disks'
+  | 'bindfs'
   | 'proc'
   | 'etcd'
   | 'openssl'
@@ -41,6 +42,7 @@ const WHY_NOT: Readonly<Record<Tool, () => string | null>> = {
   strace: () => canRun('strace', '-V') ?? notRoot('attaching to other processes'),
   faketime: () => (findFaketime() === null ? "Debian's package libfaketime is not installed" : null),
   disks: () => canRun('mkfs.ext4', '-V') ?? canRun('perl', '-v') ?? notRoot('mounting file systems') ?? noLoop(),
+  bindfs: () => canRun('bindfs', '--version') ?? notRoot('mounting file systems'),
   etcd: () => canRun(etcdProgram(), '--version'),
   openssl: () => canRun('openssl', 'version'),
   promtool: () => canRun('promtool', '--version'),

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { after, test } from 'node:test'
 import { StartError } from '../../../src/platform/base/start-error.ts'
 import { lockDirectory } from '../../../src/platform/disk/lock.ts'
@@ -11,7 +11,9 @@ import { lockDirectory } from '../../../src/platform/disk/lock.ts'
 const root = mkdtempSync(join(tmpdir(), 'compasso-lock-'))
 after(() => rmSync(root, { recursive: true, force: true }))
 const lockModule = new URL('../../../src/platform/disk/lock.js', import.meta.url).href
-const locks = (directory: string): string[] => readdirSync(directory).filter((name) => name.includes('lock'))
+const locks = (directory: string): string[] => [
+  ...new Set(readdirSync(directory).map((name) => basename(name, '.claim'))),
+]
 
 /** Another process that takes the lock, says so, and stays until it is killed. */
 function holder(directory: string) {

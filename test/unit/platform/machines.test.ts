@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, statSync } from 'node:fs'
-import { connect } from 'node:net'
+import { mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { checkNode } from '../../../src/cli/commands/doctor/machine.ts'
 import { holderOf, lockDirectory } from '../../../src/platform/disk/lock.ts'
+import { listen } from '../../../src/platform/disk/lock-socket.ts'
 import { imitating, type MachineFault } from '../../support/cluster/machines.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
@@ -19,9 +19,9 @@ function machine(t: TestContext) {
   const root = realpathSync(temporaryFolder(t))
   const [shared, tmp] = [join(root, 'shared'), join(root, 'tmp')]
   for (const folder of [shared, tmp]) mkdirSync(folder)
-  const run = async (script: string, faults: MachineFault[], TMPDIR = tmp) => {
+  const run = async (script: string, faults: MachineFault[]) => {
     const child = spawn(process.execPath, ['--input-type=module', '-e', `${script}; process.stdin.resume()`], {
-      env: { ...process.env, ...imitating(faults, shared), TMPDIR },
+      env: { ...process.env, ...imitating(faults, shared), TMPDIR: tmp },
       stdio: ['pipe', 'pipe', 'inherit'],
     })
     const closed = once(child, 'close')
@@ -34,11 +34,11 @@ function machine(t: TestContext) {
     return { said: String(said).trim(), child, kill }
   }
   /** Starts a process in which `tries` candidates ask for the lock at once. It says `locked` for each that gets it. */
-  const lock = (faults: MachineFault[], { directory = shared, tries = 1, TMPDIR = tmp } = {}) => {
+  const lock = (faults: MachineFault[], { directory = shared, tries = 1 } = {}) => {
     const script = `const { lockDirectory } = await import('${moduleOf('disk/lock')}')
       const all = await Promise.allSettled(Array.from({ length: ${tries} }, () => lockDirectory(${JSON.stringify(directory)})))
       console.log(all.filter(({ value }) => value).map(() => 'locked').join() || all[0].reason.message)`
-    return run(script, faults, TMPDIR)
+    return run(script, faults)
   }
   return { shared, tmp, run, lock }
 }
@@ -58,42 +58,24 @@ for (const [title, faults, below] of KINDS)
     const inUse = new RegExp(`in use by another process \\((pid ${first.child.pid} on|not answering)`)
     assert.match((await lock(faults, { directory })).said, inUse)
     first.child.kill('SIGSTOP')
-    await assert.rejects(lockDirectory(directory), /in use by another process \(not answering\)/)
+    await assert.rejects(lockDirectory(directory), inUse)
     await first.kill()
     assert.equal(await holderOf(directory), null)
     await (await lockDirectory(directory)).release()
     assert.deepEqual([readdirSync(directory), readdirSync(tmp)], [[], []])
   })
 
-test('a lock outside its folder and a lock inside exclude each other, also for a version that knows only sockets', async (t) => {
-  const { shared, lock } = machine(t)
-  const inside = await lockDirectory(shared)
-  assert.match((await lock(['no sockets'])).said, /in use by another process/)
-  await inside.release()
-  const { child } = await lock(['no sockets'])
-  const name = readdirSync(shared).find((one) => /^lock-[0-9a-z]{9}-[0-9a-f]{8}$/.test(one))!
-  const [answer] = await once(connect(join(shared, name)), 'data')
-  assert.match(String(answer), new RegExp(`^pid ${child.pid} on`))
-})
-
-test('a lock whose socket cannot be seen holds, unless its process has certainly ended', async (t) => {
-  const { shared, tmp, lock } = machine(t)
-  const first = await lock(['no sockets'])
-  for (const name of readdirSync(tmp)) rmSync(join(tmp, name))
-  const advice = /cannot be asked from here; if it has ended, delete \S+\/lock-\S+\.json\)$/
-  await assert.rejects(lockDirectory(shared), advice)
-  await first.kill()
-  assert.match((await lock(['no sockets', 'another host'])).said, advice)
+test('a pointer of release 0.5.0 holds while its socket answers or cannot be seen', async (t) => {
+  const { shared, tmp } = machine(t)
+  const name = 'lock-0mabcdefg-01234567'
+  const pointer = join(shared, `${name}.json`)
+  writeFileSync(pointer, JSON.stringify({ folder: tmp, pid: process.pid }))
+  const socket = await listen(tmp, `compasso-${name}`)
+  await assert.rejects(lockDirectory(shared), /in use by another process \((pid|not answering)/)
+  await socket.close()
+  await assert.rejects(lockDirectory(shared), ({ message }) => message.endsWith(`has ended, delete ${pointer})`))
+  rmSync(pointer)
   await (await lockDirectory(shared)).release()
-})
-
-test('if no folder can hold a socket, the error says what to set', async (t) => {
-  const { shared, lock } = machine(t)
-  assert.match(
-    (await lock(['no sockets'], { TMPDIR: shared })).said,
-    /\(ENOTSUP\); set TMPDIR to a folder on a local disk$/,
-  )
-  assert.deepEqual(readdirSync(shared), [])
 })
 
 test('under umask 0, only the owner can write to the folders that a lock creates', async (t) => {

@@ -5,6 +5,7 @@
 
 import { readdir, readFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
+import { isLockFile } from '../../../platform/disk/lock.ts'
 import { KEY_FOLDERS } from '../../../platform/keys/client-keys.ts'
 import { parseClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { ARCHIVE, isArchiveName } from '../../../store/compaction/manifest.ts'
@@ -21,7 +22,6 @@ export type Folder = {
   subfolders: string[]
 }
 
-const LOCK = /(?:^|\/)\.?lock-[0-9a-z]{9}-[0-9a-f]{8}(?:\.json)?$/
 const JOURNAL = /^(?:private\/)?journal(?:-\d+(?:\.jsonl|\.free|\.wal)|\.free)(?:\.new)?$/
 const OF_SERVER = [
   JOURNAL,
@@ -57,7 +57,9 @@ export async function findKeys(path: string, isBesideData: boolean): Promise<Fol
 export async function lockedPlaces(dataDir: string): Promise<string[]> {
   const servers = (await serversIn(dataDir)).map((name) => join(dataDir, name))
   const places = [dataDir, join(dataDir, 'ref'), ...servers.flatMap((path) => [path, join(path, 'private')])]
-  const hasLock = await Promise.all(places.map(async (path) => (await namesIn(path)).some((name) => LOCK.test(name))))
+  const hasLock = await Promise.all(
+    places.map(async (path) => (await namesIn(path)).some((name) => isLockFile(basename(name)))),
+  )
   return places.filter((_, index) => hasLock[index])
 }
 
@@ -85,7 +87,7 @@ async function sort(path: string, inner: readonly string[], isOwn: (name: string
   const subfolders = inner.filter((name) => top.includes(name))
   const names = top.filter((name) => !subfolders.includes(name))
   for (const folder of subfolders) for (const name of await namesIn(join(path, folder))) names.push(`${folder}/${name}`)
-  const entries = names.filter((name) => !LOCK.test(name)).sort()
+  const entries = names.filter((name) => !isLockFile(basename(name))).sort()
   return { path, own: entries.filter(isOwn), foreign: entries.filter((name) => !isOwn(name)), subfolders }
 }
 
