@@ -2,8 +2,9 @@
  * Makes a backup as one tar archive, straight from a server: it needs no disk, and holds about 8 MiB of it. Every
  * block is checked before it goes out, and `backup.json` comes last (E10).
  *
- * A stream cannot take anything back. If a compaction replaces a file during its copy, zeros complete that entry, and
- * the files that the new inventory needs follow. Readers ignore what `backup.json` does not name.
+ * A stream cannot take anything back, so the server keeps its files meanwhile. If an erasure or a filling disk makes it
+ * replace a file during its copy, zeros complete that entry, and the files that the new inventory needs follow. Readers
+ * ignore what `backup.json` does not name.
  */
 import { createTarPacker, type TarPackController } from 'modern-tar'
 import { BLOCK_BYTES, BlockSums, wrongBlocks } from '../../core/records/sums.ts'
@@ -129,5 +130,7 @@ class Packer {
       await this.#open.body.write(zeros.subarray(0, bytes - at))
     await this.#open.body.close()
     this.#open = null
+    // A slow reader of the zeros is no stall of the cluster.
+    this.#run.stalledAt = null
   }
 }

@@ -48,7 +48,9 @@ export function connectSource({ url, status }: Answered, credentials: Credential
     mark: (digest, replaces) => askStorage(to, 'backup', { digest, ...(replaces && { replaces }) }),
     async give(log, from, end) {
       const kept = idle.pop() ?? createExchanges(credentials)
-      const { bytes } = await ask({ ...to, kept }, 'file', { log, from, to: end }).finally(() => idle.push(kept))
+      const { bytes } = await ask({ ...to, kept }, 'file', { log, from, to: end, backup: true }).finally(() =>
+        idle.push(kept),
+      )
       return bytes instanceof Uint8Array ? bytes : null
     },
     // Another server is asked only with an inventory of its own.

@@ -42,6 +42,8 @@ export type StorageTools = {
   /** Answers one of the requests of protocol/storage-tools.ts. Never rejects. */
   answer(request: Request): Promise<Data | Refusal>
   base(): SnapshotReport | null
+  /** A backup is reading, so its files should stay. */
+  noteBackup(): void
 }
 
 const ABOUT_STORAGE = ['backup', 'base', 'damage', 'erase', 'erasure', 'inventory', 'keep', 'storage', 'time']
@@ -116,6 +118,7 @@ async function answer(
   const isAboutFiles = service === 'file' || service === 'line' || service === 'lines' || service === 'checksums'
   const isAboutStorage = ABOUT_STORAGE.includes(service)
   if (batch && (isAboutFiles || isAboutStorage)) return refuse('bad_request', `${service} must not be in a batch`)
+  if (service === 'file' && data.backup === true) files.storage()?.noteBackup()
   if (isAboutFiles) return files[service](data)
   if (isAboutStorage) return files.storage()?.answer(request) ?? LOADING
   // The services `clock` and `election` of the course's protocol, for servers in other languages.

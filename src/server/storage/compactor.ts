@@ -25,6 +25,9 @@ const LOOK_MS = 40
 /** Otherwise it looks right after a step, but at most this often. An idle core makes a step twice a second. */
 const QUIET_LOOK_MS = 200
 
+/** A backup that has asked for nothing for this long has failed, or its pipe is stuck. */
+const BACKUP_PAUSE_MS = 120_000
+
 const FAILED: Readonly<Record<CompactionTask['type'], string>> = {
   build: 'a cut could not be built',
   fetch: 'the files of a snapshot could not be fetched',
@@ -86,6 +89,7 @@ export function startCompactor(host: StorageHost): Compactor {
     position: opened.position(),
     canWrite: opened.canWrite(),
     isBehind: opened.isBehind(),
+    isBackingUp: host.backup.askedAt !== null && performance.now() < host.backup.askedAt + BACKUP_PAUSE_MS,
     ...opened.snapshots.schedulerInputs,
     free: Math.min(free, disks.verdict().free),
     isFull: disks.verdict().state !== 'room',

@@ -17,6 +17,8 @@ export type StorageHost = Pick<ServerParts, 'config' | 'app' | 'rank' | 'space'>
   registry: Pick<RegistryFile, 'purge'>
   others(): Server[]
   mutex: Mutex
+  /** When a backup last asked for anything, by `performance.now()`; null once it has ended. */
+  backup: { askedAt: number | null }
 }
 
 /** An engine answers within its own time limit, unless a snapshot installation has passed over the request. */

@@ -72,6 +72,8 @@ export function createInventories(host: StorageHost): Inventories {
       return text === undefined ? refuse('not_found', 'this inventory is no longer kept') : page(token, text, from)
     }
     if (!isCount(after)) return refuse('bad_request', 'inventory needs after: a Lamport clock; or token and from')
+    host.backup.askedAt = performance.now()
+    await host.mutex.afterSwitch()
     const inventory = await takeInventory(host, after, [...given.keys()])
     given.set(inventory.digest, Math.floor(host.context.time.agreed()))
     if (given.size > MAX_GIVEN) given.delete(given.keys().next().value!)
@@ -86,6 +88,7 @@ export function createInventories(host: StorageHost): Inventories {
     const { data } = MARK.safeParse(fields)
     if (data === undefined)
       return refuse('bad_request', 'backup needs digest, and may have replaces: 16 hex digits each')
+    host.backup.askedAt = null
     if (host.app.compactable === undefined) return {}
     const now = given.get(data.digest)
     if (now === undefined) return refuse('not_found', 'this server has given no such inventory since its start')

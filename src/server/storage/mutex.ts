@@ -5,6 +5,8 @@ export type Mutex = {
   survey<T>(work: (interrupted: AbortSignal) => Promise<T>): Promise<T>
   /** Runs a switch before all surveys that wait. If it is urgent, the one that is running begins again afterwards. */
   switch(isUrgent: boolean, work: () => Promise<void>): Promise<void>
+  /** Resolves when the switch that has begun, if any, has ended. */
+  afterSwitch(): Promise<unknown>
 }
 
 export function createMutex(): Mutex {
@@ -34,6 +36,7 @@ export function createMutex(): Mutex {
       surveys = result.catch(ignore)
       return result
     },
+    afterSwitch: async () => switching,
     switch(isUrgent, work) {
       if (isUrgent) running?.interrupt.abort()
       const result = (running?.ended ?? Promise.resolve()).then(work).finally(() => {

@@ -9,12 +9,15 @@ import { createTools } from './tools.ts'
 
 export type ServerStorage = Compactor & StorageTools
 
-export function startStorage(options: Omit<StorageHost, 'mutex'>): ServerStorage {
-  const host = { ...options, mutex: createMutex() }
+export function startStorage(options: Omit<StorageHost, 'mutex' | 'backup'>): ServerStorage {
+  const host: StorageHost = { ...options, mutex: createMutex(), backup: { askedAt: null } }
   measure(createReadings(host))
   return {
     ...startCompactor(host),
     answer: createTools(host),
+    noteBackup() {
+      host.backup.askedAt = performance.now()
+    },
     base() {
       const opened = host.engine.opened()
       return opened && snapshotOf(opened.snapshots)

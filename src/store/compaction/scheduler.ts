@@ -39,6 +39,8 @@ export type SchedulerInputs = TimingInputs &
     instances: [rank: number, instance: string][]
     /** Whether a server runs that is no member yet. */
     isJoining: boolean
+    /** Whether a backup is reading this server's files. */
+    isBackingUp?: boolean
     /** Whether this server is a member that orders events. A full disk does not hinder it. */
     canWrite: boolean
     /** Whether it lacks lines that the others no longer give. */
@@ -106,9 +108,21 @@ export function nextTask(scheduler: Scheduler, inputs: SchedulerInputs): Compact
   const isCatchingUp = scheduler.staged?.isFetched === true || inputs.isBehind || agreed > own
   // A snapshot that was fetched may be ahead of the state.
   scheduler.task = isCatchingUp ? catchUp(scheduler, inputs, own) : agreed === own ? keepUp(scheduler, inputs) : null
+  if (scheduler.task?.type === 'switch' && waitsForBackup(inputs)) scheduler.task = null
   scheduler.taskAt = now
   if (scheduler.task?.type === 'build' || scheduler.task?.type === 'fetch') scheduler.staged = null
   return scheduler.task
+}
+
+/**
+ * A switch removes files that a backup has yet to read, and an archive cannot take back what it has begun. So the
+ * switch waits, unless anybody else waits for it: a filling disk, an erasure, a new policy, a repair or another server.
+ */
+function waitsForBackup(inputs: SchedulerInputs): boolean {
+  const { isBackingUp, storage, snapshot, isFull, grown, free, isBehind, isJoining } = inputs
+  if (!isBackingUp || isFull || grown > free / 4 || isBehind || isJoining) return false
+  const changedAt = Math.max(storage.ruledAt, storage.losses?.at(-1)?.n ?? 0)
+  return storage.open.length + storage.lingering.length === 0 && changedAt <= (snapshot?.manifest.position ?? 0)
 }
 
 /** @param result whether the task has succeeded, or what it has put into the staging folder */

@@ -7,12 +7,14 @@ import fs from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../../src/client/client.ts'
 import { packBackup } from '../../../src/maintenance/backup/pack.ts'
 import { readEntries } from '../../../src/maintenance/backup/tar.ts'
 import { readArchive } from '../../../src/maintenance/backup/unpack.ts'
 import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { askServerStatus } from '../../../src/platform/net/ask.ts'
+import { askStorage } from '../../../src/platform/net/ask-storage.ts'
 import { fails, succeeds } from '../../support/backup.ts'
 import { type Ended, PROGRAM } from '../../support/clients/command.ts'
 import { planNodes } from '../../support/cluster/nodes.ts'
@@ -66,7 +68,8 @@ test('a backup as one file', async (t) => {
     await fails(['backup', '--tar', join(cwd, 'notes')], env, /is not a backup.*choose a new file/)
   })
 
-  await t.test('the archive goes on after a compaction has replaced its file', async () => {
+  /** Makes an archive whose reader pauses in its first long file. @returns how many entries no restore needs */
+  async function needlessEntries(pause: () => Promise<unknown>): Promise<number> {
     const key = readClusterKey(node.config.keysDir)
     const url = `tcp://127.0.0.1:${node.config.peerPort}`
     const servers = async () => [
@@ -75,12 +78,12 @@ test('a backup as one file', async (t) => {
     // The file must be longer than what the packer reads ahead.
     for (let n = 0; n < 5; n++) await Promise.all(Array.from({ length: 40 }, () => say('ana', 'x'.repeat(50_000))))
     const parts: Buffer[] = []
-    let hasErased = false
+    let hasPaused = false
     const write = async (bytes: Uint8Array): Promise<void> => {
       parts.push(Buffer.from(bytes))
-      if (hasErased || bytes.length < 100_000) return
-      hasErased = true
-      await succeeds(['erase', '--user', 'maria', '--yes'], env)
+      if (hasPaused || bytes.length < 100_000) return
+      hasPaused = true
+      await pause()
     }
     await packBackup(
       { key, servers, stage: () => () => {}, note() {} },
@@ -93,7 +96,33 @@ test('a backup as one file', async (t) => {
       paths.push(header.name)
       for await (const _unused of body);
     }
-    assert.ok(paths.length > files.length + 1, paths.join())
+    return paths.length - files.length - 1
+  }
+
+  await t.test('the archive goes on after an erasure has replaced its file', async () => {
+    assert.ok((await needlessEntries(() => succeeds(['erase', '--user', 'maria', '--yes'], env))) > 0)
+  })
+
+  await t.test('the files stay for a slow reader, and the compaction takes effect afterwards', async () => {
+    await client.call('channel', { channel: 'busy' })
+    await succeeds(['keep', 'busy', '--size', '1MB', '--yes'], env)
+    const { credentials } = readClusterKey(node.config.keysDir)
+    const server = { url: `tcp://127.0.0.1:${node.config.peerPort}`, port: 'peers', credentials } as const
+    const lag = async (): Promise<number> => {
+      const { agreed, base } = await askStorage(server, 'storage', { brief: true })
+      return agreed - base!.cut
+    }
+    const hasPolicyActed = async () => (await askStorage(server, 'storage', { brief: true })).base!.cut > 1
+    await waitFor(hasPolicyActed, 'the compaction for the policy')
+    const publish = () => client.call('publish', { user: 'ana', channel: 'busy', message: 'x'.repeat(50_000) })
+    const needless = await needlessEntries(async () => {
+      for (let n = 0; n < 3; n++) await Promise.all(Array.from({ length: 40 }, publish))
+      await waitFor(async () => (await lag()) > 0, 'an agreed compaction')
+      // Nothing may happen meanwhile.
+      await sleep(1000)
+    })
+    assert.equal(needless, 0)
+    await waitFor(async () => (await lag()) === 0, 'the switch')
   })
 
   await t.test('a pipe restores a node with its messages and its key, which may not replace the old file', async () => {

@@ -1,4 +1,4 @@
-/** Compactions wait for a server that joins. */
+/** Compactions wait for a server that joins, and a switch for a backup. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createScheduler, endTask, nextTask, type SchedulerInputs } from '../../../src/store/compaction/scheduler.ts'
@@ -42,4 +42,29 @@ test('users who keep erasing themselves do not keep a server from joining', () =
     history.event('erase', { kind: 'user', user: 'ana', own: { from, since } })
   }
   assert.deepEqual(pauses(9, { isJoining: true }, erase), [1, 2, 4, 8, 16, 32, 64, 120, 120])
+})
+
+/** Whether a server that has built the agreed compaction switches to it while a backup reads its files. */
+function switches(inputs: Partial<SchedulerInputs>, before = (_: History): unknown => null): boolean {
+  const history = new History()
+  history.event('keep', { default: true, bytes: 1000 })
+  const snapshot = { manifest: history.cut(), sha256: 'same' }
+  before(history)
+  const scheduler = createScheduler()
+  scheduler.staged = { manifest: history.cut(), sha256: 'same', isFetched: true }
+  return nextTask(scheduler, history.schedulerInputs(0, { snapshot, isBackingUp: true, ...inputs }))?.type === 'switch'
+}
+
+test('a switch waits for a backup, unless something waits for the switch', () => {
+  assert.equal(switches({}), false)
+  const reasons = [
+    { isBackingUp: false },
+    { isFull: true },
+    { grown: 1 << 29 },
+    { isBehind: true },
+    { isJoining: true },
+  ]
+  for (const reason of reasons) assert.equal(switches(reason), true, JSON.stringify(reason))
+  assert.ok(switches({}, (history) => history.event('erase', { kind: 'user', user: 'ana' })))
+  assert.ok(switches({}, (history) => history.event('keep', { default: true, bytes: 500 })))
 })
