@@ -27,6 +27,7 @@ import { requireEmptyLog, type TargetLog, writeCheckpoint } from './checkpoint.t
 import { contentOf, showNames } from './folder.ts'
 import { type Backup, sizeOf } from './format.ts'
 import { chooseKey, type KeyChoice, restoreKeys } from './keys.ts'
+import { findTraces, removeKeyOfRefusedStart, removeTraces } from './refused-start.ts'
 import { type Archive, readArchive } from './unpack.ts'
 
 export type RestoreOptions = Pick<Config, 'dataDir'> &
@@ -52,7 +53,7 @@ type Fill = (staging: string) => Promise<Backup>
  * @throws {StartError | LogUnreachable} and errors of the file system
  */
 export async function restoreBackup(backup: Backup, options: RestoreOptions): Promise<ClientKey[]> {
-  await requireEmpty(options)
+  await prepareFolder(options)
   await requireFitting(backup, options)
   const fill = async (staging: string): Promise<Backup> => {
     await copyFiles(backup, staging, options.stage)
@@ -63,7 +64,7 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions): Pr
 
 /** It needs room for one copy of the archive. @throws as `restoreBackup` */
 export async function restoreArchive(archive: Archive, options: RestoreOptions): Promise<Restored> {
-  await requireEmpty(options)
+  await prepareFolder(options)
   return lockAndInstall(options, async (staging) => {
     const unpacked = join(privateFolder(staging), 'unpacked')
     await mkdir(unpacked, { recursive: true })
@@ -72,6 +73,12 @@ export async function restoreArchive(archive: Archive, options: RestoreOptions):
     await moveFiles(backup, unpacked, staging)
     return backup
   })
+}
+
+async function prepareFolder(options: RestoreOptions): Promise<void> {
+  await requireEmpty(options)
+  await removeTraces(options.dataDir)
+  await options.asOwnerOfKeys(async () => removeKeyOfRefusedStart(options))
 }
 
 async function requireFitting(backup: Backup, options: RestoreOptions): Promise<void> {
@@ -99,7 +106,11 @@ async function requireEmpty({ dataDir, keysDir }: RestoreOptions): Promise<void>
   const staging = restoringPath(dataDir)
   const own = (await isLeftByRestore(staging)) ? [keysDir, staging] : [keysDir]
   // The console's graphs are no data of the cluster.
-  const allowed = ['console', ...own.map((path) => relative(dataDir, path).split(sep)[0])]
+  const allowed = [
+    'console',
+    ...(await findTraces(dataDir)),
+    ...own.map((path) => relative(dataDir, path).split(sep)[0]),
+  ]
   const isOfImage = (name: string): boolean => OF_IMAGE.includes(name) && hasNoFiles(join(dataDir, name))
   const names = (await contentOf(dataDir)).filter((name) => !allowed.includes(name) && !isOfImage(name))
   if (names.length === 0) return

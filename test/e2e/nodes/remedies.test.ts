@@ -313,6 +313,9 @@ for (const count of [1, 3])
         const names = /is not empty: it has (.*) — .* move those away/.exec(errors)![1]!
         for (const name of names.split(', ')) moveAway(join(shell.DATA_DIR, name))
         for (const node of nodes.slice(1)) moveAway(node.config.dataDir)
+        // A restore fails, and a restart policy starts the node anyway.
+        mkdirSync(restoringPath(shell.DATA_DIR))
+        assert.match(await refusal(first), /run compasso restore again/)
         await succeeds(['restore', backup], first.env)
         await start()
       },

@@ -8,6 +8,7 @@ import { checkBackup, type Stage } from '../../../src/maintenance/backup/check.t
 import { BACKUP_FORMAT, openBackup } from '../../../src/maintenance/backup/format.ts'
 import { restoreBackup } from '../../../src/maintenance/backup/restore.ts'
 import { readChecked, showChecked } from '../../../src/platform/disk/checked-json.ts'
+import { lockDirectory } from '../../../src/platform/disk/lock.ts'
 import { storeEntry } from '../../../src/platform/keys/client-keys.ts'
 import { makeClusterKey, readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { asRetired, isRetired, retireKeys } from '../../../src/platform/keys/retired.ts'
@@ -103,6 +104,20 @@ test('no server starts during a restore or after a failed one, and the next run 
   await assert.rejects(restore(failing), /interrupted/)
   assert.throws(() => take(1), /is not finished/)
   await restore()
+  assert.ok(take(1))
+})
+
+test('what ref and the key of a refused start have left stops no restore, but a running ref does', async (t) => {
+  const { folder, dataDir, keysDir, restore, take } = prepare(t)
+  const [ref, earlier] = [join(dataDir, 'ref'), new Date(Date.now() - 1000)]
+  fs.mkdirSync(join(dataDir, 'restoring'))
+  fs.utimesSync(join(dataDir, 'restoring'), earlier, earlier)
+  makeClusterKey(keysDir)
+  const lock = await lockDirectory(ref)
+  await assert.rejects(restore(), /ref is in use by another process/)
+  await lock.release()
+  await restore()
+  assert.equal(readClusterKey(keysDir).reveal(), (await openBackup(folder)).head.secret)
   assert.ok(take(1))
 })
 
