@@ -25,7 +25,7 @@ RUN mkdir -m 1777 /locks
 # For the volumes of the Lab and of the queues' graphs, which only the console can write to.
 RUN mkdir -m 777 /lab /graphs
 # A node's volumes get this owner and mode, so they also work with --user.
-RUN install -d -o 1000 -g 1000 -m 1777 /data /backup
+RUN install -d -o 1000 -g 1000 -m 1777 /data /backup /default-data
 # A Compose file for RabbitMQ may have `user: rabbitmq`, and a volume at one of these folders.
 RUN groupadd -o -g 999 rabbitmq && useradd -r -o -u 999 -g 999 rabbitmq \
   && install -d -o 999 -g 999 -m 1777 /var/lib/rabbitmq /var/lib/rabbitmq/mnesia /var/log/rabbitmq
@@ -37,6 +37,8 @@ RUN install -d -o 1001 -g 0 -m 1777 /bitnami /bitnami/rabbitmq /bitnami/rabbitmq
   && mkdir -p /opt/bitnami/rabbitmq && cd /opt/bitnami/rabbitmq && cp -r /opt/rabbitmq/plugins . \
   && install -d -o 1001 -g 0 -m 1777 .rabbitmq .rabbitmq/mnesia var/lib/rabbitmq var/log/rabbitmq \
   && install -d -o 1001 -g 0 -m 775 plugins etc/rabbitmq sbin
+# For a node without a volume of its own. At any other path, this one would hide or compete with the user's.
+VOLUME /default-data
 # As in RabbitMQ's image, for docker run -P and for GitLab's services.
 EXPOSE 5672 15672 15692
 # Commands on the host recognise a node's container by this.

@@ -45,7 +45,8 @@ x-process: &process
   # Docker's init is process 1: it forwards signals to the Compasso process and reaps orphans.
   init: true
   read_only: true
-  tmpfs: /tmp
+  # The second keeps Docker from making the image's volume, which only a node uses.
+  tmpfs: [/tmp, /default-data]
   volumes: [*host-data, *host-users, *keys]
   cap_drop: [ALL]
   # SETUID and SETGID: to become the owner of /data. KILL: so that init, which stays root, can still signal the process.

@@ -14,7 +14,7 @@ import { requireNode } from '../dist/src/platform/base/oldest-node.js'
 import { isForBitnami, runFirstStart, settingsOfBitnami } from './container/bitnami.mjs'
 import { isOtherCommand, locate } from './container/command.mjs'
 import { chooseComposeAccess } from './container/compose.mjs'
-import { dataFolder, isOnMount } from './container/data-folder.mjs'
+import { dataFolder, IMAGE_VOLUME, isOnMount } from './container/data-folder.mjs'
 import { dropForeignVariables } from './container/foreign-variables.mjs'
 import {
   DATA,
@@ -84,10 +84,11 @@ async function prepareNode() {
   }
   if (role === 'node' && isReadOnly(process.env.DATA_DIR))
     fail(`${process.env.DATA_DIR} is read-only; mount a volume there, as in -v data:${process.env.DATA_DIR}`)
+  // Kubernetes gives each container of a pod a new volume for that of the image.
+  if (role === 'node' && process.env.DATA_DIR === IMAGE_VOLUME && 'KUBERNETES_PORT' in process.env)
+    warn(`this pod has no volume, so its data goes with this container; mount one at ${DATA}`)
   if (role === 'node' && !isOnMount(process.env.DATA_DIR))
-    warn(
-      `${process.env.DATA_DIR} is on no volume, so its data goes with this container; add -v data:${resolve(process.env.DATA_DIR)}`,
-    )
+    warn(`DATA_DIR is on no volume, so its data goes with this container; add -v data:${resolve(process.env.DATA_DIR)}`)
   const ofCluster = role === 'node' ? await replaceRabbit() : {}
   // The members of a cluster in RabbitMQ's place get the defaults of a lone container.
   if (ofCluster.PEERS) delete process.env.PEERS

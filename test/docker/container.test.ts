@@ -62,7 +62,7 @@ const assertKept = async (): Promise<void> =>
   assert.equal(await pika("print(channel.basic_get('orders')[2])"), "b'tea'")
 
 before(() => compose('build', 'ref'))
-afterEach(() => shell(`docker rm --force ${name} || true; docker volume rm --force ${name} ${name}-restored`))
+afterEach(() => shell(`docker rm --force --volumes ${name} || true; docker volume rm --force ${name} ${name}-restored`))
 
 test('a container is a node that is not root, warns that it is open, and keeps a message in its volume', async () => {
   await start(VOLUME)
@@ -98,7 +98,8 @@ for (const [what, options, uid] of [
 
 test('it works without a volume, and a browser shows its console', { skip: hasNoBrowser() }, async (t) => {
   await start('')
-  assert.match(await log(), /\/data is on no volume/)
+  assert.doesNotMatch(await log(), /no volume/)
+  assert.match(await inside('ls /default-data'), /server-1/)
   assert.match(await shell(`docker image inspect --format '{{.Config.ExposedPorts}}' ${name}`), /15672.* 5672/)
   assert.equal(await user(), 1000)
   await publish()
@@ -110,7 +111,7 @@ test('it works without a volume, and a browser shows its console', { skip: hasNo
 })
 
 test('it says why it cannot start', async () => {
-  await assert.rejects(start('--read-only'), /\/data.*read-only/i)
+  await assert.rejects(start(`${VOLUME}:ro`), /\/data.*read-only/i)
   await shell(`docker rm ${name}`)
   await assert.rejects(start('--cap-drop ALL'), /give it --user 1000:1000/)
 })

@@ -123,6 +123,7 @@ export const REMEDIES: Readonly<Record<string, Readonly<Record<string, Scene | E
   'compasso work': { '*': NO_ADVICE },
   'compasso serve': { '*': { not: "it runs a program of the user's until it is stopped" } },
   'another folder': {
+    'scripts/container/data-folder.mjs': NEEDS_DOCKER,
     'src/cli/commands/doctor/cluster.ts': 'lost node',
     'src/maintenance/backup/restore.ts': 'restore',
     'src/maintenance/backup/continues.ts': 'wrong folder',

@@ -16,7 +16,7 @@ function choose(t: TestContext, checkpoints: Record<string, object>, isOneVolume
     writeFileSync(join(home, path, 'server.json'), JSON.stringify({ checkpoint }))
   }
   if (isOneVolume) symlinkSync(join(home, 'data'), join(home, 'rabbit'))
-  return relative(home, dataFolder(join(home, 'rabbit'), join(home, 'data')))
+  return relative(home, dataFolder(join(home, 'rabbit'), join(home, 'data'), join(home, 'image')))
 }
 
 test('used and restored data is found at the top of either volume, and in its subfolder', (t) => {
@@ -36,4 +36,18 @@ test('two finds are refused, unless /data has gone on from a copy of the other',
   ])
     assert.throws(() => choose(t, { ...old, ...other }), /and \S+compasso each have .* choose one with DATA_DIR/)
   assert.equal(choose(t, { ...old, 'data/server-1': { cluster: 'a', position: 9 } }), 'data')
+})
+
+test("the image's volume is taken only if no other is mounted, and no new volume hides its data", (t) => {
+  const home = temporaryFolder(t)
+  const [data, rabbit, image] = ['data', 'rabbit', 'image'].map((name) => join(home, name))
+  assert.equal(dataFolder(undefined, data, image, [image]), image)
+  assert.equal(dataFolder(undefined, data, image, [image, data]), data)
+  assert.equal(dataFolder(rabbit, data, image, [image, rabbit]), `${rabbit}/compasso`)
+  mkdirSync(join(image!, 'server-1'), { recursive: true })
+  assert.equal(dataFolder(undefined, data, image, [image]), image)
+  for (const volume of [undefined, rabbit])
+    assert.throws(() => dataFolder(volume, data, image, [image, volume ?? data]), /the new volume has none/)
+  mkdirSync(join(data!, 'restored'), { recursive: true })
+  assert.equal(dataFolder(undefined, data, image, [image, data]), data)
 })
