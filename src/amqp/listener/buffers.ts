@@ -3,7 +3,7 @@
  * clients have not read. Above the limit, publishers and deliveries wait. Only clients can free these bytes, so if that
  * does not help, the connection that holds the most is closed.
  */
-import { fitMemory } from '../../platform/base/memory.ts'
+import { fitBudget } from '../../platform/base/budgets.ts'
 import { Budget } from './budget.ts'
 import { LISTENER_LIMITS } from './limits.ts'
 
@@ -17,8 +17,7 @@ export class Buffers extends Budget {
   #timer: NodeJS.Timeout | null = null
 
   constructor() {
-    // The largest message must fit on its way in and on its way out.
-    super(fitMemory(LISTENER_LIMITS.bufferBytes, 2.25 * LISTENER_LIMITS.bodyBytes))
+    super(fitBudget('amqpBuffers', LISTENER_LIMITS.bufferBytes))
   }
 
   /** @param bytes all that it holds now */

@@ -1,6 +1,6 @@
 /** What all virtual hosts of a term have in common: the budgets, the counts for limits, and the stored routes. */
 
-import { fitMemory } from '../../platform/base/memory.ts'
+import { fitBudget } from '../../platform/base/budgets.ts'
 import type { RabbitConf } from '../../platform/config/rabbitmq-conf.ts'
 import type { Audit } from '../../platform/logger/audit.ts'
 import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
@@ -48,9 +48,9 @@ export type TermOptions = {
 
 export class Common {
   /** For the messages in memory queues, and those on their way to the cluster. */
-  readonly memory = new MessageMemory(fitMemory(LISTENER_LIMITS.memoryBytes))
+  readonly memory = new MessageMemory(fitBudget('amqpMessages', LISTENER_LIMITS.memoryBytes))
   /** For unacked messages of replicated queues, which are kept if they may become dead letters. */
-  readonly unacked = new Budget(fitMemory(LISTENER_LIMITS.unackedBytes))
+  readonly unacked = new Budget(fitBudget('amqpUnacked', LISTENER_LIMITS.unackedBytes))
   readonly buffers = new Buffers()
   readonly unread = new Unread()
   readonly heldAcks = new HeldAcks()

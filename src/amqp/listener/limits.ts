@@ -1,4 +1,6 @@
 /** The limits of the listener. */
+import { usualBudget } from '../../platform/base/budgets.ts'
+
 const [KIB, MIB] = [1 << 10, 1 << 20]
 
 export const LISTENER_LIMITS = {
@@ -34,9 +36,9 @@ export const LISTENER_LIMITS = {
    */
   unacked: 65_535,
   /** In a node: new messages of replicated queues that stay in memory for their consumers. Others are read back. */
-  recentBytes: 16 * MIB,
+  recentBytes: usualBudget('amqpRecent'),
   /** The file that `AMQP_DEFINITIONS` names, and the body of a management request. */
-  definitionsBytes: 32 * MIB,
+  definitionsBytes: usualBudget('amqpImport'),
   /** Virtual hosts. The limits on queues, exchanges and bindings are for all of them together. */
   vhosts: 1000,
   /**
@@ -72,19 +74,19 @@ export const LISTENER_LIMITS = {
   /** One connection's open transactions and incomplete messages. More gets 406. */
   unfinishedBytes: 65 * MIB,
   /** Large bodies that are being received or stored. Further publishers of large messages wait for their turn. */
-  arrivingBytes: 32 * MIB,
+  arrivingBytes: usualBudget('amqpArriving'),
   /** Large bodies that are being read from the cluster. Further deliveries and dead letters of such messages wait. */
-  fetchedBytes: 32 * MIB,
+  fetchedBytes: usualBudget('amqpFetched'),
   /**
    * Open transactions, incomplete messages and unread deliveries of all connections. Beyond that, publishers and
    * deliveries wait. After 5 s, or at twice the limit, the connections that buffer the most are closed with 506.
    */
-  bufferBytes: 128 * MIB,
+  bufferBytes: usualBudget('amqpBuffers'),
   /**
    * Messages in memory or on their way to the cluster. Beyond that, publishers are blocked. An eighth more is reserved
    * for messages to replicated queues, and to queues that contain less than is left of that reserve.
    */
-  memoryBytes: 256 * MIB,
+  memoryBytes: usualBudget('amqpMessages'),
   /**
    * Messages in memory or on their way to the cluster, including new dead letters. Further dead letters wait.
    */
@@ -100,10 +102,10 @@ export const LISTENER_LIMITS = {
    * Unacked messages of replicated queues with a dead-letter exchange. One channel may take half of what the others
    * leave free. Its further deliveries wait, which is logged.
    */
-  unackedBytes: 512 * MIB,
+  unackedBytes: usualBudget('amqpUnacked'),
   requests: {
     /** Unfinished requests to `compasso.rpc` and Compasso's other own queues. More get 406. */
-    bytes: 64 * MIB,
+    bytes: usualBudget('amqpRequests'),
     /** Time for a request to one of Compasso's own queues. */
     ms: 30_000,
   },

@@ -1,8 +1,8 @@
 /** What is remembered of calls that have ended, for their callers' retries. Pure: time is an argument. */
+import { fitBudget } from '../../platform/base/budgets.ts'
 
 export const REMEMBER_MS = 10_000
 const MAX_ENTRIES = 100_000
-const MAX_BYTES = 32 << 20
 
 /** The reply to a call, or null if it has none; and how many workers were lost with it. */
 export type Remembered = { reply: Buffer | null; deaths: number }
@@ -40,7 +40,7 @@ export class Memory {
   }
 
   #isOverLimit(share = 1): boolean {
-    return this.#entries.size > share * MAX_ENTRIES || this.#bytes > share * MAX_BYTES
+    return this.#entries.size > share * MAX_ENTRIES || this.#bytes > share * fitBudget('rpcReplies')
   }
 
   #delete(key: string): void {

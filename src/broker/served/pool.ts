@@ -7,6 +7,7 @@
  * - A call is given to at most MAX_DEATHS workers, however often its caller repeats it.
  * - A worker that has asked for it is told once when a call has had no caller for ABANDON_MS. It still holds the call.
  */
+import { fitBudget } from '../../platform/base/budgets.ts'
 import { noWorkerFor, type Refusal, refuse } from '../../protocol/errors.ts'
 import { SERVED_LIMITS } from '../../protocol/served.ts'
 import { GIVE_UP_MS } from '../dispatch.ts'
@@ -17,7 +18,6 @@ export const MAX_DEATHS = 3
 const ABANDON_MS = 5000
 /** Limits for all names together. One name may use half of the callers and of the bytes. */
 export const MAX_CALLERS = 20_000
-export const MAX_CALL_BYTES = 32 << 20
 export const MAX_POLLS = 10_000
 
 /** What all names of a broker share. */
@@ -139,8 +139,8 @@ export class Pool<Connection> {
     const hasRoom =
       callers < MAX_CALLERS &&
       this.#callers.size < MAX_CALLERS / 2 &&
-      bytes + more <= MAX_CALL_BYTES &&
-      this.#bytes + more <= MAX_CALL_BYTES / 2
+      bytes + more <= fitBudget('rpcCalls') &&
+      this.#bytes + more <= fitBudget('rpcCalls') / 2
     if (hasRoom) return null
     return refuse('unavailable', `too many calls are waiting for the workers of ${this.#name}`, 'overloaded')
   }

@@ -2,10 +2,12 @@
  * The HTTP gateway: JSON-RPC, server-sent events, the description of the services, and a health check. All HTTP requests share
  * one client of the cluster, so calls made at the same moment are sent in one batch.
  */
+
 import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import Fastify, { type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Client } from '../../client/client.ts'
+import { fitBudget } from '../../platform/base/budgets.ts'
 import { PASS_HEADER, type Pass } from '../../platform/keys/pass.ts'
 import type { Seal } from '../../platform/keys/seal.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
@@ -68,7 +70,7 @@ export function createGateway(options: GatewayOptions): Gateway {
   })
   decodeRequests(app)
   const waits = createWaits()
-  const largeMemory = new Semaphore(HTTP_LIMITS.large.bytes)
+  const largeMemory = new Semaphore(fitBudget('httpLarge'))
   addRpcRoute(app, {
     largeMemory,
     invokeFor,

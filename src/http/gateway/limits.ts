@@ -1,4 +1,6 @@
 /** The limits of the gateway. For the size of bodies and batches, see protocol/limits.ts. */
+import { usualBudget } from '../../platform/base/budgets.ts'
+
 export const HTTP_LIMITS = {
   /** Connections. A further one closes a connection of the address that has the most, an idle one if possible. */
   connections: 1024,
@@ -30,12 +32,12 @@ export const HTTP_LIMITS = {
   /** Calls in progress, including notifications. Further requests get 503. */
   calls: 10_000,
   /** The bodies of up to 1 MiB of all requests in progress. Further requests get 503. */
-  bodyBytes: 16 << 20,
+  bodyBytes: usualBudget('httpBodies'),
   /** Requests to `/rpc` with a longer body, or with large values in their reply. Further ones get 503 or -32010. */
   largeRequests: 128,
   large: {
     /** Longer bodies, and the large values of replies and events, together. Such a value counts twice. */
-    bytes: 64 << 20,
+    bytes: usualBudget('httpLarge'),
     /** Time for which a request waits for that capacity. It then gets 503 or -32010. */
     waitMs: 10_000,
     /** The interval in which the sender or reader of a large value must make progress. */
@@ -51,7 +53,7 @@ export const HTTP_LIMITS = {
    */
   values: 1_000_000,
   /** Results that clients have not read yet, in bytes. Further calls are carried out, but get -32010. */
-  replies: 16 << 20,
+  replies: usualBudget('httpReplies'),
   /** The results of one batch, in bytes. Further calls are carried out, but get -32005, and no more pages are read. */
   batchReplies: 4 << 20,
   /** A result that is sent even beyond the limits for results, in bytes. */

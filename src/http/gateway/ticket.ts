@@ -1,5 +1,7 @@
 /** The limited resources that all requests to `/rpc` share, and what one request has taken of them. */
+
 import type { CallError } from '../../client/client.ts'
+import { fitBudget } from '../../platform/base/budgets.ts'
 import { NO_MEMORY, reserveMemory } from '../rpc/large/memory.ts'
 import type { Semaphore } from '../rpc/semaphore.ts'
 import { HTTP_LIMITS } from './limits.ts'
@@ -7,6 +9,11 @@ import { HTTP_LIMITS } from './limits.ts'
 const RESOURCES = ['requests', 'calls', 'bodyBytes', 'values', 'replies', 'largeRequests'] as const
 type Resource = (typeof RESOURCES)[number]
 type Amounts = Record<Resource, number>
+
+function limitOf(resource: Resource): number {
+  if (resource === 'bodyBytes') return fitBudget('httpBodies')
+  return resource === 'replies' ? fitBudget('httpReplies') : HTTP_LIMITS[resource]
+}
 
 export const noAmounts = (): Amounts => ({
   requests: 0,
@@ -25,6 +32,7 @@ export class Ticket {
   holders = 1
   readonly #used: Amounts
   readonly #largeMemory: Semaphore
+  #reservedBytes = 0
   #released: AbortController | undefined
 
   /** @param used what all requests have taken together */
@@ -35,7 +43,7 @@ export class Ticket {
 
   /** Takes an amount if that much is left. @returns whether it was taken */
   take(resource: Resource, amount: number): boolean {
-    if (this.#used[resource] + amount > HTTP_LIMITS[resource]) return false
+    if (this.#used[resource] + amount > limitOf(resource)) return false
     this.#used[resource] += amount
     this.taken[resource] += amount
     return true
@@ -50,7 +58,14 @@ export class Ticket {
   async reserve(bytes: number): Promise<void> {
     if (!this.takeLarge()) throw NO_MEMORY
     this.#released ??= new AbortController()
-    await reserveMemory(this.#largeMemory, bytes, this.#released.signal, HTTP_LIMITS.large.waitMs)
+    // A request that needs more than all of it must not wait for itself.
+    const more = Math.min(bytes, this.#largeMemory.capacity - this.#reservedBytes)
+    if (more === 0) return
+    this.#reservedBytes += more
+    await reserveMemory(this.#largeMemory, more, this.#released.signal, HTTP_LIMITS.large.waitMs).catch((error) => {
+      this.#reservedBytes -= more
+      throw error
+    })
   }
 
   giveBack(resource: Resource): void {

@@ -8,13 +8,12 @@ import { onAbort } from '../../platform/base/waiting.ts'
 type Waiter = { readonly weight: number; onGranted(): void }
 
 export class Semaphore {
-  readonly #capacity: number
+  readonly capacity: number
   readonly #waiters = new Set<Waiter>()
   #taken = 0
 
-  /** @param capacity at least the largest weight, because a request that never fits blocks all later ones */
   constructor(capacity: number) {
-    this.#capacity = capacity
+    this.capacity = capacity
   }
 
   /** The sum of the weights that are granted and not given back. */
@@ -23,11 +22,12 @@ export class Semaphore {
   }
 
   /**
-   * Asks for a part of the capacity.
+   * Asks for a part of the capacity. A request for more gets all of it.
    * @param onGranted may be called at once
    * @returns a function to call once, which gives the weight back, or withdraws the request if it still waits
    */
-  request(weight: number, onGranted: () => void): () => void {
+  request(wanted: number, onGranted: () => void): () => void {
+    const weight = Math.min(wanted, this.capacity)
     const waiter: Waiter = { weight, onGranted }
     this.#waiters.add(waiter)
     this.#grantWaiters()
@@ -40,7 +40,7 @@ export class Semaphore {
    */
   async take<Result>(task: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
     signal.throwIfAborted()
-    if (this.#waiters.size === 0 && this.#taken + 1 <= this.#capacity) this.#taken++
+    if (this.#waiters.size === 0 && this.#taken + 1 <= this.capacity) this.#taken++
     else await this.#waitForOne(signal)
     try {
       return await task()
@@ -70,7 +70,7 @@ export class Semaphore {
 
   #grantWaiters(): void {
     for (const waiter of this.#waiters) {
-      if (this.#taken + waiter.weight > this.#capacity) return
+      if (this.#taken + waiter.weight > this.capacity) return
       this.#waiters.delete(waiter)
       this.#taken += waiter.weight
       waiter.onGranted()

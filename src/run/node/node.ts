@@ -1,6 +1,7 @@
 /** Starts a node: its log and health port, the roles of the main thread, and the console's thread. */
 
 import { existsSync } from 'node:fs'
+import { shareMemoryAmongRoles } from '../../platform/base/budgets.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { mayDefineUsers, needsOwnKey } from '../../platform/config/access.ts'
 import { type Config, type Environment, envWarnings, loadConfig } from '../../platform/config/config.ts'
@@ -31,6 +32,7 @@ import { NODE_VARIABLES } from '../../protocol/node-variables.ts'
 import { createRabbitmqctl } from '../../rabbitmq/rabbitmqctl/answer.ts'
 import { membersOf } from '../../rabbitmq/rabbitmqctl/members.ts'
 import { membershipIn } from '../../rabbitmq/settings/membership.ts'
+import { checkRestored } from '../../server/ref/restored.ts'
 import { createOutput } from '../launcher/output.ts'
 import { logReady, logUpkeep } from './banner.ts'
 import { loadConsoleThread } from './console.ts'
@@ -53,8 +55,10 @@ import { explainWaits, type Identity } from './waiting.ts'
  * @throws {ConfigError | StartError} for what is wrong before there is a log
  */
 export async function runNode(given: Environment): Promise<void> {
+  shareMemoryAmongRoles()
   const env = await nodeVariables(given)
   const placed = loadConfig(env)
+  checkRestored(placed)
   env.SERVER_NAME = serverFor(placed, usedFolders(placed.dataDir))
   const config = loadConfig(env)
   const membership = membershipIn(env)

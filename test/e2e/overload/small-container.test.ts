@@ -49,6 +49,55 @@ test('an unread queue neither outgrows 256 MiB nor stops others, and full caps a
   assert.ok(peak < LIMIT_MIB, `${peak} MiB`)
 })
 
+test('unacked messages, an unread queue and large imports together stay within 256 MiB', async (t) => {
+  pretendContainer(LIMIT_MIB)
+  const planned = await planNodes(1, { ...MALLOC_ENV, AMQP_MANAGEMENT_PORT: '5673' }, V8_FLAGS)
+  t.after(() => planned.remove())
+  await planned.start()
+  const node = planned.nodes[0]!
+  const open = async () => (await connectAmqp(node.amqp)).on('error', () => {})
+  const [slow, hog] = [await open(), await open()]
+  const out = await slow.createConfirmChannel()
+  await out.assertQueue('work', { deadLetterExchange: 'failed' })
+  const [count, body] = [700, Buffer.alloc(100_000, 'x')]
+  for (let sent = 1; sent <= count; sent++) {
+    out.sendToQueue('work', body)
+    if (sent % 20 === 0) await out.waitForConfirms()
+  }
+  let [delivered, isAcking] = [0, false]
+  const channels = await Promise.all(Array.from({ length: 8 }, () => slow.createChannel()))
+  for (const channel of channels)
+    await channel.consume('work', (message) => {
+      delivered++
+      if (isAcking) channel.ack(message!)
+    })
+  await waitFor(() => node.log().includes('too many bytes are unacked'), 'deliveries that wait')
+
+  const flood = await hog.createChannel()
+  await flood.assertQueue('unread', { exclusive: true })
+  let isBlocked = false
+  const blocked = once(hog, 'blocked').then(() => (isBlocked = true))
+  while (!isBlocked) if (!flood.sendToQueue('unread', body)) await Promise.race([blocked, once(flood, 'drain')])
+  const importing = await fetch(`http://127.0.0.1:${node.config.managementPort}/api/definitions`, {
+    method: 'POST',
+    headers: { authorization: `Basic ${btoa('guest:guest')}` },
+    body: `{"queues":[${' '.repeat(1_200_000)}]}`,
+  })
+  assert.match(await importing.text(), /at most \d+ bytes with this little memory; send it in parts/)
+  assert.ok(delivered * body.length < 16 << 20, `${delivered} messages are unacked`)
+
+  isAcking = true
+  for (const channel of channels) channel.ackAll()
+  await waitFor(() => delivered === count, 'the other deliveries')
+  const largest = Buffer.alloc(16 << 20, 'y')
+  out.sendToQueue('work', largest)
+  await out.waitForConfirms()
+  await waitFor(() => delivered === count + 1, 'the largest message')
+  const peak = peakOf(node.pid()) - mappedOf(node.pid())
+  t.diagnostic(`${peak} MiB`)
+  assert.ok(peak < LIMIT_MIB, `${peak} MiB`)
+})
+
 for (const [given, accepted] of [
   [{}, 40_000],
   [{ JOBS_IN_MEMORY: '22000' }, 22_000],

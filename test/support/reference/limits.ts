@@ -43,7 +43,7 @@ export const renderLimits = (): string =>
   page('the files limits.ts, served.ts and caps.ts in src', 'Limits', [
     wrap(`A single value is a maximum. [Services](services.md) has the sizes of pages, [Queues](queues.md) explains
       which jobs are in memory, and [Overload](../internals/overload.md) has the buffers of each process. Budgets of
-      memory are [smaller in a container below 512 MiB](../internals/overload.md#small-containers).`),
+      memory are [smaller with little memory](../internals/overload.md#small-containers).`),
     ...TABLES.flatMap(([heading, file, name, values]) => {
       const entries = entriesOf(readSource(file), name)
       return [...new Set(entries.map(({ section }) => section))].flatMap((section) => {

@@ -1,10 +1,12 @@
 /** Long polls in the broker: the real `Traffic`, between clients and servers that the test plays. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { pino } from 'pino'
 import { GIVE_UP_MS, NO_WORKER, type Request } from '../../../src/broker/dispatch.ts'
-import { AGAIN_MS, MAX_PARKED, MAX_PARKED_BYTES } from '../../../src/broker/parking.ts'
+import { AGAIN_MS, MAX_PARKED } from '../../../src/broker/parking.ts'
 import { Traffic } from '../../../src/broker/traffic.ts'
+import { fitBudget } from '../../../src/platform/base/budgets.ts'
 import { withTell } from '../../../src/platform/logger/logger.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { type Park, type Wakes, WITHDRAW, writePark, writeWakes } from '../../../src/protocol/park.ts'
@@ -211,7 +213,7 @@ test('requests beyond the limits are answered at once', () => {
   assert.equal(traffic.full, false)
 
   const large = start()
-  const body = encode({ service: 'queue.take', data: { more: 'x'.repeat(MAX_PARKED_BYTES / 32) } })
+  const body = encode({ service: 'queue.take', data: { more: 'x'.repeat(fitBudget('parked') / 32) } })
   for (let i = 0; i < 32; i++) large.park(large.ask(`${i}`, body))
   assert.deepEqual(large.replies, ['31 nothing'])
 })

@@ -5,7 +5,7 @@ import { callWithUploads } from '../../../client/large/commit.ts'
 import { type Ask, fetchPieces, type Source } from '../../../client/large/transfer.ts'
 import type { LargeValue } from '../../../client/large/value.ts'
 import { Semaphore } from '../../../http/rpc/semaphore.ts'
-import { fitMemory } from '../../../platform/base/memory.ts'
+import { fitBudget } from '../../../platform/base/budgets.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Large } from '../../../protocol/large.ts'
 import type { Budget } from '../budget.ts'
@@ -18,8 +18,8 @@ const AT_ONCE = 4
 
 export class LargeBodies {
   /** For the bodies that publishers are sending, and those on their way to the cluster. */
-  readonly arriving = new Quota(fitMemory(LISTENER_LIMITS.arrivingBytes))
-  readonly fetched = new Quota(fitMemory(LISTENER_LIMITS.fetchedBytes))
+  readonly arriving = new Quota(fitBudget('amqpArriving', LISTENER_LIMITS.arrivingBytes))
+  readonly fetched = new Quota(fitBudget('amqpFetched', LISTENER_LIMITS.fetchedBytes))
   readonly #term: Term
   readonly #memory: Budget
   readonly #buffers: Budget
@@ -60,7 +60,7 @@ export class LargeBodies {
 
   /** Runs work that fetches a body, once there is room for that. The work must not wait for another fetch. */
   async withCapacityFor<Result>({ bytes }: Large, work: () => Promise<Result>): Promise<Result> {
-    const counted = Math.max(bytes, fitMemory(LISTENER_LIMITS.fetchedBytes) / AT_ONCE)
+    const counted = Math.max(bytes, fitBudget('amqpFetched', LISTENER_LIMITS.fetchedBytes) / AT_ONCE)
     const share = await new Promise<Share>((grant) => this.fetched.request(counted, grant))
     try {
       await this.#buffers.untilRoom(this.#term.ended)

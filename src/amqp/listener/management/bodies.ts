@@ -1,6 +1,8 @@
 /** Reads the JSON bodies of requests. As in RabbitMQ, their content type does not matter, and unknown fields neither. */
+
 import type { Readable } from 'node:stream'
 import { z } from 'zod'
+import { fitBudget } from '../../../platform/base/budgets.ts'
 import { type Data, isDeeper, isMap } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { isEmpty } from '../definitions/schemas.ts'
@@ -102,7 +104,13 @@ export function checkName(name: string): void {
   if (!isShort(name)) throw badRequest(`the name ${quote(name)} has more than ${SHORT_BYTES} bytes`)
 }
 
-export const tooLarge = (most: number): HttpError => badRequest(`the body of a request may have at most ${most} bytes`)
+export const maxBodyBytes = (): number => fitBudget('amqpImport', LISTENER_LIMITS.definitionsBytes)
+
+export function tooLarge(most: number): HttpError {
+  const isFitted = most === maxBodyBytes() && most < LISTENER_LIMITS.definitionsBytes
+  const remedy = isFitted ? ' with this little memory; send it in parts, or raise the limit of memory' : ''
+  return badRequest(`the body of a request may have at most ${most} bytes${remedy}`)
+}
 
 /** @param onBytes gets how many have come so far  @throws {HttpError} */
 export async function readAtMost(body: Readable, most: number, onBytes?: (bytes: number) => void): Promise<Buffer> {

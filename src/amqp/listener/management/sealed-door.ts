@@ -5,11 +5,10 @@ import type { JsonAnswer } from '../../../platform/process/health.ts'
 import type { RoleContext } from '../../../platform/process/role.ts'
 import { decodeLines } from '../../../platform/text/decode.ts'
 import type { Login } from '../access/logins.ts'
-import { LISTENER_LIMITS } from '../limits.ts'
 import type { Listener } from '../listener.ts'
 import type { Vhosts } from '../vhosts.ts'
 import type { Api } from './api.ts'
-import { tooLarge } from './bodies.ts'
+import { maxBodyBytes, tooLarge } from './bodies.ts'
 import { notAuthorised } from './errors.ts'
 import { Viewer } from './viewer.ts'
 
@@ -33,7 +32,7 @@ async function openCall(seals: ApiSeals, id: string, request: Readable): Promise
     const piece = seals.pieces.open(line)
     if (piece?.id !== id || piece.index !== texts.length) return null
     bytes += Buffer.byteLength(piece.text)
-    if (bytes > LISTENER_LIMITS.definitionsBytes) throw tooLarge(LISTENER_LIMITS.definitionsBytes)
+    if (bytes > maxBodyBytes()) throw tooLarge(maxBodyBytes())
     texts.push(piece.text)
   }
   return texts.length === first.pieces ? { ...first.call, body: Buffer.from(texts.join('')) } : null

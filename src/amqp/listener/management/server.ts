@@ -14,7 +14,7 @@ import { LISTENER_LIMITS } from '../limits.ts'
 import type { Listener } from '../listener.ts'
 import { nextSlice } from '../slices.ts'
 import { type Api, isRead } from './api.ts'
-import { readAtMost, tooLarge } from './bodies.ts'
+import { maxBodyBytes, readAtMost, tooLarge } from './bodies.ts'
 import type { ConsoleRelay } from './console-relay.ts'
 import { forbidden, HttpError } from './errors.ts'
 import { GUEST_ELSEWHERE, isFromBrowser, isFromOtherSite, isGuestElsewhere, OTHER_SITE } from './other-sites.ts'
@@ -118,12 +118,11 @@ export class Management {
   }
 }
 
-const isTooLong = ({ headers }: IncomingMessage): boolean =>
-  Number(headers['content-length']) > LISTENER_LIMITS.definitionsBytes
+const isTooLong = ({ headers }: IncomingMessage): boolean => Number(headers['content-length']) > maxBodyBytes()
 
 async function readBody(request: IncomingMessage, onBytes: (bytes: number) => void): Promise<Buffer> {
-  if (isTooLong(request)) throw tooLarge(LISTENER_LIMITS.definitionsBytes)
-  return readAtMost(request, LISTENER_LIMITS.definitionsBytes, onBytes)
+  if (isTooLong(request)) throw tooLarge(maxBodyBytes())
+  return readAtMost(request, maxBodyBytes(), onBytes)
 }
 
 /** D49: it asks for the next piece of the body only when the socket has taken the earlier ones. */

@@ -6,6 +6,7 @@
 import type { Client } from '../../../client/client.ts'
 import type { Methods } from '../../../http/rpc/methods.ts'
 import { Semaphore } from '../../../http/rpc/semaphore.ts'
+import { fitBudget } from '../../../platform/base/budgets.ts'
 import { endedBy } from '../../../platform/base/waiting.ts'
 import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import { createHandlers, SERVICE_QUEUES } from '../../services/index.ts'
@@ -62,8 +63,9 @@ export class OwnRequests {
 
   /** @throws {Refusal} */
   check(queue: string, request: Message): void {
-    if (this.#bytes > MOST.bytes)
-      refuse('PRECONDITION_FAILED', `more than ${MOST.bytes} bytes of requests wait for Compasso's own queues`)
+    const most = fitBudget('amqpRequests', MOST.bytes)
+    if (this.#bytes > most)
+      refuse('PRECONDITION_FAILED', `more than ${most} bytes of requests wait for Compasso's own queues`)
     this.#replyQueueOf(queue, request)
   }
 

@@ -3,7 +3,7 @@
  * of its jobs from the server, and no line is read and converted back. The take still decides what is delivered, so
  * purges, drops, pauses and erasures apply as to any job (D38).
  */
-import { fitMemory } from '../../../platform/base/memory.ts'
+import { fitBudget } from '../../../platform/base/budgets.ts'
 import { PREFETCH_VALID_MS } from '../../../protocol/prefetch.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import { type Message, sizeOf } from '../message.ts'
@@ -18,7 +18,7 @@ export type RecentJob = { timestamp: number; meta: unknown; original: Message }
 export class RecentMessages {
   /** Of all queues together. */
   bytes = 0
-  readonly #limit = fitMemory(LISTENER_LIMITS.recentBytes)
+  readonly #limit = fitBudget('amqpRecent', LISTENER_LIMITS.recentBytes)
   /** By the number of the job. */
   readonly #all = new Map<number, { job: RecentJob; until: number }>()
   #timer: NodeJS.Timeout | null = null

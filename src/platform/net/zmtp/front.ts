@@ -6,6 +6,7 @@
  * dropped. A client that reads nothing at all is disconnected (zmtp.ts).
  */
 
+import { fitBudget } from '../../base/budgets.ts'
 import type { Gate } from '../gates.ts'
 import type { PortLog } from './port-log.ts'
 import { type Aside, type Frames, listen, type Peer } from './zmtp.ts'
@@ -43,8 +44,6 @@ export type Front = {
 
 /** The maximum size of the queue for one client. */
 const CLIENT_BYTES = 4 << 20
-/** The maximum size of all queues together. */
-const ALL_BYTES = 32 << 20
 /** Below this size, a client's queue is ignored, and the limits are not checked. */
 const FREE_BYTES = 16 * 1024
 const IDENTITY_BYTES = 5
@@ -63,7 +62,7 @@ export async function createFront(options: FrontOptions): Promise<Front> {
     if (client.unsent < FREE_BYTES) return true
     let all = 0
     for (const { unsent } of clients.values()) all += unsent
-    return client.unsent < CLIENT_BYTES && all < ALL_BYTES
+    return client.unsent < CLIENT_BYTES && all < fitBudget('unsentReplies')
   }
   const { endpoint, resume, close } = await listen(url, {
     kind: 'ROUTER',

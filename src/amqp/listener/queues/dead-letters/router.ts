@@ -5,7 +5,6 @@
  * and stays where it is. A waiting queue has a router of its own, which passes each stored copy on to its target.
  */
 import { randomUUID } from 'node:crypto'
-import { fitMemory } from '../../../../platform/base/memory.ts'
 import { hashOf } from '../../../../protocol/hash.ts'
 import { LISTENER_LIMITS } from '../../limits.ts'
 import { type Message, sizeOf, type WaitingNote } from '../../message.ts'
@@ -183,7 +182,9 @@ export class Router {
       ? targets.some(({ store }) => !store.isShared)
       : targets.length > (isInOtherQueues(entry) ? 0 : 1)
     const { memory } = this.#host
-    if (!needsMemory || memory.used <= fitMemory(LISTENER_LIMITS.deadLetterBytes)) return false
+    // It shrinks with the budget for messages.
+    const limit = LISTENER_LIMITS.deadLetterBytes * (memory.limit / LISTENER_LIMITS.memoryBytes)
+    if (!needsMemory || memory.used <= limit) return false
     return !memory.hasShare(targets, sizeOf(entry.message) + (entry.large?.bytes ?? 0))
   }
 

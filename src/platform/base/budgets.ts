@@ -1,0 +1,76 @@
+/**
+ * Divides the memory of a process among the budgets for messages on their way, so that clients can fill all of them at
+ * once. A single message that is larger than its budget passes alone. memory.ts fits the server's state.
+ */
+import { totalmem } from 'node:os'
+import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
+import { CONTAINER_BYTES, USUAL_BYTES } from './memory.ts'
+
+const MIB = 1 << 20
+
+/** `usual` applies with ample memory, and `least` in the smallest container. Each byte may take `peak` bytes. */
+type Budget = { role: 'listener' | 'broker' | 'console'; usualMib: number; leastMib: number; peak?: number }
+
+export const BUDGETS = {
+  /** Dead letters may take half as much again, and small queues an eighth. */
+  amqpMessages: { role: 'listener', usualMib: 256, leastMib: 5.5, peak: 1.625 },
+  amqpUnacked: { role: 'listener', usualMib: 512, leastMib: 4 },
+  /** The largest message must fit. Connections are closed at twice the budget. */
+  amqpBuffers: { role: 'listener', usualMib: 128, leastMib: 18, peak: 2 },
+  /** These bytes also count in the buffers, or as messages. */
+  amqpArriving: { role: 'listener', usualMib: 32, leastMib: 1, peak: 0 },
+  amqpFetched: { role: 'listener', usualMib: 32, leastMib: 1 },
+  amqpRecent: { role: 'listener', usualMib: 16, leastMib: 0.5 },
+  amqpRequests: { role: 'listener', usualMib: 64, leastMib: 0.5 },
+  /** The body counts in the buffers. Its text and its values come on top. */
+  amqpImport: { role: 'listener', usualMib: 32, leastMib: 1, peak: 3 },
+  unanswered: { role: 'broker', usualMib: 32, leastMib: 2 },
+  /** One service may use half, which must hold the largest request. */
+  rpcCalls: { role: 'broker', usualMib: 32, leastMib: 2 },
+  rpcReplies: { role: 'broker', usualMib: 32, leastMib: 1 },
+  parked: { role: 'broker', usualMib: 16, leastMib: 0.5 },
+  unsentReplies: { role: 'broker', usualMib: 32, leastMib: 1 },
+  httpBodies: { role: 'console', usualMib: 16, leastMib: 1 },
+  httpReplies: { role: 'console', usualMib: 16, leastMib: 1 },
+  httpLarge: { role: 'console', usualMib: 64, leastMib: 1 },
+} as const satisfies Record<string, Budget>
+export type BudgetName = keyof typeof BUDGETS
+
+export const usualBudget = (name: BudgetName): number => BUDGETS[name].usualMib * MIB
+
+/** What a busy process needs for its code, its garbage and the gaps that freed buffers leave. */
+export const baseBytesOf = (limitBytes: number): number => 160 * MIB + limitBytes / 8
+
+/**
+ * A server with all the jobs that it accepts needs this much more. A node leaves it half of what it has beyond 512 MiB.
+ */
+const STATE_BYTES = 288 * MIB
+
+const IS_NODE = 'compasso: all roles share the memory'
+
+/** A node calls this before it starts its roles and threads. */
+export const shareMemoryAmongRoles = (): void => setEnvironmentData(IS_NODE, true)
+
+/** Each budget gets its least size, and all get the same part of the rest of their usual size. */
+export function divideMemory(name: BudgetName, limitBytes: number, isNode: boolean): number {
+  const own: Budget = BUDGETS[name]
+  const rivals = Object.values<Budget>(BUDGETS).filter(({ role }) => isNode || role === own.role)
+  const sumOf = (size: 'leastMib' | 'usualMib'): number =>
+    MIB * rivals.reduce((sum, budget) => sum + budget[size] * (budget.peak ?? 1), 0)
+  const forState = isNode ? Math.max(0, Math.min(STATE_BYTES, (limitBytes - USUAL_BYTES) / 2)) : 0
+  const spare = limitBytes - baseBytesOf(limitBytes) - forState - sumOf('leastMib')
+  const part = Math.max(0, Math.min(1, spare / (sumOf('usualMib') - sumOf('leastMib'))))
+  return Math.floor(MIB * (own.leastMib + part * (own.usualMib - own.leastMib)))
+}
+
+const fitted = new Map<BudgetName, number>()
+
+/**
+ * A budget of this process, in bytes. Do not call it while modules load, when a node has yet to say that it is one.
+ * @param most a lower limit of the caller's own
+ */
+export function fitBudget(name: BudgetName, most: number = usualBudget(name)): number {
+  if (!fitted.has(name))
+    fitted.set(name, divideMemory(name, Math.min(CONTAINER_BYTES, totalmem()), getEnvironmentData(IS_NODE) === true))
+  return Math.min(most, fitted.get(name)!)
+}
