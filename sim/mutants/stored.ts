@@ -36,12 +36,7 @@ const ROWS: readonly Row[] = [
     'false',
   ],
   ['D43: a deleted user keeps its connections', `${STORED}/in-force.js`, 'this.#endings.get(name).abort();', ''],
-  [
-    'D43: a channel keeps its first permissions',
-    `${LISTENER}/channels/context.js`,
-    'defined && permissionsOf(defined, this.vhost.name)',
-    'defined && (this.first ??= permissionsOf(defined, this.vhost.name))',
-  ],
+  ['D43: a narrowed permission leaves its connections open', `${STORED}/in-force.js`, 'narrowed.push(subject);', ';'],
   ['D43: a running queue keeps its policy', `${LISTENER}/vhost.js`, 'queue.changeArguments(settings);', ''],
   [
     'D43: a message that was delivered before a policy makes an empty letter',

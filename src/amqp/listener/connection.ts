@@ -77,6 +77,8 @@ export class Connection implements Link, Holder {
   readonly #channels = new Map<number, Channel>()
   /** `closing`: it waits for the answer to its `connection.close`. `closed`: it reads no more frames. */
   #state: 'new' | 'open' | 'closing' | 'closed' = 'new'
+  /** For a defined user, from the moment at which it was admitted to its virtual host. */
+  #narrowed: AbortSignal | undefined
   #isWaiting = false
   #isDisconnected = false
   /** Ends a wait that is pointless once the client has gone, or has read enough. */
@@ -107,6 +109,7 @@ export class Connection implements Link, Holder {
       (user, password) => this.#awaitLogin(admit(user, password)),
       (name) => {
         this.vhost = vhosts.open(name, this.login)
+        this.#narrowed = this.login.defined && vhosts.stored.narrowed(this.login.user, name)
       },
     )
     this.#handshake.proposedHeartbeat =
@@ -387,6 +390,7 @@ export class Connection implements Link, Holder {
     closeOn(this.login.revoked, 'the key was changed or removed')
     closeOn(this.login.defined?.deleted, `user '${this.login.user}' is deleted`)
     closeOn(this.vhost.deleted, `vhost '${this.vhost.name}' is deleted`)
+    closeOn(this.#narrowed, `permissions of user '${this.login.user}' in vhost '${this.vhost.name}' were changed`)
   }
 
   #open(id: number): null {

@@ -1,5 +1,4 @@
 /** The image's `rabbitmqadmin`: a client of the management API, with a user's name and password. */
-import { writeFileSync } from 'node:fs'
 import { buffer } from 'node:stream/consumers'
 import { isDeepStrictEqual } from 'node:util'
 import { DefinitionsError, readDefinitionsInput } from '../../amqp/listener/definitions/file.ts'
@@ -9,6 +8,7 @@ import { TextError } from '../../platform/text/decode.ts'
 import { findGarbled, NOT_UTF8 } from '../../platform/text/replaced.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
+import { writeSecretFile } from '../secret-file.ts'
 import { completeOptions, connectWith, type Request } from './connection.ts'
 import { checkFormat, isJson, LISTS, showList } from './lists.ts'
 import { ACTIONS, requestOf } from './requests.ts'
@@ -87,7 +87,7 @@ async function transfer(command: Command, request: Request): Promise<string[]> {
   }
   const json = JSON.stringify(((await request('GET', path)) ?? notFound(path)).found)
   if (file === '-') return [json]
-  writeFileSync(file, json)
+  writeSecretFile(file, json)
   return report(command, `Exported definitions for ${host} to "${file}"`)
 }
 

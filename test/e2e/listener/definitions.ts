@@ -103,6 +103,8 @@ export async function tryPermissions(port: number): Promise<string[]> {
       )
     const connection = await open('shop', PASSWORD)
     for (const method of METHODS) {
+      // RabbitMQ asks for a permission for passive declarations only from 4.2.7 on.
+      if (username === 'none' && /\.check(Queue|Exchange)/.test(`${method}`)) continue
       let code = 200
       const channel = (await connection.createConfirmChannel()).on('error', (error) => {
         code = (error as Error & { code: number }).code

@@ -63,6 +63,21 @@ test("the usual script runs twice beside the variables' user", { skip }, async (
   await (await connect(`${node.amqp.replace('//', '//admin:secret@')}/shop`)).close()
 })
 
+test('rabbitmqctl changes protected users, and only their owner reads exports', { skip }, async (t) => {
+  const { node, folder } = await startManaged(t)
+  const script = `set -e
+    umask 022
+    rabbitmqctl -q add_user boss secret
+    rabbitmqctl -q set_user_tags boss protected
+    rabbitmqctl -q change_password boss other
+    touch old.json
+    rabbitmqctl -q export_definitions old.json
+    rabbitmqadmin -q export new.json
+    stat -c %a old.json new.json`
+  const { code, stdout, stderr } = await shell(script, node.env, folder)
+  assert.deepEqual([code, stdout], [0, '600\n600\n'], stderr)
+})
+
 test("the node's port for health checks provisions nothing", { skip }, async (t) => {
   const { node, folder } = await startManaged(t)
   assert.match(await (await fetch(`${node.health}/rabbitmqctl?word=add_vhost&word=shop`)).text(), /^64\n/)

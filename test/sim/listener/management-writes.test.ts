@@ -56,6 +56,14 @@ virtualTest('what a standby has answered outlives the active listener', { ...ON,
   )
 })
 
+virtualTest('the API neither changes nor deletes a protected user', ON, async (scene) => {
+  assert.equal(await ask(scene, 'PUT users/operator', { password: 'pw', tags: 'protected' }), '201 ')
+  for (const method of ['PUT', 'PATCH', 'DELETE'])
+    assert.match(await ask(scene, `${method} users/operator`, { password: 'other', tags: '' }), /^400 .*Protected/)
+  assert.equal(await ask(scene, 'POST users/bulk-delete', { users: ['operator'] }), '204 ')
+  assert.match(await ask(scene, 'GET users/operator'), /^200 .*"tags":\["protected"\]/)
+})
+
 virtualTest('what is provisioned shows its arguments without an effect', { ...ON, listeners: 2 }, async (scene) => {
   while (scene.cluster.listeners[1]!.listener?.standing.is !== 'standby') await sleep(10)
   const given = { 'x-queue-mode': 'lazy', owner: { team: 'shop' }, 'x-max-length': 5, 'alternate-exchange': 'other' }

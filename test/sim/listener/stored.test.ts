@@ -118,7 +118,7 @@ virtualTest("guest's permissions and password can change, and an export never lo
   await stored(scene, (all) => all.put('users', all.find('users', { name: 'guest' })!))
   assert.deepEqual(await routesOf(scene).then((all) => all.map(({ value }) => value.kind)), ['queue'])
   await stored(scene, (all) => all.put('permissions', { user: 'guest', vhost: '/', ...ALL, read: '' }))
-  await assert.rejects(scene.drain('q'), /read access to queue 'q'/)
+  await assert.rejects((await scene.open()).drain('q'), /read access to queue 'q'/)
   await assert.rejects((await scene.restart()).drain('q'), /read access to queue 'q'/)
   await stored(scene, (all) => all.put('users', { name: 'guest', password: 'better' }))
   await restart(scene.cluster)
@@ -133,25 +133,75 @@ virtualTest('a user of the settings ends the built-in guest, with its stored per
   await assert.rejects(scene.open(0, 'guest:x'), NO_VHOST)
 })
 
-virtualTest('permissions apply to open channels, and consumers go on', {}, async (scene) => {
+const OF_ANA = { user: 'ana', vhost: '/' }
+const TOPICS = { ...OF_ANA, exchange: 'amq.topic', write: '^{username}', read: '.*' }
+const NARROWINGS: Record<string, (all: StoredDefinitions) => Promise<unknown>> = {
+  'cleared permissions': (all) => all.delete('permissions', OF_ANA),
+  'another pattern': (all) => all.put('permissions', { ...OF_ANA, ...ALL, read: '^other$' }),
+  'an empty pattern': (all) => all.put('permissions', { ...OF_ANA, ...ALL, read: '' }),
+  'an import': (all) => all.import({ permissions: [{ ...OF_ANA, ...ALL, read: '^other$' }] }),
+  'new topic permissions': (all) => all.put('topic_permissions', TOPICS),
+  'imported topic permissions': (all) => all.import({ topic_permissions: [TOPICS] }),
+}
+
+for (const [how, narrow] of Object.entries(NARROWINGS))
+  virtualTest(`after ${how}, only that user's connections in that vhost close`, {}, async (scene) => {
+    await stored(scene, (all) => all.put('vhosts', { name: 'shop' }))
+    for (const vhost of ['/', 'shop']) await addUser(scene, 'ana', vhost)
+    const [ana, elsewhere] = await Promise.all([scene.open(0, 'ana:pw'), scene.open(0, 'ana:pw', 'shop')])
+    await scene.declare({ q: {} })
+    const got = await ana.collect('q')
+    const reasons: string[] = []
+    ana.connection.once('close', (error) => reasons.push(`${error}`))
+    await stored(scene, narrow)
+    await scene.send('q', 'later')
+    await sleep(SETTLE_MS)
+    assert.deepEqual(got, [])
+    assert.match(`${reasons}`, /320.*permissions of user 'ana' in vhost '\/' were changed/)
+    assert.deepEqual(await scene.drain('q'), ['later'])
+    await elsewhere.declare({ q: {} })
+  })
+
+virtualTest('permissions that stay the same or surely widen close no connection', {}, async (scene) => {
   await addUser(scene, 'ana')
-  const ana = await scene.open(0, 'ana:pw')
   await scene.declare({ q: {} })
+  const few = { ...OF_ANA, configure: '', write: '^amq', read: '^q$' }
+  await stored(scene, (all) => all.import({ permissions: [few], topic_permissions: [TOPICS] }))
+  const ana = await scene.open(0, 'ana:pw')
   const got = await ana.collect('q')
-  const topic = { user: 'ana', vhost: '/', exchange: 'amq.topic', write: '^{username}', read: '' }
-  await stored(scene, (all) => all.put('topic_permissions', topic))
-  await stored(scene, (all) => all.put('permissions', { user: 'ana', vhost: '/', ...ALL, configure: '' }))
   const other = await ana.newChannel()
   other.publish('amq.topic', 'ana.1', Buffer.of())
   await other.waitForConfirms()
   other.publish('amq.topic', 'rui.1', Buffer.of())
   assert.match(`${await once(other, 'error')}`, /write access to topic 'rui.1'/)
-  await stored(scene, (all) => all.delete('permissions', { user: 'ana', vhost: '/' }))
-  await scene.send('q', 'still')
+  await stored(scene, async (all) => {
+    await all.import(all.export())
+    await all.put('permissions', { ...few, configure: '^own', write: '.*' })
+    await all.delete('topic_permissions', TOPICS)
+  })
+  await ana.declare({ own: {} })
+  await ana.send('q', 'still')
   await sleep(SETTLE_MS)
   assert.equal(got.length, 1)
-  await assert.rejects(ana.drain('q'), /read access to queue 'q' in vhost '\/' refused for user 'ana'/)
-  await assert.rejects(scene.open(0, 'ana:pw'), NO_VHOST)
+})
+
+virtualTest('a passive declaration needs one permission, and a dead-letter key its topic', {}, async (scene) => {
+  await addUser(scene, 'ana')
+  const names = ['configure', 'write', 'read', 'foreign']
+  for (const name of names) await scene.declare({ [name]: {} })
+  for (const name of names) await scene.channel.assertExchange(name, 'direct')
+  const permissions = [{ ...OF_ANA, configure: '^(configure|own)', write: '^(write|amq)', read: '^(read|own)' }]
+  await stored(scene, (all) => all.import({ permissions, topic_permissions: [TOPICS] }))
+  const { channel, newChannel } = await scene.open(0, 'ana:pw')
+  for (const name of names.slice(0, 3)) await Promise.all([channel.checkQueue(name), channel.checkExchange(name)])
+  for (const name of ['foreign', 'missing']) {
+    await assert.rejects((await newChannel()).checkQueue(name), /403.*configure access to queue/)
+    await assert.rejects((await newChannel()).checkExchange(name), /403.*configure access to exchange/)
+  }
+  const declare = (key: string) =>
+    channel.assertQueue(`own-${key}`, { deadLetterExchange: 'amq.topic', deadLetterRoutingKey: key })
+  await declare('ana')
+  await assert.rejects(declare('rui'), /403.*write access to topic 'rui'/)
 })
 
 virtualTest('a user with the name of a deleted one has none of its rights', {}, async (scene) => {

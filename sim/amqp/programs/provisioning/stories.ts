@@ -34,9 +34,9 @@ export const user: Story = async (operator, name) => {
   stage.ledger.count(how)
 
   const isJudged = typeof held !== 'string' && !claims.isDoubted(name)
-  if (isJudged && how === 'user deleted' && stage.random.chance(0.5)) {
+  if (isJudged && how !== 'password changed' && stage.random.chance(0.5)) {
     await Promise.race([held.closed, sleep(CLOSING_MS)])
-    if (held.isOpen) fail('wrong', `the connection of the deleted user ${name} stays open`)
+    if (held.isOpen) fail('wrong', `the connection of ${name} stays open after this was confirmed: ${how}`)
   } else if (isJudged && how !== 'password changed' && (await publish(held)))
     fail('wrong', `an open connection of ${name} publishes after this was confirmed: ${how}`)
   if (typeof held !== 'string') held.close()

@@ -19,9 +19,11 @@ const asBytes = (text: string): string => (/^[ -~]*$/.test(text) ? text : Buffer
 // Clients choose the names. With this, a pattern such as `(a+)+$` takes linear time.
 setFlagsFromString('--enable-experimental-regexp-engine-on-excessive-backtracks')
 
+export const isEverything = (source: string): boolean => /^\^?(\.\*\$?)?$/.test(source)
+
 /** @throws {Refusal} */
 export function readPattern(source: string, flags = ''): Pattern {
-  if (/^\^?(\.\*\$?)?$/.test(source)) return EVERYTHING
+  if (isEverything(source)) return EVERYTHING
   const other = source.match(SPECIAL)?.find((part) => !SAME_ESCAPE.test(part))
   if (other !== undefined) refuse('PRECONDITION_FAILED', `Compasso does not support ${other} in ${quote(source)}`)
   try {

@@ -38,7 +38,7 @@ export type Access = 'configure' | 'write' | 'read'
 
 const NOTHING: Pattern = () => false
 
-/** What a user may do in a virtual host now. A connection stays open when its user loses the permissions there. */
+/** What a user may do in a virtual host now. */
 export const permissionsOf = ({ name, permissions }: User, vhost: string): Permissions =>
   permissions.get(vhost) ?? new Permissions(name, vhost, { configure: NOTHING, write: NOTHING, read: NOTHING })
 
@@ -58,6 +58,11 @@ export class Permissions {
   demand(access: Access, kind: 'queue' | 'exchange', given: string): void {
     const name = given || 'amq.default'
     if (!this.patterns[access](name)) refuse('ACCESS_REFUSED', `${access} access to ${kind} '${name}' ${this.#refused}`)
+  }
+
+  /** For a passive declaration. @throws {Refusal} */
+  demandAny(kind: 'queue' | 'exchange', name: string): void {
+    if (!this.patterns.read(name) && !this.patterns.write(name)) this.demand('configure', kind, name)
   }
 
   /** @throws {Refusal} */

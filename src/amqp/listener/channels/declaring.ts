@@ -42,6 +42,7 @@ export async function declareExchange(channel: ChannelContext, fields: Methods['
   if (!fields.passive) checkExchangeType(fields.type)
   const name = exchangeName(fields.exchange)
   if (fields.passive || vhost.exchanges.get(name) !== undefined) guard?.demandAny(name)
+  if (fields.passive) permissions?.demandAny('exchange', name)
   if (fields.passive) return void channel.exchange(name)
   permissions?.demand('configure', 'exchange', name)
   const settings = { ...readExchange(fields), ...keepIgnored('exchange', fields.arguments, fields.type) }
@@ -96,9 +97,11 @@ async function checkMayDeclare(vhost: Vhost, guard: Guard, name: string, setting
 }
 
 function demandDeadLetters(channel: ChannelContext, name: string, { arguments: given }: QueueSettings): void {
-  if (given['x-dead-letter-exchange'] === undefined || channel.vhost.queues.has(name)) return
+  const { 'x-dead-letter-exchange': exchange, 'x-dead-letter-routing-key': key } = given
+  if (exchange === undefined || channel.vhost.queues.has(name)) return
   channel.permissions?.demand('read', 'queue', name)
-  channel.demandExchange('write', given['x-dead-letter-exchange'])
+  channel.demandExchange('write', exchange)
+  if (key !== undefined) channel.permissions?.demandTopics('write', channel.vhost.exchanges.get(exchange), [key])
 }
 
 export async function declareQueue(channel: ChannelContext, fields: Methods['QueueDeclare']): Promise<object> {
@@ -109,7 +112,8 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
     return { queue: fields.queue, messageCount: 0, consumerCount: 1 }
   const given = fields.passive ? channel.queueName(fields.queue) : withoutBreaks(fields.queue)
   const [known, name] = [vhost.queues.get(given), given || uniqueName('amq.gen-')]
-  if (!fields.passive) channel.permissions?.demand('configure', 'queue', name)
+  if (fields.passive) channel.permissions?.demandAny('queue', name)
+  else channel.permissions?.demand('configure', 'queue', name)
   // The count comes first, because it makes the listener forget a queue that a native client has deleted.
   const counted = known?.store.isShared || known?.isDeleting ? await channel.queue(known.name, 'any').declare() : null
   let queue = fields.passive ? channel.queue(fields.queue, 'any') : null

@@ -32,7 +32,7 @@ export type Context = Pick<Definitions, 'users' | 'vhosts' | 'version' | 'prefer
   attempt(work: () => void): void
 }
 
-const TAGS = ['administrator', 'monitoring', 'policymaker', 'management', 'impersonator']
+const TAGS = ['administrator', 'monitoring', 'policymaker', 'management', 'impersonator', 'protected']
 
 const reject = (why: string): never => refuse('PRECONDITION_FAILED', why)
 

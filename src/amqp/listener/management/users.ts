@@ -38,13 +38,22 @@ export const listUsers = (request: Request): Promise<Body> => listEntries(reques
 export const listUsersWithoutPermissions = (request: Request): Promise<Body> =>
   listEntries(request, 'users', ({ name }) => request.vhosts.stored.users.get(name as string)?.permissions.size === 0)
 export const showUser = (request: Request, name: string): Body => showEntry(request, 'users', { name })
-export const deleteUser = (request: Request, name: string): Promise<Answer> => deleteEntry(request, 'users', { name })
+
+function refuseIfProtected({ viewer }: Pick<Request, 'viewer'>, name: string): void {
+  if (!viewer.mayChangeUser(name)) throw badRequest('Protected users cannot be modified via the HTTP API')
+}
+
+export function deleteUser(request: Request, name: string): Promise<Answer> {
+  refuseIfProtected(request, name)
+  return deleteEntry(request, 'users', { name })
+}
 
 /**
  * As in RabbitMQ, a user who is put without a password loses the one that it has. Only a new one takes `permissions`.
  */
 export async function putUser(request: Request, name: string): Promise<Answer> {
   const { vhosts, viewer, body } = request
+  refuseIfProtected(request, name)
   const given = readBody(USER, body)
   const user = { ...given, name, password_hash: given.password_hash ?? '' }
   const byVhost = vhosts.stored.users.has(name) ? {} : (readBody(FIRST_PERMISSIONS.partial(), body).permissions ?? {})
@@ -57,6 +66,7 @@ export async function putUser(request: Request, name: string): Promise<Answer> {
 
 /** `rabbitmqctl` changes either the password or the tags. */
 export async function patchUser({ vhosts, viewer, body }: Request, name: string): Promise<Answer> {
+  refuseIfProtected({ viewer }, name)
   const fields = { ...readBody(USER.partial(), body), name }
   if (!(await vhosts.stored.update('users', fields, viewer.login.user))) throw notFound()
   return NO_CONTENT
@@ -64,7 +74,8 @@ export async function patchUser({ vhosts, viewer, body }: Request, name: string)
 
 export async function deleteUsers({ vhosts, viewer, body }: Request): Promise<Answer> {
   for (const name of readBody(NAMES, body).users)
-    if (vhosts.stored.users.has(name)) await vhosts.stored.delete('users', { name }, viewer.login.user)
+    if (vhosts.stored.users.has(name) && viewer.mayChangeUser(name))
+      await vhosts.stored.delete('users', { name }, viewer.login.user)
   return NO_CONTENT
 }
 

@@ -20,7 +20,7 @@ export class Viewer {
   readonly isMonitor: boolean
   readonly isAdministrator: boolean
   readonly isPolicymaker: boolean
-  readonly #managesUsers: boolean
+  readonly #isOperator: boolean
   readonly #vhosts: Vhosts
 
   /** @param isOperator whether it has the cluster's key  @throws {HttpError} */
@@ -31,7 +31,7 @@ export class Viewer {
     this.isAdministrator = tags.includes('administrator')
     this.isMonitor = this.isAdministrator || tags.includes('monitoring')
     this.isPolicymaker = this.isAdministrator || tags.includes('policymaker')
-    this.#managesUsers = isOperator || mayManageUsers(login)
+    this.#isOperator = isOperator
     this.#vhosts = vhosts
   }
 
@@ -43,8 +43,13 @@ export class Viewer {
   /** For users, permissions and changes of virtual hosts (D48). @throws {HttpError} */
   demandUserManager(): void {
     this.demandAdministrator()
-    if (!this.#managesUsers)
+    if (!this.#isOperator && !mayManageUsers(this.login))
       throw accessRefused('only a defined user with the tag administrator may manage users; or use rabbitmqctl')
+  }
+
+  /** As in RabbitMQ, only `rabbitmqctl` and definitions change or delete a user with the tag `protected`. */
+  mayChangeUser(name: string): boolean {
+    return this.#isOperator || this.#vhosts.stored.users.get(name)?.tags.includes('protected') !== true
   }
 
   get listedVhosts(): Vhost[] {

@@ -1,7 +1,8 @@
 /** Imports and exports a definitions file. */
-import { writeFileSync } from 'node:fs'
+
 import { DefinitionsError, readDefinitionsInput } from '../../../amqp/listener/definitions/file.ts'
 import type { Data } from '../../../protocol/envelope.ts'
+import { writeSecretFile } from '../../secret-file.ts'
 import { CommandError, EXIT, type Flags, misuse } from '../call.ts'
 import { isForPrograms } from '../choose.ts'
 import type { Verb } from './verb.ts'
@@ -27,7 +28,7 @@ export const DEFINITION_VERBS: Readonly<Record<string, Verb>> = {
       const json = JSON.stringify((await api('GET', 'definitions'))!.found)
       if (path === '-') return [json]
       try {
-        writeFileSync(path, json)
+        writeSecretFile(path, json)
         return []
       } catch (error) {
         throw new CommandError(EXIT.badData, `cannot write the definitions: ${(error as Error).message}`)

@@ -1,7 +1,7 @@
 /** The users and policies that the items stand for. Open connections share these objects, so they change in place. */
 import type { Data } from '../../../../protocol/envelope.ts'
-import { EVERYTHING } from '../../access/patterns.ts'
-import type { Permissions, User } from '../../access/users.ts'
+import { EVERYTHING, isEverything } from '../../access/patterns.ts'
+import type { Access, Permissions, User } from '../../access/users.ts'
 import type { Policy } from '../../policies.ts'
 import { ROOT } from '../../saved.ts'
 import { emptyVhost, type VhostDefinition } from '../definitions.ts'
@@ -26,12 +26,27 @@ const inOrder = (placed: Iterable<Placed>): Policy[] =>
 
 const rankOf = ({ item }: Change): number => (item === undefined ? -1 : STORED_SECTIONS.indexOf(item.section))
 
+/** Which names two patterns allow cannot be compared in general, so any other change counts as narrowing. */
+const surelyCovers = (pattern: unknown, old: unknown): boolean =>
+  pattern === old || old === '' || old === '^$' || (pattern !== '' && isEverything(pattern as string))
+
+/** Whether a user may have lost a right. Without permissions it may do nothing, and without topic permissions all. */
+function mayNarrow(old: Item | undefined, item: Item | undefined): boolean {
+  const { section } = (item ?? old)!
+  const covers = (access: Access): boolean => surelyCovers(item!.entry[access], old?.entry[access] ?? '.*')
+  if (section === 'topic_permissions') return item !== undefined && !(covers('write') && covers('read'))
+  if (section !== 'permissions' || old === undefined) return false
+  return item === undefined || !(covers('configure') && covers('write') && covers('read'))
+}
+
 export class InForce {
   readonly items: Items = new Map()
   readonly users = new Map<string, User>()
   readonly vhosts = new Map<string, Item>()
   readonly #version: string | undefined
   readonly #endings = new Map<string, AbortController>()
+  /** By user and virtual host. */
+  readonly #narrowings = new Map<string, AbortController>()
   /** By virtual host, and then by id. */
   readonly #policies = new Map<unknown, Map<string, Placed>>()
   /** By user and virtual host. They outlast the permissions that they narrow. */
@@ -55,6 +70,13 @@ export class InForce {
     }
   }
 
+  /** It is aborted when the user may have lost a right in this virtual host (D43). */
+  narrowed(user: string, vhost: string): AbortSignal {
+    const pair = pairOf({ entry: { user, vhost } })
+    if (!this.#narrowings.has(pair)) this.#narrowings.set(pair, new AbortController())
+    return this.#narrowings.get(pair)!.signal
+  }
+
   /** For each virtual host whose policies these changes concern, those that it would have afterwards. */
   policiesAfter(changes: readonly Change[]): Map<string, Policy[]> {
     const byVhost = new Map<string, Map<string, Placed>>()
@@ -71,12 +93,19 @@ export class InForce {
 
   apply(changes: readonly Change[]): void {
     const touched = new Set<unknown>()
+    const narrowed: Item[] = []
     for (const { id, item } of changes.toSorted((a, b) => rankOf(a) - rankOf(b))) {
       const subject = item ?? this.items.get(id)
       if (subject === undefined) continue
+      if (mayNarrow(this.items.get(id), item)) narrowed.push(subject)
       if (item === undefined) this.#remove(subject)
       else this.#set(item)
       touched.add(subject.section === 'vhosts' ? 'all' : this.users.get(`${subject.entry.user ?? subject.entry.name}`))
+    }
+    for (const item of narrowed) {
+      // The deletion of a virtual host closes its connections with a reason of its own.
+      if (!this.vhosts.get(item.entry.vhost as string)?.isDeleted) this.#narrowings.get(pairOf(item))?.abort()
+      this.#narrowings.delete(pairOf(item))
     }
     // A virtual host that only has routes left does not count, or its removal from the file would limit everybody.
     const counted = [...this.vhosts].flatMap(([name, { isImplied, isDeleted }]) =>
@@ -177,4 +206,4 @@ export class InForce {
   }
 }
 
-const pairOf = ({ entry }: Item): string => JSON.stringify([entry.user, entry.vhost])
+const pairOf = ({ entry }: Pick<Item, 'entry'>): string => JSON.stringify([entry.user, entry.vhost])

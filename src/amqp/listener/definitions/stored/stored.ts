@@ -131,6 +131,11 @@ export class StoredDefinitions {
     return [...this.#inForce.items.values()].flatMap(({ entry, unreadable }) => (unreadable ? `${entry.name}` : []))
   }
 
+  /** It is aborted when the user may have lost a right in this virtual host. */
+  narrowed(user: string, vhost: string): AbortSignal {
+    return this.#inForce.narrowed(user, vhost)
+  }
+
   rulesOf(vhost: string): VhostRules {
     return this.#inForce.rulesOf(vhost, this.#common.options.conf?.prefersQuorum)
   }
