@@ -47,6 +47,13 @@ const ROWS: readonly Row[] = [
     'this.#archiveIndex.of(file.segment)',
     'undefined',
   ],
+  [
+    'a logout is remembered for ever',
+    'defaults ends logout',
+    'services/accounts/sessions.js',
+    'endedSessions.delete(old);',
+    '',
+  ],
   ['a cap warns only when it is nearly full', 'defaults caps schedules', 'protocol/caps.js', '[0.5, 0.9]', '[0.9]'],
   [
     'a service that writes has no habit',

@@ -252,6 +252,7 @@ const OF_AMQP: Record<string, Habit> = {
 
 const OF_USERS: Record<string, Habit> = {
   login: (node, _, user) => call(node, 'login', { user }),
+  logout: (node, session) => call(node, 'session:end', { session }),
   async password(node, _, user) {
     await call(node, 'login', { user, password: 'a password' })
     await call(node, 'login', { user, password: 'a password', release: true })

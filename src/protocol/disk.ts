@@ -25,7 +25,7 @@ const DRAINS: ReadonlySet<string> = new Set([
   // A worker does these when it starts.
   ...['login', '(store hash)', 'channel', 'queue.set', 'schedule.set', 'serve'],
   // These deletions free no lines.
-  ...['playlist.delete', 'playlist.remove', 'service:forget'],
+  ...['playlist.delete', 'playlist.remove', 'service:forget', 'session:end'],
 ])
 
 export function diskUseOf({ name, log }: { name: string; log: string }, request: Data): DiskUse {

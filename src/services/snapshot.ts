@@ -6,7 +6,7 @@
  * change.
  */
 
-import type { LevelState } from '../protocol/levels.ts'
+import { LEVELS, type LevelState } from '../protocol/levels.ts'
 import type { Capture } from '../protocol/snapshot.ts'
 import type { StorageState } from '../protocol/storage.ts'
 import { storesClaims, storesRoutes } from '../upgrade/stored-rules.ts'
@@ -30,6 +30,7 @@ const FORMATS: readonly { isDue: (level: number) => boolean; last: keyof OwnStat
   { isDue: () => true, last: 'storage' },
   { isDue: storesClaims, last: 'claims' },
   { isDue: storesRoutes, last: 'routeBytes' },
+  { isDue: (level) => level >= LEVELS.conversions, last: 'endedSessions' },
 ]
 
 export const SNAPSHOT_FORMAT = FORMATS.length
@@ -65,6 +66,7 @@ const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   term: small(),
   routes: map(),
   routeBytes: small(),
+  endedSessions: map(),
 }
 
 export const SNAPSHOT_FIELDS = Object.keys(FIELDS) as (keyof OwnState)[]

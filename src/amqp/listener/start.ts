@@ -4,6 +4,7 @@ import type { AddressInfo, Server, Socket } from 'node:net'
 import { type Client, connect } from '../../client/client.ts'
 import { PAYLOAD_READER } from '../../client/payload-reader.ts'
 import { SHARED_CLOCK } from '../../client/shared-clock.ts'
+import { createLogouts } from '../../http/rpc/logouts.ts'
 import { createMethods } from '../../http/rpc/methods.ts'
 import { hasStoredUsers } from '../../platform/config/access.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
@@ -189,6 +190,7 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
       clusterKey,
       audit,
       admit: admitToConsole,
+      logouts: createLogouts(forUsers),
       warn,
     }),
     open,

@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import { CallError } from '../../client/error.ts'
 import { loadConfig } from '../../platform/config/config.ts'
-import { createTokens, OPERATOR } from '../../platform/keys/tokens.ts'
+import { createTokens, OPERATOR, sessionOf } from '../../platform/keys/tokens.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
 import { findClusterKey } from '../cluster/keys.ts'
 import { request, setDefaultUser, withClient } from '../cluster/session.ts'
@@ -12,6 +12,7 @@ import { JSON_OPTION, print, printJson, say } from '../terminal/output.ts'
 import { askPasswords } from '../terminal/password.ts'
 
 const OPERATOR_TOKEN_MS = 60_000
+const LOGOUT_MS = 3000
 
 const LOGIN_HELP = `
 If the name has a password, the command asks for it, and keeps a token in ~/.compasso_tokens for seven days.
@@ -42,15 +43,11 @@ export function addLogin(program: Command): void {
     .action(logIn)
   program
     .command('logout')
-    .description("Delete a user's token from this machine.")
+    .description("End a user's token, and delete it from this machine.")
     .argument('<name>')
     .option('--json', 'print JSON: {"user": …}')
     .addHelpText('after', '\nExamples:\n  ./compasso logout ana\n')
-    .action((user: string, { json }: { json?: true }) => {
-      savedTokens(loadConfig().brokerUrls).delete(user)
-      if (json === true) printJson({ user })
-      else print(`${escapeControls(user)} is logged out`)
-    })
+    .action(logOut)
   program
     .command('password')
     .description("Set, change or remove a user's password.")
@@ -77,6 +74,18 @@ async function logIn(user: string, { json }: { json?: true }): Promise<void> {
   setDefaultUser(user)
   if (json === true) printJson({ ...reply, token: undefined })
   else print(`${escapeControls(user)} is ${hadToken ? 'still ' : ''}logged in`)
+}
+
+async function logOut(user: string, { json }: { json?: true }): Promise<void> {
+  const tokens = savedTokens(loadConfig().brokerUrls)
+  const token = tokens.get(user)
+  tokens.delete(user)
+  if (token !== undefined)
+    await withClient((client) =>
+      client.call('session:end', { session: sessionOf(token) }, { deadlineMs: LOGOUT_MS }),
+    ).catch(({ message }: Error) => say(`a copy of the token works until the password changes: ${message}`))
+  if (json === true) printJson({ user })
+  else print(`${escapeControls(user)} is logged out`)
 }
 
 async function setPassword(

@@ -73,6 +73,10 @@ export function readToken(token: unknown): { user: string; expires: number } | n
   return parts && { user: Buffer.from(parts[1]!, 'base64url').toString(), expires: Number(parts[2]) }
 }
 
+/** The name under which the cluster remembers a logout. A token has the same one as its weak form. */
+export const sessionOf = (secret: string): string =>
+  createHash('sha256').update(weaken(secret)).digest('hex').slice(0, 32)
+
 /** Compares in constant time. */
 export function isSameSecret(given: string, secret: string): boolean {
   const [a, b] = [Buffer.from(given), Buffer.from(secret)]

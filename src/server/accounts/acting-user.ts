@@ -1,5 +1,5 @@
 /** Checks that a request may act as the user that it names. */
-import type { Tokens } from '../../platform/keys/tokens.ts'
+import { sessionOf, type Tokens } from '../../platform/keys/tokens.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { checkName } from '../../protocol/names.ts'
@@ -10,9 +10,10 @@ import { ACTORS } from '../../services/index.ts'
 import { UNCERTAIN } from '../own-request.ts'
 
 /** Why a request with this token may not act as this user, or null. */
-export function checkToken(tokens: Tokens, { passwords }: AccountState, user: string, token: unknown): Refusal | null {
-  const hash = passwords.get(user)
-  if (hash === undefined || tokens.mayActAs(token, user, hash)) return null
+export function checkToken(tokens: Tokens, state: AccountState, user: string, token: unknown): Refusal | null {
+  const hash = state.passwords.get(user)
+  if (hash === undefined) return null
+  if (tokens.mayActAs(token, user, hash) && !state.endedSessions.has(sessionOf(token as string))) return null
   const why = token == null ? 'the request has no token' : 'the token has ended or is not for this user'
   return refuse('unauthorised', `${quote(user)} has a password, and ${why}; log in with the password`)
 }

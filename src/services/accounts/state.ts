@@ -20,6 +20,8 @@ export type AccountState = ClaimState & {
    * protection: anybody may use them anyway, and programs make names such as `bot-1` and `bot-l`.
    */
   skeletons: Names
+  /** The time of each recent logout by its session, oldest first (sessions.ts). */
+  endedSessions: Map<string, number>
 }
 
 export const createAccounts = (): AccountState => ({
@@ -28,4 +30,5 @@ export const createAccounts = (): AccountState => ({
   passwordChanges: 0,
   claims: new Map(),
   skeletons: new Names(),
+  endedSessions: new Map(),
 })

@@ -79,6 +79,10 @@ test('a password and a token work in every encoding', async () => {
   const path = join(tokens, readdirSync(tokens)[0]!)
   writeFileSync(path, utf16(`${readFileSync(path, 'utf8')}\r\n`))
   assert.equal((await run('login rita < /dev/null')).out, 'rita is still logged in\n')
+  const copy = readFileSync(path)
+  await run('logout rita')
+  writeFileSync(path, copy)
+  assert.notEqual((await run('login rita < /dev/null')).code, 0, 'a logout ends the copies of a token too')
 })
 
 test('the command that keys add suggests can be pasted, whatever the name of the file', async () => {

@@ -180,6 +180,42 @@ test('a page reads as guest only at a known host name', { skip: hasNoBrowser() }
   }
 })
 
+test('a logout ends only its session, for every copy, in every process and after a restart', async (t) => {
+  const [RABBITMQ_DEFAULT_USER, RABBITMQ_DEFAULT_PASS] = ['admin', 'admin']
+  const env = { ACCESS: 'keys', AMQP_MANAGEMENT_PORT: '5673', RABBITMQ_DEFAULT_USER, RABBITMQ_DEFAULT_PASS }
+  const { nodes, start, remove } = await planNodes(2, env)
+  t.after(remove)
+  await start()
+  const password = 'a-long-password'
+  assert.equal((await compasso(['password', 'rita', '--operator'], nodes[0]!.env, password)).code, 0)
+  const logins = [
+    ['managementPort', 'admin', 'admin'],
+    ['httpPort', 'admin', 'admin'],
+    ['httpPort', 'rita', password],
+  ] as const
+  const statusOf = async (at: number, port: (typeof logins)[number][0], cookie: string): Promise<string> => {
+    const { ask, headers } = visit(nodes[at]!.config[port]!, 'localhost')
+    headers.cookie = cookie
+    return (await ask('/queues')).slice(0, 3)
+  }
+  const sessions = []
+  for (const [port, user, password] of logins) {
+    const [leaving, staying] = [0, 1].map(() => visit(nodes[0]!.config[port]!, 'localhost'))
+    for (const { logIn } of [leaving!, staying!]) assert.match(await logIn(user, password), /^200/)
+    const copy = leaving!.headers.cookie!
+    assert.equal(await statusOf(0, port, copy), '200')
+    assert.match(await leaving!.ask('/session', undefined, 'DELETE'), /^200/)
+    for (const at of [0, 1]) assert.equal(await statusOf(at, port, copy), '401', `${user} at ${port}`)
+    sessions.push({ port, copy, other: staying!.headers.cookie! })
+  }
+  for (const node of nodes) await node.end('SIGTERM')
+  await start()
+  for (const { port, copy, other } of sessions) {
+    assert.equal(await statusOf(0, port, other), '200')
+    for (const spelling of [copy, `${copy}=`]) assert.equal(await statusOf(0, port, spelling), '401')
+  }
+})
+
 test("guest's stream outlasts the port's time limit, and ends with guest's login", async (t) => {
   const { node, port } = await start(t, {})
   assert.match(await visit(port).logIn('guest'), /^403.*HTTP_HOSTS/)

@@ -82,6 +82,8 @@ const FOR_FULL_KEYS = [
     'listener:queues',
     'listener:rise',
     'service:forget',
+    'session:end',
+    'session:ended',
     'routes',
     'routes.set',
   ],

@@ -342,10 +342,9 @@ virtualTest("changes of a user reach the user's open connection", ON, async (sce
   assert.match(await ask(scene, 'GET whoami', '', as('ana')), /^401/)
   assert.match(await ask(scene, 'GET users/ana'), /"tags":\["management"\]/)
   assert.match(await ask(scene, 'PATCH users/none', { tags: '' }), /^404/)
+  await newChannel()
   assert.equal(await ask(scene, 'PUT permissions/shop/ana', { ...ALL, read: '' }), '204 ')
-  await assert.rejects((await newChannel()).get('0'), /403/)
-  assert.equal(await ask(scene, 'DELETE users/ana'), '204 ')
-  assert.match(String(await closed), /320/)
+  assert.match(String(await closed), /320.*permissions of user 'ana'/)
 })
 
 virtualTest("a policymaker's policy applies at once, and cannot reach the native publications", ON, async (scene) => {

@@ -96,7 +96,7 @@ const requestsFor = (queue: string, channel = queue): Record<string, Data[]> => 
   'schedule.delete': [{ schedule: 's', channel }],
   ...each('queue.take queue.jobs queue:dead queue.purge queue:convert queue.delete', { queue }),
   ...each('queue.retry queue.drop queue:results', { queue, jobs: [1] }),
-  ...each('listener listener.hold listener:queues listener:rise routes routes.set', {}),
+  ...each('listener listener.hold listener:queues listener:rise routes routes.set session:end session:ended', {}),
 })
 
 const each = (services: string, request: Data): Record<string, Data[]> =>

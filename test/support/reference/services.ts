@@ -15,7 +15,7 @@ const GROUPS: Readonly<Record<string, RegExp>> = {
   'Schedules and workflows': /^(schedule|step:|wait:|workflow:)/,
   Messages: /^(channel|publi|message|history)/,
   'Large values': /^upload:/,
-  'Users and keys': /^(login|account|users|online|erasure|key:)/,
+  'Users and keys': /^(login|account|users|online|erasure|key:|session:)/,
   'RPC workers': /^(serve|services|service:forget)$/,
   Listeners: /^(listener|routes)/,
   'The course and examples': /^(sum|mean|search|info|\w+_history)$/,

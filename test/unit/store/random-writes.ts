@@ -98,6 +98,7 @@ export const RANDOM_WRITES: Record<string, Write[1]> = {
     [random.pick(['about', 'city'])]: 'é'.repeat(random.between(1, 30)),
   }),
   play: (random) => ({ user: name(random), track: track(random) }),
+  'session:end': (random) => ({ session: `${random.between(1, 20)}` }),
   'service:forget': (random) => ({ name: random.pick(['resize', 'm*']) }),
   serve: (random) => ({ name: random.pick(['resize', 'mail']), summary: random.text(), schema: { type: 'object' } }),
   'queue.set'(random, { level }) {

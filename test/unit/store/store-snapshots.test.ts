@@ -132,7 +132,8 @@ const AFTER_FORMAT_1 = SNAPSHOT_FIELDS.slice(SNAPSHOT_FIELDS.indexOf('storage') 
 
 test('each format has a fixture, which this build reads and writes alike', async () => {
   assert.equal((await readFixture(1, '-storage', AFTER_FORMAT_1)).users.find('jose\u0301'), 'josé')
-  await readFixture(2, '-storage', ['term', 'routes', 'routeBytes'])
+  await readFixture(2, '-storage', ['term', 'routes', 'routeBytes', 'endedSessions'])
+  await readFixture(3, '-storage', ['endedSessions'])
   await readFixture(SNAPSHOT_FORMAT, '-storage', [])
 })
 

@@ -68,8 +68,9 @@ export class ConsoleRelay {
     try {
       if (isForFile(request)) return await this.#relay(request, response, null)
       if (isFromOtherSite(request)) throw pageError(403, OTHER_SITE)
-      if (pathOf(request) === '/session') sendJson(response, 200, await this.#sessions.answer(request, response))
-      else await this.#relayForUser(request, response, prolong)
+      if (pathOf(request) !== '/session') return await this.#relayForUser(request, response, prolong)
+      const body = await this.#sessions.answer(request, response)
+      sendJson(response, response.statusCode, body)
     } catch (thrown) {
       const { status, body } = thrown instanceof HttpError ? thrown : pageError(503, (thrown as Error).message)
       if (response.headersSent) response.destroy()

@@ -1,11 +1,14 @@
 /**
  * The route `/session` of the management port. The cookie has the sealed name and password, which are checked at each
- * use. So a session works on every listener, and only while the same login would open an AMQP connection.
+ * use. So a session works on every listener, and only until its logout, and while the same login would
+ * open an AMQP connection.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { z } from 'zod'
+import type { Logouts } from '../../../http/rpc/logouts.ts'
 import { createSeal, type Seal } from '../../../platform/keys/seal.ts'
+import { sessionOf } from '../../../platform/keys/tokens.ts'
 import type { RoleContext } from '../../../platform/process/role.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
@@ -20,7 +23,10 @@ const CREDENTIALS = z.object({ user: z.string().min(1), password: z.string() })
 const BODY_BYTES = 2048
 
 type Credentials = z.output<typeof CREDENTIALS>
-export type SessionOptions = Pick<RoleContext, 'clusterKey' | 'audit'> & { admit: Admit; ownNames: readonly string[] }
+export type SessionOptions = Pick<RoleContext, 'clusterKey' | 'audit'> & { admit: Admit; logouts: Logouts; ownNames: readonly string[] }
+
+/** Base64 has several spellings of the same bytes, and the seal opens them all. */
+const sessionOfCookie = (cookie: string): string => sessionOf(Buffer.from(cookie, 'base64url').toString('hex'))
 
 export class Sessions {
   readonly #options: SessionOptions
@@ -45,8 +51,10 @@ export class Sessions {
 
   /** @throws {Refusal} if the password cannot be checked now  @throws {HttpError} if the user is in doubt */
   async loginOf(request: IncomingMessage): Promise<Login | null> {
-    const credentials = this.#seal.open(this.cookieOf(request) ?? '')
-    const login = credentials && (await this.#options.admit(credentials.user, credentials.password))
+    const cookie = this.cookieOf(request) ?? ''
+    const credentials = this.#seal.open(cookie)
+    if (credentials === null || (await this.#options.logouts.hasEnded(sessionOfCookie(cookie)))) return null
+    const login = await this.#options.admit(credentials.user, credentials.password)
     return login !== null && isManagementUser(login) ? login : null
   }
 
@@ -56,10 +64,18 @@ export class Sessions {
     // A user who is in doubt must get the form, in order to log in as another.
     const unlessInDoubt = (error: unknown): null | Promise<never> =>
       error instanceof HttpError ? null : Promise.reject(error)
+    if (request.method === 'DELETE') await this.#logOut(this.cookieOf(request) ?? '', response)
     const login = request.method === 'DELETE' ? null : await this.loginOf(request).catch(unlessInDoubt)
     // A page that goes on sending an old password would use up the user's attempts.
     if (login === null && this.cookieOf(request) !== undefined) this.#setCookie(response, '', 0)
     return { user: login?.user ?? null, required: true, amqp: true }
+  }
+
+  /** The status 202 says that the cluster has not stored the logout yet. */
+  async #logOut(cookie: string, response: ServerResponse): Promise<void> {
+    const [{ logouts }, session] = [this.#options, sessionOfCookie(cookie)]
+    if (this.#seal.open(cookie) === null || logouts.hasEndedHere(session)) return
+    if (!(await logouts.end(session))) response.statusCode = 202
   }
 
   async #logIn(request: IncomingMessage, response: ServerResponse): Promise<Data> {

@@ -8,7 +8,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CallError, type Client, type Data } from '../../../client/client.ts'
 import { checksLogins, hasKeyOfCookie } from '../../../platform/config/access.ts'
 import type { Pass } from '../../../platform/keys/pass.ts'
-import { isSameSecret, monitoringToken } from '../../../platform/keys/tokens.ts'
+import { isSameSecret, monitoringToken, sessionOf } from '../../../platform/keys/tokens.ts'
 import { isLoopback } from '../../../platform/process/open-ports.ts'
 import type { RoleContext } from '../../../platform/process/role.ts'
 import { quote } from '../../../protocol/errors.ts'
@@ -19,6 +19,7 @@ import { HttpError } from '../http-error.ts'
 import { isFromThisMachine, keyTokenOf, passes, tokenOf } from './caller.ts'
 import { createIdentify, type Identify, RECHECK_MS } from './identify.ts'
 import type { KeyTokens } from './key-tokens.ts'
+import { createLogouts } from '../../rpc/logouts.ts'
 import { addSessionRoutes, type Credentials, throwAsHttp } from './session.ts'
 import { createThrottle, TOO_FAST } from './throttle.ts'
 import { type DefinedUser, type DefinedUsers, mayVisit, visitors } from './visitor.ts'
@@ -73,8 +74,13 @@ export function createAccess(
   const users = checksLogins(config) ? allDefined : undefined
   const isClosed = config.access === 'keys'
   const monitoring = monitoringToken(clusterKey)
-  const identifyAccount = createIdentify(client, !checksLogins(config))
-  const identify: Identify = async (token) => (await users?.ofToken(token))?.name ?? identifyAccount(token)
+  const logouts = createLogouts(client)
+  const identifyAccount = createIdentify(client, !checksLogins(config), logouts)
+  const findDefined = async (token: string | undefined): Promise<DefinedUser | undefined> => {
+    const user = await users?.ofToken(token)
+    return user === undefined || (await logouts.hasEnded(sessionOf(token!))) ? undefined : user
+  }
+  const identify: Identify = async (token) => (await findDefined(token))?.name ?? identifyAccount(token)
   // By default, nginx adds no header, but speaks HTTP/1.0.
   const isRequired = (request: FastifyRequest): boolean =>
     isClosed ||
@@ -125,7 +131,7 @@ export function createAccess(
     const token = tokenOf(request)
     if (route === undefined || OPEN_ROUTES.includes(route)) return
     if (MONITORING_ROUTES.includes(route) && isSameSecret(token ?? '', monitoring)) return
-    const defined = await users?.ofToken(token)
+    const defined = await findDefined(token)
     if (defined === undefined && !isRequired(request)) return
     const keyToken = keyTokens && keyTokenOf(request)
     const isUser = defined !== undefined || (await identifyAccount(token)) !== null
@@ -191,7 +197,7 @@ export function createAccess(
         if (pass !== undefined) await admitPass(request, pass)
         else if (checksLogins(config)) await requireToken(request, reply)
       })
-      addSessionRoutes(http, { isRequired, identify, logIn })
+      addSessionRoutes(http, { isRequired, identify, logIn, logouts })
     },
   }
 }

@@ -1,7 +1,8 @@
 /** Finds the user of a token. Only the servers know the passwords, so they are asked. */
 import { CallError, type Client } from '../../../client/client.ts'
-import { isWeak, readToken } from '../../../platform/keys/tokens.ts'
+import { isWeak, readToken, sessionOf } from '../../../platform/keys/tokens.ts'
 import { HttpError } from '../http-error.ts'
+import type { Logouts } from '../../rpc/logouts.ts'
 
 /** A valid token is checked again after this time. */
 export const RECHECK_MS = 5000
@@ -12,13 +13,15 @@ const MAX_REMEMBERED = 10_000
 export type Identify = (token: string | undefined) => Promise<string | null>
 
 /** @param admitsAnonymousAccounts whether the accounts that anonymous clients have made count */
-export function createIdentify(client: Client, admitsAnonymousAccounts: boolean): Identify {
+export function createIdentify(client: Client, admitsAnonymousAccounts: boolean, logouts: Logouts): Identify {
   const checkedAt = new Map<string, number>()
   return async (token = '') => {
     const claims = readToken(token)
     if (claims === null || claims.expires <= Date.now()) return null
     // A user has all rights here, and a worker with a limited key must not get them from its callers.
     if (isWeak(token)) return null
+    // The servers know of the logouts on other hosts.
+    if (logouts.hasEndedHere(sessionOf(token))) return null
     const { user } = claims
     if (performance.now() - (checkedAt.get(token) ?? -RECHECK_MS) < RECHECK_MS) return user
     const isValid = await client.call('account', { user, token }, { deadlineMs: DEADLINE_MS }).then(

@@ -2,15 +2,18 @@
  * The routes of `/session`: who is logged in, logging in, and logging out.
  *
  * `GET` gives the token's `user` or null, and whether a login is `required`. `POST` takes `user`, `password` and
- * `claim`, and gives `user`, `token` and `expires`, or 401. `DELETE` deletes the cookie.
+ * `claim`, and gives `user`, `token` and `expires`, or 401. `DELETE` ends the session and deletes the cookie. It
+ * gives 202 if the cluster has not stored that yet.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import type { CallError } from '../../../client/client.ts'
+import { sessionOf } from '../../../platform/keys/tokens.ts'
 import { HttpError } from '../http-error.ts'
 import { readQuery } from '../query.ts'
 import { COOKIE, tokenOf } from './caller.ts'
 import type { Identify } from './identify.ts'
+import type { Logouts } from '../../rpc/logouts.ts'
 
 /** An escape in JSON can stand for half a character, which MessagePack cannot encode. */
 const TEXT = z.string().refine((text) => text.isWellFormed(), 'is not well-formed Unicode')
@@ -22,11 +25,12 @@ export type Credentials = z.output<typeof LOGIN>
 type Options = {
   isRequired(request: FastifyRequest): boolean
   identify: Identify
+  logouts: Logouts
   /** @throws {CallError} */
   logIn(request: FastifyRequest, credentials: Credentials): Promise<{ token?: string; expires?: number }>
 }
 
-export function addSessionRoutes(http: FastifyInstance, { isRequired, identify, logIn }: Options): void {
+export function addSessionRoutes(http: FastifyInstance, { isRequired, identify, logIn, logouts }: Options): void {
   http.get('/session', async (request) => ({ user: await identify(tokenOf(request)), required: isRequired(request) }))
   http.post('/session', { bodyLimit: BODY_BYTES }, async (request, reply) => {
     const login = readQuery(LOGIN, request.body)
@@ -37,7 +41,10 @@ export function addSessionRoutes(http: FastifyInstance, { isRequired, identify, 
     setCookie(reply, token!, expires!)
     return { user: login.user, expires }
   })
-  http.delete('/session', { bodyLimit: BODY_BYTES }, async (_, reply) => {
+  http.delete('/session', { bodyLimit: BODY_BYTES }, async (request, reply) => {
+    const token = tokenOf(request)
+    // Only those who have logged in may add to what the cluster remembers.
+    if ((await identify(token)) !== null && !(await logouts.end(sessionOf(token!)))) reply.code(202)
     setCookie(reply, '', 0)
     return { user: null }
   })
