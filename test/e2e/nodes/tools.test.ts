@@ -64,7 +64,7 @@ test("the usual script runs twice beside the variables' user", { skip }, async (
 })
 
 test('rabbitmqctl changes protected users, and only their owner reads exports', { skip }, async (t) => {
-  const { node, folder } = await startManaged(t)
+  const { node, folder, port } = await startManaged(t)
   const script = `set -e
     umask 022
     rabbitmqctl -q add_user boss secret
@@ -72,7 +72,7 @@ test('rabbitmqctl changes protected users, and only their owner reads exports', 
     rabbitmqctl -q change_password boss other
     touch old.json
     rabbitmqctl -q export_definitions old.json
-    rabbitmqadmin -q export new.json
+    rabbitmqadmin -H 127.0.0.1 -P ${port} -q export new.json
     stat -c %a old.json new.json`
   const { code, stdout, stderr } = await shell(script, node.env, folder)
   assert.deepEqual([code, stdout], [0, '600\n600\n'], stderr)

@@ -23,7 +23,11 @@ const CREDENTIALS = z.object({ user: z.string().min(1), password: z.string() })
 const BODY_BYTES = 2048
 
 type Credentials = z.output<typeof CREDENTIALS>
-export type SessionOptions = Pick<RoleContext, 'clusterKey' | 'audit'> & { admit: Admit; logouts: Logouts; ownNames: readonly string[] }
+export type SessionOptions = Pick<RoleContext, 'clusterKey' | 'audit'> & {
+  admit: Admit
+  logouts: Logouts
+  ownNames: readonly string[]
+}
 
 /** Base64 has several spellings of the same bytes, and the seal opens them all. */
 const sessionOfCookie = (cookie: string): string => sessionOf(Buffer.from(cookie, 'base64url').toString('hex'))

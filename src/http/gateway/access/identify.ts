@@ -1,8 +1,8 @@
 /** Finds the user of a token. Only the servers know the passwords, so they are asked. */
 import { CallError, type Client } from '../../../client/client.ts'
 import { isWeak, readToken, sessionOf } from '../../../platform/keys/tokens.ts'
-import { HttpError } from '../http-error.ts'
 import type { Logouts } from '../../rpc/logouts.ts'
+import { HttpError } from '../http-error.ts'
 
 /** A valid token is checked again after this time. */
 export const RECHECK_MS = 5000

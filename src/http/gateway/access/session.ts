@@ -9,11 +9,11 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import type { CallError } from '../../../client/client.ts'
 import { sessionOf } from '../../../platform/keys/tokens.ts'
+import type { Logouts } from '../../rpc/logouts.ts'
 import { HttpError } from '../http-error.ts'
 import { readQuery } from '../query.ts'
 import { COOKIE, tokenOf } from './caller.ts'
 import type { Identify } from './identify.ts'
-import type { Logouts } from '../../rpc/logouts.ts'
 
 /** An escape in JSON can stand for half a character, which MessagePack cannot encode. */
 const TEXT = z.string().refine((text) => text.isWellFormed(), 'is not well-formed Unicode')
