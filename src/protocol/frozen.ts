@@ -23,8 +23,6 @@ export const FROZEN = {
   everyMs: { least: 1000, most: 400 * 86_400_000 },
   challengeMs: 2000,
   routes: { count: 120_000, bytes: 24 << 20 },
-  /** They are remembered for a day longer than a token lasts, because clocks may differ. */
-  endedSessions: { count: 100_000, ms: 8 * 86_400_000 },
   playlistsOfUser: 50,
   playlistTracks: 200,
   served: { names: 1000, summaryLength: 256, schemaBytes: 16 * 1024, schemaDepth: 10 },

@@ -4,14 +4,16 @@
  */
 import { z } from 'zod'
 import { refuse } from '../../protocol/errors.ts'
-import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS, type LevelState } from '../../protocol/levels.ts'
 import { orderedService, readService } from '../define.ts'
 import { name } from '../schema.ts'
 import { SESSIONS_LOG } from './logs.ts'
 import type { AccountState } from './state.ts'
 
-const FULL = `a cluster remembers at most ${FROZEN.endedSessions.count} logouts of the last eight days`
+/** A day longer than a token lasts, because clocks may differ. Stored events depend on it. */
+const REMEMBERED_MS = 8 * 86_400_000
+const MOST_REMEMBERED = 100_000
+const FULL = `a cluster remembers at most ${MOST_REMEMBERED} logouts of the last eight days`
 const schema = z.object({ session: name('session', "the hash of the session's token or cookie") })
 
 /**
@@ -26,7 +28,7 @@ export const endSession = orderedService({
   log: SESSIONS_LOG,
   prepare({ session }, { endedSessions }: AccountState & LevelState, { now }) {
     const [oldest = 0] = endedSessions.values()
-    const isFull = endedSessions.size >= FROZEN.endedSessions.count && !isForgotten(oldest, now)
+    const isFull = endedSessions.size >= MOST_REMEMBERED && !isForgotten(oldest, now)
     return isFull ? { refusal: refuse('full', FULL) } : { body: { session, now } }
   },
   apply({ body: { session, now } }, { endedSessions }) {
@@ -40,7 +42,7 @@ export const endSession = orderedService({
   },
 })
 
-const isForgotten = (endedAt: number, now: number): boolean => now - endedAt > FROZEN.endedSessions.ms
+const isForgotten = (endedAt: number, now: number): boolean => now - endedAt > REMEMBERED_MS
 
 export const showSession = readService({
   name: 'session:ended',

@@ -123,7 +123,7 @@ function effects(level: number): unknown {
   apply('profiles', { user: 'ana', about: null, city: 'z' })
   for (const name of ['resize', 'resize', 'Resize']) apply('services', { name, summary: '', schema: null })
   apply('services', { forget: 'res*' })
-  logs.add('queues').add('cuts').add('_rules').add('routes').add('_pieces')
+  logs.add('queues').add('cuts').add('_rules').add('routes').add('_pieces').add('_sessions')
   const hasPlainSteps = level < LEVELS.conversions
   outcomes.push(queues(level))
   outcomes.push(suspects(level), jobsInMemory(level))
@@ -144,6 +144,10 @@ function effects(level: number): unknown {
   outcomes.push(losses(level))
   outcomes.push(stateBytes(createFilledRecordBench(level).state).toString('hex'))
   if (!hasPlainSteps) outcomes.push(conversion())
+  if (level >= LEVELS.conversions) {
+    for (const day of [0, 1, 1, 8, 9]) apply('_sessions', { session: `${day}`, now: day * 86_400_000 })
+    outcomes.push([...state.endedSessions])
+  }
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
