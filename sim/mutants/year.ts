@@ -16,7 +16,7 @@ const ROWS: readonly Row[] = [
     'dead jobs stop other queues',
     'defaults caps dead-jobs',
     'services/queues/admission.js',
-    'queue.dead - countExhausted(queue) >= maxIdle(allQueues)',
+    'queue.dead >= maxIdle(allQueues)',
     '[...allQueues.byName.values()].some(({ dead }) => dead >= maxIdle(allQueues))',
   ],
   [

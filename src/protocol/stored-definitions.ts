@@ -17,6 +17,8 @@ export const MARKS = {
   lostGuest: `${DEFINITION_PREFIX}mark: lost guest`,
   /** Something is stored that a listener's settings do not tell it. So one that would ignore it gets no term (D44). */
   provisioned: `${DEFINITION_PREFIX}mark: provisioned`,
+  /** The cluster follows RabbitMQ 3 unless its settings name a version. */
+  followsVersion3: `${DEFINITION_PREFIX}mark: RabbitMQ 3`,
 } as const
 
 export type Mark = (typeof MARKS)[keyof typeof MARKS]

@@ -77,6 +77,18 @@ export const EXCEPTIONS: readonly Exception[] = [
     cases: { 'test_values.py': ['Errors.test_a_stored_error_names_its_class_and_its_causes'] },
     step: 'runtimes',
   },
+  ...['e2e/listener/like-rabbitmq', 'e2e/listener/like-rabbitmq-4'].map((file) => ({
+    file,
+    test: /^passwords and permissions$/,
+    message: /none, .*check(Exchange|Queue).*: 403/,
+    step: 'rabbitmq-4',
+  })),
+  {
+    file: 'e2e/listener/own-queues',
+    test: /^each of several refusals in a row/,
+    message: /Missing expected rejection/,
+    reason: 'It expects the refusal of x-message-deduplication, which RabbitMQ ignores without its plug-in.',
+  },
   { file: 'e2e/backup/old-copy', test: /without marks$/, message: /true !== false/, reason: HELD },
   { file: 'e2e/security/erase-account', test: /^a password of the first level/, message: null, reason: HELD },
   {

@@ -59,6 +59,8 @@ export type ClusterOptions = {
   hasManagement?: boolean
   definitions?: Cluster['definitions']
   amqpDefaults?: Config['amqpDefaults']
+  /** Without this, the listeners follow RabbitMQ 3 unless a version is named, as the ledger expects. */
+  hasDefaultVersion?: boolean
 }
 
 /** One run of a listener's process. `listener` and `counters` are missing until it has started. */
@@ -93,6 +95,7 @@ export class Cluster {
   /** Sees each request on a direct link, and may delay it or its answer. */
   onDirect: (request: DirectRequest) => Delays = () => ({})
   #isLinked = false
+  #hasDefaultVersion = false
   #folder: string | null = null
   #config = CONFIG
   #hasManagement = false
@@ -120,6 +123,7 @@ export class Cluster {
     this.#forListeners.outageTimeoutMs = options.outageTimeoutMs ?? CONFIG.outageTimeoutMs
     this.#hasManagement = options.hasManagement ?? false
     this.#isLinked = options.isLinked ?? false
+    this.#hasDefaultVersion = options.hasDefaultVersion ?? false
     this.definitions = { ...options.definitions }
     this.amqpDefaults = options.amqpDefaults ?? {}
     const [usual, { pieceBytes }] = [{ ...LISTENER_LIMITS }, TRANSFER]
@@ -164,7 +168,12 @@ export class Cluster {
   startListener(index: number): void {
     const [name, port, stoppers] = [`listener-${index + 1}`, FIRST_PORT + index, [] as (() => unknown)[]]
     const process = this.scheduler.spawn(name, async () => {
-      const defined = { amqpDefaults: this.amqpDefaults, amqpDefinitions: this.#writeDefinitions() }
+      const isLeftOpen = this.#hasDefaultVersion || 'rabbit_version' in this.definitions
+      const amqpDefaults = {
+        ...this.amqpDefaults,
+        version: this.amqpDefaults.version ?? (isLeftOpen ? undefined : '3'),
+      }
+      const defined = { amqpDefaults, amqpDefinitions: this.#writeDefinitions() }
       const config = { ...this.#config, ...this.#forListeners, ...defined, name, amqpPort: port }
       if (this.#hasManagement) config.managementPort = port + MANAGEMENT_OFFSET
       started.counters = counts.dropped

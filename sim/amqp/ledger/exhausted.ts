@@ -18,14 +18,13 @@ export class ExhaustedJobs {
   take(queue: QueueRecord, { op, exhausted = [], done = [], jobs = [], leased = [] }: Line): void {
     for (const { n } of exhausted as { n: number }[])
       this.#die(queue.jobs.get(n) ?? fail('doubled', `job ${n} dies twice`))
-    // No run reaches the limits for such jobs.
     if (op === 'finish' && mustStay(queue))
       for (const { n, result } of done as { n: number; result?: string }[])
         if (result === 'delivery_limit') fail('lost', `${queue.jobs.get(n)} is deleted at the default delivery limit`)
     for (const n of leased) if (this.#isDead(queue, n)) fail('doubled', `the dead job ${n} is handed out`)
     for (const n of op === 'retry' || op === 'drop' ? (jobs as number[]) : []) {
       if (!this.#isDead(queue, n)) continue
-      if (op === 'drop') fail('lost', `the dead job ${n} is dropped before its time`)
+      if (op === 'drop') fail('lost', `the dead job ${n} is dropped`)
       this.#revive(this.#dead.get(n)!)
     }
   }

@@ -2,6 +2,7 @@
  * The arguments of queues, exchanges and consumers. One that RabbitMQ knows is honoured, is a hint, or is refused by
  * name. All others are ignored (unknown-arguments.ts).
  */
+import type { RabbitConf } from '../../platform/config/rabbitmq-conf.ts'
 import { quote } from '../../protocol/errors.ts'
 import type { Arguments } from './wire/methods.ts'
 import { refuse } from './wire/refusal.ts'
@@ -40,7 +41,14 @@ export type Subject = 'queue' | 'exchange' | 'binding' | 'consumer'
 
 /** With these values, an argument asks for nothing that a client could miss. */
 const HINTS: Record<Subject, Record<string, Rule>> = {
-  queue: STORAGE,
+  queue: {
+    ...STORAGE,
+    // channels/declaring.ts acts on it, and the queue does not keep it.
+    'x-name-prefix': ANY,
+    // A takeover closes all connections, so no consumer is cut off from its queue.
+    'x-consumer-disconnected-timeout': ANY,
+    'x-delayed-retry-type': oneOf('disabled'),
+  },
   // Some frameworks repeat a queue's arguments for its exchange, where RabbitMQ ignores them.
   exchange: Object.fromEntries([...Object.keys(STORAGE), 'x-expires', 'x-queue-type'].map((name) => [name, ANY])),
   binding: {},
@@ -56,16 +64,16 @@ export const isHint = (subject: Subject, name: string): boolean => Object.hasOwn
 const NO_STREAMS = 'Compasso has no streams'
 const NO_DELAYED_RETRY = 'Compasso does not delay a requeued message; use a dead-letter queue with x-message-ttl'
 
-/** RabbitMQ or a common plug-in would act on these. Each has the reason for its refusal. */
+/** RabbitMQ would act on these. Each has the reason for its refusal. */
 const REFUSED: Partial<Record<Subject, Record<string, string>>> = {
   queue: {
     'x-max-length-bytes': 'Compasso limits only the number; use x-max-length',
     'x-max-age': NO_STREAMS,
     'x-stream-max-segment-size-bytes': NO_STREAMS,
+    'x-stream-initial-offset': NO_STREAMS,
     'x-delayed-retry-type': NO_DELAYED_RETRY,
     'x-delayed-retry-min': NO_DELAYED_RETRY,
     'x-delayed-retry-max': NO_DELAYED_RETRY,
-    'x-message-deduplication': 'Compasso does not have the plug-in for deduplication',
   },
   consumer: {
     'x-credit': 'Compasso has no credit for consumers; use basic.qos',
@@ -73,6 +81,12 @@ const REFUSED: Partial<Record<Subject, Record<string, string>>> = {
     'x-stream-filter': NO_STREAMS,
     'x-stream-match-unfiltered': NO_STREAMS,
   },
+}
+
+/** Without its plug-in, RabbitMQ ignores this argument. @throws {Refusal} */
+export function checkDeduplication(given: Arguments, conf: Pick<RabbitConf, 'enablesDeduplication'> = {}): void {
+  if (conf.enablesDeduplication && given['x-message-deduplication'] === true)
+    refuse('PRECONDITION_FAILED', 'x-message-deduplication: Compasso does not have the plug-in for deduplication')
 }
 
 /** @param honoured the rules of those that the caller acts on  @returns only these  @throws {Refusal} */

@@ -16,7 +16,7 @@ import { LISTENER_LIMITS } from './limits.ts'
 import { MessageMemory } from './message-memory.ts'
 import type { Answers } from './own/requests.ts'
 import { ReplicatedQueues } from './queues/replicated.ts'
-import { type CompatibilityMode, modeOfVersion } from './queues/versions.ts'
+import { type CompatibilityMode, DEFAULT_VERSION, modeOfVersion } from './queues/versions.ts'
 import { SavedRoutes } from './saved.ts'
 import type { Term } from './term.ts'
 import type { LogUnknown } from './unknown-arguments.ts'
@@ -37,7 +37,7 @@ export type TermOptions = {
   /** The users, virtual hosts, permissions and policies of that file and of the variables. */
   settings?: Settings
   hashSeals?: HashSeals
-  /** The version of RabbitMQ that the definitions have chosen. */
+  /** The version of RabbitMQ that the settings name. */
   version?: string | undefined
   /** Whether ACCESS is `passwords`. */
   hasAnonymousClients?: boolean
@@ -59,8 +59,8 @@ export class Common {
   readonly totals = { exchanges: 0, bindings: 0, memoryQueues: 0, dropping: 0 }
   readonly term: Term
   readonly options: TermOptions
-  /** Those of new quorum queues. */
-  readonly rules: CompatibilityMode
+  /** The version of RabbitMQ that it follows. It is final before the term has any queue or policy. */
+  version: string
   readonly bodies: LargeBodies
   readonly saved: SavedRoutes
   readonly replicated: ReplicatedQueues
@@ -69,10 +69,15 @@ export class Common {
   constructor(term: Term, options: TermOptions) {
     this.term = term
     this.options = options
-    this.rules = modeOfVersion(options.version)
+    this.version = options.version ?? DEFAULT_VERSION
     this.bodies = new LargeBodies(term, this.memory, this.buffers)
     this.saved = new SavedRoutes(term)
     this.replicated = new ReplicatedQueues(term, this.saved, options.warn, options.hasAnonymousClients)
+  }
+
+  /** Those of new quorum queues. */
+  get rules(): CompatibilityMode {
+    return modeOfVersion(this.version)
   }
 
   /** Of a message that a client publishes. */

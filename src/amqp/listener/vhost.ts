@@ -215,16 +215,20 @@ export class Vhost {
 
   /** Gives its queues and exchanges the policies that they would have in a new term. */
   async changeRules(rules: VhostRules): Promise<void> {
-    const { policies } = Object.assign(this.defined, rules)
-    const perTick = namesPerTick(policies)
+    const [before, after] = [new Set(this.defined.policies), new Set(rules.policies)]
+    const changed = [...before, ...after].filter((policy) => !before.has(policy) || !after.has(policy))
+    // A policy that does not match a name has no say in it.
+    const isConcerned = ({ name }: { name: string }): boolean => changed.some(({ matches }) => matches(name))
+    Object.assign(this.defined, rules)
+    const perTick = namesPerTick([...changed, ...after])
     let count = 0
     for (const exchange of [...this.exchanges.all]) {
       if (++count % perTick === 0) await tick()
-      this.exchanges.reviewPolicy(exchange)
+      if (isConcerned(exchange)) this.exchanges.reviewPolicy(exchange)
     }
     for (const queue of [...this.queues.values()]) {
       if (++count % perTick === 0) await tick()
-      if (!queue.isGone && takesPolicies(queue.name)) this.#reviewPolicy(queue)
+      if (!queue.isGone && takesPolicies(queue.name) && isConcerned(queue)) this.#reviewPolicy(queue)
     }
   }
 

@@ -11,7 +11,7 @@ import { quote } from '../../protocol/errors.ts'
 import { isFallbackHours } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { PORTS } from '../../protocol/ports.ts'
-import { readRabbitVersion } from '../../protocol/rabbitmq-version.ts'
+import { isUnknownVersion, NEWEST_VERSION, readRabbitVersion } from '../../protocol/rabbitmq-version.ts'
 import { fitMemory, readMemoryLimit } from '../base/memory.ts'
 import { readKeyFile } from '../keys/key-file.ts'
 import { TextError } from '../text/decode.ts'
@@ -270,7 +270,8 @@ const listOf = (form: RegExp, takes: string): Variable<string[]> =>
 
 const rabbitVersion = variable((text) => {
   const version = readRabbitVersion(text)
-  demand(/^[34]/.test(version ?? ''), 'a version of RabbitMQ 3 or 4, such as 3, 4, 4.2 or 4.3.2')
+  const isKnown = /^[34]/.test(version ?? '') && !isUnknownVersion(version!)
+  demand(isKnown, `a version of RabbitMQ from 3 to ${NEWEST_VERSION}, such as 3, 4, 4.2 or 4.3.2`)
   return version
 }, undefined)
 

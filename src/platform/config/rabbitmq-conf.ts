@@ -9,6 +9,8 @@ export type RabbitConf = {
   prefersQuorum?: boolean
   /** RabbitMQ would admit `guest` only from loopback, so a user who gets that name later cannot log in. */
   refusesGuest?: boolean
+  /** Whether they enable the plug-in `rabbitmq_message_deduplication`, without which RabbitMQ ignores its arguments. */
+  enablesDeduplication?: boolean
   heartbeatSeconds?: number
   /** The size of the largest body that a client may publish. */
   bodyBytes?: number

@@ -1,6 +1,6 @@
 /** Counts time while there are dead jobs that may expire, and drops those that have outlived `dead_keep_ms` (Q60). */
 import { lastCountOf } from '../../services/queues/ages.ts'
-import { deadInLeases, deadKeepOf, expiredIn } from '../../services/queues/dead-expiry.ts'
+import { deadInLeases, expiredIn } from '../../services/queues/dead-expiry.ts'
 import { changedAt, drop } from '../../services/queues/manage.ts'
 import { readClock } from '../../services/queues/request-hooks.ts'
 import type { Job, Queue } from '../../services/queues/types.ts'
@@ -39,10 +39,12 @@ export function watchDeadExpiry(options: DeadExpiryOptions): DeadExpiry {
   let isRunning = false
 
   const isWatched = (queue: Queue): boolean =>
-    deadKeepOf(queue) !== undefined && queue.dead + queue.leased > 0 && state.queues.byName.get(queue.name) === queue
+    queue.settings.dead_keep_ms !== undefined &&
+    queue.dead + queue.leased > 0 &&
+    state.queues.byName.get(queue.name) === queue
 
   const pauseOf = (queue: Queue): number =>
-    Math.min(deadKeepOf(queue)! / VISITS, LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, seen.at - startedAt))
+    Math.min(queue.settings.dead_keep_ms! / VISITS, LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, seen.at - startedAt))
 
   const sinceLastCount = (): number => {
     const n = lastCountOf(state.queues.ages)

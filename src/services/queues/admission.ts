@@ -21,7 +21,7 @@
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { isWithinShare, TOO_MANY_WAITS } from './feed-hooks.ts'
-import { countExhausted, hasJobOfKey } from './job-hooks.ts'
+import { hasJobOfKey } from './job-hooks.ts'
 import type { LineFields } from './job-request.ts'
 import {
   hasCapacityToPack,
@@ -142,8 +142,8 @@ function describeExcess(
   isStep: boolean,
 ): string | null {
   const queueLabel = (): string => `queue ${quote(queue.name)}`
-  // Any job may die, so too many dead jobs refuse all new ones. Exhausted AMQP messages have a limit of their own.
-  if (queue.dead - countExhausted(queue) >= maxIdle(allQueues))
+  // Any job may die, so too many dead jobs refuse all new ones.
+  if (queue.dead >= maxIdle(allQueues))
     return `another job in ${queueLabel()}: it has ${queue.dead} dead jobs; retry or drop them, or set dead_keep_ms`
   // `isWithinShare` limits the memory of jobs that sleep or await signals or children. A child job is exempt, because
   // the jobs that fill this share may need their children in order to finish (Q72).

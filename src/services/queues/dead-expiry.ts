@@ -3,15 +3,11 @@
  * an ordinary `queue.drop`. A wrong clock must not drop a job early, so a job must be old by two measures: the date of
  * its death, and the time that servers have measured since its last event (invariant Q60 in README.md).
  *
- * An *exhausted* job is a dead AMQP message that has reached its default delivery limit. It expires after a fixed time
- * even if its queue has no `dead_keep_ms`.
- *
  * A job that is dead when the setting is made ages from its death if the cluster had a retention policy then, and
  * otherwise at the latest from the setting on.
  */
 import { LIMITS } from '../../protocol/limits.ts'
 import { isDead } from './attempts.ts'
-import { countExhausted } from './job-hooks.ts'
 import { jobsLeasedBy } from './jobs.ts'
 import { changedAt } from './manage.ts'
 import { DEAD, type Job, type Queue, type QueueState } from './types.ts'
@@ -25,10 +21,6 @@ const lastAsOldAs = ({ queues, storage }: QueueState, ms: number): number =>
     queues.ages.findLast(([, age]) => age >= ms)?.[0] ?? 0,
     storage.calendar.findLast(([, , age = 0]) => age >= ms)?.[0] ?? 0,
   )
-
-/** How long the queue keeps its dead jobs, or else its exhausted ones (Q94); undefined if none expires. */
-export const deadKeepOf = (queue: Queue): number | undefined =>
-  queue.settings.dead_keep_ms ?? (countExhausted(queue) > 0 ? LIMITS.exhausted.keepMs : undefined)
 
 /**
  * The jobs that count as dead because the lease of their last attempt has expired. Their state is still LEASED, because
@@ -45,7 +37,7 @@ export function deadInLeases(queue: Queue, time: number, now: number): Job[] {
 
 /** The queue's expired dead jobs, but no more than one `queue.drop` may name. */
 export function expiredIn(state: QueueState, queue: Queue, now: number): Job[] {
-  const keepMs = deadKeepOf(queue)
+  const keepMs = queue.settings.dead_keep_ms
   const { packed } = queue.jobs
   if (keepMs === undefined) return []
   // In a dead job, `due` is the time of its death.
@@ -53,11 +45,6 @@ export function expiredIn(state: QueueState, queue: Queue, now: number): Job[] {
   const lastOldPosition = lastAsOldAs(state, keepMs)
   // `changedAt` is the position of the last event that may have changed the job.
   const isOld = (job: Job): boolean => changedAt(queue, job) <= lastOldPosition
-  // Without the setting, only the exhausted jobs expire, which the AMQP delivery order (`lineup`) lists.
-  if (queue.settings.dead_keep_ms === undefined) {
-    const exhausted = Array.from(queue.lineup!.exhausted.sizes.keys(), (n) => queue.jobs.get(n)!)
-    return exhausted.filter((job) => job.due <= time && isOld(job)).slice(0, LIMITS.leaseJobs)
-  }
   // Most dead jobs are *packed* into compact rows. The job objects are searched only if some dead job is not packed.
   const inMemory = queue.dead > (packed?.count(DEAD) ?? 0) ? queue.jobs.inMemory() : []
   const dead = inMemory.filter(({ state, due }) => state === DEAD && due <= time)

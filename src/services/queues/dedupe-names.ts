@@ -73,7 +73,7 @@ export function jobUsingName(state: Pick<QueueState, 'queues' | 'storage'>, chan
  */
 function stageOf(queue: Queue, n: number, isUrgent: boolean, storage: Storage): 'waiting' | 'taken' | 'closed' {
   // An AMQP message that has exhausted its deliveries is kept as a dead job, but blocks no name (Q94).
-  if (queue.lineup?.exhausted.sizes.has(n)) return 'closed'
+  if (queue.lineup?.exhausted.has(n)) return 'closed'
   const job = queue.jobs.get(n)
   // A release or retry lowers `attempt` again, so also check `lastLine`, the last event that has named the job.
   if (job !== undefined) return job.attempt === 0 && job.lastLine === 0 ? 'waiting' : 'taken'

@@ -260,6 +260,7 @@ export function applyRetry(event: QueueEvent, queue: Queue, allQueues: Queues, l
   return null
 }
 
+/** Exhausted jobs never expire by themselves, but stored drops have kept the ages for them. */
 const expiresDeadJobs = (queue: Queue): boolean =>
   queue.settings.dead_keep_ms !== undefined || countExhausted(queue) > 0
 

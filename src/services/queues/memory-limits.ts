@@ -16,6 +16,7 @@
  */
 
 import { FROZEN } from '../../protocol/frozen.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { SERVED_LEVEL } from '../../upgrade/levels.ts'
 import { hasSmallLimits, packsJobs } from '../../upgrade/stored-rules.ts'
 import { countExhausted } from './job-hooks.ts'
@@ -115,15 +116,15 @@ export const packedBudget = ({ sizes }: Queues): number => sizes.packed ?? PACKE
 /**
  * Whether a queue may pack more jobs. Plain publications and the messages of a `queue.finish` are never refused for
  * lack of memory, so a queue that has filled its share stops loading them. The share shrinks as the budget fills, but
- * is never below 1/10,000 of the budget. AMQP messages that have exhausted their deliveries have their own limit, and
- * do not count.
+ * is never below 1/10,000 of the budget.
+ * @param uncounted this many of its packed jobs do not count
  */
-export function hasCapacityToPack(allQueues: Queues, queue: Queue): boolean {
+export function hasCapacityToPack(allQueues: Queues, queue: Queue, uncounted = 0): boolean {
   const { packed } = queue.jobs
   if (packed === undefined) return true
   const budget = packedBudget(allQueues)
   const share = Math.max(budget / 10_000, SHARE_OF_FREE * (OVERDRAFT * budget - allQueues.packed))
-  return packed.size - countExhausted(queue) < share
+  return packed.size - uncounted < share
 }
 
 /**
@@ -141,7 +142,7 @@ export function hasCapacityToUnpack(allQueues: Queues, queue: Queue, { priority 
 export const mayLoadMore = (state: MemoryState, queue: Queue, isBusy = queue.leased > 0): boolean =>
   countReady(queue) < maxReady(state, isBusy) &&
   freeCapacityFor(state, queue) > 0 &&
-  hasCapacityToPack(state.queues, queue)
+  hasCapacityToPack(state.queues, queue, state.level < LEVELS.conversions ? countExhausted(queue) : 0)
 
 /** The maximum number of messages in one channel's tail. */
 export function maxTail(state: MemoryState): number {

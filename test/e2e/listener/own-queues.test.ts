@@ -113,7 +113,7 @@ test('the gateway refuses to use the listener as its RabbitMQ', async (t) => {
 
 test('each of several refusals in a row is in the log', async (t) => {
   const { newChannel } = await open(t, url)
-  const names = ['x-max-age', 'x-message-deduplication', 'x-max-length-bytes']
+  const names = ['x-max-age', 'x-stream-initial-offset', 'x-max-length-bytes']
   for (const name of names) await assert.rejects((await newChannel()).assertQueue('q', { arguments: { [name]: 1 } }))
   await waitFor(() => names.every((name) => cluster.log().includes(name)), 'all refusals in the log')
 })

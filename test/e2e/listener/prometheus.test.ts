@@ -72,6 +72,11 @@ test('scrapes make no event, silent connections keep none out, and a login can b
     assert.match(text, /^rabbitmq_queue_messages\{vhost="\/",queue="idle"\} 1$/m)
   }
   assert.equal(await mark(), earlier + 1)
+  const choose = (queue: string) =>
+    get(metricsPort, `/metrics/detailed?family=queue_coarse_metrics&queue=${queue}`, 'guest:guest')
+  assert.match(await (await choose('^id')).text(), /queue="idle"/)
+  assert.doesNotMatch(await (await choose('^dle')).text(), /queue="idle"/)
+  assert.equal((await choose('(')).status, 400)
   await channel.deleteQueue('idle')
 })
 

@@ -3,7 +3,6 @@ import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { askManagement } from '../../../sim/amqp/management.ts'
-import { LIMITS } from '../../../src/protocol/limits.ts'
 import { deadTo, range, type Scene, SETTLE_MS, virtualTest } from '../../support/virtual.ts'
 
 const ON_4 = { amqpDefaults: { version: '4.2' }, hasManagement: true }
@@ -89,36 +88,19 @@ virtualTest('dead jobs keep no queue from expiring', ON_4, async (scene) => {
   assert.equal(await scene.jobsIn('q'), null)
 })
 
-virtualTest('a large message counts with its whole size', ON_4, async (scene) => {
-  scene.cluster.override(LIMITS.exhausted.inQueue, { bytes: 300_000 })
-  await scene.declare({ q: quorum() })
-  await exhaust(scene, 'a'.repeat(200_000), 'b'.repeat(200_000), 'c')
-  const jobs = await deadIn(scene)
-  await scene.client.call('queue.retry', { queue: 'q', jobs: jobs.map(({ n }) => n) })
-  await sleep(SETTLE_MS)
-  assert.deepEqual(await scene.drain('q'), ['a'.repeat(200_000), 'c'])
-})
-
 const PACKING = { ...ON_4, sizes: { ready: 4, tail: 2, load: 4 } }
 
-virtualTest('the servers drop these dead jobs after their time, and no others', PACKING, async (scene) => {
-  const { client, cluster } = scene
-  cluster.override(LIMITS.exhausted, { keepMs: 60_000 })
+virtualTest('large messages stay too, and only dead_keep_ms lets them expire', PACKING, async (scene) => {
+  const texts = ['a'.repeat(200_000), ...range(6)]
   await scene.declare({ q: quorum() })
-  await scene.send('q', 'failed by a native worker')
-  const { lease, jobs } = await client.call('queue.take', { queue: 'q' })
-  await client.call('queue.finish', {
-    queue: 'q',
-    lease: lease!,
-    failed: [{ n: jobs[0]!.n, error: 'own', final: true }],
-  })
-  await exhaust(scene, ...range(6))
-  cluster.listeners[0]!.process.kill()
-  await sleep(50_000)
-  assert.equal((await deadIn(scene)).length, 7)
+  await exhaust(scene, ...texts)
   await sleep(30_000)
-  assert.deepEqual(
-    (await deadIn(scene)).map(({ error }) => error),
-    ['own'],
-  )
+  assert.deepEqual(scene.cluster.servers[0]!.state.queues.ages, [], 'no server measures their age')
+  await scene.client.call('queue.retry', { queue: 'q', jobs: (await deadIn(scene)).map(({ n }) => n) })
+  await sleep(SETTLE_MS)
+  assert.deepEqual((await scene.drain('q')).sort(), texts.sort())
+  await exhaust(scene, 'b')
+  await scene.client.call('queue.set', { queue: 'q', dead_keep_ms: 60_000 })
+  await sleep(90_000)
+  assert.deepEqual(await deadIn(scene), [])
 })

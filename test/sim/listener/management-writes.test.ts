@@ -64,6 +64,62 @@ virtualTest('the API neither changes nor deletes a protected user', ON, async (s
   assert.match(await ask(scene, 'GET users/operator'), /^200 .*"tags":\["protected"\]/)
 })
 
+virtualTest("Terraform's provider learns that nothing is set, and cannot set it", ON, async (scene) => {
+  assert.equal(await ask(scene, 'PUT vhosts/shop', { description: '', tags: '', tracing: false }), '201 ')
+  const lists = ['vhost-limits', 'vhost-limits/shop', 'user-limits', 'user-limits/guest', 'global-parameters']
+  for (const path of [...lists, 'parameters', 'parameters/shovel', 'parameters/shovel/shop', 'shovels/shop'])
+    assert.equal(await ask(scene, `GET ${path}`), '200 []', path)
+  for (const path of ['vhost-limits/shop/max-queues', 'user-limits/guest/max-channels']) {
+    assert.equal(await ask(scene, `DELETE ${path}`), '204 ')
+    assert.equal(await ask(scene, `PUT ${path}`, { value: -1 }), '204 ')
+    assert.match(await ask(scene, `PUT ${path}`, { value: 0 }), /^501 .*limits for single users or virtual hosts/)
+  }
+  for (const path of ['parameters/shovel/shop/a', 'global-parameters/a']) {
+    for (const method of ['GET', 'DELETE']) assert.match(await ask(scene, `${method} ${path}`), /^404/)
+    assert.match(await ask(scene, `PUT ${path}`, { value: {} }), /^501/)
+  }
+  await ask(scene, 'PUT operator-policies/shop/p', { pattern: '', definition: { 'max-length': 1 } })
+  assert.match(await ask(scene, 'GET parameters'), /^200 .*"component":"operator_policy","name":"p","value"/)
+  assert.equal(await ask(scene, 'DELETE vhosts/shop'), '204 ')
+  assert.match(await ask(scene, 'GET vhost-limits/shop'), /^404/)
+})
+
+virtualTest('a queue may ask for deduplication if its plug-in is not enabled', ON, async (scene) => {
+  await scene.declare({ q: { arguments: { 'x-message-deduplication': true } } })
+  assert.match(scene.cluster.trace.join('\n'), /x-message-deduplication.* has no effect/)
+  scene.cluster.amqpDefaults = { conf: { enablesDeduplication: true } }
+  const { declare } = await scene.restart()
+  const given = { arguments: { 'x-message-deduplication': true } }
+  assert.match(await ask(scene, 'POST definitions', { queues: [{ name: 'other', ...given }] }), /^400 .*deduplication/)
+  await assert.rejects(declare({ q: given }), /406.*deduplication/)
+})
+
+virtualTest('an administrator closes any connection, and others only their own', ON, async (scene) => {
+  await ask(scene, 'PUT users/ana', { password: 'ana', tags: 'monitoring', permissions: { '/': ALL } })
+  await scene.declare({ q: {} })
+  await scene.send('q', 'held')
+  const reasons: string[] = []
+  for (const { connection, collect } of [await scene.open(0, 'ana:ana'), await scene.open(0, 'ana:ana')]) {
+    connection.once('close', (error) => reasons.push(`${error}`))
+    await collect('q', false)
+  }
+  const read = async (path: string) => JSON.parse((await ask(scene, `GET ${path}`)).slice(4))
+  const [guest, first] = (await read('vhosts/%2F/connections')).map(({ name }: { name: string }) => name)
+  assert.equal((await read(`connections/${first}`)).user, 'ana')
+  const [channel] = await read(`connections/${first}/channels`)
+  assert.deepEqual([channel.consumer_count, channel.messages_unacknowledged], [1, 1])
+  assert.deepEqual(await read(`channels/${encodeURIComponent(channel.name)}`), channel)
+  assert.equal((await read('channels')).length, 3)
+  for (const path of [guest, 'username/guest'])
+    assert.match(await ask(scene, `DELETE connections/${path}`, '', as('ana')), /^401/)
+  assert.equal(await ask(scene, `DELETE connections/${first}`, '', { ...as('ana'), 'x-reason': 'stuck' }), '204 ')
+  assert.match(await ask(scene, `DELETE connections/${first}`), /^404/)
+  assert.equal(await ask(scene, 'DELETE connections/username/ana'), '204 ')
+  await sleep(SETTLE_MS)
+  assert.match(`${reasons}`, /320.*stuck.*320.*Closed via management plugin/)
+  assert.deepEqual(await scene.drain('q'), ['held*'])
+})
+
 virtualTest('what is provisioned shows its arguments without an effect', { ...ON, listeners: 2 }, async (scene) => {
   while (scene.cluster.listeners[1]!.listener?.standing.is !== 'standby') await sleep(10)
   const given = { 'x-queue-mode': 'lazy', owner: { team: 'shop' }, 'x-max-length': 5, 'alternate-exchange': 'other' }

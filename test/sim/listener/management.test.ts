@@ -30,7 +30,7 @@ virtualTest(
       { name: 'b', messages: 3, messages_ready: 2 },
     ])
     assert.deepEqual(await ask(scene, '/api/aliveness-test/%2f'), { status: 'ok' })
-    assert.equal((await ask(scene, '/api/overview')).rabbitmq_version, '3.10.0')
+    assert.equal((await ask(scene, '/api/overview')).rabbitmq_version, '3.13.0')
     assert.equal(scene.cluster.log.position, position)
   },
 )
@@ -60,7 +60,7 @@ virtualTest('a long list comes whole, and what is missing is refused by name', O
   await scene.declare(Object.fromEntries([...range(400), 'a'.repeat(60)].map((name) => [name, IN_MEMORY])))
   assert.equal((await ask(scene, '/api/queues/')).length, 401)
   for (const [path, answer] of Object.entries({
-    channels: /501.*Compasso does not have the route.*channels/,
+    'stream/connections': /501.*Compasso does not have the route.*stream/,
     'health/checks/node-is-quorum-critical': /501.*node-is-quorum-critical/,
     'queues?sort=message_stats.redeliver': /400.*field.*redeliver/,
     'queues?sort=__proto__.x': /400.*field/,

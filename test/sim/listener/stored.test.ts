@@ -72,6 +72,19 @@ virtualTest('a transient exchange lasts once a policy leads it to a replicated q
   assert.deepEqual(await drain('q'), ['front', 'back'])
 })
 
+virtualTest('a change of a policy reviews only the names that its old or new pattern matches', {}, async (scene) => {
+  await scene.declare({ old: {}, new: {}, other: {} })
+  await stored(scene, (all) => all.put('policies', { ...policy({ 'max-length': 9 }, '^other$'), name: 'bystander' }))
+  await stored(scene, (all) => all.put('policies', policy({ 'max-length': 1 }, '^old$')))
+  const [bystander, asked] = [scene.vhost().defined.policies[0]!, new Set<string>()]
+  const { matches } = bystander
+  bystander.matches = (name) => asked.add(name) && matches(name)
+  await stored(scene, (all) => all.put('policies', policy({ 'max-length': 1 }, '^new$')))
+  assert.deepEqual([...asked], ['old', 'new'])
+  const lengths = [...scene.vhost().queues.values()].map(({ settings }) => settings.arguments['x-max-length'])
+  assert.deepEqual(lengths, [undefined, 1, 9])
+})
+
 const TO_FANOUT = policy({ 'alternate-exchange': 'amq.fanout' }, '^front')
 
 virtualTest(

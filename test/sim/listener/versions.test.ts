@@ -3,6 +3,9 @@ import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { askManagement } from '../../../sim/amqp/management.ts'
+import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
+import { MARKS } from '../../../src/protocol/stored-definitions.ts'
 import { deadTo, range, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
 type Client = Awaited<ReturnType<Scene['open']>>
@@ -42,6 +45,65 @@ for (const [version, rejects, nacks] of [
     assert.equal(await countDeliveries(scene, 'q', 'nack'), nacks)
     for (const queue of ['classic', 'free']) assert.equal(await countDeliveries(scene, queue), ENDLESS)
   })
+
+const DEFAULT = { hasDefaultVersion: true, hasManagement: true }
+const versionOf = async ({ cluster }: Scene): Promise<string> =>
+  JSON.parse((await askManagement(cluster.active!, '/api/overview')).text).rabbitmq_version
+
+virtualTest('a new cluster follows RabbitMQ 4', DEFAULT, async (scene) => {
+  await scene.declare({ dead: {}, q: { ...quorum(), ...deadTo('dead') } })
+  assert.deepEqual([await countDeliveries(scene, 'q'), await scene.depth('dead')], [21, 1])
+  const client = await scene.restart()
+  await client.declare({ later: quorum() })
+  assert.deepEqual([await countDeliveries(client, 'later'), await versionOf(scene)], [21, '4.4.0'])
+})
+
+for (const [when, first] of [
+  ['before', {}],
+  ['after', on('4')],
+] as const)
+  virtualTest(
+    `a cluster of the last release stores RabbitMQ 3 as its choice ${when} its rise`,
+    { ...DEFAULT, ...first, level: NEWEST_LEVEL - 1 },
+    async (scene) => {
+      const { cluster } = scene
+      cluster.rules.holds = false
+      while (cluster.servers.some(({ state }) => state.level < NEWEST_LEVEL)) await sleep(100)
+      cluster.amqpDefaults = {}
+      const client = await scene.restart()
+      await client.declare({ q: quorum() })
+      assert.deepEqual([await countDeliveries(client, 'q'), await versionOf(scene)], [ENDLESS, '3.13.0'])
+      assert.ok(cluster.servers[0]!.state.routes.has(MARKS.followsVersion3))
+      cluster.amqpDefaults = { version: '4' }
+      await scene.restart()
+      assert.equal(await versionOf(scene), '4.4.0')
+    },
+  )
+
+for (const version of ['4.3', '4.4'])
+  virtualTest(`x-opt-delivery-time under version ${version}`, on(version), async (scene) => {
+    await scene.declare({ q: quorum(), classic: {} })
+    const dueIn = (ms: number) => ({
+      headers: { 'x-opt-delivery-time': { '!': 'long', value: Math.round(Date.now()) + ms } },
+    })
+    await scene.sendWith('classic', 'later', dueIn(3_600_000))
+    await scene.sendWith('q', 'due', dueIn(-1))
+    const refusals: string[] = []
+    scene.channel.on('error', ({ message }) => refusals.push(message))
+    await scene.sendWith('q', 'later', dueIn(3_600_000)).catch(() => {})
+    assert.match(`${refusals}`, version === '4.4' ? /406.*x-opt-delivery-time.*x-delayed-message/ : /^$/)
+    assert.deepEqual(await (await scene.open()).drain('q'), version === '4.4' ? ['due'] : ['due', 'later'])
+  })
+
+virtualTest('x-name-prefix begins the name that the server gives', {}, async (scene) => {
+  const declare = async (prefix: unknown, name = '') =>
+    (await scene.channel.assertQueue(name, { exclusive: true, arguments: { 'x-name-prefix': prefix } })).queue
+  assert.match(await declare('shop.'), /^shop\.-[\w-]{22}$/)
+  for (const none of ['', 5]) assert.match(await declare(none), /^amq\.gen-/)
+  assert.equal(await declare('shop.', 'named'), 'named')
+  assert.doesNotMatch(scene.cluster.trace.join('\n'), /unknown queue argument/)
+  await assert.rejects(declare('a'.repeat(65)), /406.*64-byte limit/)
+})
 
 const policies = [-1, 25].map((limit) => ({
   name: `${limit}`,

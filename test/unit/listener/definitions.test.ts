@@ -124,8 +124,28 @@ test('a pattern matches bytes, and syntax that JavaScript reads differently is r
     [false, true, true],
   )
   assert.equal(readPattern('^(a+)+$')(`${'a'.repeat(200)}!`), false)
-  for (const source of ['\\Aq', '[^[:alpha:]]', '[^]a]', '(?i)q', 'a++', '*'])
+  for (const source of ['\\Aq', '[^[:alpha:]]', '[^]a]', 'q(?i)q', 'a++', '*'])
     assert.throws(() => readPattern(source), /Compasso/)
+})
+
+test('(?i) at the beginning makes a whole pattern ignore the case', () => {
+  for (const source of ['(?i)^a|b', '^(?i)a|b'])
+    assert.deepEqual(['A', 'xB', 'xA'].map(readPattern(source)), [true, true, false])
+})
+
+test('x-message-deduplication is refused only if it is true, and its plug-in is enabled', () => {
+  const problemsWith = (value: boolean, enablesDeduplication: boolean): string[] =>
+    parseDefinitions(queue({ arguments: { 'x-message-deduplication': value } }), { conf: { enablesDeduplication } })
+      .problems
+  assert.deepEqual([problemsWith(true, false), problemsWith(false, true)], [[], []])
+  assert.match(`${problemsWith(true, true)}`, /plug-in for deduplication/)
+})
+
+test('a file of an unknown version of RabbitMQ gets a note, and the newest known rules', () => {
+  const { version, notes } = parseDefinitions({ rabbit_version: '4.5.0' })
+  assert.deepEqual([version, notes], ['4.4', ['Compasso does not know RabbitMQ 4.5.0, and follows 4.4']])
+  for (const rabbit_version of ['4', '4.4.9', '3.13.7'])
+    assert.deepEqual(parseDefinitions({ rabbit_version }).notes, [])
 })
 
 test('a default user that the file does not name gets a note', () => {

@@ -1,9 +1,9 @@
-/** The limits of exhausted jobs, and their stored form (Q94). */
+/** What exhausted jobs count for, and their stored form (Q94). */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { LIMITS } from '../../../src/protocol/limits.ts'
+import { mayLoadMore } from '../../../src/services/queues/memory-limits.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
 import { createBench } from './harness.ts'
@@ -38,55 +38,45 @@ test('the stored line and state have the exhausted jobs with their sizes', () =>
   assert.equal(lines.at(-1)!.trimEnd(), readFileSync(new URL('exhausted-level-18.jsonl', VECTORS), 'utf8').trimEnd())
   assert.deepEqual(Buffer.concat(encodeQueues(state.queues)), stored)
   state.queues = readQueues([stored])
-  assert.deepEqual([queueOf('q').dead, queueOf('q').lineup!.exhausted.bytes], [2, 12])
+  assert.deepEqual([queueOf('q').dead, ...queueOf('q').lineup!.exhausted.values()], [2, 5, 7])
 })
 
-test('a queue and a cluster keep only so many bytes, and a retry, drop, purge or deletion frees them', () => {
-  const { inQueue, inCluster } = LIMITS.exhausted
-  const { call, exhaust, queueOf } = benchOf({ ready: 4, tail: 2, load: 4 })
-  const isKept = (queue: string, bytes: number): boolean => {
-    const { n } = exhaust(queue, bytes)
-    return queueOf(queue).jobs.has(n)
+test('none is deleted for its size, and too many of them refuse new jobs like other dead ones', () => {
+  const { call, add, exhaust, queueOf, term } = benchOf({ packed: 160 }, 19)
+  exhaust('q', 2 ** 31)
+  while (add('q').status === 'OK') {
+    const [{ n }] = call('queue.take', { queue: 'q', term, lineup: 'strict' }).jobs
+    call('queue.finish', { queue: 'q', term, done: [{ n }], exhausted: [{ n, bytes: 1 }] })
   }
-  const { n } = exhaust('0', inQueue.bytes)
-  assert.equal(isKept('0', 1), false)
-  for (let index = 1; index < inCluster.bytes / inQueue.bytes; index++) assert.ok(isKept(`${index}`, inQueue.bytes))
-  assert.equal(isKept('other', 1), false)
-  call('queue.drop', { queue: '0', jobs: [n] })
-  call('queue.purge', { queue: '1' })
-  call('queue.delete', { queue: '2' })
-  call('queue.retry', { queue: '3', jobs: [...queueOf('3').jobs.numbersAfter(0)] })
-  for (const queue of ['0', '1', 'other', 'another']) assert.ok(isKept(queue, inQueue.bytes), queue)
+  assert.match(add('q').description, /dead jobs; retry or drop them/)
+  assert.ok(queueOf('q').dead > 10)
+  assert.equal(queueOf('q').done, 0)
 })
 
-test('a queue keeps only so many jobs, and fewer on a small server', () => {
-  const { jobs } = LIMITS.exhausted.inQueue
-  for (const [sizes, most] of [
-    [{}, jobs],
-    [{ packed: 160 }, 10],
-  ] as const) {
-    const { exhaust, queueOf } = benchOf(sizes)
-    for (let left = most + 3; left > 0; left--) exhaust('q')
-    assert.deepEqual([queueOf('q').dead, queueOf('q').done], [most, 3])
-  }
-})
-
-test('exhausted jobs fill neither the limit of their queue, nor its share of a full server', () => {
-  const { call, add, exhaust, state } = benchOf({ ready: 4, tail: 2, load: 4, packed: 1600 })
+test('exhausted jobs do not fill the limit of their queue', () => {
+  const { call, add, exhaust } = benchOf()
   call('queue.set', { queue: 'q', attempts: 0, limit: 1 })
-  for (let left = 50; left > 0; left--) assert.equal(exhaust('q').status, 'OK')
-  state.queues.packed = 1680
+  for (let left = 5; left > 0; left--) assert.equal(exhaust('q').status, 'OK')
   assert.equal(add('q').status, 'OK')
   assert.equal(add('q').code, 'full')
-  assert.equal(call('queue.take', { queue: 'q' }).jobs.length, 1)
 })
 
-test('a job is not kept if it would block others', () => {
+test("from level 19 on, they fill their queue's share of a full server", () => {
+  for (const level of [18, 19]) {
+    const { exhaust, state, queueOf } = benchOf({ ready: 4, tail: 2, load: 4, packed: 1600 }, level)
+    for (let left = 50; left > 0; left--) exhaust('q')
+    state.queues.packed = 1680
+    assert.equal(mayLoadMore(state, queueOf('q')), level === 18)
+  }
+})
+
+test('a job that blocks others becomes an ordinary dead one', () => {
   const { call, exhaust, queueOf } = benchOf()
   call('queue.set', { queue: 'serial', attempts: 0, serial: true })
   exhaust('serial')
   exhaust('keyed', 1, { key: 'ana' })
-  for (const queue of ['serial', 'keyed']) assert.deepEqual([queueOf(queue).dead, queueOf(queue).done], [0, 1])
+  for (const { dead, done, lineup } of ['serial', 'keyed'].map(queueOf))
+    assert.deepEqual([dead, done, lineup?.exhausted.size ?? 0], [1, 0, 0])
 })
 
 test('an exhausted job frees its name', () => {

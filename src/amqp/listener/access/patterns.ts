@@ -14,6 +14,9 @@ export const EVERYTHING: Pattern = () => true
 const SPECIAL = /\\[\s\S]|\[:\^?\w+:\]|\[\^?\]/g
 const SAME_ESCAPE = /^\\([dDwWsSbBtnr]|[^\da-zA-Z])$/
 
+/** At the beginning, this option holds for the whole pattern. */
+const IGNORES_CASE = /^(\^?)\(\?i\)/
+
 const asBytes = (text: string): string => (/^[ -~]*$/.test(text) ? text : Buffer.from(text).toString('latin1'))
 
 // Clients choose the names. With this, a pattern such as `(a+)+$` takes linear time.
@@ -27,7 +30,7 @@ export function readPattern(source: string, flags = ''): Pattern {
   const other = source.match(SPECIAL)?.find((part) => !SAME_ESCAPE.test(part))
   if (other !== undefined) refuse('PRECONDITION_FAILED', `Compasso does not support ${other} in ${quote(source)}`)
   try {
-    const expression = new RegExp(asBytes(source), flags)
+    const expression = new RegExp(asBytes(source.replace(IGNORES_CASE, '$1')), IGNORES_CASE.test(source) ? 'i' : flags)
     return (name) => expression.test(asBytes(name))
   } catch (error) {
     const why = (error as Error).message.split(': ').at(-1)

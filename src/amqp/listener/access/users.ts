@@ -62,7 +62,9 @@ export class Permissions {
 
   /** For a passive declaration. @throws {Refusal} */
   demandAny(kind: 'queue' | 'exchange', name: string): void {
-    if (!this.patterns.read(name) && !this.patterns.write(name)) this.demand('configure', kind, name)
+    if (Object.values(this.patterns).some((pattern) => pattern(name))) return
+    const next = 'a passive declaration needs one of the three permissions'
+    refuse('ACCESS_REFUSED', `configure access to ${kind} '${name}' ${this.#refused}; ${next}`)
   }
 
   /** @throws {Refusal} */

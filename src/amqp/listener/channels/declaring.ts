@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto'
 import { alternateForwarding, bindingForwarding, deadLetterForwarding } from '../../../protocol/forwarding.ts'
 import { RPC_QUEUE } from '../../services/rpc-handler.ts'
 import type { Guard } from '../access/rights.ts'
+import { checkDeduplication } from '../arguments.ts'
 import { keepIgnored } from '../ignored-arguments.ts'
 import { comparable, isQuorum, isReplicated, type QueueSettings, readSettings } from '../queues/settings.ts'
 import { modeOf, withMode } from '../queues/versions.ts'
@@ -15,9 +16,22 @@ import type { Arguments, Methods } from '../wire/methods.ts'
 import { refuse } from '../wire/refusal.ts'
 import { type ChannelContext, REPLY_TO, withoutBreaks } from './context.ts'
 
+const PREFIX_BYTES = 64
+
 /** `randomBytes` takes many times as long, and thousands of consumers come at once after a takeover. */
 export const uniqueName = (prefix: string): string =>
   prefix + Buffer.from(randomUUID().replaceAll('-', ''), 'hex').toString('base64url', 0, 16)
+
+/** How the name of a server-named queue begins. @throws {Refusal} */
+function prefixOf({ 'x-name-prefix': given }: Arguments): string {
+  if (typeof given !== 'string' || given === '') return 'amq.gen'
+  const prefix = withoutBreaks(given)
+  if (Buffer.byteLength(given) > PREFIX_BYTES)
+    refuse('PRECONDITION_FAILED', `Queue name prefix '${prefix}' exceeds the ${PREFIX_BYTES}-byte limit`)
+  // These names would reach the queues of direct replies, and the hidden ones.
+  if (prefix.startsWith('amq.rabbitmq.')) checkNotReserved('queue', prefix)
+  return prefix
+}
 
 function checkSame(what: string, known: Arguments, given: Arguments): void {
   const name = Object.keys(known).find((one) => known[one] !== given[one])
@@ -111,7 +125,7 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
   if (fields.queue.startsWith(REPLY_TO) || withoutBreaks(fields.queue) === RPC_QUEUE)
     return { queue: fields.queue, messageCount: 0, consumerCount: 1 }
   const given = fields.passive ? channel.queueName(fields.queue) : withoutBreaks(fields.queue)
-  const [known, name] = [vhost.queues.get(given), given || uniqueName('amq.gen-')]
+  const [known, name] = [vhost.queues.get(given), given || uniqueName(`${prefixOf(fields.arguments)}-`)]
   if (fields.passive) channel.permissions?.demandAny('queue', name)
   else channel.permissions?.demand('configure', 'queue', name)
   // The count comes first, because it makes the listener forget a queue that a native client has deleted.
@@ -121,6 +135,7 @@ export async function declareQueue(channel: ChannelContext, fields: Methods['Que
     // A queue from before its virtual host's default type stays as it is.
     const prefersQuorum = vhost.defined.prefersQuorum && (known === undefined || isQuorum(known.declared))
     const settings = { ...readSettings(fields, prefersQuorum), ...keepIgnored('queue', fields.arguments) }
+    checkDeduplication(fields.arguments, vhost.common.options.conf)
     checkNotReserved('queue', vhost.queues.has(given) ? '' : given)
     demandDeadLetters(channel, name, settings)
     if (channel.guard !== null) await checkMayDeclare(vhost, channel.guard, name, settings)

@@ -31,6 +31,7 @@ export type Definitions = {
   items: Item[]
   /** The version of RabbitMQ that AMQP_RABBITMQ_VERSION names, or else the file. */
   version?: string | undefined
+  enablesDeduplication?: boolean
   /** What would not be honoured. A listener does not start with any. */
   problems: string[]
   /** What has no effect, and does no harm. */

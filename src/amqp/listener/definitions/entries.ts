@@ -6,7 +6,7 @@ import { EVENTS_EXCHANGE } from '../../../protocol/forwarding.ts'
 import { RPC_QUEUE } from '../../services/rpc-handler.ts'
 import { type Pattern, readPattern } from '../access/patterns.ts'
 import { HASH_BYTES, hashOf, type PasswordHash, Permissions, type User } from '../access/users.ts'
-import type { Subject } from '../arguments.ts'
+import { checkDeduplication, type Subject } from '../arguments.ts'
 import { keepIgnored } from '../ignored-arguments.ts'
 import { isQuorum, readSettings } from '../queues/settings.ts'
 import type { Binding } from '../routing/exchange.ts'
@@ -22,7 +22,7 @@ import { readPolicy } from './policy-keys.ts'
 import { type Entry, isEmpty, OPERATOR_POLICY, type Section } from './schemas.ts'
 import { readTags } from './stored/items.ts'
 
-export type Context = Pick<Definitions, 'users' | 'vhosts' | 'version' | 'prefersQuorum'> & {
+export type Context = Pick<Definitions, 'users' | 'vhosts' | 'version' | 'prefersQuorum' | 'enablesDeduplication'> & {
   /** The entry's virtual host. */
   vhost: string
   /** Whether the file has this entry for that virtual host, but with a problem. */
@@ -72,7 +72,10 @@ function readHash({ password, password_hash: text, hashing_algorithm: named }: E
     named?.toLowerCase().replace('rabbit_password_hashing_', '') ??
     known.find((one) => HASH_BYTES[one] === bytes.length) ??
     'sha256'
-  if (!known.includes(algorithm)) reject(`Compasso does not support the hashing_algorithm ${quote(named)}`)
+  if (!known.includes(algorithm))
+    reject(
+      `Compasso does not support the hashing_algorithm ${quote(named)}; use SHA-256, SHA-512 or a plain "password"`,
+    )
   if (bytes.length === HASH_BYTES[algorithm]) return { algorithm, bytes }
   return reject(`password_hash is not a salted ${algorithm} hash in Base64; put a plain password into "password"`)
 }
@@ -142,6 +145,7 @@ export const READERS: { [Name in Section]: (entry: Entry<Name>, context: Context
     // The type comes first, so that a stream is refused as one, and not for one of its arguments.
     const typed = kind === undefined ? given : { 'x-queue-type': kind, ...given }
     const settings = readSettings({ durable, exclusive: false, autoDelete, arguments: typed }, host.prefersQuorum)
+    checkDeduplication(given, context)
     host.queues.set(name, { ...settings, ...keepIgnored('queue', given) })
     if (field === 'quorum' && !isQuorum(settings))
       context.note('the field "type" has no effect; a quorum queue needs the argument x-queue-type')

@@ -6,7 +6,7 @@ import { closest } from '../../../protocol/closest.ts'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { readRabbitVersion } from '../../../protocol/rabbitmq-version.ts'
+import { isUnknownVersion, NEWEST_VERSION, readRabbitVersion } from '../../../protocol/rabbitmq-version.ts'
 import { EVERYTHING, readPattern } from '../access/patterns.ts'
 import { hashOf, Permissions, type User } from '../access/users.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
@@ -71,9 +71,17 @@ function* parseInSteps(file: Data, defaults: AmqpDefaults): Generator<void, Defi
 
 /** As in RabbitMQ, `guest` stands in for a missing name or password, and the user may open only its own virtual host. */
 function fromVariables({ user, password, vhost = ROOT, conf = {} }: AmqpDefaults): Definitions {
-  const { prefersQuorum = false, tags = ['administrator'] } = conf
+  const { prefersQuorum = false, enablesDeduplication = false, tags = ['administrator'] } = conf
   const vhosts = new Map([ROOT, vhost].map((name) => [name, { ...emptyVhost(), prefersQuorum }]))
-  const all: Definitions = { users: new Map(), vhosts, prefersQuorum, items: [], problems: [], notes: [] }
+  const all: Definitions = {
+    users: new Map(),
+    vhosts,
+    prefersQuorum,
+    enablesDeduplication,
+    items: [],
+    problems: [],
+    notes: [],
+  }
   if (vhost !== ROOT) all.items.push({ ...bareVhost(vhost), source: 'variables' })
   if ((user ?? password) === undefined) return all
   const name = user ?? 'guest'
@@ -119,7 +127,9 @@ function readVersion({ notes }: Definitions, file: Data): string | undefined {
   if (!given) return undefined
   const version = typeof given === 'object' ? undefined : readRabbitVersion(String(given))
   if (version === undefined) notes.push('the version of RabbitMQ cannot be read; set AMQP_RABBITMQ_VERSION')
-  return version
+  if (version === undefined || !isUnknownVersion(version)) return version
+  notes.push(`Compasso does not know RabbitMQ ${version}, and follows ${NEWEST_VERSION}`)
+  return NEWEST_VERSION
 }
 
 function* readSection(

@@ -1,10 +1,12 @@
 /** What the keys of a policy mean, and which types of queue they rule out. */
 
 import { quote } from '../../../protocol/errors.ts'
+import { isAtLeast } from '../../../protocol/rabbitmq-version.ts'
 import { readPattern } from '../access/patterns.ts'
 import { checkArguments, NAME } from '../arguments.ts'
 import type { Policy, Target } from '../policies.ts'
 import { QUEUE_ARGUMENT_CHECKS } from '../queues/settings.ts'
+import { DEFAULT_VERSION } from '../queues/versions.ts'
 import { earlierArgumentsOf } from '../upgrade/earlier-keys.ts'
 import { refuse } from '../wire/refusal.ts'
 import type { Entry } from './schemas.ts'
@@ -34,17 +36,11 @@ const HINTS = [
   FOR_STREAMS,
   FOR_CLASSIC_QUEUES,
   QUORUM_STORAGE,
-  /^(queue-version|queue-leader-locator|stream-filter-size-bytes|consumer-disconnected-timeout)$/,
+  /^(queue-version|queue-leader-locator|stream-filter-size-bytes|consumer-disconnected-timeout|member-placement-tag)$/,
 ]
 
-/** A number that `version` leaves out counts as the newest. */
-function isAtLeast(version: string, least: readonly number[]): boolean {
-  const differences = version.split('.').map((part, index) => Number(part) - least[index]!)
-  return (differences.find((one) => one !== 0) ?? 0) >= 0
-}
-
 /** RabbitMQ skips a whole policy for a queue if one of its keys is meant for another type of queue. */
-function rulesOut(key: string, target: Target, version = '3'): boolean {
+function rulesOut(key: string, target: Target, version = DEFAULT_VERSION): boolean {
   if (target === 'exchange') return false
   if (FOR_STREAMS.test(key)) return true
   if (target === 'quorum') return FOR_CLASSIC_QUEUES.test(key)

@@ -7,11 +7,10 @@ import { fillingCaps } from '../../../protocol/caps.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LISTENER_CAPS } from '../caps.ts'
 import type { Listener } from '../listener.ts'
-import { Refusal } from '../wire/refusal.ts'
+import { closeForOperator } from './closing.ts'
 import { REPORT_QUERY, reportOf } from './lists.ts'
 import { paced } from './pace.ts'
 import { addAcceptRoute } from './policies.ts'
-import { clientOf } from './rows.ts'
 
 export function addInspectionRoutes(context: RoleContext, listener: Listener): void {
   const { addRoute, clusterKey, audit } = context
@@ -26,12 +25,7 @@ export function addInspectionRoutes(context: RoleContext, listener: Listener): v
     }
     const connection = [...listener.connections].find((one) => one.id === id && one.isOpen)
     if (connection === undefined) return [404, { error: `no open connection has the id ${quote(id)}` }]
-    const client = clientOf(listener, connection)
-    const { name, user, address } = client
-    const text = `an operator (${by}) has closed the AMQP connection ${quote(name || id)} of ${user} at ${address}`
-    audit('connection_closed', text, { id, connection: name, user, address, by })
-    void connection.close(new Refusal('CONNECTION_FORCED', 'closed by an operator'))
-    return [200, { closed: client }]
+    return [200, { closed: closeForOperator(listener, connection, { by, reason: 'closed by an operator', audit }) }]
   })
 }
 

@@ -22,6 +22,7 @@ export type Call = {
   /** The path and the query. */
   url: string
   contentType?: string | undefined
+  reason?: string | undefined
   /** @throws {HttpError | Refusal} */
   logIn(vhosts: Vhosts): Viewer | Promise<Viewer>
   /** It is asked only after the login, and not for a read. @param onBytes gets how many have come so far */
@@ -60,7 +61,7 @@ export class Api {
     }
   }
 
-  async #carryOut({ method, url, contentType = '', logIn, readBody, ending }: Call): Promise<Answer> {
+  async #carryOut({ method, url, contentType = '', reason, logIn, readBody, ending }: Call): Promise<Answer> {
     const { listener, ports, tls, members, consolePort } = this.#options
     const { standing } = listener
     if (standing.is !== 'active') throw unavailable('no listener is active')
@@ -95,6 +96,7 @@ export class Api {
       query: new URLSearchParams(rest.join('?')),
       body,
       contentType,
+      reason,
       vhosts,
       common: vhosts.common,
       clients: listener,

@@ -29,11 +29,12 @@ export const listEntries = (
   { vhosts, query, hold }: Request,
   section: Shown,
   isShown: (entry: Data) => boolean = () => true,
+  fields?: readonly string[],
 ): Promise<Body> =>
   paced(() => {
     const entries = vhosts.stored.list(section).filter(isShown)
     hold(entries.length)
-    return showList(entries, FIELDS[section], query)
+    return showList(entries, fields ? own(...fields) : FIELDS[section], query)
   })
 
 export function showEntry({ vhosts, query }: Request, section: Shown, id: Data): Body {

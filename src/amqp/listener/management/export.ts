@@ -55,8 +55,7 @@ export function exportDefinitions(request: Request, name?: string): Promise<Body
         .map((one) => ({ vhost: host.name, name: one.name, settings: one.settings })),
     )
     hold(exchanges.length + bindings.length)
-    // A file's version decides the rules of new quorum queues, so it names none that the operator has not.
-    const version = common.options.version && fullVersionOf(common.options.version)
+    const version = fullVersionOf(common.version)
     const head = JSON.stringify({ rabbit_version: version, rabbitmq_version: version, ...stored })
     return inOneObject(head, {
       queues: await write(queues, queueFields(request)),

@@ -116,8 +116,8 @@ export async function showOverview({ viewer, query, common, clients, ports }: Re
   const fields: Fields<Queue[]> = {
     product_name: () => 'Compasso',
     product_version: () => version(),
-    rabbitmq_version: () => fullVersionOf(common.options.version),
-    management_version: () => fullVersionOf(common.options.version),
+    rabbitmq_version: () => fullVersionOf(common.version),
+    management_version: () => fullVersionOf(common.version),
     cluster_name: () => ownCluster(),
     ...(viewer.isMonitor && { node: () => node, listeners: () => listeners }),
     object_totals: (queues) => ({

@@ -68,7 +68,7 @@ function readFile(request: Request): Promise<Data> {
 
 /** @param added the entries of virtual hosts that are not stored yet  @throws {HttpError} */
 async function readTopology(
-  { vhosts }: Request,
+  { vhosts, common }: Request,
   file: Data,
   vhost: string | undefined,
   added: unknown,
@@ -82,7 +82,8 @@ async function readTopology(
   for (const section of vhost === undefined ? [] : TOPOLOGY)
     if (Array.isArray(file[section]))
       part[section] = file[section].map((entry) => (isMap(entry) ? { ...entry, vhost } : entry))
-  const { vhosts: defined, problems, notes } = await parseInSlices(part)
+  const conf = { enablesDeduplication: common.options.conf?.enablesDeduplication === true }
+  const { vhosts: defined, problems, notes } = await parseInSlices(part, { conf })
   if (problems.length > 0) throw badRequest(problems[0]!)
   // The ends of a binding may exist already, which `checkEnds` finds out.
   return { vhosts: defined, notes: notes.filter((note) => !note.includes('the file lacks its')) }

@@ -1,11 +1,11 @@
-/** The lists of connections, consumers, exchanges and bindings, with RabbitMQ's names for their fields. */
+/** The lists of consumers, exchanges and bindings, with RabbitMQ's names for their fields. */
 
 import { createHash } from 'node:crypto'
 import { unescape as unescapeQuery } from 'node:querystring'
-import type { AmqpClient, AmqpConnection, AmqpConsumer } from '../../../protocol/console/amqp.ts'
+import type { AmqpClient, AmqpConsumer } from '../../../protocol/console/amqp.ts'
 import type { BindingEnds } from '../../../protocol/forwarding.ts'
 import { paced } from '../inspection/pace.ts'
-import { connectionRows, consumerRows } from '../inspection/rows.ts'
+import { consumerRows } from '../inspection/rows.ts'
 import type { Queue } from '../queues/queue.ts'
 import type { Binding, ExchangeSettings } from '../routing/exchange.ts'
 import { BUILT_IN } from '../routing/exchanges.ts'
@@ -18,19 +18,11 @@ import { type Body, type Fields, showList, showOne } from './query.ts'
 import type { Request } from './request.ts'
 import type { Viewer } from './viewer.ts'
 
-const asTheyAre = <Row>(...names: (keyof Row & string)[]): Fields<Row> =>
+export const asTheyAre = <Row>(...names: (keyof Row & string)[]): Fields<Row> =>
   Object.fromEntries(names.map((name) => [name, (row: Row) => row[name]]))
 
-const hostOf = ({ address }: AmqpClient): string => address.replace(/^\[|\]?:\d+$/g, '')
-const portOf = ({ address }: AmqpClient): number => Number(address.split(':').at(-1))
-
-const CONNECTION: Fields<AmqpConnection> = {
-  name: ({ id }) => id,
-  ...asTheyAre<AmqpConnection>('vhost', 'user', 'channels'),
-  peer_host: hostOf,
-  peer_port: portOf,
-  client_properties: ({ name, product }) => ({ connection_name: name || undefined, product: product || undefined }),
-}
+export const hostOf = ({ address }: AmqpClient): string => address.replace(/^\[|\]?:\d+$/g, '')
+export const portOf = ({ address }: AmqpClient): number => Number(address.split(':').at(-1))
 
 const CONSUMER: Fields<AmqpConsumer> = {
   consumer_tag: ({ tag }) => tag,
@@ -91,7 +83,7 @@ export function propertiesKeyOf(binding: BindingArguments & { key: string }): st
   return escaped !== '' && hash === '' ? escaped : `${escaped}~${hash}`
 }
 
-const list = <Row>(
+export const list = <Row>(
   { query, hold }: Request,
   fields: Fields<Row>,
   read: () => Iterable<Row>,
@@ -103,16 +95,6 @@ const list = <Row>(
     hold(rows.length)
     return showList(rows, fields, query)
   })
-
-export function listConnections(request: Request): Promise<Body> {
-  const { viewer, clients } = request
-  return list(
-    request,
-    CONNECTION,
-    () => connectionRows(clients),
-    ({ user }) => viewer.seesUser(user),
-  )
-}
 
 export function listConsumers(request: Request, name?: string): Promise<Body> {
   const { viewer, clients } = request

@@ -92,7 +92,7 @@ async function filtered<Item>(all: Item[], fields: Fields<Item>, query: URLSearc
 }
 
 /** @throws if it takes too long */
-async function matchAll(names: readonly string[], pattern: Pattern): Promise<boolean[]> {
+export async function matchAll(names: readonly string[], pattern: Pattern): Promise<boolean[]> {
   const matches: boolean[] = []
   const match = (): void => {
     while (matches.length < names.length) matches.push(pattern(names[matches.length]!))

@@ -13,6 +13,8 @@ export type Request = {
   /** It is empty for a read. */
   body: Buffer
   contentType: string
+  /** The header `X-Reason`, which the client of a closed connection is told. */
+  reason?: string | undefined
   vhosts: Vhosts
   common: Common
   clients: Clients

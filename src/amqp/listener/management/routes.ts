@@ -1,5 +1,6 @@
 /** The routes under `/api`. A `*` stands for a name. */
 import { ownCluster } from '../../../platform/net/own-cluster.ts'
+import { closeConnections, listChannels, listConnections, showChannel, showConnection } from './connections.ts'
 import { notImplemented, wrongMethod } from './errors.ts'
 import { exportDefinitions } from './export.ts'
 import { listQueues, listVhosts, showOverview, showQueue, showVhost } from './figures.ts'
@@ -18,10 +19,10 @@ import {
 import { importDefinitions } from './import.ts'
 import { getMessages, publishMessage } from './messages.ts'
 import { findNode, listNodes, showMemory, showNode } from './nodes.ts'
-import { listBindings, listConnections, listConsumers, listExchanges, showBinding, showExchange } from './objects.ts'
+import { listBindings, listConsumers, listExchanges, showBinding, showExchange } from './objects.ts'
 import { deletePolicy, listPolicies, putPolicy, showPolicy } from './policy-routes.ts'
 import { type Body, showOne } from './query.ts'
-import type { Route } from './request.ts'
+import { NO_CONTENT, type Route } from './request.ts'
 import {
   addBinding,
   deleteBinding,
@@ -31,6 +32,7 @@ import {
   putExchange,
   putQueue,
 } from './topology.ts'
+import { findNothing, listNothing, listParameters, listVhostLimits, putLimit, refuseToSet } from './unset.ts'
 import * as users from './users.ts'
 import { tagsOf } from './viewer.ts'
 
@@ -77,6 +79,15 @@ const policiesAt = (path: string, kind: 'policies' | 'parameters'): Record<strin
   },
 })
 
+const NO_LIMIT = forAdministrators({ PUT: putLimit, DELETE: () => NO_CONTENT })
+
+/** Monitors and provisioning tools ask for these lists. */
+const ALWAYS_EMPTY = [
+  ...['user-limits', 'user-limits/*', 'global-parameters', 'extensions'],
+  ...['federation-links', 'federation-links/*', 'shovels', 'shovels/*'],
+  ...['feature-flags', 'deprecated-features', 'deprecated-features/used'],
+]
+
 /** An active listener has loaded all virtual hosts, and all queues have its majority. So these checks are one. */
 const OF_CLUSTER = [
   ...['virtual-hosts', 'is-in-service', 'metadata-store/initialized', 'metadata-store/initialized/with-data'],
@@ -99,7 +110,17 @@ export const ROUTES = Object.entries<Route | Routes>({
   'queues/*/*/contents': { DELETE: purgeQueue },
   'queues/*/*/get': { POST: getMessages },
   'queues/*/*/bindings': (request, vhost, destination) => listBindings(request, vhost, { to: 'queue', destination }),
-  connections: listConnections,
+  connections: (request) => listConnections(request),
+  'connections/*': { GET: showConnection, DELETE: (request, id) => closeConnections(request, { id }) },
+  'connections/username/*': {
+    GET: (request, user) => listConnections(request, { user }),
+    DELETE: (request, user) => closeConnections(request, { user }),
+  },
+  'connections/*/channels': (request, id) => listChannels(request, { id }),
+  'vhosts/*/connections': (request, vhost) => listConnections(request, { vhost }),
+  'vhosts/*/channels': (request, vhost) => listChannels(request, { vhost }),
+  channels: (request) => listChannels(request),
+  'channels/*': showChannel,
   consumers: listConsumers,
   'consumers/*': listConsumers,
   exchanges: listExchanges,
@@ -148,12 +169,25 @@ export const ROUTES = Object.entries<Route | Routes>({
   'nodes/*/memory': showMemory,
   whoami: ({ viewer, query }) => showOne(viewer.login, { name: ({ user }) => user, tags: tagsOf }, query),
   'cluster-name': () => [JSON.stringify({ name: ownCluster() })],
-  // Monitors ask for these, and there are never any.
-  'federation-links': () => ['[]'],
-  shovels: () => ['[]'],
-  'feature-flags': () => ['[]'],
-  'deprecated-features': () => ['[]'],
-  'deprecated-features/used': () => ['[]'],
+  'vhost-limits': listVhostLimits,
+  'vhost-limits/*': listVhostLimits,
+  'vhost-limits/*/*': NO_LIMIT,
+  'user-limits/*/*': NO_LIMIT,
+  'vhosts/*/deletion/protection': forAdministrators({
+    POST: refuseToSet('protection from deletion'),
+    DELETE: () => NO_CONTENT,
+  }),
+  parameters: listParameters,
+  'parameters/*': listParameters,
+  'parameters/*/*': listParameters,
+  'parameters/operator_policy/*/*': { GET: refuseToSet('this path for operator-policies') },
+  'parameters/*/*/*': {
+    GET: findNothing,
+    PUT: refuseToSet('shovels, federation or other plug-ins'),
+    DELETE: findNothing,
+  },
+  'global-parameters/*': { GET: findNothing, PUT: refuseToSet('global parameters'), DELETE: findNothing },
+  ...Object.fromEntries(ALWAYS_EMPTY.map((path) => [path, listNothing])),
   overview: showOverview,
   'aliveness-test/*': checkVhost,
   'healthchecks/node': checkAlarms,

@@ -94,6 +94,7 @@ export class Management {
       method,
       url,
       contentType: request.headers['content-type'],
+      reason: request.headersDistinct['x-reason']?.[0],
       logIn: async (vhosts) => new Viewer(await this.#logIn(request), vhosts),
       readBody: (onBytes) => readBody(request, onBytes),
       ending,

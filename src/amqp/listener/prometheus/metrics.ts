@@ -258,7 +258,14 @@ const IDENTITY: readonly Metric[] = [
     help: 'The product, and the version of RabbitMQ that it follows.',
     type: 'untyped',
     labelled: (scrape) => [
-      [{ product_name: 'Compasso', product_version: version(), rabbitmq_version: fullVersionOf(scrape.version) }, 1],
+      [
+        {
+          product_name: 'Compasso',
+          product_version: version(),
+          rabbitmq_version: fullVersionOf(scrape.common?.version ?? scrape.version),
+        },
+        1,
+      ],
     ],
   },
   {

@@ -10,9 +10,12 @@ import { CONTENT_TYPE, toText } from '../../../platform/metrics/text.ts'
 import { admit, closeOldestSilent } from '../../../platform/net/descriptors.ts'
 import type { RoleContext } from '../../../platform/process/role.ts'
 import type { Admit } from '../access/logins.ts'
+import { readPattern } from '../access/patterns.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Listener } from '../listener.ts'
+import { matchAll } from '../management/query.ts'
 import { nextSlice, noteWork } from '../slices.ts'
+import { Refusal } from '../wire/refusal.ts'
 import { createGate } from './gate.ts'
 import { type Endpoint, familiesOf } from './metrics.ts'
 import { readScrape } from './scrape.ts'
@@ -63,6 +66,14 @@ export async function openPrometheusPort(context: RoleContext, options: Promethe
     const filter = new URLSearchParams(query.join('?'))
     const vhosts = endpoint === 'detailed' ? filter.getAll('vhost') : []
     const scrape = await readScrape(options, standing.is === 'active' ? standing.vhosts : null, vhosts)
+    const pattern = endpoint === 'detailed' ? filter.get('queue') : null
+    try {
+      const names = scrape.queues.map(({ queue }) => queue.name)
+      const matches = pattern ? await matchAll(names, readPattern(pattern)) : null
+      if (matches !== null) scrape.queues = scrape.queues.filter((_, at) => matches[at])
+    } catch (error) {
+      return refusal(400, `queue: ${error instanceof Refusal ? error.why : 'the regular expression takes too long'}`)
+    }
     return { status: 200, body: toText(familiesOf(scrape, endpoint, filter.getAll('family')), pause) }
   }
 

@@ -9,16 +9,17 @@
  */
 import type { Data } from '../../../protocol/envelope.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
+import { isAtLeast } from '../../../protocol/rabbitmq-version.ts'
 import { counts } from '../counts.ts'
 import { headerIn, headersOf, type Message, withHeaders } from '../message.ts'
 import { countUnroutable } from '../unroutable.ts'
 import { plainOf } from '../wire/plain-reader.ts'
 import { fieldOf } from '../wire/plain-writer.ts'
 import { refuse } from '../wire/refusal.ts'
-import { without } from '../wire/tables.ts'
+import { type Field, without } from '../wire/tables.ts'
 import { ccKeysOf, type ForwardedMessage } from './death-headers.ts'
 import { CLIENT_ROLE, FORWARDING_CONSUMER, type Role } from './role.ts'
-import type { QueueSettings } from './settings.ts'
+import { isQuorum, type QueueSettings } from './settings.ts'
 
 /** Line breaks are removed from the names that clients give. */
 export const DELAY_QUEUE = '\rdelayed'
@@ -46,6 +47,28 @@ export function checkDelay(message: Message): void {
   counts.dropped.refused++
   refuse('PRECONDITION_FAILED', `x-delay must be a number of ms up to ${LIMITS.delayMs}`)
 }
+
+/**
+ * From 4.4 on, RabbitMQ's quorum queues hold a message back until this header's time. It must not come early.
+ * @throws {Refusal}
+ */
+export function checkDeliveryTime(
+  message: Message,
+  queues: readonly { settings: QueueSettings }[],
+  version: string,
+): void {
+  const field = queues.some(({ settings }) => isQuorum(settings)) ? headerIn(message, 'x-opt-delivery-time') : undefined
+  if (field === undefined || !isAtLeast(version, [4, 4]) || !(integerOf(field) > Date.now())) return
+  counts.dropped.refused++
+  refuse(
+    'PRECONDITION_FAILED',
+    'x-opt-delivery-time: Compasso delays only in an x-delayed-message exchange; AMQP_RABBITMQ_VERSION=4.3 ignores it',
+  )
+}
+
+/** A time in ms needs one of the types with 64 bits. */
+const integerOf = ({ type, bytes }: Field): number =>
+  type === 'l' || type === 'L' || type === 'T' ? Number(bytes.readBigInt64BE()) : Number.NaN
 
 /** Nobody can be told of a dead letter's wrong delay. So, as in the plug-in, it is due at once. */
 function delayOf(message: Message): number {

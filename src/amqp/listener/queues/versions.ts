@@ -11,18 +11,21 @@
  * - RabbitMQ counts an unacked `basic.get` as a consumer of a quorum queue. Its version 3.10 requeues at the back
  *   without a delivery limit, and in the order of return with one, and gives a first `basic.get` an `x-delivery-count`.
  */
+import { NEWEST_MINORS } from '../../../protocol/rabbitmq-version.ts'
 import { isQuorum, limitOfTakes, NO_LIMIT, type QueueSettings } from './settings.ts'
 
 /** Each is named after the first version that has it. */
 export type CompatibilityMode = '3' | NonNullable<QueueSettings['rules']>
 
 const DEFAULT_DELIVERY_LIMIT = 20
-const NEWEST_MINORS: Record<string, string> = { 3: '13', 4: '3' }
-const DESCRIPTIONS = { 3: 'RabbitMQ 3', '4.0': 'RabbitMQ 4.0 to 4.2', '4.3': 'RabbitMQ 4.3' }
+const DESCRIPTIONS = { 3: 'RabbitMQ 3', '4.0': 'RabbitMQ 4.0 to 4.2', '4.3': 'RabbitMQ 4.3 and 4.4' }
+
+/** It applies unless the settings name a version, or the cluster has stored another. */
+export const DEFAULT_VERSION = '4'
 
 /** Gives all three numbers. As in the tag of an image, a major version alone means its newest minor one. */
-export function fullVersionOf(version = '3.10'): string {
-  const [major, minor = NEWEST_MINORS[major!] ?? '0', patch = '0'] = version.split('.')
+export function fullVersionOf(version = DEFAULT_VERSION): string {
+  const [major, minor = NEWEST_MINORS[major!] ?? 0, patch = '0'] = version.split('.')
   return `${major}.${minor}.${patch}`
 }
 

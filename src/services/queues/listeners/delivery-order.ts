@@ -38,34 +38,14 @@ export type StoredDeliveryOrder = {
   exhausted?: [n: number, bytes: number][]
 }
 
-/** The messages that are kept as dead jobs after passing their delivery limit, with their sizes in bytes. */
-class ExhaustedJobs {
-  readonly sizes = new Map<number, number>()
-  bytes = 0
-
-  get size(): number {
-    return this.sizes.size
-  }
-
-  add(n: number, bytes: number): void {
-    this.delete(n)
-    this.sizes.set(n, bytes)
-    this.bytes += bytes
-  }
-
-  delete(n: number): void {
-    this.bytes -= this.sizes.get(n) ?? 0
-    this.sizes.delete(n)
-  }
-}
-
-/** The dead jobs that have passed the delivery limit of an AMQP queue. No limit of their queue counts them (Q94). */
+/** The dead jobs that have passed the delivery limit of an AMQP queue. Its `limit` does not count them (Q94). */
 export const countExhausted = ({ lineup }: { lineup: DeliveryOrder | undefined }): number => lineup?.exhausted.size ?? 0
 
 const byPriority = (job: Job): number => 0 - job.priority
 
 export class DeliveryOrder implements Ranking<Job> {
-  exhausted = new ExhaustedJobs()
+  /** The messages that are kept as dead jobs after passing their delivery limit, with their sizes in bytes. */
+  exhausted = new Map<number, number>()
   readonly #kind: DeliveryOrderKind
   /** An entry changes only while its job is not ready, because it decides the job's heap and key. */
   readonly #returns: Map<number, Return>
@@ -84,12 +64,12 @@ export class DeliveryOrder implements Ranking<Job> {
     this.#turn = turn
     this.#returns = new Map(returns)
     this.#lastLease = lastLease
-    for (const [n, bytes] of exhausted) this.exhausted.add(n, bytes)
+    for (const [n, bytes] of exhausted) this.exhausted.set(n, bytes)
   }
 
   store(): StoredDeliveryOrder {
     const stored = { kind: this.#kind, turn: this.#turn, returns: [...this.#returns], lastLease: this.#lastLease }
-    return this.exhausted.size === 0 ? stored : { ...stored, exhausted: [...this.exhausted.sizes] }
+    return this.exhausted.size === 0 ? stored : { ...stored, exhausted: [...this.exhausted] }
   }
 
   get size(): number {
@@ -128,13 +108,13 @@ export class DeliveryOrder implements Ranking<Job> {
 
   notePurge(): void {
     this.#turn = 0
-    this.exhausted = new ExhaustedJobs()
+    this.exhausted = new Map()
   }
 
   /** For a dead job. A retry gives it all its deliveries again. */
   noteExhausted(job: Job, bytes: number): void {
     this.forget(job)
-    this.exhausted.add(job.n, bytes)
+    this.exhausted.set(job.n, bytes)
   }
 
   /** @param jobs those of a listener's new lease, in the order in which it has chosen them */

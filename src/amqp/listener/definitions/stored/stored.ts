@@ -18,6 +18,7 @@ import type { Policy } from '../../policies.ts'
 import { ROOT } from '../../saved.ts'
 import { forEachInSlices } from '../../slices.ts'
 import { isRefused } from '../../term.ts'
+import { beganWithVersion3 } from '../../upgrade/earlier-version.ts'
 import { refuse } from '../../wire/refusal.ts'
 import type { KnownUsers } from './follow.ts'
 import {
@@ -145,7 +146,11 @@ export class StoredDefinitions {
     const { term, options } = this.#common
     const stored = readStored(routes, this.#seals)
     const merged = merge(stored, options.settings ?? NO_SETTINGS, routedVhosts)
-    this.#inForce = new InForce(options.version, merged.items)
+    if (options.version === undefined && (stored.marks.has(MARKS.followsVersion3) || (await beganWithVersion3(term)))) {
+      merged.marks.add(MARKS.followsVersion3)
+      this.#common.version = '3'
+    }
+    this.#inForce = new InForce(this.#common.version, merged.items)
     this.#named = merged.named
     this.#missing = merged.missing
     this.#marks = stored.marks
@@ -227,7 +232,7 @@ export class StoredDefinitions {
   }
 
   get #present(): Present {
-    return { inForce: this.#inForce, named: this.#named, version: this.#common.options.version }
+    return { inForce: this.#inForce, named: this.#named, version: this.#common.version }
   }
 
   #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
