@@ -190,7 +190,7 @@ test('amqp check needs no cluster, prints the policy of each queue, and fails on
   )
   const { code, out: output } = await compasso(['amqp', 'check', path])
   assert.deepEqual([code, output.includes('\u001b')], [1, false])
-  assert.match(output, /^rules .*RabbitMQ 3\nqueue +"q" in "\/" \(classic\): policy "p"; x-max-length=3\nnote +"guest"/)
+  assert.match(output, /^rules .*4\.4\nqueue +"q" in "\/" \(classic\): policy "p"; x-max-length=3\nnote +"guest"/)
   assert.match(output, /\nnote .*ha-mode.*\nproblem .*does not support this key\n$/)
 })
 

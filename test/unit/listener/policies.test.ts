@@ -46,17 +46,17 @@ test("a policy decides a quorum queue's overflow, and in RabbitMQ 3 its expiry",
   const policies = [policy('p', { overflow: 'reject-publish', expires: 900 })]
   const given = { 'x-overflow': 'drop-head', 'x-expires': 5 }
   const onQuorum = (expires: number) => ({ 'x-overflow': 'reject-publish', 'x-expires': expires })
-  assert.deepEqual(argumentsWith({ policies }, given), [given, onQuorum(900)])
+  assert.deepEqual(argumentsWith({ policies, rabbitmq_version: '3' }, given), [given, onQuorum(900)])
   assert.deepEqual(argumentsWith({ policies, rabbitmq_version: '4.2.5' }, given), [given, onQuorum(5)])
 })
 
 test("a quorum queue has reject-publish-dlx only under RabbitMQ 3's rules", () => {
   const kept = { 'x-overflow': 'reject-publish-dlx' }
   const replaced = { 'x-overflow': 'drop-head' }
-  assert.deepEqual(argumentsWith({}, kept), [kept, kept])
+  assert.deepEqual(argumentsWith({ rabbitmq_version: '3' }, kept), [kept, kept])
   assert.deepEqual(argumentsWith({ rabbitmq_version: '4.2.5' }, kept), [kept, replaced])
   const policies = [policy('p', { overflow: 'reject-publish-dlx' })]
-  assert.deepEqual(argumentsWith({ policies }, {}), [kept, kept])
+  assert.deepEqual(argumentsWith({ policies, rabbitmq_version: '3' }, {}), [kept, kept])
   assert.deepEqual(argumentsWith({ policies, rabbitmq_version: '4.2.5' }, {}), [kept, replaced])
 })
 

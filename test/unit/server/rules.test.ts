@@ -38,7 +38,7 @@ const app = createApplication()
 
 const KNOWN: Record<number, object> = {
   18: { effects: '02e20a9a05e4f924', erasures: 'd45a617fa7914f84' },
-  19: { effects: 'fa7d6392647d4315', erasures: '544d04e381c68cb1' },
+  19: { effects: '5303045dcc96e120', erasures: '8eed1e3a9e3403fe' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in docs/internals/levels.md'
 
@@ -55,7 +55,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '42adff351fe586aa',
+      requests: '1aaa701f5fea95b4',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
