@@ -99,7 +99,6 @@ describe("in place of RabbitMQ's cluster", () => {
       assert.equal((await fetch(`http://127.0.0.1:${ports[3 + at]}/api/queues/%2F/orders`, { headers })).status, 200)
       await assert.rejects(connect(`amqp://127.0.0.1:${ports[at]}`), /403/)
     }
-    assert.doesNotMatch(await exec('mq-1', 'rabbitmqctl cluster_status'), /Warnings/)
     assert.match(await exec('mq-1', 'rabbitmqctl join_cluster rabbit@mq-0'), /already a member/)
     for (const port of [5672, 5673]) await exec('mq-1', `rabbitmq-diagnostics check_port_listener ${port}`)
     assert.match(await exec('mq-1', 'compasso queues'), /orders/)
@@ -176,18 +175,21 @@ describe("in place of RabbitMQ's cluster", () => {
     assert.deepEqual(await drain(await open(2)), ['early'])
   })
 
-  test('a volume that has run alone goes on, and says that it is no member', async (t) => {
+  test('a volume that has run alone does not start with a list, and keeps its messages without it', async (t) => {
     const { run, exec, write, open } = await createTeam(t)
-    for (const conf of ['', LIST]) {
-      write(conf)
+    const startAlone = async (): Promise<ConfirmChannel> => {
+      write('')
       await run('up', '--detach', '--force-recreate', 'mq-1')
       await exec('mq-1', 'rabbitmqctl await_startup')
-      await send(await open(1), conf === '' ? 'before' : 'after')
+      return open(1)
     }
-    assert.deepEqual(await drain(await open(1)), ['before', 'after'])
-    const truth = /shares no\s+queue.*PEERS=mq-0,mq-1,mq-2/s
-    for (const line of ['rabbitmqctl cluster_status', 'compasso doctor']) assert.match(await exec('mq-1', line), truth)
-    assert.match(await run('logs', 'mq-1'), truth)
+    await send(await startAlone(), 'before')
+    await run('stop')
+    write(LIST)
+    const { code, stdout, stderr } = await run('run', '--rm', 'mq-1').catch((error) => error)
+    assert.equal(code, 1)
+    assert.match(stdout + stderr, /separate broker.*To run alone/)
+    assert.deepEqual(await drain(await startAlone()), ['before'])
     await assert.rejects(exec('mq-1', 'rabbitmqctl join_cluster rabbit@mq-0'), { code: 64, stderr: /PEERS=mq-0,mq-1 / })
   })
 })

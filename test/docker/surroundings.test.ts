@@ -222,7 +222,7 @@ test("a pod of RabbitMQ's Cluster Operator, with its files, its probe and its co
       rabbitmq-upgrade $hook -t 604800
     done
     curl -f --anyauth -u u:p 127.0.0.1:15672/api/overview; wget -qO- --user=u --password=p 127.0.0.1:15672/api/overview`)
-  assert.doesNotMatch(await log(), /are not read|runs alone/)
+  assert.doesNotMatch(await log(), /are not read/)
   await start(pod)
   assert.equal(await send('u:p'), 1)
 })

@@ -4,7 +4,6 @@ import { isDoneWithin } from '../../platform/base/done-within.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { othersOf } from '../../platform/config/peers.ts'
 import { ipv4Of } from '../../platform/net/names.ts'
-import { describeSeparate } from '../../protocol/separate-broker.ts'
 import { membershipIn } from '../settings/membership.ts'
 import { type Call, misuse, type Result, type Subcommand } from './call.ts'
 import { section } from './checks.ts'
@@ -27,17 +26,10 @@ async function showCluster({ config, nodeName }: Call): Promise<Result> {
   const all = nodes.map(({ name }) => name)
   const running = nodes.filter(({ isRunning }) => isRunning).map(({ name }) => name)
   const alarms = nodes.flatMap((node) => node.alarms)
-  const { separate } = membershipIn(process.env)
-  const warnings = separate === undefined ? [] : Object.values(describeSeparate(separate))
   return {
     banner: `Cluster status of node ${nodeName} ...`,
-    lines: [
-      ...section('Disk Nodes', all),
-      ...section('Running Nodes', running),
-      ...section('Alarms', alarms),
-      ...(warnings.length > 0 ? section('Warnings', warnings) : []),
-    ],
-    json: { disk_nodes: all, running_nodes: running, alarms, ...(warnings.length > 0 && { warnings }) },
+    lines: [...section('Disk Nodes', all), ...section('Running Nodes', running), ...section('Alarms', alarms)],
+    json: { disk_nodes: all, running_nodes: running, alarms },
   }
 }
 

@@ -1,8 +1,8 @@
 /**
  * Makes one cluster of the containers that were one under RabbitMQ.
  *
- * - A container with a new folder joins the others, or stops, unless it may be the first of them.
- * - A folder that has run before without this keeps its key, its peers and its ACCESS.
+ * - A container joins the others, or runs alone if no other can run, or stops. So no two are separate brokers.
+ * - A folder that has run with PEERS and without this keeps its key, its peers and its ACCESS.
  * - Only the first of the peers begins alone, and only while no other has an address. The others join it when they come.
  */
 
@@ -17,19 +17,20 @@ import { awaitsFounding, usedFolders } from '../../platform/disk/marks.ts'
 import { clusterKeyFile, isDamagedKeyFile, readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { isUnused } from '../../platform/keys/unused.ts'
 import { notedNodes } from '../../platform/process/peers-note.ts'
-import { describeSeparate, type Separate } from '../../protocol/separate-broker.ts'
 import { hasOneServer } from '../../ref/state-file.ts'
 import { COOKIE_FILES, COOKIE_VARIABLES, findCookie, isWeak, secretOfCookie } from './cookie.ts'
 import { type Discovery, discover, type Network, ownHost, ownNetwork, targetSizeIn } from './discovery.ts'
 import { MEMBERSHIP, type Membership, membershipIn } from './membership.ts'
 import type { Settings } from './read.ts'
-import { findEarlierReplica, REPLICA_PORT } from './replicas.ts'
+import { findObstacle, REPLICA_PORT } from './replicas.ts'
 
 /** How long a container looks for the others. `docker compose up` starts them all in less. */
 const PATIENCE_MS = 15_000
 const AGAIN_MS = 500
 /** A container that has begun alone, with a key of its own, cannot join the others. */
 const WITH_EMPTY_VOLUMES = ', with empty volumes, after you have consumed the messages of any that has run'
+const TO_RUN_ALONE =
+  'To run alone, with the data of this volume, remove that setting; see CHANGELOG.md#replicas-that-cannot-join'
 
 /**
  * An empty file, which says that the folder's key and defaults follow RabbitMQ's settings. Every release restores a
@@ -110,61 +111,49 @@ async function withoutPeers(container: Container): Promise<Environment> {
   }
   // A container that may stay alone gets no key that is easier to guess than its own.
   const isSafe = (): boolean => hasOwnSecret(env) || !isWeak(container.cookie() ?? '')
+  if (found.kind === 'replica') await requireOnlyReplica(container, found, isNew, isSafe)
+  else if (found.kind !== 'first') throw refusal(found, isSafe(), isNew)
   // The cluster can grow from this container once it has the peers.
-  const mayGrow = (): boolean => (isNew ? isSafe() : isMarked(container))
-  if (found.kind === 'only') return mayGrow() ? secretFor(container) : {}
-  if (isNew && (await isEvidentlyLater(container, found))) throw refusal(found, isSafe())
-  if (found.kind === 'guessed') await requireOnlyReplica(container, found, isNew, isSafe)
-  const separate: Separate = { source: found.source, peers: found.peers.join() }
-  const { found: what, next } = describeSeparate(separate)
-  note(`${what}; ${next}`)
-  return { ...(found.kind === 'guessed' && mayGrow() && secretFor(container)), ...told({ separate }) }
-}
-
-function isEvidentlyLater(
-  container: Container,
-  found: Exclude<Discovery, { kind: 'only' }>,
-): boolean | Promise<boolean> {
-  if (found.kind === 'guessed') return found.isLater
-  if (found.kind === 'listed') return found.self !== found.peers[0]
-  return anyHasAddress(container, found.others)
+  return (isNew ? isSafe() : isMarked(container)) ? secretFor(container) : {}
 }
 
 /** @throws {StartError} */
 async function requireOnlyReplica(
-  { env, network, patienceMs, replicaPort: port, note }: Container,
-  { source, peers, listReplicas: list }: Extract<Discovery, { kind: 'guessed' }>,
+  { env, network, patienceMs, replicaPort: port }: Container,
+  { source, peers, listReplicas: list }: Extract<Discovery, { kind: 'replica' }>,
   isNew: boolean,
   isSafe: () => boolean,
 ): Promise<void> {
-  if (list === undefined) return
-  const replicas = { list, own: network.addresses, host: env.BIND_HOST || '0.0.0.0', port, patienceMs, note }
-  const earlier = await endingOnSignal(() => findEarlierReplica(replicas, isNew))
-  if (earlier === null) return
+  const replicas = { list, own: network.addresses, host: env.BIND_HOST || '0.0.0.0', port, patienceMs }
+  const obstacle = await endingOnSignal(() => findObstacle(replicas, isNew))
+  if (obstacle === null) return
+  const problem =
+    'earlier' in obstacle
+      ? `belongs to one cluster with ${obstacle.earlier}, but it would be a separate broker, whose messages the other does not get. Run one replica, and stop it before the next starts, as the strategy Recreate does`
+      : `belongs to a cluster, and cannot rule out that another replica runs, because ${obstacle.doubt}`
   throw new StartError(
-    `by ${source}, this container belongs to one cluster with ${earlier}, but it would be a separate broker, whose messages the other does not get. ` +
-      'Run one replica, and stop it before the next starts, as the strategy Recreate does. ' +
+    `by ${source}, this container ${problem}. ` +
       `For a cluster, give every container a lasting name, as a StatefulSet does, ${peers.length === 0 ? 'PEERS with those names' : `PEERS=${peers.join()} (correct it so that it names them all)`} and the same random RABBITMQ_ERLANG_COOKIE` +
-      (isSafe() ? '' : `. Create them all anew${WITH_EMPTY_VOLUMES}`),
+      `${isNew && isSafe() ? '' : `. Create them all anew${WITH_EMPTY_VOLUMES}`}. ${TO_RUN_ALONE}`,
   )
 }
 
-function refusal(found: Discovery, hasSecret: boolean): StartError {
+function refusal(found: Discovery, hasSecret: boolean, isNew: boolean): StartError {
   const { kind, source, peers } = found
-  if (found.kind === 'guessed' && found.isBeyondSize)
+  if (found.kind === 'apart' && found.isBeyondSize && isNew)
     return new StartError(
       'this pod lies beyond the stated size of its cluster, so it would be a separate broker, whose messages the others do not get. ' +
         'Raise cluster_formation.target_cluster_size_hint to the number of replicas, and restart the pods one by one',
     )
-  const line = peers.length === 0 ? 'PEERS, with a PORT_OFFSET for each node,' : `PEERS=${peers.join()}`
+  const line = peers.length === 0 ? 'PEERS, with a PORT_OFFSET for each node of one host,' : `PEERS=${peers.join()}`
   const steps = [
     ...(kind === 'listed' ? [] : [`${line} (correct it so that it names them all)`]),
-    ...(hasSecret ? [] : ['the same random RABBITMQ_ERLANG_COOKIE']),
+    ...(hasSecret && kind !== 'listed' ? [] : ['the same random RABBITMQ_ERLANG_COOKIE']),
   ]
-  const isFirstReady = hasSecret && source.startsWith('the peer discovery')
+  const isFirstReady = isNew && hasSecret && source.startsWith('the peer discovery')
   return new StartError(
     `by ${source}, this container belongs to a cluster, but it would be a separate broker, whose messages the others do not get. ` +
-      `Give every container ${steps.join(' and ')}, and create them all anew${isFirstReady ? '' : WITH_EMPTY_VOLUMES}`,
+      `Give every container ${steps.join(' and ')}, and create them all anew${isFirstReady ? '' : WITH_EMPTY_VOLUMES}. ${TO_RUN_ALONE}`,
   )
 }
 

@@ -42,15 +42,18 @@ export type Discovery = {
 } & (
   | /** Every container has this list, and this one is `self`. */
   { kind: 'listed'; self: string }
-  /** The list has other hosts only. `peers` has this one too. */
-  | { kind: 'unlisted'; others: string[] }
   /**
-   * `peers` is a guess. `isLater` is true only if its name or its settings show that it is not the first.
-   * `isBeyondSize` says that the pods before it may have formed a cluster of the stated size.
+   * A pod that may run alone, because every other one stops: the first of a StatefulSet, or the seed node. It may get
+   * peers later.
    */
-  | { kind: 'guessed'; isLater: boolean; isBeyondSize?: boolean; listReplicas?: () => Promise<string[] | null> }
-  /** The only pod of a StatefulSet, which may get more. */
-  | { kind: 'only' }
+  | { kind: 'first' }
+  /** A replica without a number, which can ask the others. `peers` is a guess. */
+  | { kind: 'replica'; listReplicas(): Promise<string[] | null> }
+  /**
+   * Others may run. `peers` is a guess. `isBeyondSize` says that the pods before it may have formed a cluster of the
+   * stated size.
+   */
+  | { kind: 'apart'; isBeyondSize?: boolean }
 )
 
 const LIST = 'cluster_formation.classic_config.nodes.'
@@ -102,55 +105,43 @@ export async function discover(settings: Settings, env: Environment, network: Ne
   // Bitnami's image joins this node, unless it is the one that keeps the statistics.
   const joined = env.RABBITMQ_NODE_TYPE?.startsWith('queue-') && hostOf(env.RABBITMQ_CLUSTER_NODE_NAME ?? '')
   if (!joined || joined === own) return null
-  return { kind: 'guessed', source: 'RABBITMQ_CLUSTER_NODE_NAME', peers: [joined, own], isLater: true }
+  return { kind: 'apart', source: 'RABBITMQ_CLUSTER_NODE_NAME', peers: [joined, own] }
 }
 
-async function findByBackend(
-  name: string,
-  settings: Settings,
-  env: Environment,
-  network: Network,
-): Promise<Discovery | null> {
+async function findByBackend(name: string, settings: Settings, env: Environment, network: Network): Promise<Discovery> {
   const setting = (key: string): string | undefined => settings.get(`cluster_formation.${key}`)?.value
   const [source, own] = [`the peer discovery by ${name}`, ownHost(env, network)]
   const size = targetSizeIn(settings)
   const isPod = /^(k8s|kubernetes)$/.test(name)
   const self = (own === network.hostname && network.longName) || own
-  const guess = await guessByName(self, isPod ? Number(setting('k8s.ordinal_start')) || 0 : null, size, network)
-  const { peers, isLater } = guess
-  // The operator and Bitnami's chart state the size of their StatefulSet. Other pods reach only a name with a domain.
-  if (isPod && peers.length === size && peers.includes(self) && self.includes('.'))
-    return size === 1 ? { kind: 'only', source, peers } : { kind: 'listed', source, peers, self }
-  const isBeyondSize = isPod && size > 1 && peers.length > size && self.includes('.')
-  if (isLater) return { kind: 'guessed', source, ...guess, isBeyondSize }
-  if (size === 1) return null
-  const seed = isPod && peers.length === 0 ? hostOf(setting('k8s.seed_node') ?? '') : ''
-  if (seed !== '' && ![own, self, ...network.addresses].includes(seed))
-    return { kind: 'guessed', source, peers: [seed, own], isLater: true }
+  const peers = await guessByName(self, isPod ? Number(setting('k8s.ordinal_start')) || 0 : null, size, network)
+  if (isPod && peers.length > 0) {
+    // The operator and Bitnami's chart state the size of their StatefulSet. Other pods reach only a name with a domain.
+    const isReachable = size > 1 && self.includes('.')
+    if (isReachable && peers.length === size && peers.includes(self)) return { kind: 'listed', source, peers, self }
+    if (self === peers[0]) return { kind: 'first', source, peers }
+    return { kind: 'apart', source, peers, isBeyondSize: isReachable && peers.length > size }
+  }
+  const seed = isPod ? hostOf(setting('k8s.seed_node') ?? '') : ''
+  if ([own, self, ...network.addresses].includes(seed)) return { kind: 'first', source, peers }
+  if (seed !== '') return { kind: 'apart', source, peers: [seed, own] }
+  if (isPod) return { kind: 'replica', source, peers, listReplicas: () => readEndpoints(settings, env) }
   const record = name === 'dns' ? setting('dns.hostname') : undefined
-  if (record) {
-    const names = (await namesInRecord(record, network)) ?? peers
-    return { kind: 'guessed', source, peers: names, isLater, listReplicas: () => network.addressesOf(record) }
-  }
-  const isOfDeployment = isPod && peers.length === 0
-  return {
-    kind: 'guessed',
-    source,
-    ...guess,
-    ...(isOfDeployment && { listReplicas: () => readEndpoints(settings, env) }),
-  }
+  if (!record) return { kind: 'apart', source, peers }
+  const names = (await namesInRecord(record, network)) ?? peers
+  return { kind: 'replica', source, peers: names, listReplicas: () => network.addressesOf(record) }
 }
 
 async function findInList(nodes: string[], ownName: string, own: string, network: Network): Promise<Discovery | null> {
   const [source, peers] = ['the list of classic_config', nodes.map(hostOf)]
   // Nodes that share a host need a PORT_OFFSET each.
   if (!peers.every(isPeer) || new Set(peers).size < peers.length)
-    return nodes.length === 1 ? null : { kind: 'guessed', source, peers: [], isLater: nodes.indexOf(ownName) > 0 }
+    return nodes.length === 1 ? null : { kind: 'apart', source, peers: [] }
   const self =
     findCalled(peers, hostOf(ownName)) ?? findCalled(peers, network.hostname) ?? (await findByAddress(peers, network))
   // Containers that list only each other must all print the same line.
   const all = peers.length > 1 ? [...peers, own].sort() : [...peers, own]
-  if (self === undefined) return { kind: 'unlisted', source, peers: all, others: peers }
+  if (self === undefined) return { kind: 'apart', source, peers: all }
   return peers.length === 1 ? null : { kind: 'listed', source, peers, self }
 }
 
@@ -169,13 +160,11 @@ function findByAddress(peers: readonly string[], network: Network): Promise<stri
   return Promise.any(peers.map(lookUp)).catch(() => undefined)
 }
 
-type Guess = { peers: string[]; isLater: boolean }
-
 /**
  * Most hosts count from 1. Amazon names a host after its address.
  * @param firstPod the number from which a StatefulSet counts; null outside Kubernetes
  */
-async function guessByName(own: string, firstPod: number | null, size: number, network: Network): Promise<Guess> {
+async function guessByName(own: string, firstPod: number | null, size: number, network: Network): Promise<string[]> {
   const [address] = network.addresses
   const name = CONTAINER_ID.test(own) && address ? ((await network.namesOf(address))[0] ?? '') : own
   const [, prefix, digits = '', domain = ''] = /^([^.]*?\D)(\d{1,2})(\..*)?$/.exec(name) ?? []
@@ -185,12 +174,12 @@ async function guessByName(own: string, firstPod: number | null, size: number, n
     OF_DEPLOYMENT.test(name) ||
     (firstPod !== null && !prefix.endsWith('-'))
   )
-    return { peers: [], isLater: false }
+    return []
   const nameOf = (number: number): string => `${prefix}${String(number).padStart(digits.length, '0')}${domain}`
   const number = Number(digits)
   const first = firstPod ?? (number === 0 || (await network.addressesOf(nameOf(0))).length > 0 ? 0 : 1)
   const length = Math.max(size >= 1 && size < 100 ? size : USUAL_SIZE, number - first + 1)
-  return { peers: Array.from({ length }, (_, at) => nameOf(first + at)), isLater: number > first }
+  return Array.from({ length }, (_, at) => nameOf(first + at))
 }
 
 /** @returns null if the record has no other host yet */

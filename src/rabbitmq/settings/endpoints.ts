@@ -13,7 +13,7 @@ type Endpoints = { subsets?: Partial<Record<'addresses' | 'notReadyAddresses', {
 
 /**
  * Pods that are not ready count, and those that are stopping do not.
- * @returns null if this pod may not ask, or there is no such service. RabbitMQ would then find no other pod either.
+ * @returns null if this pod may not ask, or there is no such service.
  * @throws if Kubernetes gives no answer
  */
 export async function readEndpoints(settings: Settings, env: Environment): Promise<string[] | null> {

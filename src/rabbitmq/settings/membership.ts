@@ -1,6 +1,5 @@
 /** What `cluster.ts` tells the node that starts after it. */
 import type { Environment } from '../../platform/config/config.ts'
-import type { Separate } from '../../protocol/separate-broker.ts'
 
 /** It has JSON. Only a container's entry point sets it. */
 export const MEMBERSHIP = 'COMPASSO_RABBITMQ_CLUSTER'
@@ -10,7 +9,6 @@ export type Membership = {
   isMember?: boolean
   /** Whether it serves as a cluster of one until its peers come, which may wait for its health. */
   beginsAlone?: boolean
-  separate?: Separate
   /** The number of nodes that RabbitMQ's cluster was to have, if that is stated and above 1. */
   targetSize?: number
 }

@@ -120,7 +120,6 @@ export async function runNode(given: Environment): Promise<void> {
       ...amqp,
       cluster: clusterOfNode(config),
       formerPeers,
-      separate: membership.separate,
       waitsFor: waitsFor(),
     })
     if (!isReady || state !== 'starting') return

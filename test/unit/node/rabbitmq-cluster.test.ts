@@ -27,6 +27,7 @@ const list = (...hosts: string[]): string =>
   hosts.map((host, at) => `cluster_formation.classic_config.nodes.${at + 1} = rabbit@${host}\n`).join('')
 const backend = (name: string): string => `cluster_formation.peer_discovery_backend = ${name}\n`
 const statefulSet = (size: number): string => `${backend('k8s')}cluster_formation.target_cluster_size_hint = ${size}\n`
+const BY_DNS = `${backend('dns')}cluster_formation.dns.hostname = mq\n`
 
 type Start = {
   hostname: string
@@ -95,7 +96,7 @@ test('each container of a list gets the same peers and secret', async (t) => {
 test('a folder that has run as a member of the list goes on as one', async (t) => {
   const folder = markAsRun(temporaryFolder(t), SECRET)
   const options = { hostname: 'a', conf: list('a', 'b', 'c'), folder }
-  assert.equal((await start(t, options)).set.PEERS, undefined)
+  await assert.rejects(start(t, options), /separate broker/)
   cpSync(join(import.meta.dirname, '../../../../test/vectors/notes-3'), join(folder, 'data'), { recursive: true })
   assert.equal((await start(t, options)).set.PEERS, 'a,b,c')
 })
@@ -158,7 +159,7 @@ test('only the first peer begins alone, and only while no other has an address',
   assert.equal((await start(t, { hostname: 'a', conf, folder: markAsRun(folder, SECRET, 'a,b,c') })).beginsAlone, false)
 })
 
-test('a container that is evidently not the first stops, and prints the peers', async (t) => {
+test('a container that can neither join the others nor rule them out stops, and prints the peers', async (t) => {
   const other = ['10.0.0.2']
   const pod = { RABBITMQ_NODENAME: 'rabbit@mq-1.mq.shop.svc' }
   const joins = { RABBITMQ_NODE_TYPE: 'queue-disc', RABBITMQ_CLUSTER_NODE_NAME: 'rabbit@stats' }
@@ -184,37 +185,37 @@ test('a container that is evidently not the first stops, and prints the peers', 
       { hostname: 'b', conf: list('a', 'b'), env: { RABBITMQ_ERLANG_COOKIE: '' } },
       /the same random RABBITMQ_ERLANG_COOKIE/,
     ],
+    [{ hostname: 'a', conf: list('a', 'b'), env: { RABBITMQ_ERLANG_COOKIE: '' } }, /the same random/],
+    [{ hostname: 'x', conf: list('a', 'b') }, /PEERS=a,b,x /],
+    [{ hostname: 'mq-east', conf: backend('consul') }, /Give every container PEERS,/],
+    [{ hostname: 'mq1', conf: `${backend('consul')}cluster_formation.target_cluster_size_hint = 1` }, /PEERS=mq1 /],
+    [{ hostname: 'ip-10-0-0-12', conf: backend('aws') }, /Give every container PEERS,/],
+    [{ hostname: 'mq', conf: backend('dns') }, /Give every container PEERS,/],
+    [{ hostname: 'mq-0', conf: `${backend('k8s')}cluster_formation.k8s.ordinal_start = 1` }, /PEERS=mq-1,/],
+    [{ hostname: 'mq-5d8f7c9b4-x2k42', conf: backend('k8s') }, /cannot rule out.*may not list/],
+    [{ hostname: 'mq', conf: BY_DNS }, /cannot rule out.*lacks this one/],
   ]
   for (const [options, message] of cases) {
     await assert.rejects(start(t, options), message)
-    const { set, separate } = await start(t, { ...options, folder: markAsRun(temporaryFolder(t)) })
-    assert.ok(separate, 'a folder that has run goes on')
-    assert.equal(Object.keys(set).length, 1)
+    const folder = markAsRun(temporaryFolder(t))
+    await assert.rejects(start(t, { ...options, folder }), /To run alone.*CHANGELOG.md#replicas-that-cannot-join$/)
+    assert.deepEqual((await start(t, { hostname: options.hostname, folder })).set, {})
   }
 })
 
-test('a container that may be the first runs alone, and says so', async (t) => {
+test('the first pod runs alone, because all others stop', async (t) => {
   for (const options of [
     { hostname: 'mq-0', conf: backend('k8s') },
-    { hostname: 'mq-5d8f7c9b4-x2k42', conf: backend('k8s') },
-    { hostname: 'mq-5d8f7c9b4-x2k42', conf: backend('dns') },
+    { hostname: 'mq-0', conf: statefulSet(1) },
     { hostname: 'mq-1', conf: `${backend('k8s')}cluster_formation.k8s.ordinal_start = 1` },
-    { hostname: 'mq1', conf: backend('consul') },
-    { hostname: 'mq', conf: backend('consul'), env: BY_ADDRESS },
-    { hostname: 'ip-10-0-0-12', conf: backend('aws') },
-    { hostname: '0123456789a7', conf: backend('etcd') },
-    { hostname: 'x', conf: list('a', 'b') },
-    { hostname: 'a', conf: list('a', 'b'), env: { RABBITMQ_ERLANG_COOKIE: '' } },
+    { hostname: 'a', conf: `${backend('k8s')}cluster_formation.k8s.seed_node = rabbit@a` },
   ]) {
-    const { set, notes, separate } = await start(t, options)
-    assert.equal(set.PEERS, undefined)
-    assert.ok(separate)
-    assert.match(notes, /shares no queue/)
+    const { set, notes } = await start(t, options)
+    assert.deepEqual([set, notes], [{ CLUSTER_SECRET: SECRET }, ''])
   }
   const weak = { conf: backend('k8s'), env: { RABBITMQ_ERLANG_COOKIE: 'hush' } }
   assert.equal((await start(t, { hostname: 'mq-0', ...weak })).set.CLUSTER_SECRET, undefined)
   await assert.rejects(start(t, { hostname: 'mq-1', ...weak }), /random RABBITMQ_ERLANG_COOKIE.*empty volumes/)
-  assert.deepEqual((await start(t, { hostname: 'mq-0', conf: statefulSet(1) })).set, {})
 })
 
 const podOf = (number: number, size: number): Start => ({
@@ -230,8 +231,7 @@ test('the pods of a StatefulSet with a stated size form a cluster', async (t) =>
     assert.deepEqual([set.PEERS, set.PEER_NAME, set.CLUSTER_SECRET], [THREE_PODS, `mq-${number}.nodes.shop`, SECRET])
     assert.equal(targetSize, 3)
   }
-  const apart = await start(t, { ...podOf(1, 3), folder: markAsRun(temporaryFolder(t)) })
-  assert.deepEqual([apart.set.PEERS, apart.separate?.peers, apart.targetSize], [undefined, THREE_PODS, 3])
+  await assert.rejects(start(t, { ...podOf(1, 3), folder: markAsRun(temporaryFolder(t)) }), /with empty volumes/)
 })
 
 test('a pod beyond the stated size names that setting, and joins once it is raised', async (t) => {
@@ -252,7 +252,6 @@ test('a StatefulSet of one runs alone without a warning, and can grow', async (t
 })
 
 const REPLICAS = ['127.0.0.10', '127.0.0.9', '127.0.0.2']
-const BY_DNS = `${backend('dns')}cluster_formation.dns.hostname = mq\n`
 const skip = process.platform !== 'linux' && 'only Linux has many addresses on loopback'
 
 /** @returns a function that starts a replica, and gives its error or `runs` */
@@ -274,12 +273,22 @@ test('of replicas that start together, exactly one runs', { skip }, async (t) =>
   }
 })
 
-test('a replica gives way to one that runs, whatever its address, unless its folder has run', { skip }, async (t) => {
+test('a replica gives way to one that runs, whatever its address and its folder', { skip }, async (t) => {
   const [running, lower, unlisted] = REPLICAS as [string, string, string]
   const startReplica = await deploymentOf(t, { conf: BY_DNS, dns: { mq: [running, lower] } })
   assert.equal(await startReplica(running, { folder: markAsRun(temporaryFolder(t)) }), 'runs')
   for (const address of [lower, unlisted]) assert.match(await startReplica(address), /one cluster with 127.0.0.10,/)
-  assert.equal(await startReplica(lower, { folder: markAsRun(temporaryFolder(t)) }), 'runs')
+  assert.match(await startReplica(lower, { folder: markAsRun(temporaryFolder(t)) }), /one cluster with 127.0.0.10,/)
+})
+
+test('of replicas that start together, the one with data runs', { skip }, async (t) => {
+  const startReplica = await deploymentOf(t, { conf: BY_DNS, dns: { mq: REPLICAS } })
+  const folderOf = (at: number): Partial<Start> => (at === 0 ? { folder: markAsRun(temporaryFolder(t)) } : {})
+  const outcomes = await Promise.all(REPLICAS.map((address, at) => startReplica(address, folderOf(at))))
+  assert.deepEqual(
+    outcomes.map((outcome) => outcome === 'runs'),
+    [true, false, false],
+  )
 })
 
 test('a later replica says when the first cannot keep its volume in a cluster', { skip }, async (t) => {
@@ -289,10 +298,6 @@ test('a later replica says when the first cannot keep its volume in a cluster', 
   assert.doesNotMatch(await startReplica(later), /empty volumes/)
   const weak = { env: { RABBITMQ_ERLANG_COOKIE: 'hush' } }
   assert.match(await startReplica(later, weak), /empty volumes, after you have consumed the messages/)
-})
-
-test('a replica that is missing from the record runs, and says that there may be others', async (t) => {
-  assert.match((await start(t, { hostname: 'mq', conf: BY_DNS })).notes, /may be incomplete.*not among them/)
 })
 
 test('the replicas of a Deployment find each other through Kubernetes', { skip }, async (t) => {
@@ -322,7 +327,7 @@ test('the replicas of a Deployment find each other through Kubernetes', { skip }
   assert.equal(await startReplica(first), 'runs')
   assert.deepEqual(asked, Array(2).fill('/api/v1/namespaces/own-namespace/endpoints/mq Bearer own-token'))
   assert.match(await startReplica(second), /by k8s.*one cluster with 127.0.0.10,.*StatefulSet.*PEERS with those names/)
-  assert.equal(await startReplica(second, { env: { ...env, K8S_SERVICE_NAME: 'forbidden' } }), 'runs')
+  assert.match(await startReplica(second, { env: { ...env, K8S_SERVICE_NAME: 'forbidden' } }), /may not list/)
 })
 
 test('with the printed peers, the first container and new ones have one secret', async (t) => {
@@ -335,10 +340,9 @@ test('with the printed peers, the first container and new ones have one secret',
   }
 })
 
-test('a folder that has run alone stays alone, and a cluster of PEERS keeps its key and its ACCESS', async (t) => {
+test('a folder that has run alone joins no list, and a cluster of PEERS keeps its key and its ACCESS', async (t) => {
   const [hostname, conf, PEERS] = ['b', list('a', 'b', 'c'), 'a,b,c']
-  const apart = await start(t, { hostname, conf, folder: markAsRun(temporaryFolder(t)) })
-  assert.deepEqual([apart.set.PEERS, apart.set.CLUSTER_SECRET, apart.separate?.peers], [undefined, undefined, PEERS])
+  await assert.rejects(start(t, { hostname, conf, folder: markAsRun(temporaryFolder(t)) }), /with empty volumes/)
   const folder = markAsRun(temporaryFolder(t), undefined, PEERS)
   for (const options of [{ folder }, { folder, env: { PEERS } }, { env: { PEERS, CLUSTER_SECRET: SECRET } }])
     assert.deepEqual((await start(t, { hostname, conf, ...options })).set, {})

@@ -16,7 +16,6 @@ import {
   UNPROTECTED,
 } from '../../../protocol/listener-health.ts'
 import { HEALTH_OFFSETS } from '../../../protocol/ports.ts'
-import { describeSeparate, type Separate } from '../../../protocol/separate-broker.ts'
 import { tryPort } from '../../../run/launcher/checks.ts'
 import { type FoundListener, findListeners } from '../../cluster/listeners.ts'
 import { hasNodes, starterOf } from '../../cluster/starting.ts'
@@ -36,9 +35,8 @@ export async function checkListeners(config: Config, present: ReadonlySet<string
   if (config.keyFile !== null) return []
   const found = present.size === 0 ? [] : await findListeners(config)
   const findings = [...judgeListeners(found), ...(found.length === 0 ? [] : await checkConsumers(config))]
-  const node = await askOwnNode(config)
-  const missing = checkNodeWithout(node)
-  findings.push(...missing, ...checkSeparate(node))
+  const missing = checkNodeWithout(await askOwnNode(config))
+  findings.push(...missing)
   if (
     found.some((one) => one.definitions ?? one.missingSettings ?? one.unprotected) ||
     missing.some(({ state }) => state !== 'ok')
@@ -62,22 +60,14 @@ export async function checkListeners(config: Config, present: ReadonlySet<string
   return [...findings, code === null ? absent : busyPort(config, port, 'listener', code), ...checkSettings(config)]
 }
 
-type NodeHealth = NoListener & { separate?: Separate }
-
-async function askOwnNode({ peers, bindHost, healthPort }: Config): Promise<NodeHealth> {
+async function askOwnNode({ peers, bindHost, healthPort }: Config): Promise<NoListener> {
   if (peers.length === 0) return {}
   const url = `http://${reachable(bindHost)}:${healthPort + HEALTH_OFFSETS.node}/healthz`
-  return ((await getJson(url, LIMIT_MS).catch(() => null)) ?? {}) as NodeHealth
-}
-
-function checkSeparate({ separate }: NodeHealth): Finding[] {
-  if (separate === undefined) return []
-  const { found, next } = describeSeparate(separate)
-  return [warning('cluster', found, next)]
+  return ((await getJson(url, LIMIT_MS).catch(() => null)) ?? {}) as NoListener
 }
 
 /** Says why the node of this host has no listener. Without defined users, nobody may want one. */
-function checkNodeWithout({ noListener }: NodeHealth): Finding[] {
+function checkNodeWithout({ noListener }: NoListener): Finding[] {
   if (noListener === undefined) return []
   const { found, next } = LACKS_TLS
   return [noListener.hasUsers ? warning('listener', found, next) : fine('listener', `${found}; ${next}`)]
