@@ -16,6 +16,10 @@ export class Blocked {
     this.#isHeard = isHeard
   }
 
+  get isActive(): boolean {
+    return this.#causes.size > 0
+  }
+
   /** Only the first cause is told. */
   begin(cause: Cause, reason: string): void {
     if (this.#causes.has(cause) || this.#causes.add(cause).size > 1) return

@@ -141,6 +141,10 @@ export class Connection implements Link, Holder {
     return this.#isReading && this.#handshake.isDone
   }
 
+  get isBlocked(): boolean {
+    return this.#blocked.isActive
+  }
+
   get channels(): ReadonlyMap<number, Channel> {
     return this.#channels
   }

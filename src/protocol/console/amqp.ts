@@ -13,6 +13,8 @@ export type AmqpClient = { id: string; name: string; product: string; user: stri
 export type AmqpConnection = AmqpClient & {
   vhost: string
   age_ms: number
+  /** The publishes of a blocked connection wait. */
+  state: 'running' | 'blocked'
   channels: number
   consumers: number
   unacked: number

@@ -12,10 +12,8 @@ import { type Call, CommandError, misuse, readWords, type Subcommand } from './c
 import { CHECKS } from './checks.ts'
 import { choose, isForPrograms } from './choose.ts'
 import { CLUSTER, requireServingOrWaiting } from './cluster.ts'
-import { describeUsage, listSubcommands } from './help.ts'
 import { LIST_QUEUES } from './list-queues.ts'
 import { MAINTENANCE } from './maintenance.ts'
-import { VERBS } from './verbs/index.ts'
 
 export const SUBCOMMANDS: ReadonlyMap<string, Subcommand> = new Map(
   Object.entries({ ...CHECKS, ...CLUSTER, ...MAINTENANCE, list_queues: LIST_QUEUES }),
@@ -40,11 +38,6 @@ export function createRabbitmqctl(config: Config, token: string | undefined, giv
 
 async function run(words: string[], context: Omit<Call, 'operands' | 'flags'>): Promise<string[]> {
   const { positionals, flags } = readWords(words)
-  if (positionals[0] === 'help' || flags.help) {
-    const names = [...SUBCOMMANDS.keys(), ...VERBS.keys()]
-    const name = positionals[positionals[0] === 'help' ? 1 : 0] ?? ''
-    return names.includes(name) ? describeUsage(name) : listSubcommands(names)
-  }
   const { chosen: subcommand, operands } = choose(words, SUBCOMMANDS)
   const call = { ...context, operands, flags }
   requireOwnNode(call)

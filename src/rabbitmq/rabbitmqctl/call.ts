@@ -45,6 +45,7 @@ const OPTIONS = {
   'pre-hashed-password': { type: 'boolean' },
   'if-empty': { type: 'boolean', short: 'e' },
   'if-unused': { type: 'boolean', short: 'u' },
+  'hashing-algorithm': { type: 'string' },
   format: { type: 'string' },
   // The script keeps the time, or main.ts.
   timeout: { type: 'string', short: 't' },

@@ -5,8 +5,10 @@ import { describeUsage } from './help.ts'
 
 /** What to use for RabbitMQ's other subcommands. The first match counts. */
 const INSTEAD: readonly [RegExp, string][] = [
-  [/^list_(connections|channels)$/, 'use compasso amqp connections'],
-  [/^list_consumers$/, 'use compasso amqp consumers'],
+  [
+    /^((en|de)(code|crypt_conf_value)|list_(ciphers|hashes))$/,
+    'it reads no encrypted setting, so put a secret into a file',
+  ],
   [/^close_/, 'use compasso amqp close'],
   [/parameter/, 'it has no shovels, no federation and no other parameters'],
   [/limit/, 'its limits follow from the memory and the disk, and compasso doctor shows those that are near'],

@@ -17,6 +17,7 @@ export const USAGES: Readonly<Record<string, readonly string[]>> = {
   clear_password: ['USER'],
   set_user_tags: ['USER [TAG ...]', 'The tags are management, policymaker, monitoring and administrator.'],
   authenticate_user: ['USER [PASSWORD]', ABOUT_PASSWORD],
+  hash_password: ['[--hashing-algorithm NAME] [PASSWORD]', ABOUT_PASSWORD],
   set_permissions: [
     `${IN_VHOST} USER ${PATTERNS}`,
     'CONFIGURE is for declaring and deleting, WRITE for publishing, and READ for consuming and purging.',
@@ -45,6 +46,9 @@ export const USAGES: Readonly<Record<string, readonly string[]>> = {
   list_queues: [`${IN_VHOST} ${COLUMNS}`],
   list_exchanges: [`${IN_VHOST} ${COLUMNS}`],
   list_bindings: [`${IN_VHOST} ${COLUMNS}`],
+  list_connections: [COLUMNS],
+  list_channels: [COLUMNS],
+  list_consumers: [`${IN_VHOST} ${COLUMNS}`],
   import_definitions: ['[FILE]', 'Without a file, it reads the standard input.'],
   export_definitions: ['FILE', 'The name - stands for the standard output.'],
   stop: ['[PID_FILE]'],

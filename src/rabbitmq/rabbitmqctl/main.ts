@@ -1,7 +1,9 @@
 /**
- * Runs a verb of `rabbitmqctl` that needs the cluster's key, which stands for RabbitMQ's Erlang cookie. The script gives
- * it the host and the health port of the node, and then its own words.
+ * Reads every command line of `rabbitmqctl` but the usual probes. It runs the subcommands that need no node, and the
+ * verbs that need the cluster's key, which stands for RabbitMQ's Erlang cookie. It hands those that the node answers
+ * back to the script. The script gives it the host and the health port of the node, and then its words.
  */
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { StartError } from '../../platform/base/start-error.ts'
@@ -12,21 +14,26 @@ import { escapeControls } from '../../platform/text/controls.ts'
 import { findGarbled, NOT_UTF8 } from '../../platform/text/replaced.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { HEALTH_OFFSETS } from '../../protocol/ports.ts'
+import { SUBCOMMANDS } from './answer.ts'
 import { CommandError, EXIT, type Flags, misuse, readWords, unavailable } from './call.ts'
 import { choose, isForPrograms } from './choose.ts'
+import { describeUsage, listSubcommands } from './help.ts'
 import { VERBS } from './verbs/index.ts'
 import type { Api } from './verbs/verb.ts'
+import { WITHOUT_NODE } from './without-node.ts'
 
+const SCRIPT = join(import.meta.dirname, '../../../../scripts/container/bin/rabbitmqctl')
 const RETRY_MS = 250
 const LONGEST_SECONDS = 2_000_000
 
-const [host, port, ...words] = process.argv.slice(2) as [string, string, ...string[]]
+const [host, port, ...typed] = process.argv.slice(2) as [string, string, ...string[]]
+const words = typed.join() === '--version' ? ['version'] : typed
 const nodeUrl = `http://${host}:${port}`
 const listenerUrl = `http://${host}:${Number(port) - HEALTH_OFFSETS.node + HEALTH_OFFSETS.listener}`
-const print = (lines: readonly string[]): void => void process.stdout.write(lines.map((line) => `${line}\n`).join(''))
+/** A reader such as `head` may end first. The stream is opened only here, because the script needs a blocking one. */
+const print = (lines: readonly string[]): void =>
+  void process.stdout.on('error', () => {}).write(lines.map((line) => `${line}\n`).join(''))
 
-// A reader such as `head` may end first.
-process.stdout.on('error', () => {})
 await run().catch((error: unknown) => {
   if (!(error instanceof CommandError)) throw error
   process.stderr.write(`Error:\n${escapeControls(error.message)}\n`)
@@ -34,9 +41,22 @@ await run().catch((error: unknown) => {
 })
 
 async function run(): Promise<void> {
-  const { positionals, flags: given } = readWords(words)
-  if (given.help) return print([(await askNode(['help', ...positionals.slice(0, 1)])).output.trimEnd()])
+  const { positionals, flags } = readWords(words)
+  const [name = '', topic = ''] = positionals
+  if (name === 'help' || flags.help) return print(helpFor(name === 'help' ? topic : name))
   if (findGarbled(words) !== -1) throw misuse(`argument ${findGarbled(words) + 1} ${NOT_UTF8}`)
+  if (SUBCOMMANDS.has(name)) process.execve!(SCRIPT, [SCRIPT, ...words], { ...process.env, COMPASSO_SUBCOMMAND: name })
+  if (!WITHOUT_NODE.has(name)) return runVerb()
+  const { chosen, operands } = choose(words, WITHOUT_NODE)
+  print(await chosen.run(operands, flags))
+}
+
+function helpFor(name: string): string[] {
+  const names = [...SUBCOMMANDS.keys(), ...VERBS.keys(), ...WITHOUT_NODE.keys()]
+  return names.includes(name) ? describeUsage(name) : listSubcommands(names)
+}
+
+async function runVerb(): Promise<void> {
   const { chosen: verb, operands, flags } = choose(words, VERBS)
   keepTime(flags)
   const { node, pid } = await awaitNode(flags)

@@ -88,7 +88,7 @@ describe('rabbitmqctl', { skip: process.platform !== 'linux' && 'the script is f
       ['check_protocol_listener mqtt', 69, /mqtt/],
       ['check_port_listener', 64, /needs an argument/],
       ['set_parameter shovel a {}', 64, /set_parameter.*no shovels/],
-      ['list_connections', 64, /compasso amqp connections/],
+      ['close_all_connections why', 64, /compasso amqp close/],
       ['list_vhosts memory', 64, /no column "memory"/],
       ['add_vhost a -n rabbit@another', 64, /container of "another"/],
       ['constructor', 64, /compasso doctor/],
@@ -110,6 +110,7 @@ describe('rabbitmqctl', { skip: process.platform !== 'linux' && 'the script is f
     do channel.sendToQueue(queue, Buffer.alloc(1 << 20))
     while (!(await Promise.race([blocked, channel.checkQueue(queue).then(() => false)])))
     await waitFor(async () => (await ctl('alarms')).includes('Memory alarm'), 'the alarm', LIMIT_MS)
+    assert.match(await ctl('-s list_connections state'), /^blocked$/m)
     for (const node of nodes) await assert.rejects(ctl('check_alarms', node), { code: 69, stderr: /Memory alarm/ })
   })
 

@@ -1,23 +1,15 @@
 /** What the image's tools do that the comparison with RabbitMQ cannot show. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from 'amqplib'
-import { VERBS } from '../../../src/rabbitmq/rabbitmqctl/verbs/index.ts'
+import { hasPassword } from '../../../src/amqp/listener/access/users.ts'
 import { planNodes } from '../../support/cluster/nodes.ts'
 import { waitFor } from '../../support/wait.ts'
-import { BIN, NOT_LINUX, shell, startManaged } from './tools.ts'
+import { NOT_LINUX, shell, startManaged } from './tools.ts'
 
 const skip = NOT_LINUX
-
-test('the script gives each verb to the program that has it', () => {
-  const keyed = new RegExp(/^KEYED='(.*)'$/m.exec(readFileSync(join(BIN, 'rabbitmqctl'), 'utf8'))![1]!)
-  assert.deepEqual(
-    [...VERBS.keys()].filter((verb) => !keyed.test(verb)),
-    [],
-  )
-})
 
 test('rabbitmqctl waits for a cluster, provisions it from any node, and stops its own', { skip }, async (t) => {
   const { nodes, folder, remove } = await planNodes(3, { ACCESS: 'open' })
@@ -123,4 +115,48 @@ test('rabbitmqadmin takes the syntax of version 2, and files as people save them
     assert.equal(outcome.code, code, `${line}: ${outcome.stderr}`)
     assert.match(outcome.stdout + outcome.stderr, output, line)
   }
+})
+
+test('the connections and consumers are listed, wherever the options stand', { skip }, async (t) => {
+  const { node, folder } = await startManaged(t)
+  const ctl = async (line: string): Promise<string> => (await shell(`rabbitmqctl ${line}`, node.env, folder)).stdout
+  await ctl('--description status add_vhost shop')
+  await ctl("set_permissions -p shop guest '.*' '.*' '.*'")
+  const connection = await connect(`${node.amqp}/shop`)
+  const channel = await connection.createChannel()
+  await channel.assertQueue('mail')
+  await channel.prefetch(7)
+  await channel.consume('mail', () => {}, { consumerTag: 'first' })
+  assert.match(
+    await ctl('-q list_connections'),
+    /^user\tpeer_host\tpeer_port\tstate\nguest\t127.0.0.1\t\d+\trunning\n$/,
+  )
+  assert.match(await ctl('-s list_consumers -p shop'), /^mail\t\S+ \(1\)\tfirst\ttrue\t7\n$/)
+  assert.match(await ctl('-s list_channels'), /^\S+ \(1\)\tguest\t1\t0\n$/)
+  assert.equal(await ctl('-s list_consumers'), '')
+  assert.equal(await ctl('-s -p shop list_queues name consumers'), 'mail\t1\n')
+  await connection.close()
+})
+
+test('what needs no node in RabbitMQ needs none here, and a probe starts no Node', { skip }, async (t) => {
+  const { nodes, folder, remove } = await planNodes(1)
+  t.after(remove)
+  const run = (line: string) => shell(line, { ...nodes[0]!.env, AMQP_RABBITMQ_VERSION: '4.1' }, folder)
+  const fits = (text: string, algorithm: string): boolean =>
+    hasPassword({ hash: { algorithm, bytes: Buffer.from(text, 'base64') } }, 'sé cret')
+  const [banner, hash = ''] = (await run("rabbitmqctl hash_password 'sé cret'")).stdout.split('\n')
+  assert.deepEqual([banner, fits(hash, 'sha256')], ['Will hash password ...', true])
+  assert.ok(
+    fits((await run("echo 'sé cret' | rabbitmqctl -q hash_password --hashing-algorithm SHA-512")).stdout, 'sha512'),
+  )
+  assert.equal(
+    (await run('rabbitmqctl force_boot && rabbitmqctl --version && rabbitmq-plugins version')).stdout,
+    '4.1.0\n4.1.0\n',
+  )
+  assert.match((await run('rabbitmqctl help')).stdout, /^hash_password$/m)
+  assert.match((await run('rabbitmqctl ping --help')).stdout, /^Usage: rabbitmqctl ping/)
+  for (const line of ["hash_password ''", 'encode a b']) assert.equal((await run(`rabbitmqctl ${line}`)).code, 64, line)
+  writeFileSync(join(folder, 'node'), '#!/bin/sh\nexit 99\n', { mode: 0o755 })
+  for (const line of ['ping', '-q check_running', '-n rabbit@a -t10 --quiet status', 'list_queues name'])
+    assert.equal((await run(`PATH=${folder}:$PATH rabbitmqctl ${line}`)).code, 69, line)
 })

@@ -13,6 +13,7 @@ import { SUBCOMMANDS } from '../../../src/rabbitmq/rabbitmqctl/answer.ts'
 import { USAGES } from '../../../src/rabbitmq/rabbitmqctl/help.ts'
 import { VERBS } from '../../../src/rabbitmq/rabbitmqctl/verbs/index.ts'
 import { USER_VERBS } from '../../../src/rabbitmq/rabbitmqctl/verbs/users.ts'
+import { WITHOUT_NODE } from '../../../src/rabbitmq/rabbitmqctl/without-node.ts'
 import { ROOT } from '../../runner/files.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
@@ -36,7 +37,7 @@ test('authenticate_user knows the password of the built-in guest', async () => {
 })
 
 test('help has the arguments of each subcommand that takes some, and of no unknown one', () => {
-  const all = new Map<string, { operands?: readonly number[] }>([...SUBCOMMANDS, ...VERBS])
+  const all = new Map<string, { operands?: readonly number[] }>([...SUBCOMMANDS, ...VERBS, ...WITHOUT_NODE])
   for (const [name, { operands: [, most = 0] = [] }] of all) assert.ok(most === 0 || name in USAGES, name)
   for (const name of Object.keys(USAGES)) assert.ok(all.has(name), name)
 })

@@ -39,6 +39,7 @@ export function* connectionRows(clients: Clients): Iterable<AmqpConnection> {
       ...clientOf(clients, connection),
       vhost: connection.vhost.name,
       age_ms: Math.round(performance.now() - connection.openedAt),
+      state: connection.isBlocked ? 'blocked' : 'running',
       channels: connection.channels.size,
       consumers: connection.consumerCount,
       unacked,

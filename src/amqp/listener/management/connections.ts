@@ -10,7 +10,7 @@ import { type Answer, NO_CONTENT, type Request } from './request.ts'
 
 const CONNECTION: Fields<AmqpConnection> = {
   name: ({ id }) => id,
-  ...asTheyAre<AmqpConnection>('vhost', 'user', 'channels'),
+  ...asTheyAre<AmqpConnection>('vhost', 'user', 'state', 'channels'),
   peer_host: hostOf,
   peer_port: portOf,
   client_properties: ({ name, product }) => ({ connection_name: name || undefined, product: product || undefined }),

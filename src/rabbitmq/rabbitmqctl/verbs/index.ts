@@ -1,3 +1,4 @@
+import { CLIENT_VERBS } from './clients.ts'
 import { DEFINITION_VERBS } from './definitions.ts'
 import { PERMISSION_VERBS } from './permissions.ts'
 import { POLICY_VERBS } from './policies.ts'
@@ -7,9 +8,15 @@ import { TUNING_VERBS } from './tuning.ts'
 import { USER_VERBS } from './users.ts'
 import type { Verb } from './verb.ts'
 
-/** The image's script must recognise each of these names, and give it to main.ts. */
 export const VERBS: ReadonlyMap<string, Verb> = new Map(
-  [USER_VERBS, PERMISSION_VERBS, POLICY_VERBS, TOPOLOGY_VERBS, DEFINITION_VERBS, STOP_VERBS, TUNING_VERBS].flatMap(
-    Object.entries,
-  ),
+  [
+    USER_VERBS,
+    PERMISSION_VERBS,
+    POLICY_VERBS,
+    TOPOLOGY_VERBS,
+    CLIENT_VERBS,
+    DEFINITION_VERBS,
+    STOP_VERBS,
+    TUNING_VERBS,
+  ].flatMap(Object.entries),
 )

@@ -1,9 +1,9 @@
 /** Users and their passwords. */
 import { hasPassword } from '../../../amqp/listener/access/users.ts'
-import { decodeLines, TextError } from '../../../platform/text/decode.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { CommandError, EXIT } from '../call.ts'
 import { isForPrograms } from '../choose.ts'
+import { readPassword } from '../password.ts'
 import { demand, listing, noUser, pathOf, type Verb, type VerbCall } from './verb.ts'
 
 const ADDED =
@@ -44,17 +44,8 @@ export const USER_VERBS: Readonly<Record<string, Verb>> = {
   }),
 }
 
-/** Without an operand, it is the first line of the standard input. */
-async function passwordOf({ operands: [, given] }: VerbCall, exitCode: number): Promise<string> {
-  if (given !== undefined) return given
-  if (process.stdin.isTTY) process.stderr.write('Password: ')
-  try {
-    for await (const line of decodeLines(process.stdin, 'the standard input')) if (line !== '') return line
-  } catch (error) {
-    throw error instanceof TextError ? new CommandError(exitCode, error.message) : error
-  }
-  throw new CommandError(exitCode, 'Password is not provided via argument or stdin')
-}
+const passwordOf = async ({ operands: [, given] }: VerbCall, exitCode: number): Promise<string> =>
+  given ?? readPassword(exitCode)
 
 async function addUser(call: VerbCall): Promise<string[]> {
   const { api, flags, operands } = call
