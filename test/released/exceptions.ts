@@ -89,6 +89,19 @@ export const EXCEPTIONS: readonly Exception[] = [
     message: /Missing expected rejection/,
     reason: 'It expects the refusal of x-message-deduplication, which RabbitMQ ignores without its plug-in.',
   },
+  {
+    file: 'docker/rabbitmq-cluster',
+    test: /^a volume that has run alone/,
+    message: null,
+    step: 'replicas-that-cannot-join',
+  },
+  { file: 'e2e/nodes/tools', test: /^the script gives each verb/, message: null, reason: 'It reads the source code.' },
+  {
+    file: 'e2e/nodes/rabbitmqctl',
+    test: /^what it cannot do or find is named/,
+    message: /Missing expected rejection.*list_connections/,
+    reason: 'It expects `list_connections` to be missing.',
+  },
   { file: 'e2e/backup/old-copy', test: /without marks$/, message: /true !== false/, reason: HELD },
   { file: 'e2e/security/erase-account', test: /^a password of the first level/, message: null, reason: HELD },
   {

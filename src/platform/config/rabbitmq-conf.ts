@@ -1,7 +1,7 @@
 /** What the listener takes from RabbitMQ's settings besides its own variables. */
 import type { Data } from '../../protocol/envelope.ts'
 
-/** It has JSON. Only a container's entry point sets it (node/rabbitmq-settings). */
+/** It has JSON. Only a container's entry point sets it (rabbitmq/settings). */
 export const RABBITMQ_CONF = 'COMPASSO_RABBITMQ_CONF'
 
 export type RabbitConf = {

@@ -1,39 +1,45 @@
 /** Translates the Erlang terms of rabbitmq.config, advanced.config and command lines into keys of rabbitmq.conf. */
 import { StartError } from '../../platform/base/start-error.ts'
-import { pairsOf, parseTerm, type Term, tupleOf } from './terms.ts'
+import { pairsOf, parseTerm, type Term, textsOf, tupleOf } from './terms.ts'
 
 export type Pair = [key: string, value: string]
 
 /** Whatever is not translated is searched for this. */
 const ABOUT_ACCESS =
-  /auth_(backends|mechanisms)|(ssl|tcp)_(listeners|options|config)|\blistener\b|default_(user|pass|permissions)|definitions|loopback_users(?![\s,"']*\[\s*\])|node_ip_address|config_file/i
+  /auth_(backends|mechanisms)|(ssl|tcp)_(listeners|options|config)|\blistener\b|default_(user|pass|permissions)|definitions|loopback_users(?![\s,"']*\[\s*\])|node_ip_address|config_file|basic_auth|^-(config|args_file)\s/i
 /** Their users and ports are their own. */
 const OTHER_PROTOCOL = /^rabbitmq_((web_)?(mqtt|stomp)|amqp1_0|stream)$/
 const ABOUT_CLUSTER = /cluster_nodes|peer_discovery_backend/
 
 const BACKEND = 'cluster_formation.peer_discovery_backend'
 export const COOKIE_ARGUMENT = '-setcookie'
+/** The end of a key that stands for a list, which replaces all that earlier files have put into it. */
+export const WHOLE_LIST = '.*'
 
 type Translate = (value: Term) => Pair[] | undefined
-
-const textsOf = (value: Term | undefined): string[] | undefined =>
-  Array.isArray(value) && value.every((item) => typeof item === 'string') ? value : undefined
 
 const plain =
   (key: string, change = (text: string): string => text): Translate =>
   (value) =>
     typeof value === 'string' ? [[key, change(value)]] : undefined
 
-const flags =
-  (prefix: string): Translate =>
+const list = (prefix: string, items: Pair[] | undefined): Pair[] | undefined =>
+  items && [[prefix + WHOLE_LIST, ''], ...items.map(([name, text]): Pair => [`${prefix}.${name}`, text])]
+
+const flagsOf = (value: Term): Pair[] | undefined =>
+  textsOf(value)?.map((name) => [name.replaceAll('.', '\\.'), 'true'])
+const numbersOf = (texts: string[] | undefined): Pair[] | undefined => texts?.map((text, at) => [String(at + 1), text])
+
+const definitionsFile =
+  (key: string): Translate =>
   (value) =>
-    textsOf(value)?.map((name) => [`${prefix}.${name.replaceAll('.', '\\.')}`, 'true'])
+    value === 'none' ? [] : plain(key)(value)
 
 /** A tuple in the list, such as one back end for logins and another for rights, is not understood. */
 const numbered =
   (prefix: string): Translate =>
   (value) =>
-    textsOf(value)?.length ? textsOf(value)!.map((text, at) => [`${prefix}.${at + 1}`, text]) : undefined
+    textsOf(value)?.length ? list(prefix, numbersOf(textsOf(value))) : undefined
 
 const permissions: Translate = (value) =>
   textsOf(value)?.length === 3
@@ -49,28 +55,32 @@ const managementListener: Translate = (value) => {
 
 /** By application and name. A translation is undefined for a value that has another form. */
 const TRANSLATIONS: Readonly<Record<string, Translate>> = {
-  'rabbit.load_definitions': plain('load_definitions'),
+  'rabbit.load_definitions': definitionsFile('load_definitions'),
   'rabbit.default_user': plain('default_user'),
   'rabbit.default_pass': plain('default_pass'),
   'rabbit.default_user_tags': (value) =>
-    textsOf(value) && [['default_user_tags.administrator', 'false'], ...flags('default_user_tags')(value)!],
+    list('default_user_tags', flagsOf(value) && [['administrator', 'false'], ...flagsOf(value)!]),
   'rabbit.default_permissions': permissions,
   'rabbit.auth_backends': numbered('auth_backends'),
   'rabbit.auth_mechanisms': numbered('auth_mechanisms'),
-  'rabbit.loopback_users': flags('loopback_users'),
+  'rabbit.loopback_users': (value) => list('loopback_users', flagsOf(value)),
   'rabbit.consumer_timeout': plain('consumer_timeout', (text) => (/^\d+$/.test(text) ? text : '0')),
   'rabbit.tcp_listeners': (value) => {
     const ports = Array.isArray(value) ? textsOf(value.map((one) => textsOf(tupleOf(one))?.join(':') || one)) : []
-    return ports?.length ? ports.map((port, index) => [`listeners.tcp.${index + 1}`, port]) : undefined
+    return ports?.length ? list('listeners.tcp', numbersOf(ports)) : undefined
   },
   'rabbit.ssl_listeners': (value) => (textsOf(value)?.length === 0 ? [] : undefined),
   'rabbit.cluster_nodes': (value) =>
-    textsOf(tupleOf(value)[0] ?? value)?.map((node, at) => [`cluster_formation.classic_config.nodes.${at + 1}`, node]),
+    list('cluster_formation.classic_config.nodes', numbersOf(textsOf(tupleOf(value)[0] ?? value))),
   'rabbit.cluster_formation': (value) =>
     pairsOf(value).map(([name, text]) => [`cluster_formation.${name}`, typeof text === 'string' ? text : '']),
-  'rabbitmq_management.load_definitions': plain('management.load_definitions'),
+  'rabbitmq_management.load_definitions': definitionsFile('management.load_definitions'),
   'rabbitmq_management.listener': managementListener,
   'rabbitmq_management.tcp_config': managementListener,
+  'rabbitmq_management.disable_basic_auth': plain('management.disable_basic_auth'),
+  'rabbitmq_prometheus.return_per_object_metrics': plain('prometheus.return_per_object_metrics'),
+  'rabbitmq_prometheus.authentication': (value) =>
+    plain('prometheus.authentication.enabled')(new Map(pairsOf(value)).get('enabled') ?? 'false'),
   'autocluster.backend': plain(BACKEND),
 }
 
@@ -98,10 +108,24 @@ function translate(where: string, application: string, name: string, value: Term
   return [...found, application === 'rabbit' && typeof value === 'string' ? [name, value] : [full, '']]
 }
 
-/** @returns undefined if the text is not a list of applications and their settings */
+/**
+ * @returns undefined if the text is in another format
+ * @throws {StartError}
+ */
 export function readErlangFile(file: string, text: string): Pair[] | undefined {
+  if (
+    !text
+      .replace(/^\s*[%#].*/gm, '')
+      .trimStart()
+      .startsWith('[')
+  )
+    return undefined
   const all = parseTerm(text)
-  if (!Array.isArray(all) || pairsOf(all).length < all.length) return undefined
+  const isListOfPairs = (term?: Term): boolean => Array.isArray(term) && pairsOf(term).length === term.length
+  if (!isListOfPairs(all) || !pairsOf(all).every(([, settings]) => isListOfPairs(settings)))
+    throw new StartError(
+      `${file}: expected Erlang terms such as [{rabbit, [{heartbeat, 60}]}]. (see CHANGELOG.md#rabbitmqs-files)`,
+    )
   return pairsOf(all).flatMap(([application, settings]) =>
     pairsOf(settings).flatMap(([name, value]) => translate(file, application, name, value)),
   )

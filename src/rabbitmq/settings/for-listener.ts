@@ -10,6 +10,7 @@ import type { Environment } from '../../platform/config/config.ts'
 import type { RabbitConf } from '../../platform/config/rabbitmq-conf.ts'
 import { definedUsers, hasDefaultUser } from './defined.ts'
 import type { Note, Setting, Settings } from './read.ts'
+import { PORT_ON_EVERY_ADDRESS } from './rows.ts'
 import { seededEntries } from './seeds.ts'
 
 const MAX_HEARTBEAT_SECONDS = 65_535
@@ -20,8 +21,8 @@ const PORTS = [
     scheme: 'http',
     variable: 'AMQP_MANAGEMENT_PORT',
     usual: 15672,
-    plain: /^management\.(tcp|listener)\.port$/,
-    secure: /^management\.(ssl|listener)\.port$/,
+    plain: /^management\.((tcp|listener)\.port$|listeners\.tcp\.)/,
+    secure: /^management\.((ssl|listener)\.port$|listeners\.ssl\.)/,
   },
 ] as const
 
@@ -53,6 +54,11 @@ export function confForListener(settings: Settings, env: Environment, note: Note
   return conf
 }
 
+/** Beside a port with TLS, RabbitMQ opens a plain one only if the settings name it. */
+export const hasPlainManagementPort = (settings: Settings): boolean =>
+  settings.get('management.listener.ssl')?.value !== 'true' &&
+  [...settings.keys()].some((key) => PORTS[1].plain.test(key))
+
 /** All ports have TLS or none, so those of the other kind stay closed. */
 function furtherPorts(settings: Settings, env: Environment, note: Note): NonNullable<RabbitConf['ports']> {
   const given = new Map(settings)
@@ -62,8 +68,11 @@ function furtherPorts(settings: Settings, env: Environment, note: Note): NonNull
   const ports = new Map<number, 'amqp' | 'http'>()
   for (const [name, { key, value, where }] of given) {
     const kind = PORTS.find(({ plain, secure }) => plain.test(name) || secure.test(name))
-    const port = Number(/^(?:(?:0\.0\.0\.0|::|\[::\]):)?(\d+)$/.exec(value)?.[1])
+    const port = Number(PORT_ON_EVERY_ADDRESS.exec(value)?.[1])
     if (kind === undefined || port === Number(env[kind.variable] || kind.usual)) continue
+    const isOnlyTls = kind.scheme === 'amqp' ? settings.has('listeners.tcp') : !hasPlainManagementPort(settings)
+    if (isOnlyTls && kind.secure.test(name) && Number.isNaN(port))
+      throw new StartError(`${where}: ${key} names one address, but a port listens on all; remove it to accept that`)
     const skip = (why: string): void => note(`${where}: ${key} has no effect, because ${why}`)
     if (env[kind.variable]) skip(`${kind.variable} is set`)
     else if (!(port >= 1 && port <= MAX_PORT)) skip('it is not a port on every address')
@@ -85,12 +94,11 @@ function rightsOfDefaultUser(settings: Settings, env: Environment): Pick<RabbitC
     throw new StartError(`${restricting.where}: ${restricting.key} needs default_user, or guest would have all rights`)
   if (!hasDefaultUser(env)) return {}
   for (const setting of narrow) requirePattern(setting)
-  const permissions = Object.fromEntries(narrow.map((one) => [lastPart(one).toLowerCase(), one.value]))
+  const permissions = Object.fromEntries(narrow.map((one) => [lastPart(one), one.value]))
   return { ...(given.length > 0 && { tags }), ...(narrow.length > 0 && { permissions }) }
 }
 
 function requirePattern({ key, value, where }: Setting): void {
-  if (!/\.(configure|write|read)$/i.test(key)) throw new StartError(`${where}: RabbitMQ has no key ${key}`)
   try {
     readPattern(value)
   } catch (error) {

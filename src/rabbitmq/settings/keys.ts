@@ -1,8 +1,18 @@
 /**
- * Sorts every key of rabbitmq.conf that RabbitMQ 4.2 and its management and Prometheus plug-ins have. The first row that
+ * Sorts every key of rabbitmq.conf that RabbitMQ 3.8 to 4.4 and their plug-ins have. The first row that
  * matches counts.
  */
-import { EVERY_ADDRESS, FURTHER_PORT, harmless, honoured, lacking, ONLY_TLS, type Row, refused } from './rows.ts'
+import {
+  EVERY_ADDRESS,
+  FURTHER_PORT,
+  harmless,
+  honoured,
+  lacking,
+  ONLY_TLS,
+  PORT_ON_EVERY_ADDRESS,
+  type Row,
+  refused,
+} from './rows.ts'
 
 const OFF = { unless: /^false$/ }
 const ON = { unless: /^true$/ }
@@ -12,10 +22,14 @@ const LOGINS: readonly Row[] = [
   honoured('default_pass', "That user's password.", { variable: 'RABBITMQ_DEFAULT_PASS' }),
   honoured('default_vhost', "That user's virtual host.", { variable: 'RABBITMQ_DEFAULT_VHOST' }),
   honoured(
-    'default_user_tags.$tag default_permissions.*',
+    'default_user_tags.$tag default_permissions.configure default_permissions.write default_permissions.read',
     "That user's tags and permissions. To restrict `guest`, name it in `default_user`.",
   ),
-  honoured('default_users.$name.*', 'Further users, in the virtual hosts of the variables and the definitions file.'),
+  honoured(
+    `default_users.$name.password default_users.$name.tags default_users.$name.vhost_pattern
+    default_users.$name.configure default_users.$name.write default_users.$name.read`,
+    'Further users, in the virtual hosts of the variables and the definitions file.',
+  ),
   honoured('load_definitions definitions.local.path management.load_definitions', 'One definitions file.', {
     variable: 'AMQP_DEFINITIONS',
   }),
@@ -28,6 +42,10 @@ const LOGINS: readonly Row[] = [
     unless: /^(rabbit_auth_backend_)?internal$/,
     alternatives: /^auth_backends\.\w+$/,
   }),
+  refused('http_dispatch.auth_backends.*', 'Only the internal users can log in over HTTP.', {
+    unless: /^(rabbit_auth_backend_)?internal$/,
+    alternatives: /^http_dispatch\.auth_backends\.\w+$/,
+  }),
   refused('auth_mechanisms.$name', 'The only mechanisms are `PLAIN` and `AMQPLAIN`, one of which must be among them.', {
     unless: /^(AMQ)?PLAIN$/,
     alternatives: /^auth_mechanisms\./,
@@ -37,7 +55,7 @@ const LOGINS: readonly Row[] = [
     'A user can log in from every address. If no `guest` is defined, that name is accepted here, and never logs in.',
     OFF,
   ),
-  harmless('loopback_users', 'Its only value is `none`.'),
+  refused('loopback_users', 'Its only value is `none`.', { unless: /^none$/ }),
   lacking('anonymous_login_user anonymous_login_pass', 'Nobody can log in with `ANONYMOUS`.', { unless: /^none$/ }),
   lacking('credential_validator.*', 'A new password need not have any length or form.'),
   harmless('password_hashing_module', "A hash's length shows its algorithm."),
@@ -50,6 +68,7 @@ const MESSAGES: readonly Row[] = [
     '`classic` or `quorum`, for new queues of the virtual hosts that have no default type of their own.',
   ),
   honoured('consumer_timeout', 'The time limit for acks, up to 11 days.', { variable: 'AMQP_CONSUMER_TIMEOUT_MS' }),
+  lacking('consumer_timeout_response', 'A missed time limit closes the channel.', { unless: /^close_channel$/ }),
   honoured('max_message_size', 'The size of the largest body, up to 16 MiB.'),
   honoured('heartbeat', 'The interval that the listener proposes to its clients.'),
   lacking('default_policies.operator.$id.max_length_bytes', 'No queue is limited by its bytes.'),
@@ -69,14 +88,15 @@ const MESSAGES: readonly Row[] = [
   ),
   lacking('queue_types.classic.enabled queue_types.quorum.enabled', 'Clients can declare both types of queue.', ON),
   harmless(
-    'queue_types.stream.enabled exchange_types.local_random.enabled stream.* session_max_per_connection link_max_per_session',
+    'queue_types.stream.enabled exchange_types.local_random.enabled stream.* session_max_per_connection link_max_per_session sole_connection.*',
     'Streams, that exchange and AMQP 1.0 are refused by name.',
   ),
   lacking('deprecated_features.permit.$name', 'No feature can be turned off.', ON),
   lacking('log.exchange', 'The log is published to no exchange.', OFF),
   lacking(
     `channel_max channel_max_per_node consumer_max_per_channel connection_max ranch_connection_max frame_max vhost_max
-    cluster_exchange_limit cluster_queue_limit default_limits.* runtime_parameters.limits.$category`,
+    cluster_exchange_limit cluster_queue_limit default_limits.* runtime_parameters.* max_connections
+    max_channels_per_connection channel_tx_message_max policies.max_* management.polling_consumer.*`,
     "Compasso's own limits apply instead.",
   ),
   lacking(
@@ -86,10 +106,17 @@ const MESSAGES: readonly Row[] = [
 ]
 
 const PORTS: readonly Row[] = [
-  refused('listeners.tcp management.ssl.port management.listener.ssl', ONLY_TLS, { ...OFF, needsTls: true }),
-  refused('listeners.tcp.$name', `A port listens on every address, unless \`BIND_HOST\` is set. ${FURTHER_PORT}`, {
-    unless: /^((0\.0\.0\.0|::|\[::\]):)?\d+$/,
+  refused('listeners.tcp management.listener.ssl', ONLY_TLS, { ...OFF, needsTls: true }),
+  refused('management.ssl.port management.listeners.ssl.$name', 'Without a plain port, the API takes only TLS.', {
+    needsTls: true,
   }),
+  refused(
+    'listeners.tcp.$name management.listeners.tcp.$name',
+    `A port listens on every address, unless \`BIND_HOST\` is set. ${FURTHER_PORT}`,
+    {
+      unless: PORT_ON_EVERY_ADDRESS,
+    },
+  ),
   refused(
     'management.tcp.ip management.ssl.ip management.listener.ip',
     'The management port listens on the same addresses as the AMQP port.',
@@ -115,7 +142,7 @@ const PORTS: readonly Row[] = [
   ),
   harmless(
     `tcp_listen_options tcp_listen_options.* num_acceptors.* socket_writer.gc_threshold handshake_timeout
-    initial_frame_max reverse_dns_lookups`,
+    initial_frame_max reverse_dns_lookups listeners.startup_delay`,
     'They tune sockets.',
   ),
 ]
@@ -133,11 +160,13 @@ const MANAGEMENT: readonly Row[] = [
   ),
   harmless(
     `management.oauth_* management.restrictions.quorum_queue_replica_operations.disabled
-    management.require_auth_for_api_reference`,
+    management.require_auth_for_api_reference management.enable_uaa management.uaa_*
+    management.credential_encryption_secret management.definitions.*`,
     'They are about pages and routes that Compasso does not have.',
   ),
   harmless(
-    `management.tcp.* management.listener.server.* management.http.max_body_size management.http_log_dir
+    `management.tcp.compress management.tcp.*_timeout management.tcp.max_* management.listener.server.*
+    management.http.* management.http_log_dir http_dispatch.access_log_dir
     management.csp.policy management.hsts.policy management.headers.* management.delegate_count
     management.db_cache_multiplier`,
     "They tune RabbitMQ's HTTP server.",
@@ -151,15 +180,18 @@ const MANAGEMENT: readonly Row[] = [
 
 const PROMETHEUS: readonly Row[] = [
   honoured(
-    `prometheus.tcp.port prometheus.tcp.listener prometheus.return_per_object_metrics
+    `prometheus.tcp.port prometheus.tcp.listener prometheus.listeners.tcp.$name prometheus.return_per_object_metrics
     prometheus.authentication.enabled`,
     'They set the port of the [metrics](prometheus.md), their detail, and who may read them.',
   ),
   honoured('prometheus.tcp.ip', 'With one address, that port stays closed.'),
-  lacking('prometheus.ssl.port', 'The port of the metrics has no TLS.'),
+  lacking('prometheus.ssl.port prometheus.listeners.ssl.$name', 'The port of the metrics has no TLS.'),
   lacking('prometheus.path', 'The metrics are at `/metrics`.', { unless: /^\/?metrics$/ }),
   lacking('prometheus.filter_aggregated_queue_metrics_pattern', 'The totals count all queues.'),
-  harmless('prometheus.*', "They tune RabbitMQ's HTTP server."),
+  harmless(
+    'prometheus.tcp.compress prometheus.tcp.*_timeout prometheus.tcp.max_* prometheus.ssl.*',
+    "They tune RabbitMQ's HTTP server.",
+  ),
 ]
 
 const CLUSTER: readonly Row[] = [
@@ -171,12 +203,15 @@ const CLUSTER: readonly Row[] = [
     'The containers [form a cluster](rabbitmq-image.md#a-cluster), or say which `PEERS` they need.',
   ),
   harmless(
-    `cluster_formation.* cluster_partition_handling cluster_partition_handling.* cluster_keepalive_interval net_ticktime
+    `cluster_formation.k8s.* cluster_formation.consul.* cluster_formation.etcd.* cluster_formation.aws.*
+    cluster_formation.proxy.* cluster_formation.node_* cluster_formation.discovery_retry_* cluster_formation.lock_*
+    cluster_formation.internal_lock_retries cluster_formation.randomized_* cluster_formation.registration.enabled
+    consumer_disconnected_timeout cluster_partition_handling cluster_partition_handling.* cluster_keepalive_interval net_ticktime
     distribution.* metadata_store.* mnesia_table_loading_* prevent_startup_if_node_was_reset`,
     "They say how RabbitMQ's nodes find and treat each other. In Compasso, a majority goes on.",
   ),
   harmless(
-    `queue_master_locator queue_leader_locator mirroring_sync_* quorum_queue.initial_cluster_size
+    `queue_master_locator queue_leader_locator mirroring_sync_* quorum_queue.initial_cluster_size quorum_queue.member_placement_tag
     quorum_queue.continuous_membership_reconciliation.*`,
     'They say where a queue is. Every node has every replicated queue.',
   ),
@@ -184,12 +219,12 @@ const CLUSTER: readonly Row[] = [
 
 const RUNTIME: readonly Row[] = [
   harmless(
-    `raft.* quorum_queue.compute_checksums quorum_queue.commands_soft_limit classic_queue.default_version
+    `raft.* quorum_queue.* classic_queue.default_version
     queue_index_embed_msgs_below message_store_shutdown_timeout vhost_restart_strategy`,
     "They tune RabbitMQ's storage.",
   ),
   harmless(
-    `erlang.K hipe_compile background_gc_* delegate_count default_worker_pool_size sysmon_handler.*
+    `erlang.K hipe_compile background_gc_* channel_interceptor.* delegate_count default_worker_pool_size sysmon_handler.*
     memory_monitor_interval vm_memory_calculation_strategy vm_memory_high_watermark_paging_ratio`,
     'They tune Erlang.',
   ),
@@ -197,4 +232,12 @@ const RUNTIME: readonly Row[] = [
   harmless('cluster_name cluster_tags.$tag node_tags.$tag product.* motd_file', 'They are only labels.'),
 ]
 
-export const KEYS: readonly Row[] = [LOGINS, MESSAGES, PORTS, MANAGEMENT, PROMETHEUS, CLUSTER, RUNTIME].flat()
+const PLUGINS: readonly Row[] = [
+  lacking(
+    `mqtt.* web_mqtt.* stomp.* web_stomp.* amqp1_0.* auth_cache.* auth_http.* auth_ldap.* auth_oauth2.* trust_store.*
+    federation.* shovel.* amqp_client.* amqp10_client.* event_exchange.* tracing.* aws.*`,
+    'It is for a plug-in that Compasso does not have.',
+  ),
+]
+
+export const KEYS: readonly Row[] = [LOGINS, MESSAGES, PORTS, MANAGEMENT, PROMETHEUS, CLUSTER, RUNTIME, PLUGINS].flat()

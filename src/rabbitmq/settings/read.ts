@@ -1,20 +1,23 @@
 /** Collects RabbitMQ's settings from all places in which its image looks for them. */
 import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { StartError } from '../../platform/base/start-error.ts'
 import type { Environment } from '../../platform/config/config.ts'
-import { type Pair, readArguments, readErlangFile, search } from './erlang.ts'
-import { DOCKER_MOUNTS_FOLDERS, filesIn, isEmptyFolder, isFolder, read } from './files.ts'
-import { KEYS } from './keys.ts'
+import { type Line, readLines, resolveLines } from './cuttlefish.ts'
+import { takeEnvScript } from './env-script.ts'
+import { type Pair, readArguments, readErlangFile, WHOLE_LIST } from './erlang.ts'
+import { DOCKER_MOUNTS_FOLDERS, filesMatching, hasWildcard, isEmptyFolder, isFolder, read } from './files.ts'
+import { refuseMisspelt } from './misspelt.ts'
+import { hasNoTerm } from './terms.ts'
 
-/** `key` is as it was written. */
 export type Setting = { key: string; value: string; where: string }
-/** By key in lower case. */
+/** By key. */
 export type Settings = ReadonlyMap<string, Setting>
 export type Note = (text: string) => void
 
 const ARGUMENTS = ['ERL_ARGS', 'ADDITIONAL_ERL_ARGS', 'START_ARGS'].map((name) => `RABBITMQ_SERVER_${name}`)
-const ASSIGNMENT = /^\s*(?:export\s+)?(?:RABBITMQ_)?([A-Z_]+)=(?:'([^']*)'|"([^"$`\\]*)"|([\w@./:,+-]*))(?:\s+#.*|\s*)$/
+const ABOUT_USERS_OR_PEERS =
+  /^[^#%\n]*(default_(user|pass|permissions)|load_definitions|definitions\.local|classic_config|cluster_nodes)/m
 
 export const pathOf = (env: Environment, variable: string, fallback: string): string =>
   env[`RABBITMQ_${variable}`] || fallback
@@ -25,70 +28,60 @@ export function isPresent(file: string, note: Note): boolean {
   return false
 }
 
+const from = (where: string, pairs: Pair[]): Setting[] => pairs.map(([key, value]) => ({ key, value, where }))
+
 /**
- * Of two settings with one key, the later one counts. Adds the variables of rabbitmq-env.conf to `env`.
+ * Of two settings with one key, the later one counts, and Erlang terms come after all lines. Adds the variables of
+ * rabbitmq-env.conf to `env`.
  * @throws an error with one line
  */
 export function readSettings(env: Environment, folder: string, note: Note): Settings {
-  const from = (where: string, pairs: Pair[]): Setting[] => pairs.map(([key, value]) => ({ key, value, where }))
   const script = pathOf(env, 'CONF_ENV_FILE', join(folder, 'rabbitmq-env.conf'))
-  const ofScript = isPresent(script, note) ? from(script, takeScript(script, env, note)) : []
+  const ofScript = isPresent(script, note) ? from(script, takeEnvScript(script, env, note)) : []
+  const [lines, terms]: [Line[], Setting[]] = [[], []]
+  for (const file of findFiles(env, folder, note)) {
+    // The content decides the format.
+    const text = read(file)
+    const pairs = hasNoTerm(text) ? [] : readErlangFile(file, text)
+    if (pairs !== undefined) terms.push(...from(file, pairs))
+    else lines.push(...readLines(file))
+  }
+  const resolved = resolveLines(lines, env)
+  resolved.forEach(refuseMisspelt)
+  const ofArguments = ARGUMENTS.flatMap((name) => from(name, readArguments(name, env[name] ?? '')))
 
+  const settings = new Map<string, Setting>()
+  for (const { key, value, where } of [...ofScript, ...resolved, ...terms, ...ofArguments])
+    if (!key.endsWith(WHOLE_LIST)) settings.set(key, { key, value, where })
+    else for (const earlier of settings.keys()) if (earlier.startsWith(key.slice(0, -1))) settings.delete(earlier)
+  return settings
+}
+
+/** @returns those that exist, in the order in which they count */
+function findFiles(env: Environment, folder: string, note: Note): string[] {
+  const present = (...files: string[]): string[] => files.filter((file) => isPresent(file, note))
   const named = pathOf(env, 'CONFIG_FILE', join(folder, 'rabbitmq'))
   const stem = named.replace(/\.conf(ig)?$/, '')
-  const mains = stem === named && existsSync(named) && !isFolder(named) ? [named] : [`${stem}.config`, `${stem}.conf`]
-  const further = pathOf(env, 'CONFIG_FILES', join(folder, 'conf.d')).replace(/\/\*(\.conf)?$/, '')
-  if (env.RABBITMQ_CONFIG_FILES && !existsSync(further)) throw new StartError('RABBITMQ_CONFIG_FILES names no folder')
-  if (env.RABBITMQ_CONFIG_FILE && !mains.some(existsSync)) note('RABBITMQ_CONFIG_FILE names no .conf file')
-
-  /** As in RabbitMQ, the content decides the format. */
-  const readFile = (file: string): Setting[] => {
-    if (!isPresent(file, note)) return []
-    const text = read(file)
-    const terms = readErlangFile(file, text)
-    if (terms !== undefined) return from(file, terms)
-    const code = text.replace(/^\s*[%#].*/gm, '')
-    const isConf = file.endsWith('.conf') || (mains.includes(file) && /^\s*[\w.]+\s*=/.test(code))
-    if (isConf) return readConf(file, text, env)
-    note(`${file} has no effect`)
-    return from(file, search(file, code))
+  const [main, ...others] = existsSync(named) && !isFolder(named) ? [named] : present(`${stem}.config`, `${stem}.conf`)
+  if (env.RABBITMQ_CONFIG_FILE && main === undefined) note('RABBITMQ_CONFIG_FILE names no .conf file')
+  const further = present(...findFurtherFiles(env, folder))
+  const advanced = present(pathOf(env, 'ADVANCED_CONFIG_FILE', join(folder, 'advanced.config')))
+  if (main === undefined) return [...further, ...advanced]
+  if (!main.endsWith('.config')) return [main, ...further, ...advanced]
+  for (const file of [...others, ...advanced].filter((one) => one !== main)) {
+    if (ABOUT_USERS_OR_PEERS.test(read(file)))
+      throw new StartError(
+        `${file} has users or peers, but RabbitMQ does not read it beside ${main}; keep one of them (see CHANGELOG.md#rabbitmqs-files)`,
+      )
+    note(`as in RabbitMQ, ${file} has no effect beside ${main}`)
   }
-  const advanced = pathOf(env, 'ADVANCED_CONFIG_FILE', join(folder, 'advanced.config'))
-  const all = [
-    ...ofScript,
-    ...[...mains, ...filesIn(further, '.conf'), advanced].flatMap(readFile),
-    ...ARGUMENTS.flatMap((name) => from(name, readArguments(name, env[name] ?? ''))),
-  ]
-  return new Map(all.map((setting) => [setting.key.toLowerCase(), setting]))
+  return [...further, main]
 }
 
-/** The script is not run. It is taken if it only assigns plain texts, and otherwise searched. */
-function takeScript(file: string, env: Environment, note: Note): Pair[] {
-  const code = read(file).replace(/^\s*#.*/gm, '')
-  const lines = code.split(/[\r\n]+/).filter((line) => line.trim() !== '')
-  const assignments = lines.map((line) => ASSIGNMENT.exec(line))
-  if (assignments.includes(null)) {
-    note(`${file} has no effect, because it does more than assign plain texts`)
-    return search(file, code)
-  }
-  const values = new Map(assignments.map((parts) => [`RABBITMQ_${parts![1]}`, parts!.slice(2).join('')]))
-  for (const [name, value] of values) env[name] ||= value
-  return []
-}
-
-/** As in RabbitMQ, `#` begins a comment outside single quotes, and `$(NAME)` stands for a variable. */
-function readConf(file: string, text: string, env: Environment): Setting[] {
-  const lines = text.split(/\r\n?|\n/)
-  return lines.flatMap((line, index) => {
-    if (/^\s*(#|$)/.test(line)) return []
-    const where = `${file}, line ${index + 1}`
-    const [, key, quoted, plain] = /^\s*([\w.\\-]+)\s*=\s*(?:'([^']+)'\s*(?:#|$)|([^#\s][^#]*))/.exec(line) ?? []
-    if (key === undefined) throw new StartError(`${where}: expected "key = value"`)
-    const value = (quoted ?? plain!.trim()).replace(/\$\((\w+)\)/g, (_, name: string) => {
-      if (!env[name] && KEYS.find((row) => row.matches(key))?.variable)
-        throw new StartError(`${where}: the variable ${name} is not set`)
-      return env[name] ?? ''
-    })
-    return { key, value, where }
-  })
+/** The variable names a folder, of which every file counts, or a pattern. */
+function findFurtherFiles({ RABBITMQ_CONFIG_FILES: given }: Environment, folder: string): string[] {
+  if (!given) return filesMatching(join(folder, 'conf.d/*.conf'))
+  if (!existsSync(hasWildcard(given) ? dirname(given) : given))
+    throw new StartError('RABBITMQ_CONFIG_FILES names no folder')
+  return filesMatching(isFolder(given) ? join(given, '*') : given).filter((file) => !isFolder(file))
 }

@@ -30,7 +30,7 @@ export const PART = String.raw`(?:\\.|[^.\\])+`
 
 export function patternOf(name: string): RegExp {
   const parts = name.split('.').map((part) => (part.startsWith('$') ? PART : part.replace('*', '.+')))
-  return new RegExp(`^${parts.join('\\.')}$`, 'i')
+  return new RegExp(`^${parts.join('\\.')}$`)
 }
 
 const rowOf =
@@ -47,6 +47,7 @@ export const lacking = rowOf('lacking')
 export const refused = rowOf('refused')
 
 export const EVERY_ADDRESS = /^(0\.0\.0\.0|::)$/
+export const PORT_ON_EVERY_ADDRESS = /^(?:(?:0\.0\.0\.0|::|\[::\]):)?(\d+)$/
 export const ONLY_TLS = 'A port takes only TLS.'
 export const FURTHER_PORT =
   'The port is opened beside the usual one, unless `AMQP_PORT` or `AMQP_MANAGEMENT_PORT` sets that.'

@@ -2,6 +2,7 @@
 import { readPattern } from '../../amqp/listener/access/patterns.ts'
 import { parseDefinitions } from '../../amqp/listener/definitions/parse.ts'
 import { Refusal } from '../../amqp/listener/wire/refusal.ts'
+import { StartError } from '../../platform/base/start-error.ts'
 import type { Environment } from '../../platform/config/config.ts'
 import type { RabbitConf } from '../../platform/config/rabbitmq-conf.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -50,17 +51,25 @@ function findSeeds(settings: Settings): Seed[] {
   return [...seeds.values()]
 }
 
-/** @returns why not, if the listener would not take them */
+/**
+ * @returns why not, if the listener would not take them
+ * @throws {StartError} for a user that is wrong, because a cluster without it might need no login
+ */
 function checked(seed: Seed, vhosts: readonly string[]): Entries | string {
+  const wrong = (why: string): string => {
+    if (seed.isUser) throw new StartError(`${seed.label} cannot be defined, because ${why}`)
+    return why
+  }
   try {
     const matching = vhosts.filter(readPattern(seed.fields.vhost_pattern ?? '.*'))
     if (matching.length === 0) return 'no virtual host matches it'
-    if (seed.isUser && /^(encrypted:|$)/.test(seed.fields.password ?? '')) return 'it has no plain password'
+    if (seed.isUser && seed.fields.password === undefined) return 'it has no password'
+    if (/^(encrypted:|$)/.test(seed.fields.password ?? 'none')) return wrong('its password is empty or encrypted')
     const entries = (seed.isUser ? userEntries : policyEntries)(seed, matching)
     const [problem] = parseDefinitions({ ...entries, vhosts: matching.map((name) => ({ name })) }).problems
-    return problem === undefined ? entries : `of a problem in ${problem}`
+    return problem === undefined ? entries : wrong(`of a problem in ${problem}`)
   } catch (error) {
-    if (error instanceof Refusal) return `of its vhost_pattern: ${error.why}`
+    if (error instanceof Refusal) return wrong(`of its vhost_pattern: ${error.why}`)
     throw error
   }
 }

@@ -9,18 +9,18 @@ import { RABBITMQ_CONF } from '../../platform/config/rabbitmq-conf.ts'
 import { addBitnamiKeys, takeBitnamiLogin } from './bitnami.ts'
 import { hasDefaultUser, mayAdmitGuest } from './defined.ts'
 import { COOKIE_ARGUMENT } from './erlang.ts'
-import { DOCKER_MOUNTS_FOLDERS, filesIn, isEmptyFolder, read } from './files.ts'
-import { confForListener } from './for-listener.ts'
+import { DOCKER_MOUNTS_FOLDERS, filesMatching, isEmptyFolder, read } from './files.ts'
+import { confForListener, hasPlainManagementPort } from './for-listener.ts'
 import { KEYS } from './keys.ts'
+import { readPlugins } from './plugins.ts'
 import { takePrometheus } from './prometheus.ts'
-import { isPresent, type Note, pathOf, readSettings, type Setting, type Settings } from './read.ts'
+import { type Note, readSettings, type Setting, type Settings } from './read.ts'
 import type { Row } from './rows.ts'
 import { VARIABLES } from './variables.ts'
 
-/** scripts/container/bin/rabbitmq-plugins has the same list. */
-const BUILT_IN_PLUGINS = /^rabbitmq_(management(_agent)?|web_dispatch|delayed_message_exchange|prometheus)$/
 /** Kubernetes gives every pod such variables for each service. */
 const SERVICE_LINK = /_SERVICE_(HOST|PORT)|_PORT_\d+_TCP|^RABBITMQ_PORT$/
+const OF_MANAGEMENT_TLS = /^management\.(listeners\.)?ssl\./
 /** With these, RabbitMQ makes no default user. With `management.load_definitions`, it does. */
 const REPLACING_DEFAULT_USER = ['load_definitions', 'definitions.local.path']
 
@@ -46,17 +46,21 @@ export function takeRabbitSettings(
   for (const [key, setting] of settings) honour(key, setting, settings, env, note)
   takeBitnamiLogin(env, hasOwnLogin, note)
   const conf = confForListener(settings, env, note)
+  const plugins = readPlugins(env, folder, note)
+  if (plugins.includes('rabbitmq_message_deduplication')) conf.enablesDeduplication = true
   if (Object.keys(conf).length > 0) env[RABBITMQ_CONF] = JSON.stringify(conf)
 
   const variables = Object.entries(env).flatMap(([key, value]) =>
     key.startsWith('RABBITMQ_') && value && !SERVICE_LINK.test(key) ? { key, value, where: 'the environment' } : [],
   )
-  for (const setting of [...settings.values(), ...variables])
-    if (!isHonoured(setting, env)) note(ignore(setting, settings, env))
-  for (const file of filesIn(folder, '.json'))
+  for (const setting of [...settings.values(), ...variables]) {
+    const text = isHonoured(setting, env) ? null : ignore(setting, settings, env)
+    if (text !== null) note(text)
+  }
+  for (const file of filesMatching(join(folder, '*.json')))
     if (file !== resolve(env.AMQP_DEFINITIONS ?? '') && !isEmptyFolder(file))
       note(`${file} is not loaded; AMQP_DEFINITIONS can name it`)
-  takePrometheus(settings, readPlugins(env, folder, note), env, note)
+  takePrometheus(settings, plugins, env, note)
   return { notes, settings }
 }
 
@@ -88,6 +92,7 @@ function honour(key: string, { value, where }: Setting, settings: Settings, env:
   if (/^default_(user|pass)$/.test(key) && REPLACING_DEFAULT_USER.some((one) => settings.has(one)))
     note(`${where}: as in RabbitMQ, ${key} has no effect, because definitions are loaded`)
   else if (env[name] && env[name] !== value) note(`${where}: ${key} has no effect, because ${name} is set`)
+  else if (value === '') throw new StartError(`${where}: ${key} is empty`)
   else if (value.startsWith('encrypted:')) throw new StartError(`${where}: ${key} is encrypted; set ${name}`)
   else if (key !== 'consumer_timeout' || /^\d{1,9}$/.test(value)) env[name] = value
   else if (/^\d+$/.test(value)) note(`${where}: ${key} is above 11 days, so acks have no time limit`)
@@ -97,41 +102,33 @@ function honour(key: string, { value, where }: Setting, settings: Settings, env:
 /** Whoever honours a setting also says if that fails. */
 function isHonoured({ key, value }: Setting, env: Environment): boolean {
   const row = rowOf(key)
-  if (/^listeners\.tcp\./i.test(key)) return row?.unless?.test(value) === true
-  if (/^management\.ssl\.port$/i.test(key)) return Boolean(env.LISTENER_CERT_FILE)
+  if (/^(management\.)?listeners\.tcp\./.test(key)) return row?.unless?.test(value) === true
+  if (/^management\.(ssl\.port$|listeners\.ssl\.)/.test(key)) return Boolean(env.LISTENER_CERT_FILE)
   return key === COOKIE_ARGUMENT || row?.sort === 'honoured'
 }
 
-/** @returns its note  @throws {StartError} if it is refused */
-function ignore({ key, value, where }: Setting, settings: Settings, env: Environment): string {
+/**
+ * @returns its note; null if `for-listener.ts` has one
+ * @throws {StartError} if it is refused
+ */
+function ignore({ key, value, where }: Setting, settings: Settings, env: Environment): string | null {
   const row = rowOf(key)
   const ignored = `${where}: ${key} has no effect`
   const because = (text: string): string => `${ignored}. ${text.replaceAll('`', '')}`
   if (row === undefined || row.sort === 'harmless' || row.unless?.test(value)) return ignored
   if (row.needsTls && env.LISTENER_CERT_FILE) return ignored
+  // The port with TLS stays closed, and RabbitMQ opens the plain one too.
+  if (OF_MANAGEMENT_TLS.test(key) && !env.LISTENER_CERT_FILE && hasPlainManagementPort(settings))
+    return row.needsTls ? null : ignored
   const hasAlternative = [...settings].some(
     ([name, one]) => row.alternatives?.test(name) && row.unless?.test(one.value),
   )
   if (row.sort === 'lacking' || hasAlternative) return because(row.text)
   if (row.needsTls)
     throw new StartError(`${where}: ${key} allows only TLS; set LISTENER_CERT_FILE and LISTENER_KEY_FILE`)
-  if (key.toLowerCase() === 'loopback_users.guest' && !mayAdmitGuest(env))
+  if (key === 'loopback_users.guest' && !mayAdmitGuest(env))
     return `${where}: because of ${key}, a user called guest cannot log in, not even from loopback`
   throw new StartError(
     `${where}: Compasso does not have ${key}, and ignoring it would open access; remove it to accept that`,
   )
-}
-
-/** @returns those that are enabled by name */
-function readPlugins(env: Environment, folder: string, note: Note): string[] {
-  const file = pathOf(env, 'ENABLED_PLUGINS_FILE', join(folder, 'enabled_plugins'))
-  const lists = {
-    [file]: isPresent(file, note) ? read(file).replace(/%.*/g, '') : '',
-    RABBITMQ_ENABLED_PLUGINS: env.RABBITMQ_ENABLED_PLUGINS ?? '',
-    RABBITMQ_PLUGINS: env.RABBITMQ_PLUGINS ?? '',
-  }
-  for (const [where, list] of Object.entries(lists))
-    for (const name of list.match(/\w+/g) ?? [])
-      if (!BUILT_IN_PLUGINS.test(name)) note(`${where}: Compasso does not have the plug-in ${name}`)
-  return Object.values(lists).flatMap((list) => list.match(/\w+/g) ?? [])
 }

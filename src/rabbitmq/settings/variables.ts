@@ -1,4 +1,4 @@
-/** Sorts the variables of RabbitMQ 4.2, and those of its images. The first row that matches counts. */
+/** Sorts the variables of RabbitMQ 4.4, and those of its images. The first row that matches counts. */
 import { EVERY_ADDRESS, FURTHER_PORT, harmless, honoured, lacking, ONLY_TLS, type Row, refused } from './rows.ts'
 
 const NO = /^(no|false|0)$/i
@@ -30,7 +30,7 @@ export const VARIABLES: readonly Row[] = [
   honoured('RABBITMQ_ENABLED_PLUGINS RABBITMQ_PLUGINS', 'The log names each plug-in that Compasso does not have.'),
   honoured(
     'RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS RABBITMQ_SERVER_ERL_ARGS RABBITMQ_SERVER_START_ARGS',
-    'They may have `-setcookie`, and [Erlang terms](rabbitmq-image.md#erlang-terms).',
+    'They may have `-setcookie`, and [Erlang terms](rabbitmq-image.md#files).',
   ),
   honoured(
     'RABBITMQ_ERLANG_COOKIE RABBITMQ_ERLANG_COOKIE_FILE RABBITMQ_ERL_COOKIE RABBITMQ_ERL_COOKIE_FILE',

@@ -18,9 +18,9 @@ const SECTIONS: readonly [Row['sort'], title: string, introduction: string, colu
 
 export function renderRabbitSettings(): string {
   return page('src/rabbitmq/settings', "RabbitMQ's settings", [
-    wrap(`This page sorts the keys of \`rabbitmq.conf\` and the variables of RabbitMQ 4.2, for a container
+    wrap(`This page sorts the keys of \`rabbitmq.conf\` and the variables of RabbitMQ 3.8 to 4.4, for a container
       [in place of its image](rabbitmq-image.md). \`$name\` stands for one part of a key, and \`*\` for the rest of any
-      name that has no row of its own. The log names every other setting, such as that of another plug-in.`),
+      name that has no row of its own.`),
     ...SECTIONS.flatMap(([sort, title, introduction, column]) => {
       const rows = [...KEYS, ...VARIABLES].filter((row) => row.sort === sort)
       const cells = rows.map(({ names, text }) => [names.map(code).join(', '), text])

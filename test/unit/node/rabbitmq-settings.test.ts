@@ -5,6 +5,7 @@ import { type TestContext, test } from 'node:test'
 import { parseDefinitions } from '../../../src/amqp/listener/definitions/parse.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import { RABBITMQ_CONF } from '../../../src/platform/config/rabbitmq-conf.ts'
+import { refuseMisspelt } from '../../../src/rabbitmq/settings/misspelt.ts'
 import { takeRabbitSettings } from '../../../src/rabbitmq/settings/take.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
@@ -48,7 +49,7 @@ test('whatever has no effect is named, without its value', (t) => {
     enabled_plugins: '[rabbitmq_management,rabbitmq_mqtt].',
   }
   const { notes } = take(t, files, { RABBITMQ_OTHER: 'hush' })
-  assert.match(notes, /loopback.*line 3: ssl_options.*advanced.config: a.b.*OTHER.*definitions.json.*mqtt/s)
+  assert.match(notes, /mqtt.*line 3: ssl_options.*advanced.config: a.b.*OTHER.*definitions.json/s)
   assert.doesNotMatch(notes, /hush|rabbitmq_management/)
   assert.deepEqual(take(t, {}), { notes: '', env: {}, settings: new Map() })
 })
@@ -62,7 +63,7 @@ test('a setting that restricts access, or cannot be read, stops the start', (t) 
   ])
     assert.throws(() => take(t, { 'rabbitmq.conf': line }), /rabbitmq.conf, line 1: /, line)
   assert.throws(() => take(t, { 'rabbitmq.config': '[{rabbit, [{auth_backends, [ldap]}]}].' }), /auth_backends/)
-  assert.throws(() => take(t, { 'rabbitmq.config': '[{rabbit, [{default_pass, <<"x">>}' }), /default_pass/)
+  assert.throws(() => take(t, { 'rabbitmq.config': '[{rabbit, [{default_pass, <<"x">>}' }), /expected Erlang terms/)
   assert.throws(() => take(t, { 'advanced.config': '[{rabbit, [{default_pass, {encrypted, "x"}}]}].' }), /default_pass/)
   assert.throws(() => take(t, { 'advanced.config': '[{rabbit, [{tcp_listeners, [{"::1", 1}]}]}].' }), /open access/)
   assert.throws(() => take(t, { 'advanced.config': '[{rabbit, [{loopback_users, [<<"a">>]}]}].' }), /open access/)
@@ -70,6 +71,120 @@ test('a setting that restricts access, or cannot be read, stops the start', (t) 
   assert.throws(() => take(t, {}, { RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '-rabbit tcp_listeners []' }), /tcp_listeners/)
   assert.throws(() => take(t, { pass: '\n' }, { RABBITMQ_DEFAULT_PASS_FILE: '~/pass' }), /is empty/)
   take(t, { 'rabbitmq.conf': 'listeners.tcp = none' }, { LISTENER_CERT_FILE: 'cert.pem' })
+})
+
+test('a value may come from a file, another key or a variable, and other files may be included', (t) => {
+  const files = {
+    ...conf(
+      'default_pass = $(< secrets/mq )',
+      'default_user = lost',
+      'include more/*.conf',
+      'default_vhost = $(WHERE)',
+    ),
+    'secrets/mq': '\uFEFFhush\r\n',
+    'more/1.conf': "default_user = '''\nit's#1\n''' # why\ndefault_permissions.read = ^$(default_vhost)\\.",
+    'conf.d/1.conf': "default_users.App.password = a\ndefault_users.app.password = b\ndefault_users.app.read = ''",
+  }
+  const { env } = take(t, files, { WHERE: 'shop' })
+  assert.deepEqual([env.RABBITMQ_DEFAULT_USER, env.RABBITMQ_DEFAULT_PASS], ["it's#1", 'hush'])
+  const { permissions, entries } = loadConfig(env).amqpDefaults.conf!
+  assert.deepEqual(permissions, { read: '^shop\\.' })
+  assert.deepEqual(
+    entries!.users.map(({ name, password }) => `${name}:${password}`),
+    ['App:a', 'app:b'],
+  )
+  assert.equal(entries!.permissions.at(-1)!.read, '')
+})
+
+test('what cannot be resolved stops the start, and no message quotes a secret', (t) => {
+  for (const [line, message] of [
+    ['default_users.app.password = hush$(SECRET)', /\$\(SECRET\), which is neither a key nor a variable/],
+    ['default_permissions.read = ^$(EMPTY).*', /\$\(EMPTY\), which is empty/],
+    ['default_pass = a$(hush)', /a name in/],
+    ['cluster_name = $(constructor)', /neither a key/],
+    ['cluster_name = $(LOOP)', /refers to itself/],
+    ['default_pass = $(<none)', /none cannot be read/],
+    ['default_pass = $(<empty)', /default_pass is empty/],
+    ["default_pass = ''", /default_pass is empty/],
+    ["default_pass = 'hush' 1", /only a comment may follow/],
+    ['include rabbitmq.conf', /includes itself/],
+    ['include none.conf', /does not exist/],
+    ['default_users.app.password = encrypted:hush', /empty or encrypted/],
+    ['default_users.app.password = hush\ndefault_users.app.read = (', /cannot be defined/],
+    ['prometheus.authentication.enabled = yes', /true or false/],
+    ['loopback_users = guest', /open access/],
+  ] as const) {
+    const start = () =>
+      take(t, { ...conf("motd_file = '''a\nb'''", line), empty: '\n' }, { EMPTY: '', LOOP: '$(LOOP)' })
+    assert.throws(start, message, line)
+    assert.throws(start, ({ message: text }: Error) => /conf, line 3: /.test(text) && !text.includes('hush'), line)
+  }
+})
+
+test('every slip in a key that restricts access or forms a cluster stops the start', (t) => {
+  const keys = `default_user default_pass default_permissions.read default_users.$.password default_users.$.write
+    load_definitions definitions.local.path loopback_users.$ auth_backends.$ auth_mechanisms.$ listeners.tcp
+    ssl_options.fail_if_no_peer_cert management.ssl.port management.tcp.ip management.disable_basic_auth
+    prometheus.authentication.enabled prometheus.tcp.ip cluster_formation.peer_discovery_backend
+    cluster_formation.classic_config.nodes.$`
+  for (const key of keys.split(/\s+/))
+    for (const { 0: letter, index } of key.matchAll(/[a-z_]/g))
+      for (const instead of ['', 'x', letter + letter, letter === '_' ? '-' : letter.toUpperCase()]) {
+        const slip = (key.slice(0, index) + instead + key.slice(index + 1)).replace('$', 'a')
+        assert.throws(() => refuseMisspelt({ key: slip, value: '', where: 'here' }), /RabbitMQ has no key/, slip)
+      }
+  assert.throws(() => take(t, conf('loopback_user.shop = true')), /line 1: RabbitMQ has no key loopback_user.shop/)
+  assert.match(take(t, conf('hartbeat = 5', 'mqtt.default_user = a')).notes, /hartbeat has no effect\n.*plug-in/)
+})
+
+test("RabbitMQ 4.4's lists of ports count, and TLS beside a plain management port stops nothing", (t) => {
+  const portsOf = (...lines: string[]): string =>
+    String(loadConfig(take(t, conf(...lines)).env).amqpDefaults.conf?.ports)
+  const tls = ['management.ssl.port = 15671', 'management.ssl.ip = 10.0.0.1']
+  assert.equal(portsOf('management.listeners.tcp.1 = 80', 'management.listeners.ssl.1 = 443'), 'http,80')
+  assert.equal(portsOf('management.tcp.port = 80', ...tls), 'http,80')
+  assert.match(take(t, conf('management.tcp.port = 15672', tls[0]!)).notes, /^.*no TLS without LISTENER_CERT_FILE$/)
+  assert.throws(() => portsOf('management.listeners.ssl.1 = 443'), /allows only TLS/)
+  assert.throws(() => portsOf('management.listeners.tcp.1 = 127.0.0.1:80'), /open access/)
+  assert.throws(() => portsOf('http_dispatch.auth_backends.1 = ldap'), /open access/)
+  const onlyLocal = conf('listeners.tcp = none', 'listeners.ssl.1 = 127.0.0.1:5671')
+  assert.throws(() => take(t, onlyLocal, { LISTENER_CERT_FILE: 'cert.pem' }), /names one address/)
+  const metricsPort = (value: string) => take(t, conf(`prometheus.listeners.tcp.1 = ${value}`)).env.AMQP_PROMETHEUS_PORT
+  assert.deepEqual([':::9419', '127.0.0.1:9419'].map(metricsPort), ['9419', 'off'])
+})
+
+test('the files count that RabbitMQ reads, in its order', (t) => {
+  const userOf = (files: Record<string, string>, given = {}) => take(t, files, given).env.RABBITMQ_DEFAULT_USER
+  const old = { 'rabbitmq.config': '[{rabbit, [{default_user, <<"old">>}]}].' }
+  assert.equal(userOf({ ...old, 'conf.d/1.conf': 'default_user = lost' }), 'old')
+  assert.match(take(t, { ...old, ...conf('heartbeat = 5') }).notes, /rabbitmq.conf has no effect beside/)
+  assert.throws(() => userOf({ ...old, ...conf('default_user = new') }), /keep one of them/)
+  const more = { 'more/1.conf': 'default_user = a', 'more/2.cfg': 'default_user = b' }
+  for (const [pattern, user] of Object.entries({ more: 'b', 'more/*.conf': 'a', 'more/2.cfg': 'b' }))
+    assert.equal(userOf(more, { RABBITMQ_CONFIG_FILES: `~/${pattern}` }), user)
+  for (const script of [
+    '. /etc/mq.sh',
+    '[ -e /a ] && source /a',
+    'SERVER_START_ARGS="$(cat /a)"',
+    'SERVER_ERL_ARGS=$MORE',
+  ])
+    assert.throws(() => userOf({ 'rabbitmq-env.conf': script }, { MORE: '-rabbit default_user a' }), /restrict access/)
+  assert.equal(userOf({ 'rabbitmq-env.conf': 'RABBITMQ_DEFAULT_USER=a\nDEFAULT_USER=lost' }), 'a')
+})
+
+test('Erlang terms mean what they mean to Erlang, and a list replaces that of rabbitmq.conf', (t) => {
+  const terms = (text: string, application = 'rabbit') => ({ 'advanced.config': `[{${application}, [${text}]}].` })
+  const passwordOf = (term: string) => take(t, terms(`{default_pass, ${term}}`)).env.RABBITMQ_DEFAULT_PASS
+  assert.equal(passwordOf(String.raw`<<"a\s\x41\101\.\\" "b", 99, $d, 16#65>>`), 'a AA.\\bcde')
+  assert.throws(() => passwordOf('Secret'), /expected Erlang terms/)
+  assert.throws(() => passwordOf('<<>>'), /is empty/)
+  const both = conf('auth_backends.1 = ldap', 'auth_backends.2 = internal')
+  assert.throws(() => take(t, { ...both, ...terms('{auth_backends, [ldap]}') }), /open access/)
+  assert.throws(() => take(t, terms('{disable_basic_auth, true}', 'rabbitmq_management')), /open access/)
+  assert.deepEqual(take(t, terms('{load_definitions, none}', 'rabbitmq_management')).env, {})
+  const metrics = terms('{authentication, [{enabled, true}]}', 'rabbitmq_prometheus')
+  assert.equal(take(t, metrics).env.AMQP_PROMETHEUS_ACCESS, 'login')
+  assert.throws(() => take(t, {}, { RABBITMQ_SERVER_START_ARGS: '-config /etc/more' }), /restrict access/)
 })
 
 test('a guest who is kept to loopback stops the start only if that user could log in', (t) => {
@@ -195,7 +310,7 @@ test('default users and policies reach the virtual hosts that they match, and no
     ...conf(
       ...['default_users.Ana\\.B.password = hush', 'default_users.Ana\\.B.vhost_pattern = ^sh'],
       ...['default_policies.operator.a.message_ttl = 1h30m', 'default_policies.operator.a.queue_pattern = ^q'],
-      ...['default_users.bad.password = hush', 'default_users.bad.read = (', 'default_policies.operator.b.expires = x'],
+      ...['default_users.bad.tags = monitoring', 'default_policies.operator.b.expires = x'],
     ),
     'old/server-1/cluster.json': '{"cluster":"abc-r17"}',
     'new/server-1/cluster.json': '{"cluster":"abc-r18"}',
@@ -235,6 +350,17 @@ test('the names of queues are open to a scrape only if the settings ask for the 
   for (const line of ['prometheus.tcp.ip = 127.0.0.1', 'prometheus.tcp.listener = none'])
     assert.equal(take(t, conf(line, 'prometheus.tcp.port = 9419')).env.AMQP_PROMETHEUS_PORT, 'off')
   assert.match(take(t, conf('prometheus.tcp.port = 99999')).notes, /is not a port/)
+})
+
+test('the listener learns whether the plug-in for deduplication is enabled, and the variable replaces the file', (t) => {
+  const isEnabled = (enabled_plugins: string, given = {}): boolean =>
+    loadConfig(take(t, { enabled_plugins }, given).env).amqpDefaults.conf?.enablesDeduplication === true
+  const list = "[rabbitmq_management,\r\n 'rabbitmq_message_deduplication']."
+  assert.equal(isEnabled(list), true)
+  assert.equal(isEnabled('% [rabbitmq_message_deduplication].'), false)
+  assert.equal(isEnabled(list, { RABBITMQ_ENABLED_PLUGINS: 'rabbitmq_management' }), false)
+  assert.equal(isEnabled('', { RABBITMQ_PLUGINS: 'rabbitmq_top, rabbitmq_message_deduplication' }), true)
+  assert.throws(() => isEnabled('[rabbitmq_top\n# rabbitmq_prometheus\n].'), /enabled_plugins: expected a list/)
 })
 
 test("Bitnami's login counts unless it is evidently an application's, or another one is given", (t) => {
