@@ -5,7 +5,7 @@
  */
 import { type ParsedLine, SKIPPED } from '../../src/core/records/lines.ts'
 import type { Ordering } from '../../src/core/writes/ordering.ts'
-import { firstLevelOf, inCluster } from '../../src/protocol/levels.ts'
+import { firstLevelOf, inCluster, LEVELS } from '../../src/protocol/levels.ts'
 import { type Origin, readOrigin } from '../../src/protocol/replica.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { type Own, type Proposal, policyOf, type RetentionPolicy, type Subject } from '../../src/protocol/storage.ts'
@@ -42,6 +42,8 @@ const ENDS_LEVEL = 17
 export type Proposed = Proposal & {
   n: number
   rules: RuleBook
+  /** Whether K33 is in force. */
+  trims: boolean
   /** Whether K20 and the later ones have held from the cluster's beginning. */
   endsRefusals: boolean
   channels: ReadonlySet<string>
@@ -219,6 +221,7 @@ export class History {
     this.cuts.set(proposal.cut, {
       ...proposal,
       ...facts,
+      trims: this.state.level >= LEVELS.removals,
       endsRefusals: firstLevelOf(this.#cluster.check.identity()) >= ENDS_LEVEL,
       channels: new Set(this.state.channels.toJSON()),
       aheadMs: this.#aheadMs,

@@ -6,6 +6,7 @@ import type { Cluster } from '../cluster/types.ts'
 import { largeIn } from '../queues/uploads.ts'
 import { countFault } from '../world.ts'
 import type { Entry, Erased, Proposed } from './history.ts'
+import type { MayGo } from './results.ts'
 import { names } from './subjects.ts'
 
 /** What must happen in a thousand seeds with large values and compactions. */
@@ -19,8 +20,8 @@ export const PIECE_CASES: readonly string[] = [
 /** The positions of the lines that are no longer needed, each with that of its compaction, and of those in no file. */
 type Removed = { expired: Map<number, number>; missing: Set<number> }
 
-/** The lines that the erasures of a compaction may remove, and the messages that they have found. */
-type Erasing = { mayGo: ReadonlySet<Entry>; named: ReadonlySet<Entry>; wereMissing: ReadonlySet<number> }
+/** What the erasures of a compaction may remove, and the messages that they have found. */
+type Erasing = { mayGo: MayGo; named: ReadonlySet<Entry>; wereMissing: ReadonlySet<number> }
 
 export const isOfUpload = ({ line }: Entry): boolean => line.log === PIECES_LOG
 
@@ -95,7 +96,7 @@ export class PieceRemovals {
     for (const entry of entries)
       for (const { began, job = 0 } of entry.line.skipped === null ? largeIn(entry.line) : []) {
         const { n } = entry.line
-        if (mayGo.has(entry)) this.#doubtful.add(began)
+        if (mayGo(entry, job)) this.#doubtful.add(began)
         if (named.has(entries[job - 1]!)) (wereMissing.has(job) ? this.#doubtful : this.#erased).add(began)
         if (missing.has(n) || this.#erased.has(began) || (expired.has(n) && !cut.needed.has(n))) kept.delete(began)
         else kept.add(began)

@@ -4,7 +4,7 @@
  * without a reader being told (K7).
  */
 
-import { REFUSALS, SKIPPED, spans } from '../../src/core/records/lines.ts'
+import { parseLine, REFUSALS, SKIPPED, spans } from '../../src/core/records/lines.ts'
 import type { RetentionPolicy } from '../../src/protocol/storage.ts'
 import { NO_CHANNEL, REFUSED } from '../../src/store/compaction/expiry.ts'
 import { archivedOf, type Manifest } from '../../src/store/compaction/manifest.ts'
@@ -15,7 +15,7 @@ import { countFault } from '../world.ts'
 import { type Entry, fallbackOfFile, isRuled, type Proposed, ruleOfChannel } from './history.ts'
 import { isOfUpload, PieceRemovals, weightsOf } from './pieces.ts'
 import { SKEW_MS } from './plan.ts'
-import { doubtfulResults, unclaimedResults } from './results.ts'
+import { doubtfulResults, type MayGo, unclaimedResults } from './results.ts'
 import { hasResults, isByUser, jobsIn, linesOf } from './subjects.ts'
 import { textsOf } from './traces.ts'
 
@@ -44,6 +44,8 @@ export class Removals {
   readonly #floors = new Map<string, number>()
   /** The lines of the erasures that earlier compactions have completed. */
   readonly #erased = new Set<Entry>()
+  /** K33: the lines that have lost jobs, as the files have them now. */
+  readonly #trimmed = new Map<Entry, Entry>()
   readonly #cluster: Cluster
   readonly #pieces: PieceRemovals
   #previous: Manifest | null = null
@@ -64,19 +66,26 @@ export class Removals {
     const erasures = cut.erasures.map((erasure) => ({ erasure, ...linesOf(erasure, entries) }))
     const mustGo = new Set(erasures.flatMap(({ named }) => named))
     // K13: a user removes no line that also tells of somebody else's job.
-    for (const one of erasures.filter(({ erasure }) => isByUser(erasure)))
+    for (const one of erasures.filter(({ erasure }) => isByUser(erasure) && !cut.trims))
       one.related = one.related.filter((entry) => jobsIn(entry).every((job) => mustGo.has(entries[job - 1]!)))
     const isGone = (job: number): boolean => this.missing.has(job) || (this.expired.has(job) && !cut.needed.has(job))
     const past = { cut, previous: this.#previous, entries, isGone }
     this.#previous = manifest
-    const erased = new Set(
-      erasures.flatMap(({ erasure, named, related }) => [
-        ...named,
-        ...related,
-        ...doubtfulResults(erasure, past),
-        ...unclaimedResults(erasure, past, this.lost, mustGo),
-      ]),
-    )
+    const doubts = erasures.flatMap(({ erasure }) => [
+      doubtfulResults(erasure, past),
+      unclaimedResults(erasure, past, this.lost, mustGo),
+    ])
+    const isDoubtful: MayGo = (entry, job) => doubts.some((doubt) => doubt(entry, job))
+    const mayLose: MayGo = (entry, job) => cut.trims && (mustGo.has(entries[job - 1]!) || isDoubtful(entry, job))
+    const repeats = new Set([...mustGo].map(({ line }) => line.id))
+    const related = erasures.flatMap((one) => one.related)
+    const doubtful = entries.filter((entry) => jobsIn(entry).some((job) => isDoubtful(entry, job)))
+    // K33: a line goes only with the last of its jobs.
+    const goesWhole = (entry: Entry): boolean =>
+      !cut.trims ||
+      (entry.file === SKIPPED && repeats.has(entry.line.id)) ||
+      this.#jobsLeftIn(entry).every((job) => mayLose(entry, job))
+    const erased = new Set([...mustGo, ...[...related, ...doubtful].filter(goesWhole)])
     // Routes, and the previews of large values that were skipped.
     const untold = entries.filter(
       ({ line }) =>
@@ -101,7 +110,7 @@ export class Removals {
     for (const [file, its] of byFile) {
       const { from, floors: stated } = archivedOf(manifest, file)
       const floors = new Map(stated)
-      const archived = this.#archived(file, entries, manifest, pieces)
+      const archived = this.#archived(file, entries, manifest, pieces, mayLose)
       const sizes = new Map<string | null, number>()
       const resize = (entry: Entry, sign: number): void => {
         for (const key of new Set([null, ownerOf(entry)]))
@@ -151,7 +160,11 @@ export class Removals {
           check.fail(`K7: the floor ${n} of ${owner} in cut ${cut.cut} is none of its messages`)
     }
 
-    this.#pieces.check(cut, entries, manifest, { mayGo: erased, named: mustGo, wereMissing })
+    this.#pieces.check(cut, entries, manifest, {
+      mayGo: (entry, job) => erased.has(entry) || mayLose(entry, job),
+      named: mustGo,
+      wereMissing,
+    })
     if (erasures.length > 0 && !manifest.isErased) countFault(world, 'erasure in several cuts')
     for (const { erasure, named, related } of manifest.isErased ? erasures : []) {
       const values = named.flatMap(({ line }) => (line.skipped === null ? largeIn(line) : []))
@@ -182,16 +195,25 @@ export class Removals {
       // A user cannot prove to own a job whose message is gone. The receipt counts its result.
       const isProven = (entry: Entry): boolean =>
         !isByUser(erasure) || !jobsIn(entry).some((job) => wereMissing.has(job))
-      if (kept === 0 && results.some((entry) => !this.missing.has(entry.line.n)))
+      const isLeft = (entry: Entry): boolean =>
+        !this.missing.has(entry.line.n) &&
+        (!this.#trimmed.has(entry) || this.#jobsLeftIn(entry).some((job) => named.includes(entries[job - 1]!)))
+      if (kept === 0 && results.some(isLeft))
         check.fail(`K8: erasure ${erasure.n} has left a result, and its receipt does not say so`)
-      for (const entry of [...named, ...[...telling, ...results].filter(isProven)])
+      for (const entry of [...named, ...[...telling, ...results].filter(isProven).filter(isLeft)])
         if (!this.missing.has(entry.line.n)) fail('K8', entry, 'is left of an erasure')
     }
     if (manifest.isErased) for (const entry of erased) this.#erased.add(entry)
   }
 
   /** K1: the positions of the lines in a file's segments, which must be those of the history, in their order. */
-  #archived(file: string, entries: readonly Entry[], manifest: Manifest, pieces: ReadonlyMap<string, Buffer>) {
+  #archived(
+    file: string,
+    entries: readonly Entry[],
+    manifest: Manifest,
+    pieces: ReadonlyMap<string, Buffer>,
+    mayLose: MayGo,
+  ): Set<number> {
     const { check } = this.#cluster
     const { from, pieces: named } = archivedOf(manifest, file)
     const found = new Set<number>()
@@ -202,14 +224,35 @@ export class Removals {
         const n = Number.parseInt(bytes.toString('latin1', start + 5, start + 20), 10)
         const entry = entries[n - 1]
         const isPlaced = n > last && n <= from && (start > 0 || n === piece.first)
-        if (!isPlaced || entry?.file !== file || entry.bytes.compare(bytes, start, end) !== 0)
-          check.fail(`K1: ${piece.name} has a wrong line at byte ${start}`)
+        if (!isPlaced || entry?.file !== file) check.fail(`K1: ${piece.name} has a wrong line at byte ${start}`)
+        else if ((this.#trimmed.get(entry) ?? entry).bytes.compare(bytes, start, end) !== 0)
+          this.#checkTrimmed(entry, bytes.subarray(start, end), mayLose)
         found.add(n)
         last = n
       }
       if (last !== piece.last || bytes.at(-1) !== 10) check.fail(`K1: ${piece.name} does not end with its last line`)
     }
     return found
+  }
+
+  #jobsLeftIn(entry: Entry): number[] {
+    return jobsIn(this.#trimmed.get(entry) ?? entry)
+  }
+
+  /** K33: a line with other bytes must be the same but for jobs that an erasure may remove. */
+  #checkTrimmed(entry: Entry, bytes: Buffer, mayLose: MayGo): void {
+    const { check, world } = this.#cluster
+    const trimmed = { ...entry, bytes, line: parseLine(bytes.toString(), entry.file) ?? entry.line }
+    const gone = this.#jobsLeftIn(entry).filter((job) => !jobsIn(trimmed).includes(job))
+    const expected = JSON.parse((this.#trimmed.get(entry) ?? entry).bytes.toString())
+    for (const list of ['done', 'failed', 'released', 'jobs', 'progress', 'parked', 'diverged', 'postponed'])
+      expected[list] &&= expected[list].filter((one: number | { n: number }) => !gone.includes(Object(one).n ?? one))
+    if (gone.length === 0 || `${JSON.stringify(expected)}\n` !== bytes.toString())
+      check.fail(`K1: line ${entry.line.n} of ${entry.file} has other bytes`)
+    const spared = gone.find((job) => !mayLose(entry, job))
+    if (spared !== undefined) check.fail(`K33: line ${entry.line.n} has lost job ${spared}, which no erasure names`)
+    countFault(world, 'line trimmed')
+    this.#trimmed.set(entry, trimmed)
   }
 
   /** @param sizes the bytes of the lines that are left in the file, by channel; `null` for all */

@@ -3,17 +3,20 @@
 import { hashOf } from '../../src/protocol/hash.ts'
 import type { Manifest } from '../../src/store/compaction/manifest.ts'
 import type { Entry, Erased, Proposed } from './history.ts'
-import { hasResults, isByUser, jobsIn } from './subjects.ts'
+import { hasResults, isByUser } from './subjects.ts'
 
 /** A manifest tells names apart only by so many bits. */
 const BITS = 1024
 
 export type Past = { cut: Proposed; previous: Manifest | null; entries: readonly Entry[]; isGone(job: number): boolean }
 
-/** The lines that finish a job whose message is gone, and may have been the subject's. Users remove none (K13). */
-export function doubtfulResults(erasure: Erased, { previous, entries, isGone }: Past): Entry[] {
+/** Whether what a line says of one of its jobs may go. */
+export type MayGo = (entry: Entry, job: number) => boolean
+
+/** The results of a job whose message is gone, and may have been the subject's. Users remove none (K13). */
+export function doubtfulResults(erasure: Erased, { previous, entries, isGone }: Past): MayGo {
   const { subject, upTo } = erasure
-  if (isByUser(erasure) || (subject.kind !== 'user' && subject.kind !== 'key')) return []
+  if (isByUser(erasure) || (subject.kind !== 'user' && subject.kind !== 'key')) return () => false
   const isAlike = (user: unknown): boolean =>
     subject.kind === 'user' && typeof user === 'string' && hashOf(user) % BITS === hashOf(subject.user) % BITS
   const channels = new Set(entries.flatMap(({ line, channel }) => (isAlike(line.body.user) ? [channel] : [])))
@@ -24,12 +27,8 @@ export function doubtfulResults(erasure: Erased, { previous, entries, isGone }: 
   }
   // A user has erased these messages, though their lines may still await the room for a rewrite.
   const erased = new Set(subject.kind === 'key' ? previous?.shared?.map(([, job]) => job) : [])
-  return entries.filter(
-    (entry) =>
-      entry.line.n <= upTo &&
-      hasResults(entry) &&
-      jobsIn(entry).some((job) => (isGone(job) || erased.has(job)) && mayOwn(entry.channel, job)),
-  )
+  return (entry, job) =>
+    entry.line.n <= upTo && hasResults(entry) && (isGone(job) || erased.has(job)) && mayOwn(entry.channel, job)
 }
 
 /**
@@ -43,19 +42,17 @@ export function unclaimedResults(
   { entries, isGone }: Past,
   lostBy: ReadonlyMap<number, number>,
   mustGo: ReadonlySet<Entry>,
-): Entry[] {
-  if (isByUser(erasure) || !['user', 'key', 'channel'].includes(erasure.subject.kind)) return []
+): MayGo {
+  if (isByUser(erasure) || !['user', 'key', 'channel'].includes(erasure.subject.kind)) return () => false
   const losses = [...lostBy].filter(([n]) => entries[n - 1]?.file === 'queues')
   const isDeleted = ({ n, body }: Entry['line']): boolean =>
     entries
       .slice(n)
       .some(({ file, line }) => file === 'queues' && line.body.op === 'delete' && line.body.queue === body.queue)
-  return entries.filter(
-    (entry) =>
-      losses.some(([lost, by]) => lost < entry.line.n && entry.line.n < by) &&
-      entry.line.n <= erasure.upTo &&
-      hasResults(entry) &&
-      jobsIn(entry).some((job) => isGone(job) || mustGo.has(entries[job - 1]!)) &&
-      isDeleted(entry.line),
-  )
+  return (entry, job) =>
+    losses.some(([lost, by]) => lost < entry.line.n && entry.line.n < by) &&
+    entry.line.n <= erasure.upTo &&
+    hasResults(entry) &&
+    (isGone(job) || mustGo.has(entries[job - 1]!)) &&
+    isDeleted(entry.line)
 }

@@ -28,6 +28,8 @@ export const LEVELS = {
    * of version 0.6.0 share this level, so it may change until that version is released.
    */
   conversions: 19,
+  /** An erasure leaves the other jobs of a line, and a deleted queue leaves nothing to a later one with its name. */
+  removals: 19,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

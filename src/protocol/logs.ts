@@ -68,6 +68,8 @@ export type PieceLines = {
 export type JobLines = {
   /** The fields that name jobs. Each is a list of positions, or of maps that begin with `{"n":`. */
   lists: readonly string[]
+  /** Further lists of such maps, which say more of jobs that `lists` name. */
+  notes: readonly string[]
   /** The field that says what a line does. */
   kind: string
   /** The field that names the queue. Only the line that makes a queue says which channel it reads. */

@@ -188,7 +188,14 @@ export type EraseRequest = Subject & { preview?: boolean; files_only?: boolean }
 export type Coverage = { notCovered: string[]; logsTexts: boolean }
 
 /** `subject` is spelt as in the files. `queues` are removed with their channel. */
-export type ErasePreview = Preview & Coverage & { subject: Subject; queues: string[]; found?: FoundMessage }
+export type ErasePreview = Preview &
+  Coverage & {
+    subject: Subject
+    queues: string[]
+    found?: FoundMessage
+    /** How many jobs would lose their results too, because their expired messages may have been the subject's. */
+    unclaimed?: number
+  }
 
 /** What tells a message from others, without its text. */
 export type FoundMessage = { time: number; user?: string; channel?: string; src?: string; dst?: string }

@@ -95,6 +95,7 @@ async function preview(host: StorageHost, sent: Subject, signal: AbortSignal): P
     subject: subject.kind === 'message' ? sent : subject,
     ...(message !== null && { found: message.found }),
     lines,
+    ...(summary.unclaimed > 0 && { unclaimed: summary.unclaimed }),
     bytes: Math.max(0, summary.freed - expired),
     roomBytes: summary.room,
     freeBytes: await snapshots.free(),

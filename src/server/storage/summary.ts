@@ -6,7 +6,7 @@ import { ALL } from '../../store/compaction/expiry.ts'
 import type { ChannelSummary } from '../../store/compaction/manifest.ts'
 import type { Survey } from '../../store/compaction/survey.ts'
 
-export type SurveySummary = Pick<Survey, 'erasures' | 'freed' | 'room' | 'held'> & {
+export type SurveySummary = Pick<Survey, 'erasures' | 'unclaimed' | 'freed' | 'room' | 'held'> & {
   files: Map<string, { lines: number; oldest: Oldest | null }>
   /** What would stay of the named channels and of the largest others, and how many channels are left out. */
   channels: Map<string, ChannelSummary>
@@ -15,9 +15,13 @@ export type SurveySummary = Pick<Survey, 'erasures' | 'freed' | 'room' | 'held'>
   goes: Amount
 }
 
-export function summarise({ files, erasures, freed, room, held }: Survey, named: ReadonlySet<string>): SurveySummary {
+export function summarise(
+  { files, erasures, unclaimed, freed, room, held }: Survey,
+  named: ReadonlySet<string>,
+): SurveySummary {
   const summary: SurveySummary = {
     erasures,
+    unclaimed,
     freed,
     room,
     held,

@@ -16,6 +16,7 @@ const OPS_WITH_RESULTS = new Set<unknown>(['finish', 'signal', 'wait', 'run', 'a
 /** How to tell which jobs and which queue a line of `queues.jsonl` is about. */
 export const JOB_LINES: JobLines = {
   lists: ['done', 'failed', 'released', 'jobs', 'progress'],
+  notes: ['parked', 'diverged', 'postponed'],
   kind: 'op',
   queue: 'queue',
   channelOfNew: ({ op, queue, channel }) => (op === 'set' ? String(channel ?? queue) : null),

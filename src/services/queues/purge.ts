@@ -23,9 +23,8 @@ import { DEAD, LEASED, type Queue, type QueueEvent, type QueueState, type Queues
 
 /**
  * @contract queue.purge
- * This includes the jobs of a backlog that are only in the files. For a purged job, `queue.job` answers `dropped`, or
- * `not_found` if anything has been erased since the job was added. A purge also drops the jobs that a listener has
- * [taken ahead](amqp.md#messages-that-are-taken-ahead).
+ * This includes the jobs of a backlog that are only in the files. For a purged job, `queue.job` answers `dropped`.
+ * A purge also drops the jobs that a listener has [taken ahead](amqp.md#messages-that-are-taken-ahead).
  */
 export const purge = orderedService({
   name: 'queue.purge',

@@ -37,9 +37,11 @@ export function giveReceipts(
   kept: LinesByErasure,
 ): void {
   for (const erasure of storage.open.filter(({ n }) => lines.has(n))) {
-    const { n, time, kind, byUser } = erasure
+    const { n, time, kind, byUser, takesLines } = erasure
     const receipt = { n, time, kind, cut, lines: lines.get(n)!, clean: [], waiting: [...ranks], forgotten: [] }
-    storage.receipts.push(byUser ? { ...receipt, byUser, kept: kept.get(n) ?? 0 } : receipt)
+    storage.receipts.push(
+      byUser ? { ...receipt, byUser, kept: kept.get(n) ?? 0 } : { ...receipt, ...(takesLines && { takesLines }) },
+    )
     // This server's own files still have the lines, so it must go on hiding them. `lingering` does that.
     if (erasure.subject !== null) storage.lingering.push({ ...erasure, cut })
   }

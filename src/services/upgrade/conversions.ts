@@ -1,4 +1,5 @@
 /** Converts the state when the level rises to one whose rules need what earlier lines did not record. */
+import { LEVELS } from '../../protocol/levels.ts'
 import { declaresChannels, packsJobs } from '../../upgrade/stored-rules.ts'
 import { noteDeclared } from '../declared.ts'
 import { repack } from '../queues/packing/policy.ts'
@@ -9,6 +10,9 @@ export function convertAtRise(state: QueueState & RouteState, now: number): void
   const begins = (rule: (level: number) => boolean): boolean => rule(state.level) && !rule(state.level - 1)
   if (begins(packsJobs)) beginPacking(state, now)
   if (begins(declaresChannels)) for (const { channel } of state.routes.values()) noteDeclared(state, channel)
+  if (state.level === LEVELS.removals)
+    for (const erasure of [...state.storage.open, ...state.storage.receipts])
+      if (!erasure.byUser) erasure.takesLines = true
 }
 
 /** Earlier levels do not record when a job has died, so the dead jobs count as having died now. */

@@ -4,8 +4,9 @@
  * 1. The lines that name the subject in a field that their log declares, and the message at an erased position
  *    (protocol/erasure.ts). A user's own erasure removes only what the user has written with the password (K13).
  * 2. The repeats of an erased message in `skipped.jsonl`, and the line that began the erasure.
- * 3. The lines about jobs, if their queue reads an erased channel or one of their jobs is an erased message. A user's
- *    own erasure leaves a line that also tells of somebody else's job.
+ * 3. The lines about jobs, if their queue reads an erased channel or their jobs are erased messages. A line that also
+ *    tells of other jobs loses only the erased ones (K33). Below the level of that rule, an operator's erasure removes
+ *    such a line, and a user's own leaves it.
  * 4. For an operator, results that may belong to the subject, because their messages have expired and cannot tell,
  *    also if the line that named their queue's channel may be lost too (K32).
  * 5. All pieces that no line or open upload needs, because they do not say whose they are (H4). For an operator, also
@@ -21,6 +22,7 @@ import { type Gap, isInGap } from '../../protocol/losses.ts'
 import { CUTS_LOG, type Erasure } from '../../protocol/storage.ts'
 import type { Line } from './file-access.ts'
 import type { Shared } from './manifest.ts'
+import { withoutJobs } from './trimming.ts'
 
 /** Lines of these files may go because of a line in another file. So they are filtered last, and are removed first. */
 export const dependentLogs = ({ jobs }: LogCatalog): string[] => [jobs.log, SKIPPED]
@@ -78,6 +80,9 @@ const widened = (erasure: Erasure): Erasure[] =>
 
 export const userOf = ({ subject }: Erasure): number => (subject?.kind === 'user' ? hashOf(subject.user) : 0)
 
+const firstCounted = (erasures: readonly Erasure[]): Erasure | undefined =>
+  erasures.find((erasure) => erasure !== PERHAPS) ?? erasures[0]
+
 export class Erasing {
   readonly #catalog: LogCatalog
   readonly #matchesWidely: Matcher
@@ -90,8 +95,11 @@ export class Erasing {
   readonly #ids = new Map<string, Erasure>()
   /** One bit for each position up to `uncertainUpTo`. It is set if the files have a message there that stays. */
   readonly #staying: Uint8Array
+  readonly #trims: boolean
 
-  constructor(catalog: LogCatalog, erasures: readonly Erasure[], jobs: JobFacts) {
+  /** @param trims whether K33 is in force */
+  constructor(catalog: LogCatalog, erasures: readonly Erasure[], jobs: JobFacts, trims: boolean) {
+    this.#trims = trims
     this.#catalog = catalog
     this.#matches = createMatcher(catalog, erasures)
     this.#matchesWidely = createMatcher(catalog, erasures.flatMap(widened))
@@ -124,7 +132,29 @@ export class Erasing {
       this.#staying[Math.floor(n / 8)]! |= 1 << (n % 8)
     if (log === CUTS_LOG) return this.#erasures.find((erasure) => erasure.n === n)
     const repeated = file === SKIPPED && this.#ids.size > 0 ? this.#ids.get(idOf(file, line)) : undefined
-    return repeated ?? (isOfJobs ? this.#ofJobs(line, owner) : undefined)
+    if (repeated !== undefined || !isOfJobs) return repeated
+    if (!this.#trims) return this.#ofWholeLine(line, owner)
+    const ofJobs = this.#jobsOf(line).map((job) => this.#ofJob(line, owner, job))
+    return ofJobs.includes(undefined) ? undefined : firstCounted(ofJobs as Erasure[])
+  }
+
+  /** For a line that `find` has left: the same without its erased jobs. */
+  trim(line: Line, owner: string): Line {
+    if (!this.#trims || line.log !== this.#catalog.jobs.log) return line
+    const erased = new Map<number, Erasure>()
+    for (const job of this.#jobsOf(line)) {
+      const erasure = this.#ofJob(line, owner, job)
+      if (erasure !== undefined) erased.set(job, erasure)
+    }
+    const by = firstCounted([...erased.values()])
+    if (by === undefined) return line
+    return { ...withoutJobs(this.#catalog.jobs, line, new Set(erased.keys())), trimmed: { whole: line, by } }
+  }
+
+  /** The jobs whose results go from a line although nothing shows that they are a subject's. */
+  unclaimedIn(line: Line, owner: string): number[] {
+    if (!this.#hasResults(line)) return []
+    return this.#jobsOf(line).filter((job) => this.#ofJob(line, owner, job) === PERHAPS)
   }
 
   /** Whether a line of an upload that is not kept, or a skipped line of any upload, must go before the receipt. */
@@ -151,19 +181,36 @@ export class Erasing {
       return [...names].flatMap((user) => this.#matchesWidely(file, n, { users: [user] })?.n ?? [])
     }
     if (!this.#hasResults(line)) return []
-    const users = this.sharedIn(line).map(([, , user]) => user)
-    const isOf = (erasure: Erasure): boolean => users.includes(userOf(erasure)) || this.#mayOwn(erasure, line, owner)
+    const users = this.sharedIn(line).flatMap((shared) => (this.staysIn(line, shared) ? shared[2] : []))
+    const isOf = (erasure: Erasure): boolean =>
+      users.includes(userOf(erasure)) || this.#mayOwn(erasure, line, owner, this.#jobsOf(line))
     return this.#erasures.filter((erasure) => erasure.byUser && isOf(erasure)).map((erasure) => erasure.n)
   }
 
   /** The jobs of a line with results that users have erased, now or earlier. */
-  sharedIn(line: Line): Shared[] {
+  sharedIn(given: Line): Shared[] {
+    const line = given.trimmed?.whole ?? given
     if (!this.#hasResults(line)) return []
     const earlier = this.#shared.get(line.n) ?? []
     const isNew = (job: unknown): boolean =>
       !!this.#jobs.get(job)?.byUser && !earlier.some(([, entry]) => entry === job)
-    const jobs = jobsIn(this.#catalog.jobs, line.fields).filter(isNew) as number[]
+    const jobs = this.#jobsOf(line).filter(isNew)
     return [...earlier, ...jobs.map((job): Shared => [line.n, job, userOf(this.#jobs.get(job)!)])]
+  }
+
+  /** Whether a line that stays still has what one of its entries stands for. */
+  staysIn(line: Line, [, job, user]: Shared): boolean {
+    if (!this.#trims) return true
+    return job === 0 ? this.#orderedFor(user, line.n) === undefined : this.#jobsOf(line).includes(job)
+  }
+
+  #jobsOf({ fields }: Line): number[] {
+    return jobsIn(this.#catalog.jobs, fields) as number[]
+  }
+
+  /** An operator's erasure of the user with this hash, if it reaches a position. */
+  #orderedFor(user: number, n: number): Erasure | undefined {
+    return this.#erasures.find((erasure) => !erasure.byUser && user === userOf(erasure) && reaches(erasure, n))
   }
 
   #stays(message: number): boolean {
@@ -174,8 +221,21 @@ export class Erasing {
     return log === this.#catalog.jobs.log && this.#catalog.jobs.hasResults(fields)
   }
 
-  #ofJobs(line: Line, channel: string): Erasure | undefined {
-    const ofJobs = jobsIn(this.#catalog.jobs, line.fields).map((job) => this.#jobs.get(job))
+  /** The erasure that removes what a line says of one job. */
+  #ofJob(line: Line, channel: string, job: number): Erasure | undefined {
+    const found = this.#jobs.get(job)
+    if (found !== undefined || !this.#hasResults(line)) return found
+    const owners = this.#erasures.filter((erasure) => !erasure.byUser && this.#mayOwn(erasure, line, channel, [job]))
+    for (const [, shared, user] of this.#shared.get(line.n) ?? []) {
+      const ofUser = this.#orderedFor(user, shared || line.n)
+      if (ofUser !== undefined && (shared === 0 ? owners.includes(ofUser) : shared === job)) return ofUser
+    }
+    return owners.length > 0 ? PERHAPS : undefined
+  }
+
+  #ofWholeLine(line: Line, channel: string): Erasure | undefined {
+    const jobs = this.#jobsOf(line)
+    const ofJobs = jobs.map((job) => this.#jobs.get(job))
     // K13: a user removes no line that also tells of somebody else's job.
     const found = ofJobs.find((entry) => entry && !entry.byUser) ?? (ofJobs.includes(undefined) ? undefined : ofJobs[0])
     if (found !== undefined || !this.#hasResults(line)) return found
@@ -184,19 +244,19 @@ export class Erasing {
     const ofUser = ordered.find((erasure) =>
       shared.some(([, job, user]) => user === userOf(erasure) && reaches(erasure, job || line.n)),
     )
-    return ofUser ?? (ordered.some((erasure) => this.#mayOwn(erasure, line, channel)) ? PERHAPS : undefined)
+    return ofUser ?? (ordered.some((erasure) => this.#mayOwn(erasure, line, channel, jobs)) ? PERHAPS : undefined)
   }
 
   /** A result can outlive its message. Then it may be of any key of its channel, and of any user who wrote there. */
-  #mayOwn(erasure: Erasure, line: Line, channel: string): boolean {
+  #mayOwn(erasure: Erasure, line: Line, channel: string, jobs: readonly number[]): boolean {
     const { subject } = erasure
     if (!reaches(erasure, line.n)) return false
     const isOfManyJobs = subject?.kind === 'channel' || subject?.kind === 'key' || subject?.kind === 'user'
-    const jobs = jobsIn(this.#catalog.jobs, line.fields) as number[]
     // K32: without its queue's channel, only a job's own message can show that a result is somebody else's.
     if (isOfManyJobs && this.#queued.isChannelUncertain(line)) return !jobs.every((job) => this.#stays(job))
     const gone = jobs.filter((job) => this.#queued.isGone(channel, job))
-    if (subject?.kind === 'key') return subject.channel === channel && (gone.length > 0 || this.#shared.has(line.n))
+    const isLeftOver = this.#shared.get(line.n)?.some(([, job]) => !this.#trims || jobs.includes(job)) === true
+    if (subject?.kind === 'key') return subject.channel === channel && (gone.length > 0 || isLeftOver)
     return subject?.kind === 'user' && gone.some((job) => this.#queued.mayHaveWritten(subject.user, channel, job))
   }
 }

@@ -5,6 +5,7 @@ import { lastPosition, NEWLINE, offsetIn, parseLine, positionAt, type Span, text
 import { BLOCK_BYTES, BlockSums, type Checksummed } from '../../core/records/sums.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { LogCatalog } from '../../protocol/logs.ts'
+import type { Erasure } from '../../protocol/storage.ts'
 
 export type FileAccess = {
   /** The logs that have a live file. */
@@ -88,8 +89,15 @@ export function offsetBefore(access: FileAccess, path: string, bytes: number, n:
 export const endOf = (chunk: Buffer, position: number): number =>
   lastPosition(chunk) <= position ? chunk.length : offsetIn(chunk, position)
 
-/** `log` is the file that the event was meant for, which differs from its own only in `skipped.jsonl`. */
-export type Line = Span & { n: number; time: number; log: string; fields: Data }
+export type Line = Span & {
+  n: number
+  time: number
+  /** The file that the event was meant for, which differs from its own only in `skipped.jsonl`. */
+  log: string
+  fields: Data
+  /** K33: set if the file has the line with more jobs, which this erasure removes. */
+  trimmed?: { whole: Line; by: Erasure }
+}
 
 export function* linesIn(catalog: LogCatalog, file: string, blob: Buffer): Generator<Line> {
   const { messages, channel, mentions, authors } = catalog.of(file)

@@ -8,6 +8,7 @@
 import { lastPosition, positionAt, REFUSALS, SKIPPED } from '../../core/records/lines.ts'
 import { BlockSums } from '../../core/records/sums.ts'
 import { reaches } from '../../protocol/erasure.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { authorIn, channelIn, type LogCatalog } from '../../protocol/logs.ts'
 import { type Gap, isInGap, type Loss } from '../../protocol/losses.ts'
 import { CUTS_LOG, type Erasure, isPinned } from '../../protocol/storage.ts'
@@ -80,6 +81,8 @@ export class LineFilter {
   readonly spans: QueueSpans
   /** How many lines each erasure has in the files. */
   readonly counts = new Map<number, number>()
+  /** The jobs whose results go only because nothing says whose they are. */
+  readonly unclaimed = new Set<number>()
   /** Null without erasures. */
   leftovers: Leftovers | null = null
   readonly authors: Authors
@@ -179,6 +182,11 @@ export class LineFilter {
     return this.#discarded?.has(line.n) ? 'expired' : this.#verdictOfMarks(file, line.n, owner)
   }
 
+  /** The line as a rewrite would store it. */
+  keptOf(line: Line, owner: string, verdict: Verdict): Line {
+    return this.#erasing === null || typeof verdict !== 'string' ? line : this.#erasing.trim(line, owner)
+  }
+
   /** Lets single lines expire. No mark remembers them, so each build must name them again. It serves only one file. */
   discard(file: FilteredLog, positions: ReadonlySet<number>): void {
     this.#discarded = positions
@@ -212,7 +220,8 @@ export class LineFilter {
     for (const chunk of chunksOf(this.#access, path, from, part.bytes, BORROWED))
       for (const line of linesIn(this.catalog, file.log, chunk)) {
         const owner = this.ownerOf(file.log, line)
-        visit(line, owner, this.verdictOf(file, line, owner))
+        const verdict = this.verdictOf(file, line, owner)
+        visit(this.keptOf(line, owner, verdict), owner, verdict)
       }
   }
 
@@ -265,7 +274,7 @@ export class LineFilter {
 
   /** An erasure trusts no summary: it reads every line, except those of uploads. */
   #erase(files: readonly FilteredLog[]): void {
-    const { catalog, erasures, holds, previous, position } = this.#options
+    const { catalog, erasures, holds, previous, position, level } = this.#options
     const floors = new Map(archivedOf(previous, catalog.publications).floors)
     const channels = new Set(this.spans.all.map(([, channel]) => channel))
     const losses = [...this.#damage.earlier, { n: position, gaps: this.#damage.gaps }]
@@ -276,18 +285,23 @@ export class LineFilter {
       mayHaveWritten: (user, channel, n) => this.authors.mayHaveWritten(user, channel, n),
       shared: previous?.shared ?? [],
     }
-    this.#erasing = new Erasing(catalog, erasures, withLosses(facts, catalog, losses, madeAt))
+    this.#erasing = new Erasing(catalog, erasures, withLosses(facts, catalog, losses, madeAt), level >= LEVELS.removals)
     for (const { n } of erasures) this.counts.set(n, 0)
     this.leftovers = new Leftovers(catalog, this.#erasing, erasures, previous)
     for (const file of files)
       for (const filtered of file.parts)
         this.#measure(file, filtered, (line, owner, verdict) => {
-          if (typeof verdict !== 'string' && verdict !== PERHAPS && line.log !== CUTS_LOG)
-            this.counts.set(verdict.n, this.counts.get(verdict.n)! + 1)
+          const whole = line.trimmed?.whole ?? line
+          const erasure = typeof verdict === 'string' ? line.trimmed?.by : verdict
+          if (erasure !== undefined && erasure !== PERHAPS && line.log !== CUTS_LOG)
+            this.counts.set(erasure.n, this.counts.get(erasure.n)! + 1)
+          const unclaimed = erasure === undefined ? [] : this.#erasing!.unclaimedIn(whole, owner)
+          for (const job of unclaimed) this.unclaimed.add(job)
           this.leftovers!.note(file.log, line, owner, typeof verdict !== 'string')
           // The result of an erased job also loses its pieces if its line stays for the sake of other jobs.
-          for (const { began, job } of catalog.of(file.log).largeValues?.(line.fields) ?? [])
-            if (typeof verdict !== 'string' || this.#erasing!.erasesJob(job)) this.uploads.drop(began)
+          for (const { began, job } of catalog.of(file.log).largeValues?.(whole.fields) ?? [])
+            if (typeof verdict !== 'string' || this.#erasing!.erasesJob(job) || unclaimed.includes(job!))
+              this.uploads.drop(began)
           return verdict
         })
   }
@@ -301,8 +315,9 @@ export class LineFilter {
         const owners = filtered.part.owners.filter(({ name }) => names.has(name))
         for (const line of this.#linesBetween(file, filtered, ...spanOf(owners, filtered.part))) {
           const owner = this.ownerOf(file.log, line)
-          if (names.has(owner) && this.verdictOf(file, line, owner) === 'stays')
-            visit(owner, line.n, line.end - line.start + uploads.bytesOf(line.n))
+          if (!names.has(owner) || this.verdictOf(file, line, owner) !== 'stays') continue
+          const { n, start, end } = this.keptOf(line, owner, 'stays')
+          visit(owner, n, end - start + uploads.bytesOf(n))
         }
       },
     })

@@ -32,7 +32,8 @@ export class Leftovers {
 
   note(file: string, line: Line, owner: string, isErased: boolean): void {
     const { n, fields } = line
-    for (const shared of this.#erasing.sharedIn(line)) this.#shared[isErased ? 'going' : 'staying'].push(shared)
+    for (const shared of this.#erasing.sharedIn(line))
+      this.#shared[!isErased && this.#erasing.staysIn(line, shared) ? 'staying' : 'going'].push(shared)
     if (isErased) return
     const spared = this.#byUsers.length === 0 ? [] : this.#erasing.sparedBy(file, line, owner)
     for (const erasure of spared) this.#kept.set(erasure, this.#kept.get(erasure)! + 1)

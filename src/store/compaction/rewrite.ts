@@ -104,7 +104,10 @@ function splitOf(
     for (const line of [
       ...linesIn(filter.catalog, file.log, bytes.subarray(from === 0 ? 0 : bytes.indexOf(NEWLINE) + 1)),
     ].reverse()) {
-      if (stays(filter.verdictOf(file, line, filter.ownerOf(file.log, line)))) left -= line.end - line.start
+      const owner = filter.ownerOf(file.log, line)
+      const verdict = filter.verdictOf(file, line, owner)
+      const kept = filter.keptOf(line, owner, verdict)
+      if (stays(verdict)) left -= kept.end - kept.start
       if (left < 0) return at
       at -= line.end - line.start
     }

@@ -24,6 +24,8 @@ export type Survey = {
   files: Record<string, SurveyedLog>
   /** The number of lines of each erasure. */
   erasures: [n: number, lines: number][]
+  /** How many jobs would lose their results too, because their messages have expired and may have been a subject's. */
+  unclaimed: number
   /** The bytes that would be freed, and those that must be written for that. */
   freed: number
   room: number
@@ -34,7 +36,14 @@ export type Survey = {
 export function survey(access: FileAccess, options: SurveyOptions): Survey {
   const filter = new LineFilter(access, { ...options, ownLogPolicy: null, eager: true })
   const held = filter.expired.get(options.catalog.publications)?.held ?? 0
-  const result: Survey = { files: {}, erasures: [...filter.counts], freed: 0, room: 0, held }
+  const result: Survey = {
+    files: {},
+    erasures: [...filter.counts],
+    unclaimed: filter.unclaimed.size,
+    freed: 0,
+    room: 0,
+    held,
+  }
   for (const { log, parts, floors } of filter.logs.values()) {
     const stays = new Tally(filter.uploads.bytesOf)
     let bytes = 0

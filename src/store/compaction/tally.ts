@@ -24,7 +24,11 @@ export class Tally {
     this.held = held
   }
 
-  add({ n, time, start, end }: Line, name: string, verdict: Verdict): void {
+  add({ n, time, start, end, trimmed }: Line, name: string, verdict: Verdict): void {
+    if (trimmed !== undefined) {
+      this.dead += trimmed.whole.end - trimmed.whole.start - (end - start)
+      this.erased++
+    }
     if (verdict === 'held') this.held++
     else if (verdict !== 'stays') {
       this.dead += end - start

@@ -100,7 +100,7 @@ test('what others have written stays, but neither the next owner of the name nor
   const receipt = () => client.call('erasure', { erasure }, patient)
   await waitFor(async () => (await receipt()).state === 'complete', 'all servers to be clean')
   await check()
-  assert.equal((await receipt()).kept, 3)
+  assert.equal((await receipt()).kept, 2)
   assert.deepEqual(await canRead({ user, token: await logIn(user) }), [false, false])
 })
 

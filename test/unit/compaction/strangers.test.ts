@@ -1,6 +1,7 @@
 /** K13: without the cluster's key, nobody removes the lines of others, shortens their time, or delays an erasure. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { LEVELS } from '../../../src/protocol/levels.ts'
 import { STORAGE_LIMITS } from '../../../src/protocol/storage.ts'
 import { ownLinesOf } from '../../../src/services/claims.ts'
 import { createScheduler, nextTask } from '../../../src/store/compaction/scheduler.ts'
@@ -15,8 +16,8 @@ function claim(add: (log: string, body: Record<string, unknown>) => unknown, use
   add('passwords', { user, hash: 'secret-hash', replaces: 'secret-hash' })
 }
 
-function begin() {
-  const history = new History()
+function begin(level?: number) {
+  const history = new History(level)
   const add = history.add.bind(history)
   const queue = (op: string, fields = {}) => add('queues', { op, queue: 'jobs', now: history.time, ...fields })
   add('channels', { channel: 'jobs' })
@@ -71,8 +72,32 @@ test('a user who has had a password from the first login on leaves no trace', ()
   assert.deepEqual([['maria', 'secret', 'paid'].flatMap(history.traces), kept()], [[], 0])
 })
 
-test("a line with the results of others outlives a user's erasure, but not the operator's", () => {
-  const { history, add, finish, eraseOwn, hasResult, kept } = begin()
+test("a user's erasure takes the user's own result out of a shared line", () => {
+  const { history, add, finish, eraseOwn, kept } = begin()
+  claim(add, 'maria')
+  const [own, other] = [...history.publish('jobs', 1, 'maria'), ...history.publish('jobs', 1, 'shop')]
+  finish([own!, other!])
+  eraseOwn('maria')
+  const { shared } = history.cut()
+  const results = [own, other].map((n) => history.traces(`{"n":${n},"result"`).length)
+  assert.deepEqual([results, kept(), shared], [[0, 1], 0, []])
+})
+
+test("an operator's erasure takes only the result that the last release has left of a user's", () => {
+  const { history, add, finish, eraseOwn } = begin(LEVELS.removals - 1)
+  claim(add, 'maria')
+  const jobs = [...history.publish('jobs', 1, 'maria'), ...history.publish('jobs', 1, 'shop')]
+  finish(jobs)
+  eraseOwn('maria')
+  history.cut()
+  add('_rules', { level: LEVELS.removals })
+  history.event('erase', { kind: 'user', user: 'maria' })
+  const { shared } = history.cut()
+  assert.deepEqual([jobs.map((n) => history.traces(`{"n":${n},"result"`).length), shared], [[0, 1], []])
+})
+
+test("at the last release's level, a shared line outlives a user's erasure, but not the operator's", () => {
+  const { history, add, finish, eraseOwn, hasResult, kept } = begin(LEVELS.removals - 1)
   claim(add, 'maria')
   const line = finish([...history.publish('jobs', 1, 'maria'), ...history.publish('jobs', 1, 'shop')])
   eraseOwn('maria')

@@ -95,7 +95,7 @@ test('the summary of many channels has the largest and the named ones, and count
     }),
   )
   const publications = { bytes: 0, stays, goes: [], floors: [] }
-  const survey = { files: { publications }, erasures: [], freed: 0, room: 0, held: 0 }
+  const survey = { files: { publications }, erasures: [], unclaimed: 0, freed: 0, room: 0, held: 0 }
   const { channels, more, files } = summarise(survey, new Set(['c0', 'c4999', 'empty']))
   assert.deepEqual([channels.size, more], [REPORT_CHANNELS + 1, 5000 - REPORT_CHANNELS - 1])
   assert.deepEqual(

@@ -115,21 +115,22 @@ export async function mergeEvents(
   take: (event: MergedEvent) => Promise<void> | undefined,
   large: 'whole' | 'previews' = 'previews',
 ): Promise<End> {
-  const [current, isRemoved] = await throughSwitches(longest, async (one) => [one, await findRemoved(one)] as const)
+  const [current, remainderOf] = await throughSwitches(longest, async (one) => [one, await findRemoved(one)] as const)
   const { CATALOG } = await import('../../../services/logs.ts')
   const { Pieces, replaceLarge } = await import('./pieces.ts')
   const pieces = large === 'whole' ? new Pieces() : null
   return mergeLines(current, onBytes, ({ text, log, path, number }) => {
-    const event = parseEvent(text)
-    if (event === null) throw damageAt(path, number)
+    const whole = parseEvent(text)
+    if (whole === null) throw damageAt(path, number)
     if (log === SKIPPED || log === PASSWORDS_LOG || log === RULES_LOG) return undefined
-    const isGone = isRemoved(log, event, text)
+    const kept = remainderOf(log, whole, text)
+    const event = kept === null || kept === text ? whole : parseEvent(kept)!
     pieces?.claim(event.uploads)
     if (log === PIECES_LOG) return void pieces?.note(event, text)
-    if (!isGone) keepPayloads(event, text, CATALOG.of(log))
+    if (kept !== null) keepPayloads(event, kept, CATALOG.of(log))
     // This also frees the pieces of a line that is left out.
     replaceLarge(log, event, pieces)
-    if (isGone) return undefined
+    if (kept === null) return undefined
     if (typeof event.id === 'string') event.id = sentId(event.id)
     const { n, ...rest } = event
     // If the event has a field `log`, that one stays.

@@ -3,6 +3,7 @@
  * A compaction removes them later, which never happens while the cluster is stopped.
  */
 
+import { textOf } from '../../../core/records/lines.ts'
 import { BlockSums } from '../../../core/records/sums.ts'
 import { WINDOW_POSITIONS } from '../../../core/writes/window.ts'
 import type { Data } from '../../../protocol/envelope.ts'
@@ -20,12 +21,15 @@ import { readFromGoodCopies } from '../../../store/files/server-folders.ts'
 import { linesIn, parseEvent } from './lines.ts'
 import { copiesOf, Damage, type Longest } from './longest.ts'
 
-/** It must be asked about all lines, in the order of their positions. */
-export type IsRemoved = (log: string, event: Data & { n: number }, text: string) => boolean
+/**
+ * It must be asked about all lines, in the order of their positions.
+ * @returns the line without its erased jobs; null if nothing of it is left
+ */
+export type Remainder = (log: string, event: Data & { n: number }, text: string) => string | null
 
-export async function findRemoved(longest: Longest): Promise<IsRemoved> {
+export async function findRemoved(longest: Longest): Promise<Remainder> {
   const { manifest, files } = longest
-  if (manifest === null && !files.some(({ log }) => log === CUTS_LOG)) return () => false
+  if (manifest === null && !files.some(({ log }) => log === CUTS_LOG)) return (_, __, text) => text
   const app = (await import('../../../services/index.ts')).createApplication()
   const { catalog } = app
   const erasures = await openErasures(app, longest)
@@ -41,18 +45,21 @@ export async function findRemoved(longest: Longest): Promise<IsRemoved> {
   const erasing =
     erasures.length === 0
       ? null
-      : new Erasing(catalog, erasures, withLosses(jobs, catalog, ...(await lossesOf(app, longest))))
+      : new Erasing(catalog, erasures, withLosses(jobs, catalog, ...(await lossesOf(app, longest))), true)
   const spans = new QueueSpans(catalog.jobs, manifest?.queues ?? [])
   return (log, fields, text) => {
     const own = floors.get(log)
-    if (own === undefined) return false
+    if (own === undefined) return text
     const { n } = fields
     const blob = Buffer.from(erasing === null ? '' : `${text}\n`)
     const line = { n, log, fields, time: Number(fields.time), blob, start: 0, end: blob.length }
     if (log === catalog.jobs.log && n > (manifest?.position ?? 0)) spans.note(line)
     const owner =
       log === catalog.jobs.log ? spans.channelOf(line) : log === catalog.publications ? String(fields.channel) : ALL
-    return erasing?.find(log, line, owner) !== undefined || n <= Math.max(own.get(owner) ?? 0, own.get(ALL) ?? 0)
+    if (erasing?.find(log, line, owner) !== undefined || n <= Math.max(own.get(owner) ?? 0, own.get(ALL) ?? 0))
+      return null
+    const kept = erasing?.trim(line, owner)
+    return kept?.trimmed === undefined ? text : textOf(kept.blob, kept.start, kept.end - 1)
   }
 }
 

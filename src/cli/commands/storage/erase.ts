@@ -136,10 +136,14 @@ function describeMessage({ time, user, src = user, channel, dst }: FoundMessage)
   return `It was sent ${parts.filter(Boolean).join(' ')}.`
 }
 
+const describeUnclaimed = (jobs: number): string =>
+  `So would the outcomes of ${jobs === 1 ? '1 job' : `${jobs} jobs`} whose messages have expired, because nothing says whose they were.`
+
 const describe = (preview: ErasePreview): string[] => [
   `This erases ${nameOf(preview.subject)}.`,
   ...(preview.found === undefined ? [] : [describeMessage(preview.found)]),
   `${showAmount(preview)} would go, for good.`,
+  ...(preview.unclaimed === undefined ? [] : [describeUnclaimed(preview.unclaimed)]),
   'The workflow steps and dead_to reports of an erased job go with it.',
   ...(preview.queues.length === 0 ? [] : [`These queues go too, with all jobs: ${preview.queues.join(', ')}.`]),
   ...describeRoom(preview),

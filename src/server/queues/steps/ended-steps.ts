@@ -3,7 +3,9 @@
  * knows only where their lines are, so this file reads the results, errors and values of signals from the files, in the
  * order in which they have ended. The answer stops early when it has become too large.
  */
+import { jobsIn } from '../../../protocol/logs.ts'
 import type { EndedStep, EndedSteps, EndedWait } from '../../../protocol/steps.ts'
+import { JOB_LINES } from '../../../services/queues/logs.ts'
 import { errorIn, type JobHistory } from '../../../services/queues/reads/job-history.ts'
 import { sourceOf } from '../../../services/queues/steps/wait.ts'
 import type { QueueState } from '../../../services/queues/types.ts'
@@ -30,7 +32,8 @@ export function createStepReader(
     if (at === 0) return state === 'done' ? searchAdopted(n, queue) : entry
     const line = await reader.lineAt(at)
     if (state === 'dead') return { n, state, error: (line && errorIn(line, n)) ?? 'its error was erased' }
-    return line === null ? { n, state: 'erased' } : { n, state, ...reader.resultOf(n) }
+    const isKept = line !== null && jobsIn(JOB_LINES, line).includes(n)
+    return isKept ? { n, state, ...reader.resultOf(n) } : { n, state: 'erased' }
   }
 }
 
