@@ -10,6 +10,7 @@ import { Slack } from '../../src/protocol/slack.ts'
 import { createApplication } from '../../src/services/index.ts'
 import { watchFullDisk } from '../checks/full-disk.ts'
 import { withOperator } from '../cuts/plan.ts'
+import { withDeletions } from '../queues/deletions.ts'
 import { withSizes } from '../queues/plan.ts'
 import { createQueueReplies } from '../queues/replies.ts'
 import { setTimer } from '../weather/cpu.ts'
@@ -60,7 +61,7 @@ function run(cluster: Cluster, server: SimServer): void {
   }
   const onRefusedLine = ({ log, n, code }: RefusedLine): void =>
     cluster.check.fail(`${server.name} refuses the stored line ${n} of ${log}.jsonl with ${code}`)
-  const version = { ...createApplication(), onRefusedLine }
+  const version = withDeletions({ ...createApplication(), onRefusedLine }, cluster, server)
   const app = withMoods(
     asRelease(withOperator(withSizes(version, world.weather.queues), world.weather), server.version),
     world,

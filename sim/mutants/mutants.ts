@@ -19,6 +19,7 @@ import { LISTENER_MUTANTS } from './listener.ts'
 import { LIST_MUTANTS } from './lists.ts'
 import { LOSS_MUTANTS } from './losses.ts'
 import type { Mutant } from './mutant.ts'
+import { NAMESAKE_MUTANTS } from './namesakes.ts'
 import { QUEUE_MUTANTS } from './queues.ts'
 import { RECORD_MUTANTS } from './records.ts'
 import { REFUSAL_MUTANTS } from './refusals.ts'
@@ -365,6 +366,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STORED_MUTANTS,
   ...WORKFLOW_MUTANTS,
   ...RESULT_MUTANTS,
+  ...NAMESAKE_MUTANTS,
   ...TENANT_MUTANTS,
   ...JOB_MUTANTS,
   ...LARGE_VALUE_MUTANTS,

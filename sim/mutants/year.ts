@@ -27,6 +27,13 @@ const ROWS: readonly Row[] = [
     'true',
   ],
   [
+    'the state keeps the deletions of ended channels',
+    'defaults ends temporary-queue',
+    'services/ends.js',
+    'policies.deletions?.delete(channel)',
+    'false',
+  ],
+  [
     'a deleted AMQP queue is erased',
     'defaults costs deleted-amqp-queue',
     'amqp/listener/queues/replicated.js',

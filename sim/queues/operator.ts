@@ -52,7 +52,7 @@ export function startOperator(cluster: Cluster, caller: Caller, seen: () => [Que
     const [{ byName, schedules }, position] = seen()
     const wanted = [SECOND, FIRST, CHAT, ...(schedule.now >= serialAt ? [SERIAL] : [])]
     const missing = wanted.find(({ queue }) => !byName.has(queue))
-    if (missing === CHAT) return ['queue.set', { ...CHAT, from: random.pick([0, 'last', position >> 1]) }]
+    if (missing === CHAT) return ['queue.set', { ...CHAT, from: random.pick([0, 'last', position >> 1, null]) }]
     if (missing !== undefined) return ['queue.set', missing]
     const isUnset = ({ queue, ...settings }: Data): boolean =>
       !(Object.keys(settings)[0]! in byName.get(queue as string)!.settings)

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { DUPLICATE, type ParsedLine, REFUSALS } from '../../src/core/records/lines.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { PIECES_LOG } from '../../src/protocol/large.ts'
+import { LEVELS } from '../../src/protocol/levels.ts'
 import { hasErased } from '../../src/services/queues/erased.ts'
 import { jobsLeasedBy } from '../../src/services/queues/jobs.ts'
 import { ROUTES_LOG } from '../../src/services/queues/listeners/logs.ts'
@@ -225,6 +226,7 @@ export class Oracle {
     if (ledger === undefined) return this.#judge.fail(`${op} counts for queue ${name}, which does not exist`)
     if (op === 'delete') {
       this.ledgers.delete(name)
+      this.#endNamesIfAlone(ledger.channel)
       return this.#judge.count('queue deleted')
     }
     const queue = this.queues.byName.get(name)!
@@ -254,14 +256,23 @@ export class Oracle {
     if (this.#calls.get(take)!.data.large !== true) this.#judge.fail(`H6: ${take} cannot read its job ${job.n}`)
   }
 
-  #create({ n, body: { queue, channel = queue, from = 0 } }: ParsedLine): Ledger {
+  #create({ n, body: { queue, channel = queue, from = 0, deleted_at } }: ParsedLine): Ledger {
+    const { channels, storage } = this.#witness.state
+    const hasNoRecord = !storage.policies.deletions?.get(channel as string)?.[0]
+    if (from !== 0 && hasNoRecord && channels.has(channel as string)) this.#endNamesIfAlone(channel)
     const ledger = new Ledger(queue as string, channel as string, n, this.#judge)
     const after = from === 'last' ? n : (from as number)
     for (const line of this.messages)
       if (line.body.channel === channel && line.n > after && !this.hasExpired(line.n, n)) ledger.add(line)
-    if (from === 0) this.#fromStart.add(ledger)
+    if (from === 0 || deleted_at !== undefined) this.#fromStart.add(ledger)
     this.ledgers.set(ledger.name, ledger)
     return ledger
+  }
+
+  /** Q117: the names of a channel end with its last queue, or else with the next one that begins later. */
+  #endNamesIfAlone(channel: unknown): void {
+    const hasQueue = [...this.ledgers.values()].some((ledger) => ledger.channel === channel)
+    if (!hasQueue && this.#witness.state.level >= LEVELS.removals) this.#names.add(null)
   }
 
   /** Q1: up to `loaded`, a queue has exactly the open jobs, and it has counted the others. */

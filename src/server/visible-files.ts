@@ -1,9 +1,10 @@
 /** What readers may see of a server's files: nothing that has expired (K7), and nothing that is erased (K8). */
 
+import { SKIPPED } from '../core/records/lines.ts'
 import { hiddenBy, withholds } from '../protocol/erasure.ts'
 import { refuse } from '../protocol/errors.ts'
 import type { Application, Query } from '../protocol/service.ts'
-import type { Storage, StorageState } from '../protocol/storage.ts'
+import { goneUpTo, type Storage, type StorageState } from '../protocol/storage.ts'
 import type { Manifest } from '../store/compaction/manifest.ts'
 import type { PublicFiles } from '../store/files/files.ts'
 import type { WholeLog } from '../store/files/whole.ts'
@@ -38,8 +39,14 @@ export function createVisibleFiles(
   const readable = (log: string): WholeLog | null => {
     const file = files.whole(log)
     const hidden = pluginLogs.includes(log) ? null : hiddenBy(catalog, state.storage)
-    if (file === null || hidden === null) return file
-    return { ...file, isErased: (n, fields) => hidden(log, n, fields) }
+    const { policies } = state.storage
+    const hasGone = policies.deletions !== undefined && (log === catalog.publications || log === SKIPPED)
+    if (file === null || (hidden === null && !hasGone)) return file
+    return {
+      ...file,
+      goneUpTo: hasGone ? (channel) => goneUpTo(policies, channel as string) : undefined,
+      isErased: hidden === null ? undefined : (n, fields) => hidden(log, n, fields),
+    }
   }
   let withheld = { cut: 0, positions: new Set<number>() }
   return {

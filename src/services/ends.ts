@@ -65,10 +65,16 @@ function forgetDeletion({ storage: { policies } }: StorageState, channel: string
     if (policies[marks]?.delete(channel) && policies[marks].size === 0) policies[marks] = undefined
 }
 
+function forgetPast(state: StorageState, channel: string): void {
+  const { policies } = state.storage
+  forgetDeletion(state, channel)
+  if (policies.deletions?.delete(channel) && policies.deletions.size === 0) policies.deletions = undefined
+}
+
 /** Call this when a channel is created or erased. */
 export function forgetEnd(state: StorageState, channel: string): void {
   state.storage.policies.ended?.channels.delete(channel)
-  forgetDeletion(state, channel)
+  forgetPast(state, channel)
 }
 
 /** Call this when a queue of the channel has been deleted. It does nothing while the channel has other queues. */
@@ -154,7 +160,7 @@ export function settleEnds(state: StorageState, known: number): void {
   state.barrier = Math.max(state.barrier, policies.ended.n)
   for (const channel of policies.ended.channels.keys()) {
     forgetDeclared(state, channel)
-    forgetDeletion(state, channel)
+    forgetPast(state, channel)
   }
   policies.ended = undefined
 }

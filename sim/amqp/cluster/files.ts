@@ -30,7 +30,7 @@ export class MemoryFiles {
   /** The lines stay as they are. A queue that was made after a compaction loads nothing before this. */
   switchTo(cut: number): void {
     if (this.#damage === null && cut > (this.archive.manifest?.cut ?? 0))
-      Object.assign(this.archive, { manifest: { cut, position: 0, files: {} } })
+      Object.assign(this.archive, { manifest: { cut, position: 0, files: {}, queues: [] } })
   }
 
   /** Makes the lines between two positions unreadable, with both. No other server has them. */
@@ -55,7 +55,7 @@ export class MemoryFiles {
     const old = this.#files.get(log)!
     const bytes = Buffer.concat([old.bytes.subarray(0, from), old.bytes.subarray(to, old.length)])
     this.#files.set(log, { bytes, length: bytes.length })
-    Object.assign(this.archive, { manifest: { cut, position, files: {} } })
+    Object.assign(this.archive, { manifest: { cut, position, files: {}, queues: [] } })
     this.repair()
   }
 

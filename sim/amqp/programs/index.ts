@@ -7,6 +7,7 @@ import { exhaustion } from './exhaustion.ts'
 import * as frameworks from './frameworks.ts'
 import * as largeValues from './large-values.ts'
 import { monitoring } from './monitoring.ts'
+import { namesakes } from './namesakes.ts'
 import * as native from './native.ts'
 import { operator } from './operator.ts'
 import * as overload from './overload.ts'
@@ -41,6 +42,7 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
   steady,
   transientRoutes,
   provisioning,
+  namesakes,
 }
 
 /** These restart the listeners, so they begin before the others. */

@@ -158,7 +158,7 @@ export type ResultOptions = {
 
 /** `set` keeps the settings that are left out, and `declare` resets them. For the limits, 0 means none. */
 export type QueueSettings = SettingOptions & {
-  /** For a new queue: the position after which it begins. */
+  /** For a new queue: the position after which it begins. By default, that is where its namesake was deleted, or 0. */
   from?: number | 'last' | undefined
   /** How long a new channel keeps its messages. A later call may lengthen that. */
   keepMs?: number | undefined

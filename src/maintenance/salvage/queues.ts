@@ -247,7 +247,8 @@ export class QueueRepair {
 
   #applySet(line: ParsedLine): boolean {
     const { queues } = this.#state
-    const { body } = line
+    // The line has had its effect once, whichever deletions are lost.
+    const body: Data = { ...line.body, deleted_at: line.n }
     const name = String(body.queue)
     const old = queues.byName.get(name)
     // No queue changes its channel, so its deletion is lost.
@@ -296,7 +297,7 @@ export class QueueRepair {
     const isOfListener = routes.has(name) || line.body.term !== undefined || isDeclaredChannel(this.#state, name)
     const settings = isOfListener ? { attempts: 0, backoff_ms: 0 } : {}
     this.keepChannel(channel)
-    if (!this.#apply(line, { op: 'set', queue: name, now: line.time, channel, anew: true, ...settings }))
+    if (!this.#apply(line, { op: 'set', queue: name, now: line.time, channel, from: 0, anew: true, ...settings }))
       return undefined
     const queue = this.#state.queues.byName.get(name)!
     if (isOfListener) noteDeclared(this.#state, queue.channel.name)

@@ -25,6 +25,7 @@ import {
   waitOf,
 } from './answering.ts'
 import { confirmingBacklog } from './backlog-question.ts'
+import { confirmingDeletion } from './deletions.ts'
 import type { QueueTasks, TaskHost } from './tasks.ts'
 
 /** How long a `take` that finds no job waits for the loads of its queue, ms. The broker repeats a slower one. */
@@ -49,6 +50,7 @@ export function createWriteReplies(
   // its lease may have lost jobs meanwhile.
   const replyFromFiles = answering.createLane({ joinsResends: false })
   const replyAfterLookup = confirmingBacklog({ ...host, ...answering })
+  const replyAfterDeletion = confirmingDeletion({ ...host, ...answering })
   const hasWaited = new WeakSet<ReplyTo>()
 
   const parkTake = (replyTo: ReplyTo, queue: Queue, empty: Data, stale: boolean): void => {
@@ -135,7 +137,7 @@ export function createWriteReplies(
 
   return [
     replierFor(take, replyToTake),
-    replierFor(setQueue, replyToSet),
+    replierFor(setQueue, (...reply) => replyAfterDeletion(...reply) || replyToSet(...reply)),
     replierFor(purge, replyAfterPrefetches),
     replierFor(retry, replyAfterLookup),
     replierFor(drop, (...reply) => replyAfterLookup(...reply) || replyAfterPrefetches(...reply)),

@@ -1,6 +1,6 @@
 /**
  * The services with which an operator manages jobs: `queue.retry` gives jobs a new start, `queue.drop` closes them
- * without running them, and `queue.delete` deletes a queue. None of them removes a stored message.
+ * without running them, and `queue.delete` deletes a queue.
  *
  * For each, `prepare` checks the request on the server that got it and makes an event, and an `apply…` function runs
  * that event on every server. A retry or drop changes all its jobs or none. It may also name jobs of the *backlog*,
@@ -295,7 +295,7 @@ export function applyDrop(event: QueueEvent, queue: Queue, allQueues: Queues, le
  */
 export const deleteQueue = orderedService({
   name: 'queue.delete',
-  summary: 'Deletes a queue. Its channel and the messages stay until they expire.',
+  summary: "Deletes a queue with its jobs. A native queue's channel keeps its messages until they expire.",
   schema: z.object({ queue: queueField, term: termField, ...DELETE_FENCES }),
   log: QUEUES_LOG,
   needs: ({ queue }) => ({ manage: [queue] }),

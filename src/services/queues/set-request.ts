@@ -59,7 +59,9 @@ export const setSchema = z.object({
       error: ({ input }) => `must be a position or "last", got ${shown(input)}`,
     })
     .nullish()
-    .describe('for a new queue: the position after which it begins, or "last"; 0 by default'),
+    .describe(
+      'for a new queue: the position after which it begins, or "last"; by default, where a queue with its name was deleted, or 0',
+    ),
   lease_ms,
   attempts,
   backoff_ms,

@@ -21,6 +21,7 @@ import { orderedService } from '../define.ts'
 import { hasJustEnded, noteUse } from '../ends.ts'
 import { refuseNewField } from '../levels.ts'
 import { markOf } from '../look-alikes.ts'
+import { findBeginning, missesDeletion, recordEarlierDeletion } from './deletions.ts'
 import { findQueue } from './fields.ts'
 import { addQueue } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
@@ -155,6 +156,9 @@ export const setQueue = orderedService({
     // A new queue must not begin among messages that a compaction under way may remove.
     if (existing === undefined && typeof from === 'number' && from > 0 && mayExpire(state.storage, channel, from))
       return { refusal: refuse('unavailable', 'old messages of this channel are being removed just now; try again') }
+    const needsBeginning = existing === undefined && from == null && state.channels.has(channel)
+    const beginning = needsBeginning ? findBeginning(state, { id, queue, channel }) : { fields: {} }
+    if ('data' in beginning) return beginning
     const channelField = request.channel == null && channel === queue ? {} : { channel }
     const { keep_ms, keep_bytes, deletable } = request
     const policyFields = {
@@ -164,6 +168,7 @@ export const setQueue = orderedService({
     }
     const given = {
       from: from ?? undefined,
+      ...beginning.fields,
       ...settings,
       ...policyFields,
       workflow: workflow ?? undefined,
@@ -218,7 +223,8 @@ export function withoutPolicies<State>(service: Service<State>): Service<State> 
 }
 
 /** @returns the queue, or why the event has no effect */
-export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState): Queue | ErrorCode {
+export function applySet(event: QueueEvent, state: QueueState): Queue | ErrorCode {
+  const { n, rank, now, body } = event
   const { data: request } = queueEvent.safeParse(body)
   if (request === undefined) return 'bad_request'
   const existing = state.queues.byName.get(request.queue)
@@ -240,6 +246,8 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
     lengthenPolicy(state, channel, requested)
     return existing
   }
+  // The retry finds out where the queue was deleted (Q116).
+  if (missesDeletion(state, channel, body)) return 'unavailable'
   const from = request.from === 'last' ? n : (request.from ?? 0)
   if (from > n) return 'bad_request'
   const { storage } = state
@@ -257,13 +265,15 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   // The queue reads the messages after the position `loaded`. A new channel has no earlier messages to look for.
   const loaded = state.channels.has(channel) || channelState.queues.length > 0 ? from : n
   // A compaction was proposed after `prepare`, and may remove messages that the new queue would need (K6). A queue that
-  // begins at 0 is not affected, because it loads nothing until the compaction is over (`mayLoad`).
-  if (loaded > 0 && mayExpire(storage, channel, loaded)) {
+  // begins at 0, or after its namesake, takes what is left: it loads nothing until the compaction is over (`mayLoad`).
+  if (loaded > 0 && body.deleted_at === undefined && mayExpire(storage, channel, loaded)) {
     // A client must not cancel a compaction (K13), so it gets a retriable error.
     if (protectsCompactions(state.level)) return 'unavailable'
     storage.pending = null
   }
   lengthenPolicy(state, channel, requested)
+  if (state.channels.has(channel) && channelState.queues.length === 0)
+    recordEarlierDeletion(state, channel, from, event)
   noteUse(state, channel)
   const queue = addQueue(state.queues, request.queue, channelState, settings, {
     since: n,

@@ -10,6 +10,7 @@
  *   `dead_to`.
  * - `queueless`: channels whose last queue was deleted. They move to `published` if a program publishes there
  *   afterwards.
+ * - `deletions`: channels of which a queue was deleted, with the positions that a later queue needs.
  * - `ended`: unused channels that were removed up to position `n`, with their policies, until all servers know of that.
  */
 import { createStorage, type Storage } from '../../protocol/storage.ts'
@@ -21,10 +22,14 @@ export function encodeStorage({ policies, lingering: _, backups, losses, ...rest
   const ofOutsiders = policies.ofOutsiders && [...policies.ofOutsiders].sort()
   const queueless = policies.queueless && [...policies.queueless]
   const published = policies.published && [...policies.published]
+  const deletions = policies.deletions && [...policies.deletions]
   // `cuts` counts the compactions, `ruledAt` is the position of the last change of a policy, and `open` has the
   // unfinished erasures.
   const isUnused = rest.cuts + rest.ruledAt + rest.open.length + policies.channels.size === 0
-  if (isUnused && (fallback ?? declared ?? ofOutsiders ?? queueless ?? published ?? backups ?? losses) === undefined)
+  if (
+    isUnused &&
+    (fallback ?? declared ?? ofOutsiders ?? queueless ?? published ?? deletions ?? backups ?? losses) === undefined
+  )
     return []
   const files = Object.entries(policies.files).sort(([a], [b]) => (a < b ? -1 : 1))
   const ended = policies.ended && { n: policies.ended.n, channels: [...policies.ended.channels] }
@@ -39,6 +44,7 @@ export function encodeStorage({ policies, lingering: _, backups, losses, ...rest
       ofOutsiders,
       queueless,
       published,
+      deletions,
     },
     ...rest,
     backups,
@@ -56,9 +62,19 @@ export function readStorage(bytes: Uint8Array): Storage {
   const ofOutsiders = rules.ofOutsiders && { ofOutsiders: new Set(rules.ofOutsiders) }
   const queueless = rules.queueless && new Set(rules.queueless)
   const published = rules.published && new Set(rules.published)
+  const deletions = rules.deletions && new Map(rules.deletions)
   return {
     ...createStorage(),
     ...rest,
-    policies: { ...policies, fallback: rules.fallback, ended, queueless, published, ...declared, ...ofOutsiders },
+    policies: {
+      ...policies,
+      fallback: rules.fallback,
+      ended,
+      queueless,
+      published,
+      deletions,
+      ...declared,
+      ...ofOutsiders,
+    },
   }
 }

@@ -9,6 +9,7 @@ import { SKIPPED } from '../../core/records/lines.ts'
 import type { Ages } from '../../protocol/calendar.ts'
 import type { LogCatalog } from '../../protocol/logs.ts'
 import {
+  goneUpTo,
   type Holds,
   isLimit,
   type PolicyFile,
@@ -130,7 +131,8 @@ export class Expiry {
       pinsIn(holds, log, { first: sumsPins(limits.level) ? first : 0, last }).length > 0
     for (const [owner, bytes] of bytesByOwner(parts)) {
       const policy = policyFor(limits, log, owner)
-      const followed = dependentLogs(catalog).includes(log) && owner !== ALL ? (published.get(owner) ?? 0) : 0
+      const ofMessages = dependentLogs(catalog).includes(log) && owner !== ALL ? (published.get(owner) ?? 0) : 0
+      const followed = log === catalog.publications ? goneUpTo(limits.policies, owner) : ofMessages
       const overflow = log === SKIPPED ? 0 : (overflows.get(owner) ?? 0)
       if (!isLimit(policy) && followed + overflow === 0) continue
       const age = policy?.ms || Number.POSITIVE_INFINITY

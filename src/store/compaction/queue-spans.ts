@@ -53,7 +53,7 @@ export class QueueSpans {
   }
 
   /** Takes the next line about jobs. */
-  note({ n, fields }: Line): void {
+  note({ n, fields }: Pick<Line, 'n' | 'fields'>): void {
     if (this.#expected.length > 0) this.reach(n)
     const queue = fields[this.#lines.queue]
     const channel = this.#lines.channelOfNew(fields)

@@ -10,7 +10,7 @@ import { PIECES_LOG } from '../../protocol/large.ts'
 import { channelIn } from '../../protocol/logs.ts'
 import { readItem } from './item.ts'
 import { chunkAfter, offsetAfter } from './lines.ts'
-import { lowWaterMarksOf, NO_LOW_WATER_MARKS } from './low-water-marks.ts'
+import { marksOfFile, NO_LOW_WATER_MARKS } from './low-water-marks.ts'
 import type { WholeLog } from './whole.ts'
 
 const CHUNK_BYTES = 256 * 1024
@@ -56,8 +56,9 @@ function withoutPieceContents(log: string, chunk: Buffer): Buffer {
   return Buffer.from(lines.join(''))
 }
 
-function withoutRemoved({ declared, archived, isErased }: WholeLog, chunk: Buffer): Buffer {
-  const lowWaterMarks = lowWaterMarksOf(archived)
+function withoutRemoved(file: WholeLog, chunk: Buffer): Buffer {
+  const { declared, isErased } = file
+  const lowWaterMarks = marksOfFile(file)
   if (lowWaterMarks === NO_LOW_WATER_MARKS && isErased === undefined) return chunk
   const kept: Buffer[] = []
   for (const [start, end] of spans(chunk)) {

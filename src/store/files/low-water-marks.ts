@@ -4,6 +4,7 @@
  * but no reader gets them. The marks come from the manifest of the last compaction, which stores them as `floors`.
  */
 import type { ArchivedLog } from '../compaction/manifest.ts'
+import type { WholeLog } from './whole.ts'
 
 export type LowWaterMarks = {
   /** The position up to which lines with this `channel` have expired; 0 if none has. */
@@ -23,6 +24,20 @@ export function lowWaterMarksOf(archived: ArchivedLog | undefined): LowWaterMark
   if (archived === undefined || archived.floors.length === 0) return NO_LOW_WATER_MARKS
   if (!marksByLog.has(archived)) marksByLog.set(archived, createLowWaterMarks(archived.floors))
   return marksByLog.get(archived)!
+}
+
+/** The marks by which a file is read. Those that only the state has count for the channels that a query names. */
+export function marksOfFile({ archived, goneUpTo }: WholeLog): LowWaterMarks {
+  const stored = lowWaterMarksOf(archived)
+  if (goneUpTo === undefined) return stored
+  return {
+    of: (channel) => Math.max(stored.of(channel), goneUpTo(channel)),
+    forChannels(channels) {
+      const { lowest, highest } = stored.forChannels(channels)
+      const gone = channels.map(goneUpTo)
+      return { lowest: Math.max(lowest, Math.min(...gone)), highest: Math.max(highest, ...gone) }
+    },
+  }
 }
 
 function createLowWaterMarks(storedMarks: ArchivedLog['floors']): LowWaterMarks {

@@ -26,7 +26,7 @@ import {
   type Range,
   type Readable,
 } from './lines.ts'
-import { lowWaterMarksOf, NO_LOW_WATER_MARKS } from './low-water-marks.ts'
+import { marksOfFile, NO_LOW_WATER_MARKS } from './low-water-marks.ts'
 import type { WholeLog } from './whole.ts'
 
 /**
@@ -63,7 +63,7 @@ export async function queryLines(log: WholeLog | null, query: FileQuery, upTo: n
   const file = ('job' in query && cachedTailOf(log, query.after)) || log
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
   // The lines of an unfinished job are kept even below a low-water mark, so a query for a job ignores the marks.
-  const lowWaterMarks = 'job' in query ? NO_LOW_WATER_MARKS : lowWaterMarksOf(file.archived)
+  const lowWaterMarks = 'job' in query ? NO_LOW_WATER_MARKS : marksOfFile(file)
   const { lowest, highest } = lowWaterMarks.forChannels(query.anyOf.map((fields) => channelIn(file.declared, fields)))
   // All lines of the queried channels up to `lowest` have expired, so the scan skips that part of the log.
   const after = Math.max(query.after ?? 0, lowest)

@@ -163,7 +163,7 @@ describe('a worker of the command line', { concurrency: 3 }, () => {
     await worker.printed('is dead')
   })
 
-  test('a queue is emptied beyond the jobs in memory, and its deletion warns of a replay', async () => {
+  test('a queue is emptied beyond the jobs in memory, and is deleted without a warning', async () => {
     const queue = 'flooded'
     await addJob(queue)
     await client.call('queue.take', { queue }, PATIENT)
@@ -173,8 +173,11 @@ describe('a worker of the command line', { concurrency: 3 }, () => {
     assert.match((await compasso(['queue', 'empty', queue], env)).errors, /12001 open jobs, so nothing was dropped/)
     assert.equal((await compasso(['queue', 'empty', queue, '--yes'], env)).out, '12001 jobs will not run\n')
     const { code, errors } = await compasso(['queue', 'delete', queue], env)
-    assert.match(errors, /run again.*--from last.*queue empty/s)
-    assert.equal(code, 0)
+    assert.deepEqual([code, errors], [0, ''])
+    await client.call('queue.set', { queue }, PATIENT)
+    const { n } = await add()
+    const { jobs } = await client.call('queue.take', { queue, wait_ms: 20_000 }, PATIENT)
+    assert.equal(jobs[0]!.n, n, 'the queue that is made again has only the new job')
   })
 })
 

@@ -121,6 +121,8 @@ virtualTest('a client gets no job of a moved queue', {}, async (scene) => {
 for (const by of ['count', 'publish'])
   virtualTest(`a delivery of a deleted queue does not affect a later one (noticed by a ${by})`, {}, async (scene) => {
     const { channel, client, send, get, newChannel, open } = scene
+    // The channel of a native queue keeps its messages.
+    await client.call('queue.set', { queue: 'q' })
     await bind(scene, 'q')
     await send('q', 'held')
     await get('q')
@@ -130,7 +132,7 @@ for (const by of ['count', 'publish'])
     await sleep(SETTLE_MS)
     assert.equal(await hasBinding(scene, 'q'), false)
     // It reads the channel from the beginning, so it has the same job.
-    await client.call('queue.set', { queue: 'q' })
+    await client.call('queue.set', { queue: 'q', from: 0 })
     const second = await open()
     await bind(second, 'q')
     await sleep(1000)
@@ -157,8 +159,71 @@ virtualTest('a new term forgets a queue that has moved to another channel', {}, 
 virtualTest('a native client cannot erase a channel that the listener has made', {}, async (scene) => {
   const { client } = scene
   await scene.declare({ orders: {} })
-  await client.call('enqueue', { channel: 'orders', payload: 'kept' })
   await client.call('queue.delete', { queue: 'orders' })
+  await client.call('publish', { user: 'shop', channel: 'orders', message: 'kept' })
   await assert.rejects(client.call('channel.delete', { channel: 'orders' }), { reason: 'operator_only' })
   assert.equal((await client.call('history', { channel: 'orders' })).items.length, 1)
+})
+
+for (const kind of ['queue', 'workflow'] as const)
+  virtualTest(`a ${kind} that is made again runs only later jobs, and has the old names free`, {}, async (scene) => {
+    const { client } = scene
+    const [queue, workflow] = ['charges', kind === 'workflow']
+    const set = (fields = {}) => client.call('queue.set', { queue, workflow, ...fields })
+    const add = (payload: string, dedupe?: string) => client.call('enqueue', { channel: queue, payload, dedupe })
+    const finishAll = async (): Promise<unknown[]> => {
+      const { lease, jobs } = await client.call('queue.take', {
+        queue,
+        max: 9,
+        wait_ms: 500,
+        workflow,
+        waits: workflow,
+      })
+      await client.call('queue.finish', { queue, lease, done: jobs.map(({ n }) => ({ n, result: 'paid' })) })
+      return jobs.map(({ payload, message }) => payload ?? message)
+    }
+    await set()
+    const { n } = await add('finished', 'order 1')
+    await finishAll()
+    await add('waiting')
+    await client.call('queue.delete', { queue })
+    await client.call('publish', { user: 'shop', channel: queue, message: 'between' })
+    await set()
+    for (const job of [{ n }, { dedupe: 'order 1' }])
+      await assert.rejects(client.call('queue.job', { queue, ...job }), { code: 'not_found' })
+    await add('new', 'order 1')
+    await sleep(SETTLE_MS)
+    assert.deepEqual(await finishAll(), ['between', 'new'])
+
+    await client.call('queue.delete', { queue })
+    await set({ from: 0 })
+    await sleep(SETTLE_MS)
+    assert.deepEqual(await finishAll(), ['finished', 'waiting', 'between', 'new'])
+  })
+
+virtualTest('the messages of an AMQP queue go with it, whoever deletes it or makes it again', {}, async (scene) => {
+  const { channel, client, send } = scene
+  const read = async (after = 0) => (await client.call('history', { channel: 'mail', after })).items
+  for (const remove of [() => channel.deleteQueue('mail'), () => client.call('queue.delete', { queue: 'mail' })]) {
+    await channel.assertQueue('mail')
+    await send('mail', 'first', 'last')
+    const [first, last, ...more] = await read()
+    assert.deepEqual(more, [])
+    await remove()
+    assert.deepEqual([await read(), await read(last!.n as number)], [[], []])
+    await assert.rejects(read(first!.n as number), { code: 'expired' })
+  }
+  await client.call('queue.set', { queue: 'mail', from: 0 })
+  await sleep(SETTLE_MS)
+  assert.equal(await waitingIn(scene, 'mail'), 0)
+})
+
+virtualTest("the deletion of an AMQP queue leaves its channel's messages to another queue", {}, async (scene) => {
+  const { channel, client, send } = scene
+  await channel.assertQueue('mail')
+  await send('mail', 'kept')
+  await client.call('queue.set', { queue: 'audit', channel: 'mail' })
+  await channel.deleteQueue('mail')
+  assert.equal((await client.call('history', { channel: 'mail' })).items.length, 1)
+  assert.equal((await client.call('queue.take', { queue: 'audit', wait_ms: 500 })).jobs.length, 1)
 })

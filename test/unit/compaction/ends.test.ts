@@ -21,8 +21,9 @@ class Queues extends History {
     this.add('queues', { op, queue, now: this.time, ...fields })
 
   make(queue: string, fields: Data = { keep_ms: DAY }): void {
-    this.change('set', queue, fields)
     const channel = String(fields.channel ?? queue)
+    const from = this.state.storage.policies.deletions?.get(channel)?.[0]
+    this.change('set', queue, { ...(from && { from, deleted_at: from }), ...fields })
     if (!this.state.channels.has(channel)) this.add('channels', { channel, with: 'id' })
   }
 

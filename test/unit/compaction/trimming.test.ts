@@ -80,8 +80,15 @@ test('the preview counts the lines of the receipt, and the results whose owner i
   history.cut()
   const { storage, level } = history.state
   const { erasures, unclaimed } = survey(history.access(), {
-    ...{ catalog: CATALOG, own: ownLogs(history.app), previous: history.base, position: history.all.length, level },
-    ...{ policies: storage.policies, calendar: [], now: history.time, undatedNow: history.time },
+    catalog: CATALOG,
+    own: ownLogs(history.app),
+    previous: history.base,
+    position: history.all.length,
+    level,
+    policies: storage.policies,
+    calendar: [],
+    now: history.time,
+    undatedNow: history.time,
     holds: history.app.compactable!.holds(history.state),
     erasures: [{ n: 0, time: 0, kind: 'key', subject: { kind: 'key', channel: 'jobs', key: 'ana' }, upTo: 0 }],
   })

@@ -51,7 +51,7 @@ test("an anonymous client's request or event has no effect on a queue that is de
 
 const SET_UPS: [service: string, request: Data][] = [
   ['queue.set', { queue, paused: true }],
-  ['queue.set', { queue: 'second', channel: queue }],
+  ['queue.set', { queue: 'second', channel: queue, from: 0 }],
   ['queue.set', { queue: 'own', dead_to: queue }],
   ['schedule.set', { schedule: 's', channel: queue, payload: 1, every_ms: HOUR }],
 ]

@@ -7,8 +7,15 @@ import type { Data } from '../../../src/protocol/envelope.ts'
 import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
 import type { Caller } from '../../../src/protocol/rights.ts'
-import { type Application, checkRequest, type WriteService } from '../../../src/protocol/service.ts'
+import {
+  type Application,
+  checkRequest,
+  type Occasion,
+  type Prepared,
+  type WriteService,
+} from '../../../src/protocol/service.ts'
 import { createApplication, type State, withInternal } from '../../../src/services/index.ts'
+import { deletionQuestionIn } from '../../../src/services/queues/deletions.ts'
 import { createQueues, SIZES } from '../../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
 
@@ -22,11 +29,23 @@ export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
   const r = { app, state, window: createWindow(16), position: 0 }
   const bench = { state, now: START, apply, call, prepare, propose, cut, lines: [] as string[] }
 
+  const deletions = new Map<string, number>()
+
+  /** Says where a queue was deleted, as a server does from its files. */
+  function prepareWithFiles(service: WriteService<unknown>, request: Data, occasion: Occasion): Prepared {
+    const made = service.prepare(request, state, occasion)
+    const question = 'data' in made ? deletionQuestionIn(made.data) : undefined
+    question?.confirm(deletions.get(`${question.channel}\n${question.queue}`) ?? 0)
+    return question === undefined ? made : service.prepare(request, state, occasion)
+  }
+
   function apply(log: string, body: Data) {
     const n = r.position + 1
     const line = makeLine({ clock: n, origin: makeOrigin(1 as Rank, 1), seq: n, id: `id-${n}`, time: bench.now }, body)
     const blob = Buffer.from(line)
+    const channel = state.queues.byName.get(body.queue as string)?.channel.name
     const code = foldEvent(r, createBufferedEvent(n, log, `id-${n}`, blob, 0, blob.length), 1)
+    if (code === null && channel !== undefined && body.op === 'delete') deletions.set(`${channel}\n${body.queue}`, n)
     r.position = n
     bench.lines.push(line)
     return code
@@ -42,7 +61,7 @@ export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
     const made =
       service.ack === 'read'
         ? service.read(checked.request, state, bench.now)
-        : service.prepare(checked.request, state, { id: `id-${r.position + 1}`, now: bench.now, caller })
+        : prepareWithFiles(service, checked.request, { id: `id-${r.position + 1}`, now: bench.now, caller })
     if ('refusal' in made) return made.refusal
     if (service.ack === 'read' || !('body' in made)) return 'data' in made ? made.data : made
     const code = apply((made.service ?? service).log, made.body)
@@ -56,7 +75,7 @@ export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
   function prepare(name: string, data: Data) {
     const service = app.services.get(name) as WriteService<unknown>
     const { request } = checkRequest(service.schema, data) as { request: Data }
-    const made = service.prepare(request, state, { id: 'unapplied', now: bench.now })
+    const made = prepareWithFiles(service, request, { id: 'unapplied', now: bench.now })
     if (!('body' in made)) throw new Error(`${name} makes no event`)
     return { log: (made.service ?? service).log, body: made.body }
   }

@@ -38,7 +38,7 @@ const app = createApplication()
 
 const KNOWN: Record<number, object> = {
   18: { effects: '02e20a9a05e4f924', erasures: 'd45a617fa7914f84' },
-  19: { effects: '5303045dcc96e120', erasures: '8eed1e3a9e3403fe' },
+  19: { effects: '16d3523c1b50955d', erasures: '8eed1e3a9e3403fe' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in docs/internals/levels.md'
 
@@ -245,7 +245,7 @@ function fences(level: number): unknown {
   let [term, known] = [0, 0]
   return Array.from({ length: 80 }, (_, i) => {
     if (i % 11 === 0) term = call('listener.hold', { name: 'listener' }).term
-    call('queue.set', { queue, attempts: 0, lease_ms: 1000, timeout_ms: 4000 })
+    call('queue.set', { queue, from: 0, attempts: 0, lease_ms: 1000, timeout_ms: 4000 })
     const made = call('queues', {}).queues[0].n
     const apply = (op: string, fields: object) =>
       bench.apply('queues', { op, queue, now: bench.now, made: i % 13 === 12 ? made - 1 : made, ...fields, term })

@@ -2,20 +2,17 @@
 
 import type { Command } from 'commander'
 import type { Client } from '../../../client/client.ts'
-import { commandName } from '../../../platform/base/installation.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
-import { shellWord } from '../../../protocol/shell.ts'
 import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
-import { JSON_OPTION, print, printJson, say } from '../../terminal/output.ts'
+import { JSON_OPTION, print, printJson } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
-import { amqpNames, quotedName, shownName } from '../../terminal/queue-names.ts'
+import { quotedName, shownName } from '../../terminal/queue-names.ts'
 import { addConvert } from './convert.ts'
 import { addDead } from './dead.ts'
 import { countOpen, dropAll } from './empty.ts'
 import { examples } from './examples.ts'
 import { addJobs } from './jobs.ts'
-import { readQueue } from './list.ts'
 import { addRetryAndDrop } from './retry-drop.ts'
 import { addSearch } from './search.ts'
 import { addSet } from './set.ts'
@@ -76,34 +73,24 @@ function addPurge(queue: Command): void {
     )
 }
 
-const REPLAY = `
-If you create the queue again, it starts at the channel's oldest message, so finished jobs run again. --from last
-prevents that. To remove only the open jobs, use "queue empty".
+const AGAIN = `
+A new queue with this name gets only later messages. To remove only the open jobs, use "queue empty".
 `
 
 function addDelete(queue: Command): void {
   queue
     .command('delete')
-    .description('Delete a queue. Its messages stay until they expire.')
+    .description('Delete a queue with its jobs.')
     .argument('<queue>')
     .option('-y, --yes', 'do not ask if it has open jobs; required for that without a terminal')
-    .addHelpText('after', REPLAY + examples('delete emails', 'delete emails --yes'))
+    .addHelpText('after', AGAIN + examples('delete emails', 'delete emails --yes'))
     .action((name: string, { yes }: { yes?: true }) =>
       withClient(async (client) => {
-        const view = await readQueue(client, name)
-        // The listener makes its queues again without their old jobs.
-        if (view !== undefined && !amqpNames.has(name)) warnOfReplay(view.queue, view.channel)
         if (yes !== true) await confirmIfOpen(client, name, 'Delete it?', 'deleted')
         await client.call('queue.delete', { queue: name })
         print(`queue ${escapeControls(shownName(name))} has been deleted`)
       }),
     )
-}
-
-function warnOfReplay(name: string, channel: string): void {
-  const set = `${commandName()} queue set ${shellWord(name)}${channel === name ? '' : ` --channel ${shellWord(channel)}`}`
-  say(`if a deleted queue is made again, as by a program's queue.set, all its jobs run again, also those that are done`)
-  say(`${set} --from last makes it again without them; queue empty drops the jobs of a queue that stays`)
 }
 
 /** Asks only if the queue has open jobs. */

@@ -50,7 +50,11 @@ export function addSet(queue: Command): void {
     .description('Create a queue, or change its settings.')
     .argument('<queue>')
     .option('--channel <channel>', "the channel whose messages are its jobs (default: the queue's name)")
-    .option('--from <position>', 'where a new queue begins: after a position, or "last" (default: 0)', readFrom)
+    .option(
+      '--from <position>',
+      'where a new queue begins: after a position, or "last" (default: after its namesake, or 0)',
+      readFrom,
+    )
   for (const setting of SETTINGS) if (setting.kind !== 'switch') command.addOption(optionOf(setting))
   for (const setting of SETTINGS)
     if (setting.kind === 'switch')

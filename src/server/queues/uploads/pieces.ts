@@ -9,6 +9,7 @@ import type { Data } from '../../../protocol/envelope.ts'
 import { refuse } from '../../../protocol/errors.ts'
 import { type Large, PIECES_LOG } from '../../../protocol/large.ts'
 import { pieceIn } from '../../../protocol/piece.ts'
+import { goneUpTo } from '../../../protocol/storage.ts'
 import { findQueue } from '../../../services/queues/fields.ts'
 import type { QueueState } from '../../../services/queues/types.ts'
 import { archivedOf, type Manifest } from '../../../store/compaction/manifest.ts'
@@ -40,6 +41,7 @@ export function createPieceReader(files: Files, state: QueueState, completion: C
     if (message === 'hidden' || completion.isErasedInSharedLine(n)) throw new Refused(GONE)
     if (request.result !== true) {
       if (message === null) throw lacking(n)
+      if (n <= goneUpTo(state.storage.policies, String(message.channel))) throw new Refused(GONE)
       if (!(message.large as Large | undefined)?.pieces.includes(piece)) throw new Refused(GONE)
     }
     const line = await readAgainIfMoved(async () => {
