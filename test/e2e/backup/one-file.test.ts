@@ -115,11 +115,14 @@ test('a backup as one file', async (t) => {
     const hasPolicyActed = async () => (await askStorage(server, 'storage', { brief: true })).base!.cut > 1
     await waitFor(hasPolicyActed, 'the compaction for the policy')
     const publish = () => client.call('publish', { user: 'ana', channel: 'busy', message: 'x'.repeat(50_000) })
+    // The compaction will remove these from the beginning of the file that is being read.
+    await Promise.all(Array.from({ length: 10 }, publish))
     const needless = await needlessEntries(async () => {
       for (let n = 0; n < 3; n++) await Promise.all(Array.from({ length: 40 }, publish))
       await waitFor(async () => (await lag()) > 0, 'an agreed compaction')
       // Nothing may happen meanwhile.
-      await sleep(1000)
+      await sleep(3000)
+      assert.equal(await lag(), 1)
     })
     assert.equal(needless, 0)
     await waitFor(async () => (await lag()) === 0, 'the switch')
