@@ -12,7 +12,7 @@ import type { VhostDefinition } from './definitions/definitions.ts'
 import type { HashSeals } from './definitions/stored/format.ts'
 import type { Settings } from './definitions/stored/merge.ts'
 import { LargeBodies } from './large/bodies.ts'
-import { LISTENER_LIMITS } from './limits.ts'
+import { fitBodyBytes, LISTENER_LIMITS } from './limits.ts'
 import { MessageMemory } from './message-memory.ts'
 import type { Answers } from './own/requests.ts'
 import { ReplicatedQueues } from './queues/replicated.ts'
@@ -82,7 +82,7 @@ export class Common {
 
   /** Of a message that a client publishes. */
   get maxBodyBytes(): number {
-    return this.options.conf?.bodyBytes ?? LISTENER_LIMITS.bodyBytes
+    return fitBodyBytes(this.options.conf?.bodyBytes)
   }
 
   /** Whether the clients of the previous term may still be connecting again. */

@@ -1,12 +1,13 @@
 /** The limits of the listener. */
 import { usualBudget } from '../../platform/base/budgets.ts'
+import { fitMemory } from '../../platform/base/memory.ts'
 
 const [KIB, MIB] = [1 << 10, 1 << 20]
 
 export const LISTENER_LIMITS = {
   /** A body that is stored in one line. A larger one is stored in pieces. */
   replicatedBytes: 180 * KIB,
-  /** The body of a message. A larger one gets 406. */
+  /** The body of a message. A larger one gets 406. Below 512 MiB of memory it is lower, down to 4 MiB. */
   bodyBytes: 16 * MIB,
   /**
    * A frame. A larger one closes the connection. A message's headers and other properties must fit into one frame, or
@@ -149,3 +150,7 @@ export const LISTENER_LIMITS = {
 } as const
 
 export const isLargeBody = (bytes: number): boolean => bytes > LISTENER_LIMITS.replicatedBytes
+
+/** A large body passes its budgets alone, and is copied several times on its way in and out. */
+export const fitBodyBytes = (most: number = LISTENER_LIMITS.bodyBytes): number =>
+  Math.min(most, fitMemory(LISTENER_LIMITS.bodyBytes, 4 * MIB))

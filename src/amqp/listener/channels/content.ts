@@ -1,4 +1,5 @@
 /** Puts a published message together from its frames. */
+import { fitBodyBytes, LISTENER_LIMITS } from '../limits.ts'
 import { FRAME, type Frame, readContentHeader } from '../wire/frames.ts'
 import type { Methods } from '../wire/methods.ts'
 import { refuse } from '../wire/refusal.ts'
@@ -25,7 +26,11 @@ export class Content {
     if (type !== FRAME[expected]) refuse('UNEXPECTED_FRAME', `expected the content ${expected} of basic.publish`)
     if (this.properties === null) {
       const { size, properties } = readContentHeader(payload)
-      if (size > maxBytes) refuse('PRECONDITION_FAILED', `message size ${size} is larger than max size ${maxBytes}`)
+      if (size > maxBytes) {
+        const lacksMemory = size > fitBodyBytes() && size <= LISTENER_LIMITS.bodyBytes
+        const remedy = lacksMemory ? '; give the broker 512 MiB of memory' : ''
+        refuse('PRECONDITION_FAILED', `message size ${size} is larger than max size ${maxBytes}${remedy}`)
+      }
       this.properties = properties
       this.body = Buffer.allocUnsafe(size)
     } else if (this.#filled + payload.length > this.body.length)
