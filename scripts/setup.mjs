@@ -144,6 +144,8 @@ function compile(scope) {
     const done = spawnSync(process.execPath, [compiler, '-p', project], { cwd: root, stdio: ['ignore', 2, 2] })
     if (done.status !== 0) throw new SetupError('the sources do not compile; the errors are above')
   }
+  const embedded = spawnSync(process.execPath, [join(root, 'scripts', 'embed-thread.mjs')], { stdio: ['ignore', 2, 2] })
+  if (embedded.status !== 0) throw new SetupError("the library's thread cannot be bundled; the errors are above")
   const assetsIn = (folder) => ['.css', '.svg'].flatMap((ending) => filesBelow(join(folder, PAGE), ending))
   for (const old of assetsIn(join(root, 'dist'))) rmSync(old)
   for (const path of assetsIn(root)) cpSync(path, join(root, 'dist', relative(root, path)))

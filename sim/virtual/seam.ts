@@ -7,6 +7,7 @@ import { createRequire, syncBuiltinESMExports } from 'node:module'
 import net from 'node:net'
 import timers from 'node:timers/promises'
 import v8 from 'node:v8'
+import { keepers } from '../../src/client/queues/keeper/keeper.ts'
 import { VirtualServer, VirtualSocket } from './network.ts'
 import { EPOCH, type Planned, type Process, running } from './scheduler.ts'
 
@@ -91,10 +92,11 @@ replace(crypto, 'randomUUID', () => fill(Buffer.alloc(18)).toString('hex'))
 replace(net, 'connect', VirtualSocket.connect)
 replace(net, 'createServer', (_: object, onConnection: Callback) => new VirtualServer().on('connection', onConnection))
 
-// These would act on all processes. The hook finds handlers that compute for long, which none does in virtual time.
+// These would act on all processes.
 replace(v8, 'setFlagsFromString', () => {})
 replace(v8, 'getHeapStatistics', () => ({ external_memory: 0 }))
-replace(v8.promiseHooks, 'onBefore', () => () => {})
+// The keeper acts for handlers that compute for long, which none does in virtual time.
+replace(keepers, 'open', () => null)
 syncBuiltinESMExports()
 
 /** amqplib keeps the `setImmediate` that it finds, so the simulator loads a copy of its own. */

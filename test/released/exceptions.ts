@@ -65,6 +65,7 @@ const HELD =
 export const EXCEPTIONS: readonly Exception[] = [
   ...PLAIN_STEPS.map((one) => ({ ...one, step: 'steps-in-plain-queues' })),
   { file: 'e2e/clients/cases', test: /^a client takes the endpoint/, message: /live: true/, step: 'subscriptions' },
+  { file: 'e2e/queues/workers', test: /has died with its lease$/, message: null, step: 'blocking-handlers' },
   { file: 'e2e/clients/many-topics', test: /^100,000 topics/, message: null, step: 'subscriptions' },
   {
     file: 'e2e/security/passwords',

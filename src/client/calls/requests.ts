@@ -78,6 +78,8 @@ export type Shared = {
   messages: MessageLog | null
   readPayload: ReadPayload
   keepsLarge: boolean
+  /** Whether its takes repeat those of another client. Their jobs are then never released here, since that one may run them. */
+  repeatsTakes?: boolean
 }
 
 export function createRequests<Large extends LargeCalls>(
@@ -246,7 +248,7 @@ export function createRequests<Large extends LargeCalls>(
   }
 
   function releaseJobs(take: Data, reply: Data): void {
-    const release = releaseOf(take, reply)
+    const release = shared.repeatsTakes ? null : releaseOf(take, reply)
     // If this fails, the jobs come back when the lease ends.
     if (release !== null) start('queue.finish', release).catch(() => {})
   }

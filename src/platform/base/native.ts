@@ -8,7 +8,7 @@ import { createRequire } from 'node:module'
 const VERSIONS = { zeromq: '6.8.0', 'sodium-native': '5.3.0' }
 
 /** A program that is bundled as CommonJS has no `import.meta.url`. */
-const location = import.meta.url ?? __filename
+export const location = import.meta.url ?? __filename
 /** This module, or the CommonJS file of the package. Any other file is an application's bundle. */
 const OWN_FILE = /src.(?:platform.base.native\.[jt]s|client.client\.cjs)$/
 

@@ -15,7 +15,17 @@ import { execute, isMissing, LIMIT_MS, PAGE, Project, TOOLS } from './project.ts
 
 const NODE = process.execPath
 
-/** Runs a workflow with a step, and one that dies. */
+/** Statements that throw unless a job survives a handler that blocks for longer than its lease. */
+const BLOCKING = `const slow = client.queue('slow-' + Math.random().toString(36).slice(2))
+  await client.queue('obituaries').set()
+  await slow.set({ attempts: 1, leaseMs: 2000, deadTo: 'obituaries' })
+  slow.work(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3500))
+  const slowJob = await slow.add(1)
+  await slowJob.result()
+  const { items } = await client.call('history', { channel: 'obituaries' })
+  if (JSON.stringify(items).includes(slow.name)) throw new Error('the job has died')`
+
+/** Runs a workflow with a step, one that dies, and a job that blocks. */
 const APP = `import { connect, JobError } from 'compasso-client'
   async function main() {
     const client = connect({ broker: process.env.BROKER_URL, key: process.env.KEY_FILE })
@@ -29,6 +39,7 @@ const APP = `import { connect, JobError } from 'compasso-client'
     })
     const bad = await queue.start('bad', 'bad')
     await bad.result().catch(() => {})
+    ${BLOCKING}
     console.log(await (await queue.start('parent', 'parent')).result(), (await queue.get(bad.id)).error)
     await client.close()
   }
@@ -55,6 +66,9 @@ const JEST_TEST = `const library = require('compasso-client')
     expect(large.equals(await (await queue.add(large)).result())).toBe(true)
     await expect(queue.add(1, outside(new Date()))).rejects.toThrow('expected an object')
     await expect(client.call('history', outside({ channel: 'none' }))).rejects.toThrow(library.CallError)
+  })
+  test('a handler may block', async () => {
+    ${BLOCKING}
   })
   test('an export can be replaced', () => {
     jest.spyOn(library, 'connect').mockReturnValue(7)
@@ -115,7 +129,7 @@ describe('hosts of the TypeScript library', { skip: isMissing() }, () => {
     project.write('second.test.js', JEST_TEST)
     project.write('cluster.test.js', JEST_CLUSTER)
     const printed = await project.run([tool('jest'), '--runInBand', '--testTimeout=60000'])
-    assert.match(printed, /Tests: +6 passed, 6 total/)
+    assert.match(printed, /Tests: +8 passed, 8 total/)
     assert.doesNotMatch(printed, /Warning|torn down/)
   })
 

@@ -1,14 +1,16 @@
 /** A job pays only for its own faults, and its worker says what they were. The tests share one cluster. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { type Client, connect, type Handler, type Job, JobError } from '../../../src/client/client.ts'
+import { connect, type FullClient, type Handler, type Job, JobError } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
+import { watch } from '../processes/broker-harness.ts'
 
 let cluster: Cluster
-let client: Client
+let client: FullClient
 let broker: string
 
 before(async () => {
@@ -87,6 +89,70 @@ for (const [when, handler] of Object.entries(BLOCKING))
     await rival
     assert.deepEqual([runs, jobs.map(({ attempt }) => attempt)], [8, Array(8).fill(1)])
   })
+
+/** Runs a worker whose handler prints each payload. With "blocks", it blocks its thread until `unblock`. */
+function startBlocking(t: TestContext, kind: 'queue' | 'workflow', queue: string) {
+  const program = fileURLToPath(new URL('../../support/programs/blocking-worker-main.js', import.meta.url))
+  const { child, output } = watch(spawn(process.execPath, [program, broker, kind, queue]))
+  t.after(() => child.kill('SIGKILL'))
+  const printed = (text: string) => waitFor(() => output().includes(text), output)
+  return { child, output, printed, unblock: () => child.stdin!.write('\n') }
+}
+
+test('a handler that blocks its thread', { concurrency: true }, async (t) => {
+  const LEASE_MS = 2000
+  const made = async (name: string, attempts: number) => {
+    const queue = client.queue(name)
+    await queue.set({ leaseMs: LEASE_MS, attempts, backoffMs: 0 })
+    return queue
+  }
+  const rival = (queue: string, wait_ms: number, more = {}) => client.call('queue.take', { queue, wait_ms, ...more })
+  await Promise.all([
+    t.test('keeps its lease, and its process ends after close', async (t) => {
+      const { n, result } = await (await made('blocked', 1)).add('blocks')
+      const worker = startBlocking(t, 'queue', 'blocked')
+      await worker.printed('blocks')
+      assert.deepEqual((await rival('blocked', 2.5 * LEASE_MS)).jobs, [])
+      assert.equal((await client.queue('blocked').get(n))?.state, 'leased')
+      worker.unblock()
+      assert.equal(await result(), 'blocks')
+      worker.child.kill('SIGTERM')
+      assert.deepEqual([await once(worker.child, 'close'), worker.output()], [[0, null], 'blocks\n'])
+    }),
+    t.test('keeps the lease of a workflow', async (t) => {
+      const flows = client.workflow('blocked flows')
+      await flows.set({ leaseMs: LEASE_MS, attempts: 1 })
+      const flow = await flows.start('one', 'blocks')
+      const worker = startBlocking(t, 'workflow', flows.name)
+      await worker.printed('blocks')
+      assert.deepEqual((await rival(flows.name, 2.5 * LEASE_MS, { waits: true, workflow: true })).jobs, [])
+      worker.unblock()
+      assert.deepEqual([await flow.result(), worker.output()], ['blocks', 'blocks\n'])
+    }),
+    t.test('loses its lease when its process is frozen', async (t) => {
+      await (await made('frozen', 2)).add('blocks')
+      const worker = startBlocking(t, 'queue', 'frozen')
+      await worker.printed('blocks')
+      assert.deepEqual((await rival('frozen', 1.5 * LEASE_MS)).jobs, [])
+      worker.child.kill('SIGSTOP')
+      assert.equal((await rival('frozen', 30_000)).jobs[0]?.attempt, 2)
+    }),
+    t.test('costs no attempt of a job that an earlier take leases meanwhile', async (t) => {
+      const [beside, unread] = [await made('beside the unread', 1), await made('unread', 1)]
+      const worker = startBlocking(t, 'queue', `${unread.name},${beside.name}`)
+      await (await unread.add('first')).result()
+      await beside.add('blocks')
+      await worker.printed('blocks')
+      const { n } = await unread.add('second')
+      const { jobs, lease } = await rival(unread.name, 30_000)
+      assert.deepEqual([jobs[0]?.n, jobs[0]?.attempt], [n, 1])
+      await client.call('queue.finish', { queue: unread.name, lease: lease!, done: [{ n }] })
+      worker.unblock()
+      await (await unread.add('third')).result()
+      assert.equal(worker.output(), 'first\nblocks\nthird\n')
+    }),
+  ])
+})
 
 test('a job that crashes its worker takes no others with it, also from another queue', async (t) => {
   const settings = { lease_ms: 1500, attempts: 2 }

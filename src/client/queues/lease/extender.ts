@@ -2,20 +2,19 @@
  * Keeps one lease alive. A lease reserves jobs for a worker for a limited time, so while the worker has those jobs,
  * this class extends the lease after each third of that time. It tells its owner if an extension is refused, or stays
  * unanswered for another third. Times are measured on this machine from the sending of each request, so they do not
- * depend on the servers' clocks.
+ * depend on the servers' clocks. While handlers block the event loop, the keeper (../keeper) extends the lease.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 
 /** A lease is extended after this fraction of its time, so that a late extension still arrives in time. */
 const EXTEND_FRACTION = 1 / 3
-/**
- * The fraction while handlers block the event loop, because the next handler may block for most of the lease's time.
- */
-const BLOCKED_EXTEND_FRACTION = 1 / 10
 
 export type ExtenderHost = {
   /** Makes the request, and repeats it until it is answered or the signal is aborted. */
   extend(signal: AbortSignal): Promise<Data>
+  /** Called at the start, and after each extension, with how much of the lease is left. */
+  onRenewed(leaseMs: number, leftMs: number): void
+  onStopped(): void
   /** Called when `isOverdue` has become true. */
   onOverdue(): void
   onRefused(refusal: unknown): void
@@ -36,19 +35,8 @@ export class Extender {
     this.#host = host
     this.#leaseMs = leaseMs
     this.#renewedAt = performance.now() - (leftMs < leaseMs ? leaseMs - leftMs : 0)
+    host.onRenewed(leaseMs, Math.min(leftMs, leaseMs))
     this.#whenDue(() => this.#extend())
-  }
-
-  /**
-   * Extends the lease if that is due. Call this between handlers, which may keep the timer from firing.
-   * @param isBlocked whether handlers are blocking the event loop
-   * @returns whether it has made a request
-   */
-  catchUp(isBlocked: boolean): boolean {
-    const isDue =
-      performance.now() - this.#renewedAt >= this.#leaseMs * (isBlocked ? BLOCKED_EXTEND_FRACTION : EXTEND_FRACTION)
-    if (isDue) this.#extend()
-    return isDue
   }
 
   stop(): void {
@@ -56,6 +44,7 @@ export class Extender {
     this.#request?.abort()
     this.#renewedAt = Number.POSITIVE_INFINITY
     this.isOverdue = false
+    this.#host.onStopped()
   }
 
   #whenDue(action: () => void): void {
@@ -77,6 +66,7 @@ export class Extender {
       ({ lease_ms: leaseMs }) => {
         if (signal.aborted) return
         this.#leaseMs = (leaseMs as number | null) ?? this.#leaseMs
+        this.#host.onRenewed(this.#leaseMs, this.#leaseMs - (performance.now() - this.#renewedAt))
         // After a late answer, the lease may still be near its end, because its new time may count from the sending.
         this.isOverdue &&= performance.now() - this.#renewedAt > this.#leaseMs * EXTEND_FRACTION
         this.#whenDue(() => this.#extend())

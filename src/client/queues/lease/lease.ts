@@ -99,6 +99,8 @@ export class Lease {
           this.#checker.handleReply(reply)
           return reply
         }),
+      onRenewed: (leaseMs, leftMs) => worker.keeper?.keep({ queue: worker.queue, lease, leaseMs, leftMs, deadline }),
+      onStopped: () => worker.keeper?.forget(lease),
       onOverdue: worker.onOverdue,
       onRefused: this.#onJobsGone,
     })
@@ -157,13 +159,13 @@ export class Lease {
   }
 
   /**
-   * Makes the requests that are due while handlers keep timers from firing.
-   * @returns a function that sends them at once, or null if there are none
+   * Sends the outcomes so far if handlers keep the event loop from turning.
+   * @returns a function that writes them to the socket at once, or null if nothing is sent
    */
   catchUp(isBlocked: boolean): (() => void) | null {
-    const sendsOutcomes = isBlocked && this.#outbox.hasUnsent
-    if (sendsOutcomes) void this.#outbox.send()
-    return this.#extender.catchUp(isBlocked) || sendsOutcomes ? this.#worker.flush : null
+    if (!isBlocked || !this.#outbox.hasUnsent) return null
+    void this.#outbox.send()
+    return this.#worker.flush
   }
 
   /** Sends the outcomes now if all jobs have ended, so that the servers can commit them together with the next take. */

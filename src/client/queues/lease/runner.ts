@@ -8,7 +8,7 @@
  * again after a delay. `#afterHandler` decides the outcome.
  */
 import { type Attempt, JobError, type Outcome, RELEASE_JOB } from '../job.ts'
-import { betweenHandlers, processState, watchPromises } from '../yielding.ts'
+import { betweenHandlers } from '../yielding.ts'
 import { fetchPayload } from './fetching.ts'
 import type { AttemptStates } from './states.ts'
 import type { LeaseOwner } from './types.ts'
@@ -60,9 +60,6 @@ export class Runner {
     this.#pace.slots = Math.max(this.#pace.slots, this.#states.usedSlots)
     const first = this.#states.first('pending')
     if (first?.unfetched !== undefined) return void this.#fetchAndRun(first)
-    const hasOtherJobs = this.#states.unsettled > 1 || processState.openLeases.size > 1
-    // Handlers that resume together could block the event loop until leases expire. A promise hook prevents that.
-    if (hasOtherJobs) watchPromises()
     const callbacks = this.#host.isSerial ? 1 : this.#states.count('pending')
     for (let i = 1; i < callbacks; i++) setImmediate(this.#startNext)
     this.#startNext()
@@ -101,7 +98,7 @@ export class Runner {
 
   readonly #startNext = (): void => {
     while (this.#states.count('pending') > 0 && !this.#isChecking) {
-      // `betweenHandlers` sends the leases' due requests. It returns false if handlers have run too long in this turn.
+      // `betweenHandlers` sends the outcomes so far. It returns false if handlers have run too long in this turn.
       if (!betweenHandlers()) return void setImmediate(this.#startNext)
       if (this.#host.isStale()) return void this.#checkAndRun()
       this.#start(this.#states.first('pending')!)
