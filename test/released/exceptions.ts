@@ -66,6 +66,17 @@ export const EXCEPTIONS: readonly Exception[] = [
   ...PLAIN_STEPS.map((one) => ({ ...one, step: 'steps-in-plain-queues' })),
   { file: 'e2e/clients/cases', test: /^a client takes the endpoint/, message: /live: true/, step: 'subscriptions' },
   { file: 'e2e/queues/workers', test: /has died with its lease$/, message: null, step: 'blocking-handlers' },
+  {
+    file: 'e2e/queues/handle',
+    test: /^the commands set, list and delete a schedule/,
+    message: /is an abbreviation/,
+    step: 'ambiguous-schedules',
+  },
+  {
+    file: PYTHON,
+    cases: { 'test_queues.py': ['Handle.test_settings_schedules_and_a_purge_reach_the_servers'] },
+    step: 'ambiguous-schedules',
+  },
   { file: 'e2e/clients/many-topics', test: /^100,000 topics/, message: null, step: 'subscriptions' },
   {
     file: 'e2e/security/passwords',

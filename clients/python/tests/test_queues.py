@@ -112,9 +112,8 @@ class Handle(Case):
         for zone, hour in hours.items():
             times = queue.schedule(self.name, "leap", cron="0 7 29 2 *", timezone=zone, overlap=False)
             self.assertEqual([(one.day, one.hour, one.tzinfo) for one in times], [(29, hour, UTC)] * 3)
-        with self.assertLogs("compasso", "WARNING") as logs:
+        with self.refused("bad_request", "is an abbreviation"):
             queue.schedule(self.name, "leap", cron="0 7 29 2 *", timezone="JST")
-        self.assertRegex("".join(logs.output), "is ambiguous.*-02-28T22:00.*JST")
         with self.assertRaisesRegex(TypeError, "needs an IANA name"):
             queue.schedule(self.name, "leap", cron="@daily", timezone=timezone(timedelta(hours=-3)))
         queue.schedule(self.name, "tick", every_ms=timedelta(seconds=1))

@@ -15,12 +15,6 @@ for (const [cron, why, timezone] of [
   ['0 0 9 */2 * MON', /Spring needs both/],
   ['0 9 * * *', /no summer time.*New_York/, 'EST'],
   ['0 9 * * *', /no summer time.*Denver/, 'mst'],
-] as const)
-  test(`"${cron}" in ${timezone ?? 'UTC'} is accepted, and its problem has the cause`, () => {
-    assert.match(set(cron, timezone).problem.description, why)
-  })
-
-for (const [cron, why, timezone] of [
   ['0 9 * * *', /IANA name/, 'UTC+3'],
   ['0 9 * * *', /IANA name/, 'Eastern Standard Time'],
   ['0 9 * * *', /U\+00A0/, 'Europe/Berlin\u00a0'],
@@ -46,8 +40,8 @@ for (const [cron, why, timezone] of [
 
 // The clock shows Friday, 15 January 2027, at 08:00 UTC.
 for (const [cron, expected, timezone] of [
-  ['0 0 9 ? * 1-5', '01-15T09 01-18T09 01-19T09'],
-  ['0 9 * * *', '01-16T00 01-17T00 01-18T00', 'JST'],
+  ['0 0 9 ? * MON-FRI', '01-15T09 01-18T09 01-19T09'],
+  ['0 9 * * *', '01-16T00 01-17T00 01-18T00', 'Asia/Tokyo'],
   ['0 0 9 1-7 * +MON', '02-01T09 03-01T09 04-05T09'],
   ['0 0 9 16 * MON *', '01-16T09 01-18T09 01-25T09'],
   ['0 9 16 * MON', '01-16T09 01-18T09 01-25T09'],

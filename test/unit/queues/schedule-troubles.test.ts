@@ -70,20 +70,18 @@ test('zones and expressions that would be misread are refused', () => {
     assert.match(String(set({ ...DAILY, cron }).description), /EventBridge/, cron)
 })
 
-test('zones and expressions with several meanings are accepted with a problem, and their plain forms without', () => {
+test('zones and expressions with several meanings are refused, and their plain forms accepted', () => {
   const { set } = setUp()
   const outcome = (timing: Data): unknown[] => {
-    const { times, problem } = set({ ...DAILY, ...timing })
-    return [times?.length, problem?.reason]
+    const { times, problem, code } = set({ ...DAILY, ...timing })
+    return [times?.length, code ?? problem]
   }
   for (const timezone of ['JST', 'IST', 'PST', 'EST', 'mst'])
-    assert.deepEqual(outcome({ timezone }), [3, 'ambiguous'], timezone)
-  assert.match(set({ ...DAILY, cron: '0 0 9 ? * 1-5', timezone: 'JST' }).problem.description, /abbreviation.*Quartz/)
+    assert.deepEqual(outcome({ timezone }), [undefined, 'bad_request'], timezone)
+  assert.match(set({ ...DAILY, cron: '0 0 9 ? * 1-5', timezone: 'JST' }).description, /abbreviation.*Quartz/)
   // Only some versions of Node.js know these.
-  for (const timezone of ['-03:00', '+0530', 'SystemV/EST5']) {
-    const reply = set({ ...DAILY, timezone })
-    assert.match((reply.problem ?? reply).description, /or an offset|Node.js knows/, timezone)
-  }
+  for (const timezone of ['-03:00', '+0530', 'SystemV/EST5'])
+    assert.match(String(set({ ...DAILY, timezone }).description), /or an offset|Node.js knows/, timezone)
   for (const cron of [
     '0 0 9 ? ? *',
     '0 30 9 * ? *',
@@ -96,7 +94,7 @@ test('zones and expressions with several meanings are accepted with a problem, a
     '0 9 1-7 * */7',
     ' 0 0\t9 */2 * MON',
   ])
-    assert.deepEqual(outcome({ cron }), [3, 'ambiguous'], cron)
+    assert.deepEqual(outcome({ cron }), [undefined, 'bad_request'], cron)
   for (const timezone of ['utc', 'CET', 'GB', 'US/Eastern', 'Asia/Kolkata', 'Etc/GMT+3', 'EST5EDT'])
     assert.deepEqual(outcome({ timezone }), [3, undefined], timezone)
   for (const cron of ['0 0 9 ? * FRI#3', '0 0 9 15 * ?', '0 9 */2 * *', '0 9 */2 * +1', '0 9 1-31/2 * 1', '@weekly'])

@@ -1,8 +1,8 @@
 /**
  * Detects cron expressions and time zones that are valid here, but probably mean other times than their author intends.
  * Schedulers such as crontab, Quartz, Spring and EventBridge read some expressions differently from our library,
- * croner, and `Intl` reads some abbreviations of zones unexpectedly. A schedule that is certainly misread is refused
- * (`whyMisread`); a doubtful one is accepted with a warning (`whyAmbiguous`).
+ * croner, and `Intl` reads some abbreviations of zones unexpectedly. Such times are refused. A schedule that
+ * was stored with them goes on, and shows the problem.
  */
 import { quote } from '../../../protocol/errors.ts'
 
@@ -69,8 +69,8 @@ function isOfEventBridge(cron: string): boolean {
   )
 }
 
-/** Why a schedule would fire at other times than its author means, or null. Such a schedule is refused. */
-export function whyMisread(cron: string, timezone: string): string | null {
+/** Why a schedule would fire at other times than its author means, or null. */
+function whyMisread(cron: string, timezone: string): string | null {
   const city = MISREAD_ZONES.get(timezone.toUpperCase())
   if (city !== undefined)
     return `timezone: must be an IANA name such as America/Sao_Paulo, got ${quote(timezone)}, which is read as ${city}`
@@ -87,7 +87,7 @@ function zoneAmbiguity(timezone: string): string | null {
     : null
 }
 
-/** Why the author of a schedule should check its times, or null. */
+/** Why a schedule may fire at other times than its author means, and what to write instead; or null. */
 export function whyAmbiguous(cron: string, timezone: string): string | null {
   const ofZone = zoneAmbiguity(timezone)
   const ofCron = cronAmbiguity(cron)

@@ -11,7 +11,7 @@ import { Cron } from 'croner'
 import { quote } from '../../../protocol/errors.ts'
 import { firstWhere } from '../../../protocol/search.ts'
 import { firstLine } from '../../../protocol/service.ts'
-import { fieldsOf, whyMisread } from './dialects.ts'
+import { fieldsOf, whyAmbiguous } from './dialects.ts'
 import { explainMistake, strangeCharacter } from './mistakes.ts'
 
 export type Timing = { cron: string; timezone: string } | { every_ms: number }
@@ -125,5 +125,5 @@ function tryReading(cron: string, timezone: string): string | null {
 /** Why a schedule cannot get this expression and zone, or null. */
 export const whyNoTimes = (cron: string, timezone: string, now: number): string | null =>
   tryReading(cron, timezone) ??
-  whyMisread(cron, timezone) ??
+  whyAmbiguous(cron, timezone) ??
   (nextTime({ cron, timezone }, now) === null ? `cron: ${quote(cron)} matches no time in the future` : null)
