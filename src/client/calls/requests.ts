@@ -78,7 +78,10 @@ export type Shared = {
   messages: MessageLog | null
   readPayload: ReadPayload
   keepsLarge: boolean
-  /** Whether its takes repeat those of another client. Their jobs are then never released here, since that one may run them. */
+  /**
+   * Whether its takes repeat those of another client. Their jobs are then never released here, since that one may run
+   * them.
+   */
   repeatsTakes?: boolean
 }
 

@@ -1,7 +1,7 @@
 /**
  * Lists the running handlers of all queue workers and RPC workers of one client, for `client.close()`. If closing takes
  * too long, `interrupt` asks each of these handlers to end. `forCaller` solves the special case of a handler that calls
- * `close()` itself, and would otherwise wait for its own end.
+ * `close()` itself, and would otherwise wait for its own end. A worker has a list of its own for `stop()`.
  */
 import { pause } from '../../platform/base/waiting.ts'
 import type { Warn } from '../warnings.ts'
@@ -11,6 +11,8 @@ import { canWatchSignals } from './watch-signal.ts'
 
 export type RunningHandler = { readonly handlerRun: HandlerRun; interrupt(): void }
 
+/** How long `close` waits by default before it interrupts handlers, and then for calls. */
+export const CLOSE_MS = 5000
 /** How often a `close()` inside a handler checks whether the other handlers have ended. */
 const POLL_MS = 100
 
@@ -20,6 +22,8 @@ const UNKNOWN_RUNTIME =
 export class RunningHandlers {
   /** For each worker, a function that lists its running handlers. */
   readonly #workers = new Set<() => RunningHandler[]>()
+  /** The handlers that have called `forCaller`. */
+  readonly #callers = new WeakSet<HandlerRun>()
 
   /** @returns the function that removes the worker */
   addWorker(list: () => RunningHandler[]): () => void {
@@ -46,7 +50,7 @@ export class RunningHandlers {
   forCaller(closing: Promise<void>, minWaitMs: number): Promise<void> {
     const run = currentRun()
     if (run === undefined || !this.#isRunning(run)) return closing
-    run.hasCalledClose = true
+    this.#callers.add(run)
     return this.#waitForOthers(run, closing, minWaitMs)
   }
 
@@ -56,7 +60,7 @@ export class RunningHandlers {
     closing.then(onClosed, onClosed)
     await pause(minWaitMs, closed.signal)
     for (; this.#isRunning(run) && !closed.signal.aborted; await pause(POLL_MS, closed.signal))
-      if (this.#list().every(({ handlerRun }) => handlerRun.hasCalledClose)) return
+      if (this.#list().every(({ handlerRun }) => this.#callers.has(handlerRun))) return
     return closing
   }
 

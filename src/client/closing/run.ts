@@ -44,7 +44,6 @@ let rejections: Rejections | null = null
 export class HandlerRun {
   /** Whether the handler may have noticed an interruption, so that its outcome must not count. */
   isCutShort = false
-  hasCalledClose = false
   /** How many of the handler's `fetch` calls are still receiving their response. */
   openFetches = 0
   /** Set if this runtime does not reveal whom a rejection reaches. Any rejected wait then cuts this run short. */

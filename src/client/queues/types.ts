@@ -145,7 +145,8 @@ export type Worker = {
   readonly done: Promise<void>
   /**
    * Takes no more jobs, releases those that have not begun, and waits until the running handlers have ended and their
-   * outcomes are stored. A released job returns to its queue without using an attempt.
+   * outcomes are stored. A released job returns to its queue without using an attempt. If a handler itself calls
+   * `stop`, that call waits for the calling handler only for 5 s.
    * @param graceMs after this time, running jobs are released and their signals aborted. Default: no limit.
    */
   stop(graceMs?: number): Promise<void>

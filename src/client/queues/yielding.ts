@@ -1,7 +1,7 @@
 /**
  * Lets outcomes leave the process while handlers block the event loop. A series of CPU-bound handlers keeps timers and
- * sockets from running, so that a crash would repeat all their jobs. Workers therefore call `betweenHandlers` before and
- * after each handler.
+ * sockets from running, so that a crash would repeat all their jobs. Workers therefore call `betweenHandlers` before
+ * and after each handler.
  */
 import { sharedByCopies } from '../../platform/base/copies.ts'
 import { perProcess } from '../../platform/base/per-process.ts'

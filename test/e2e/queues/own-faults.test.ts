@@ -100,7 +100,7 @@ function startBlocking(t: TestContext, kind: 'queue' | 'workflow', queue: string
 }
 
 test('a handler that blocks its thread', { concurrency: true }, async (t) => {
-  const LEASE_MS = 2000
+  const LEASE_MS = 3000
   const made = async (name: string, attempts: number) => {
     const queue = client.queue(name)
     await queue.set({ leaseMs: LEASE_MS, attempts, backoffMs: 0 })
@@ -112,7 +112,7 @@ test('a handler that blocks its thread', { concurrency: true }, async (t) => {
       const { n, result } = await (await made('blocked', 1)).add('blocks')
       const worker = startBlocking(t, 'queue', 'blocked')
       await worker.printed('blocks')
-      assert.deepEqual((await rival('blocked', 2.5 * LEASE_MS)).jobs, [])
+      assert.deepEqual((await rival('blocked', 2 * LEASE_MS)).jobs, [])
       assert.equal((await client.queue('blocked').get(n))?.state, 'leased')
       worker.unblock()
       assert.equal(await result(), 'blocks')
@@ -125,7 +125,7 @@ test('a handler that blocks its thread', { concurrency: true }, async (t) => {
       const flow = await flows.start('one', 'blocks')
       const worker = startBlocking(t, 'workflow', flows.name)
       await worker.printed('blocks')
-      assert.deepEqual((await rival(flows.name, 2.5 * LEASE_MS, { waits: true, workflow: true })).jobs, [])
+      assert.deepEqual((await rival(flows.name, 2 * LEASE_MS, { waits: true, workflow: true })).jobs, [])
       worker.unblock()
       assert.deepEqual([await flow.result(), worker.output()], ['blocks', 'blocks\n'])
     }),

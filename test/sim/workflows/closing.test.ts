@@ -134,6 +134,20 @@ workflowTest('handlers that close their client wait for the others, and are done
   assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), [1, 1, 1])
 })
 
+workflowTest('a handler that stops its worker waits for the others, and is done', async ({ cluster, queue, fate }) => {
+  const [mails, old] = [await queue('mails'), cluster.connect()]
+  const jobs = await mails.addMany(['stops', 'works'].map((payload) => ({ payload })))
+  const ended: unknown[] = []
+  const worker = old.work('mails', { concurrency: 2 }, async ({ payload }): Promise<void> => {
+    await sleep(100)
+    await (payload === 'stops' ? worker.stop() : sleep(LONG_MS))
+    ended.push(payload)
+  })
+  await sleep(2 * LONG_MS)
+  assert.deepEqual([ended, await fate('mails', jobs[0]!.n)], [['works', 'stops'], 'done 1'])
+  await old.close()
+})
+
 workflowTest('a close that a handler does not await resolves after its outcome', async ({ cluster, queue, fate }) => {
   const [mails, old] = [await queue('mails'), cluster.connect()]
   const { n } = await mails.add(null)

@@ -35,7 +35,9 @@ let lastClient = 0
 /** The simulator replaces `open`, because no handler blocks in virtual time. */
 export const keepers = { open: openKeeper }
 
-/** @returns null in the cluster's own processes and commands, whose handlers do not block, and if no thread can start */
+/**
+ * @returns null in the cluster's own processes and commands, whose handlers do not block, and if no thread can start
+ */
 function openKeeper(connection: Connection, warn: Warn): Keeper | null {
   if (hasOwnCluster()) return null
   const onError = (error: unknown): void => warn(NO_THREAD, { why: textOf(error) })

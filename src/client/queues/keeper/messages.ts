@@ -1,4 +1,7 @@
-/** What the program's thread tells the keeper's thread, and the memory that they share. Neither ever waits for the other. */
+/**
+ * What the program's thread tells the keeper's thread, and the memory that they share. Neither ever waits for the
+ * other.
+ */
 import type { MessagePort } from 'node:worker_threads'
 import type { Credentials } from '../../../platform/keys/pair.ts'
 import type { Data } from '../../../protocol/envelope.ts'

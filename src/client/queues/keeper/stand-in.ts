@@ -1,10 +1,11 @@
 /**
- * Acts for the workers of one client while their thread is blocked, through a connection that it opens at the first need.
+ * Acts for the workers of one client while their thread is blocked, through a connection that it opens at the first
+ * need.
  *
  * - A worker extends a lease after a third of its time. If half has passed, this class extends it.
- * - A take that was sent before the block may lease jobs, whose reply nobody reads. This class repeats the take with the
- *   same id, which gives the same answer. If the worker has not read its own answer after half of the lease, this class
- *   releases the jobs, so that they lose no attempt, and the worker does not begin them.
+ * - A take that was sent before the block may lease jobs, whose reply nobody reads. This class repeats the take with
+ *   the same id, which gives the same answer. If the worker has not read its own answer after half of the lease, this
+ *   class releases the jobs, so that they lose no attempt, and the worker does not begin them.
  */
 import { pause } from '../../../platform/base/waiting.ts'
 import type { Credentials } from '../../../platform/keys/pair.ts'

@@ -1,7 +1,7 @@
 /**
  * The program of the keeper's thread. It reads what the workers have told it five times a second, so that a short job
- * wakes nobody. A killed or frozen process stops this thread too, and so loses its leases. The thread ends when its last
- * client has disconnected.
+ * wakes nobody. A killed or frozen process stops this thread too, and so loses its leases. The thread ends when its
+ * last client has disconnected.
  */
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import { receiveMessageOnPort, workerData } from 'node:worker_threads'
