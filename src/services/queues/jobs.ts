@@ -56,7 +56,7 @@ import {
 } from './types.ts'
 
 /** A queue remembers the names of this many workers, for display. */
-const MAX_WORKERS = 32
+export const MAX_WORKERS = 32
 
 /**
  * The sort keys of the heaps; the lowest comes first. The factor 2 ** 44 lets the priority outweigh `readyOrder`, the

@@ -5,6 +5,7 @@ import type { Credentials } from '../../../platform/keys/pair.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
 import { describeLastBackup, howToLimit, KEPT_FOR_EVER, keepsForEver } from '../../../platform/process/upkeep.ts'
+import type { AmqpConsumer, AmqpList } from '../../../protocol/console/amqp.ts'
 import { describeForecast } from '../../../protocol/disk.ts'
 import type { StorageReport } from '../../../protocol/storage-tools.ts'
 import type { JudgedQueue } from '../../../services/queues/troubles/list.ts'
@@ -15,18 +16,29 @@ import { readTroubles } from '../queues/list.ts'
 import { showBytes, showPolicy } from '../storage/amounts.ts'
 
 const LIMIT_MS = 3000
+const LISTED_CONSUMERS = 2000
 
 /** A part is null if the node has not told it in time. */
-export type Overview = { queues: JudgedQueue[] | null; connections: number | null; storage: StorageReport | null }
+export type Overview = {
+  queues: JudgedQueue[] | null
+  connections: number | null
+  consumers: AmqpList<AmqpConsumer> | null
+  storage: StorageReport | null
+}
 
 export async function readOverview(config: Config, status: Status & { credentials: Credentials }): Promise<Overview> {
   const [server] = peerPortsOf(status)
   const [queues, report, storage] = await Promise.all([
     readQueuesInTime().catch(() => null),
-    readReport(config, { lists: 'connections', limit: '1' }).catch(() => null),
+    readReport(config, { lists: 'connections,consumers', limit: String(LISTED_CONSUMERS) }).catch(() => null),
     server && askStorage({ ...server, limitMs: LIMIT_MS }, 'storage', { brief: true }).catch(() => null),
   ])
-  return { queues, connections: report?.connections?.total ?? null, storage: storage ?? null }
+  return {
+    queues,
+    connections: report?.connections?.total ?? null,
+    consumers: report?.consumers ?? null,
+    storage: storage ?? null,
+  }
 }
 
 const readQueuesInTime = (): Promise<JudgedQueue[]> =>
@@ -53,11 +65,17 @@ export function describeQueues(queues: readonly JudgedQueue[]): string {
   return `${sums.join(', ')} in ${count(queues.length, 'queue')}${trouble}`
 }
 
-export function describeClients({ queues, connections }: Overview): string {
-  const served = queues?.filter(({ workers }) => workers.length > 0).length
+export function describeClients({ queues, connections, consumers }: Overview): string {
+  const served = new Set([
+    ...(queues ?? []).flatMap(({ queue, workers }) => (workers.length > 0 ? queue : [])),
+    ...(consumers?.items ?? []).flatMap(({ kind, native, vhost, queue }) =>
+      kind === 'consumer' ? (native ?? JSON.stringify([vhost, queue])) : [],
+    ),
+  ])
+  const least = consumers !== null && consumers.total > consumers.items.length ? 'at least ' : ''
   const parts = [
     ...(connections === null ? [] : [count(connections, 'AMQP connection')]),
-    ...(served === undefined ? [] : [`${count(served, 'queue has', 'queues have')} workers or consumers`]),
+    ...(queues === null ? [] : [`${least}${count(served.size, 'queue has', 'queues have')} workers or consumers`]),
   ]
   return parts.join('; ') || 'unknown'
 }
