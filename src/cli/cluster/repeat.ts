@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { InvalidArgumentError } from 'commander'
 import type { CallError } from '../../client/error.ts'
 import { commandName } from '../../platform/base/installation.ts'
-import { shellWord } from '../../protocol/shell.ts'
+import { shellOption } from '../../protocol/shell.ts'
 import { secondsBetween } from '../arguments/numbers.ts'
 import { EXIT, Failure, Unanswered } from '../failure.ts'
 
@@ -37,7 +37,7 @@ export const newId = (): string => randomBytes(8).toString('hex')
 export function undecided(error: CallError, outcome: string, id: string): Failure {
   const advice = error instanceof Unanswered ? error.advice : `see ${commandName()} status`
   return new Failure(
-    `${error.message}; ${outcome} — ${advice}; to try again safely, add --id ${shellWord(id)}`,
+    `${error.message}; ${outcome} — ${advice}; to try again safely, add ${shellOption('--id', id)}`,
     EXIT.unreachable,
   )
 }

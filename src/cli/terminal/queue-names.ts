@@ -3,7 +3,7 @@
 import { decodeHashedName } from '../../platform/text/amqp-names.ts'
 import type { AmqpName } from '../../protocol/console/amqp.ts'
 import { quote } from '../../protocol/errors.ts'
-import { shellWord } from '../../protocol/shell.ts'
+import { shellArguments, shellOption } from '../../protocol/shell.ts'
 
 /** By native name. cluster/amqp-names.ts fills it. A hash stands for one name, so no entry gets out of date. */
 export const amqpNames = new Map<string, AmqpName>()
@@ -30,10 +30,21 @@ export function quotedName(native: string): string {
   return amqp === undefined ? quote(native) : `${quote(amqp.name)} in virtual host ${quote(amqp.vhost)}`
 }
 
-/** For a command that a person can paste. */
-export function typedName(native: string): string {
+/**
+ * The arguments of a command that a person can paste: the queue, any further names, and options.
+ * @param options already quoted
+ */
+export function typedName(native: string, names: readonly string[] = [], ...options: string[]): string {
   const amqp = amqpNameOf(native)
-  return amqp === undefined ? shellWord(native) : `${shellWord(amqp.name)} --vhost ${shellWord(amqp.vhost)}`
+  if (amqp === undefined) return shellArguments([native, ...names], ...options)
+  return shellArguments([amqp.name, ...names], shellOption('--vhost', amqp.vhost), ...options)
+}
+
+/** The same for the option `--channel`. */
+export function typedChannel(native: string): string {
+  const amqp = amqpNameOf(native)
+  if (amqp === undefined) return shellOption('--channel', native)
+  return `${shellOption('--channel', amqp.name)} ${shellOption('--vhost', amqp.vhost)}`
 }
 
 /** For the refusals of servers. They cut long names, and one that may then mean several queues stays as it is. */

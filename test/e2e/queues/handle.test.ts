@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
+import { checkQueues } from '../../../src/cli/commands/doctor/queues.ts'
 import {
   connect,
   type FullClient,
@@ -496,10 +497,28 @@ onEachEngine({ prepare }, () => {
     await client.call('schedule.delete', { schedule: 'sync' })
   })
 
+  test('a printed command can be pasted if a name begins with a dash', async (t) => {
+    const queue = client.queue('--yes')
+    await queue.set({ attempts: 1, serial: true })
+    const worker = queue.work({ onError() {} }, () => assert.fail('no'))
+    t.after(() => worker.stop(0))
+    const job = await queue.add(1)
+    await assert.rejects(job.result(), { code: 'job_dead' })
+    await worker.stop()
+    await queue.add(2)
+    const advice = (await checkQueues(client)).map((finding) => JSON.stringify(finding)).join()
+    assert.ok(advice.includes(`queue retry -- --yes ${job.n},`), advice)
+    const { errors } = await command('queue', 'dead', '--', '--yes')
+    const printed = /compasso'? (queue retry .*)/.exec(errors)![1]!
+    assert.match(printed, /^queue retry --group \w+ -- --yes$/)
+    assert.equal((await command(...printed.replace('retry', 'retry --yes').split(' '))).code, 0)
+    assert.equal((await queue.get(job.n))?.state, 'waiting')
+  })
+
   test('the commands set, list and delete a schedule, and say what is wrong with one', async () => {
     await made('digests')
     const set = (...words: string[]) => command('schedule', 'set', 'digest', 'digests', '{"size": 21.0}', ...words)
-    assert.match((await set('--cron', '0 7 29 2 *', '--timezone', 'JST')).errors, /ambiguous.*"JST"/)
+    assert.match((await set('--cron', '0 7 29 2 *', '--timezone', 'JST')).errors, /"JST" is an abbreviation/)
     assert.match((await set('--cron', '0 0 31 2 *')).errors, /"0 0 31 2 \*" matches no time in the future/)
     assert.match((await set()).errors, /give either --cron or --every/)
     const { out } = await set('--cron', '0 7 29 2 *', '--timezone', 'America/Sao_Paulo', '--no-overlap')

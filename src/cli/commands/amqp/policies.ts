@@ -5,7 +5,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import type { AmqpOpenChoice } from '../../../protocol/console/amqp.ts'
-import { shellWord } from '../../../protocol/shell.ts'
+import { shellOption } from '../../../protocol/shell.ts'
 import { print, printJson } from '../../terminal/output.ts'
 
 const HELP = `
@@ -54,7 +54,7 @@ export const describeArguments = (all: object): string =>
     .join(' ') || 'no arguments'
 
 export const acceptCommandOf = ({ vhost, queue }: AmqpOpenChoice): string =>
-  `${commandName()} amqp policies --accept ${shellWord(queue)}${vhost === '/' ? '' : ` --vhost ${shellWord(vhost)}`}`
+  `${commandName()} amqp policies ${shellOption('--accept', queue)}${vhost === '/' ? '' : ` ${shellOption('--vhost', vhost)}`}`
 
 const describeOpen = (choice: AmqpOpenChoice): string[] => [
   `"${choice.queue}" in "${choice.vhost}" skips ${describePolicy(choice.earlier_policy)}, and gets ${describePolicy(choice.policy)}`,

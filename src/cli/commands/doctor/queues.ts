@@ -18,7 +18,7 @@ export async function checkQueues(client: Client): Promise<Finding[]> {
     return warning(
       'queues',
       found,
-      `${commandName()} queue retry ${typedName(queue)} ${byNumber(n, workflow)}, or the same with drop`,
+      `${commandName()} queue retry ${typedJob(queue, n, workflow)}, or the same with drop`,
     )
   })
   const untaken = (list?.queues ?? []).flatMap(({ queue, workflow, untaken_large: n }) => {
@@ -27,7 +27,7 @@ export async function checkQueues(client: Client): Promise<Finding[]> {
     return warning(
       'queues',
       found,
-      `start a worker of the library, or ${commandName()} queue drop ${typedName(queue)} ${byNumber(n, workflow)}`,
+      `start a worker of the library, or ${commandName()} queue drop ${typedJob(queue, n, workflow)}`,
     )
   })
   const troubled = (list?.queues ?? []).sort(byNeed).flatMap(({ queue, workflow, troubles, waiting, leased, dead }) => {
@@ -37,29 +37,31 @@ export async function checkQueues(client: Client): Promise<Finding[]> {
     // Damaged jobs are dead too, but cannot be retried. The advice for other dead jobs follows once they are dropped.
     const hasDamaged = troubles.some(({ kind }) => kind === 'damaged_jobs')
     const advised = troubles.filter(({ kind }) => !(hasDamaged && kind === 'dead_jobs'))
-    return warning('queues', found, ...advised.map((one) => remedyFor(one, typedName(queue), workflow)))
+    return warning('queues', found, ...advised.map((one) => remedyFor(one, queue, workflow)))
   })
   return firstOf([...held, ...untaken, ...troubled], 'queues')
 }
 
 /** In a queue of workflows, a command would take the number for an id. */
-const byNumber = (n: number, workflow: true | undefined): string => `${workflow ? '--number ' : ''}${n}`
+const typedJob = (queue: string, n: number, workflow: true | undefined): string =>
+  workflow ? typedName(queue, [], `--number ${n}`) : typedName(queue, [String(n)])
 
-function remedyFor({ kind, job }: Trouble, queue: string, workflow: true | undefined): string {
+function remedyFor({ kind, job }: Trouble, name: string, workflow: true | undefined): string {
   const command = `${commandName()} queue`
+  const queue = typedName(name)
   const isOfLostKey = queue.includes('amqp.amq.rabbitmq.lost_')
   if (kind === 'no_worker' && isOfLostKey) return `its messages wait for a lost key: ${commandName()} keys lost`
   if (kind === 'no_worker') return START_A_WORKER
   if (kind === 'untaken_job') return `start another worker for job ${job}`
   if (kind === 'deadlock')
-    return `a step of job ${job} waits behind that job, so give such steps another key or queue, and run: ${command} drop ${queue} ${byNumber(job!, workflow)}`
+    return `a step of job ${job} waits behind that job, so give such steps another key or queue, and run: ${command} drop ${typedJob(name, job!, workflow)}`
   if (kind === 'hidden_namesake') return `an AMQP queue with this name is hidden from its workers; ${NAMESAKE_REMEDY}`
   if (kind === 'growing_backlog') return 'add workers, or slow the producers down'
   if (kind === 'old_lease') return `restart the worker or AMQP consumer of job ${job} if it hangs`
   if (kind === 'damaged_jobs')
-    return `their messages are lost, so add them again as ${commandName()} damage says, and drop these: ${command} drop ${queue} --group ${DAMAGED_GROUP} --yes`
+    return `their messages are lost, so add them again as ${commandName()} damage says, and drop these: ${command} drop ${typedName(name, [], `--group ${DAMAGED_GROUP} --yes`)}`
   if (kind === 'diverged')
-    return `deploy code that follows the path in ${command} jobs ${queue} --state diverged, and run: ${command} retry ${queue} --diverged; one whose value was erased or lost can only be dropped: ${command} drop ${queue} ID`
+    return `deploy code that follows the path in ${command} jobs ${typedName(name, [], '--state diverged')}, and run: ${command} retry ${typedName(name, [], '--diverged')}; one whose value was erased or lost can only be dropped: ${command} drop ${typedName(name, ['ID'])}`
   if (kind === 'unconverted')
     return `its jobs with steps or waits go on only as workflows, so stop its workers, write client.workflow for client.queue and start for add, and run: ${command} convert ${queue}; but if compasso work runs its jobs, see CHANGELOG.md#steps-in-scripts`
   if (kind === 'dead_jobs') return `retry or drop the dead jobs, which this lists: ${command} dead ${queue}`

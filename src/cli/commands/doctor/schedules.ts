@@ -1,20 +1,20 @@
 /** The check of `doctor` that names the schedules which add no jobs, or whose jobs do not run. */
 import type { Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { shellWord } from '../../../protocol/shell.ts'
+import { shellArguments } from '../../../protocol/shell.ts'
 import type { ScheduleView } from '../../../services/queues/schedules/list.ts'
 import type { Problem } from '../../../services/queues/schedules/problems.ts'
-import { typedName } from '../../terminal/queue-names.ts'
+import { typedChannel } from '../../terminal/queue-names.ts'
 import { labelsAmong, readSchedules } from '../queues/schedule.ts'
 import { type Finding, firstOf, warning } from './finding.ts'
 
 function adviceFor({ schedule, channel }: ScheduleView): Record<Problem['reason'], string> {
-  const [compasso, name] = [commandName(), `${shellWord(schedule)} --channel ${typedName(channel)}`]
+  const [compasso, name] = [commandName(), shellArguments([schedule], typedChannel(channel))]
   return {
     no_right: `${compasso} schedule delete ${name}, or the same with resume to take it over`,
     unreadable: 'upgrade Node.js on that server, whose log names the schedule, or set other times',
     clock: `check ${compasso} clocks; if they are right, pausing and resuming the schedule takes it back to their time`,
-    no_queue: `${compasso} queue set ${shellWord(channel)}, or ${compasso} schedule delete ${name}`,
+    no_queue: `${compasso} queue set ${shellArguments([channel])}, or ${compasso} schedule delete ${name}`,
     dead_job:
       'retry or drop that job; with --no-overlap in place of --key or --dedupe-until, a dead job blocks nothing',
     overlap: `${compasso} queues shows whether a worker has that job`,

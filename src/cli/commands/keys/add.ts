@@ -14,7 +14,7 @@ import { credentialsOfToken, makeKeyToken } from '../../../platform/keys/tokens.
 import { quote } from '../../../protocol/errors.ts'
 import { KEY_LIMITS, KEY_RIGHTS } from '../../../protocol/rights.ts'
 import { isServedName, SERVED_NAME_FORM } from '../../../protocol/served.ts'
-import { shellWord } from '../../../protocol/shell.ts'
+import { shellArguments, shellWord } from '../../../protocol/shell.ts'
 import { isLocal } from '../../cluster/probe.ts'
 import { Failure, fileError, misuse } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
@@ -59,7 +59,9 @@ async function add(name: string, options: Options): Promise<void> {
   const { config, clusterKey, keys: listed, change } = await openList()
   const keys = listed.filter((key) => !isRetired(key))
   if (keys.some((key) => key.name === name))
-    throw new Failure(`${name} has a key already — to replace it, first run ${commandName()} keys remove ${name}`)
+    throw new Failure(
+      `${name} has a key already — to replace it, first run ${commandName()} keys remove ${shellArguments([name])}`,
+    )
   if (keys.length >= KEY_LIMITS.keys)
     throw new Failure(`a cluster may have at most ${KEY_LIMITS.keys} keys — ${commandName()} keys remove deletes one`)
   if (out !== '-' && existsSync(out)) throw new Failure(`${out} exists — delete it, or choose another file with --out`)

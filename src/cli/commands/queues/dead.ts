@@ -50,7 +50,7 @@ export function addDead(queue: Command): void {
         ]),
       )
       const command = (verb: string, group: string): string =>
-        `${commandName()} queue ${verb} ${typedName(name)} --group ${group}`
+        `${commandName()} queue ${verb} ${typedName(name, [], `--group ${group}`)}`
       const retriable = groups.find(({ group }) => group !== DAMAGED_GROUP)
       if (retriable !== undefined) say(`to run a group again — ${command('retry', retriable.group)}`)
       if (groups.some(({ group }) => group === DAMAGED_GROUP))

@@ -5,7 +5,6 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { DAMAGED } from '../../../protocol/losses.ts'
-import { shellWord } from '../../../protocol/shell.ts'
 import type { OpenJob } from '../../../services/queues/view.ts'
 import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
@@ -181,8 +180,8 @@ async function sayRemedy(client: Client, queue: string, { n, id }: NamedJob): Pr
 }
 
 function commandFor(verb: Verb, queue: string, { n, id }: NamedJob): string {
-  const job = id === undefined ? `--number ${n}` : `${id.startsWith('-') ? '-- ' : ''}${shellWord(id)}`
-  return escapeControls(`${commandName()} queue ${verb} ${typedName(queue)} ${job}`)
+  const job = id === undefined ? typedName(queue, [], `--number ${n}`) : typedName(queue, [id])
+  return escapeControls(`${commandName()} queue ${verb} ${job}`)
 }
 
 /** The retry of a damaged job is refused, which must not keep the other dead jobs from running. */

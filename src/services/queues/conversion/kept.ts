@@ -5,7 +5,7 @@
 import { type ErrorCode, quote, type Reason, refuse } from '../../../protocol/errors.ts'
 import { LEVELS, type LevelState } from '../../../protocol/levels.ts'
 import type { Refused } from '../../../protocol/service.ts'
-import { shellWord } from '../../../protocol/shell.ts'
+import { shellArguments } from '../../../protocol/shell.ts'
 import { isDead } from '../attempts.ts'
 import { countEnds, isInherited, withAncestors } from '../steps/links.ts'
 import type { Queue, QueueState, Queues } from '../types.ts'
@@ -26,7 +26,7 @@ export const keepsJobs = ({ level }: LevelState, queue: Queue): boolean =>
   level >= LEVELS.conversions && needsConversion(queue)
 
 export const upgradeStepFor = (queue: string): string =>
-  `stop its workers, run compasso queue convert ${shellWord(queue)}, and write client.workflow for client.queue and start for add, unless compasso work runs its jobs (see CHANGELOG.md#steps-in-plain-queues and #steps-in-scripts)`
+  `stop its workers, run compasso queue convert ${shellArguments([queue])}, and write client.workflow for client.queue and start for add, unless compasso work runs its jobs (see CHANGELOG.md#steps-in-plain-queues and #steps-in-scripts)`
 
 export const describeKeptJobs = (queue: string): string =>
   `queue ${quote(queue)} keeps its jobs with steps, waits or signals until it is converted; ${upgradeStepFor(queue)}`

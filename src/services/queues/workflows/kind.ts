@@ -6,7 +6,7 @@
 import { quote, refuse } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Refused } from '../../../protocol/service.ts'
-import { shellWord } from '../../../protocol/shell.ts'
+import { shellArguments } from '../../../protocol/shell.ts'
 import { optionalText } from '../../schema.ts'
 import { findDedupe } from '../dedupe-names.ts'
 import type { Queue, Queues } from '../types.ts'
@@ -16,7 +16,7 @@ import type { Queue, Queues } from '../types.ts'
  * @param what the service or field that only workflows have
  */
 export const describePlainQueue = (queue: string, what: string): string =>
-  `${what} needs a queue of workflows, and ${quote(queue)} is a plain queue; compasso queue convert ${shellWord(queue)} makes it one`
+  `${what} needs a queue of workflows, and ${quote(queue)} is a plain queue; compasso queue convert ${shellArguments([queue])} makes it one`
 
 export const needsWorkflows = ({ name }: Queue, what: string): Refused => ({
   refusal: refuse('bad_request', describePlainQueue(name, what), 'wrong_kind'),
