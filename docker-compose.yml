@@ -119,7 +119,7 @@ x-environment: &environment
   CLOCK_DRIFT_PPM: ${CLOCK_DRIFT_PPM:-}
   LOG_LEVEL: ${LOG_LEVEL:-info}
   LOG_FORMAT: ${LOG_FORMAT:-pretty}
-  LOG_TEXTS: ${LOG_TEXTS:-}
+  LOG_TEXTS: ${LOG_TEXTS:-1}
   HOLD_RULES: ${HOLD_RULES:-}
   KEEP_FALLBACK: ${KEEP_FALLBACK:-}
   TZ: ${TZ:-}

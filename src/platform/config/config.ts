@@ -430,7 +430,7 @@ const VARIABLES = {
   LAB_DIR: path,
   LOG_LEVEL: oneOf('debug, info, warn or error', ['debug', 'info', 'warn', 'error'], 'info', { warning: 'warn' }),
   LOG_FORMAT: oneOf('pretty or json', ['pretty', 'json'], undefined),
-  LOG_TEXTS: flag('1'),
+  LOG_TEXTS: flag('0'),
   HOLD_RULES: flag('0'),
   KEEP_FALLBACK: variable((text) => {
     const [, count, unit = ''] = /^(\d+)([hdwy])$/.exec(text) ?? []

@@ -46,6 +46,8 @@ export function createLogger(
 /** A message's text is logged as `text`, or as `message` beside its channel. Elsewhere, `message` is a digest. */
 function withoutText({ text: _, ...fields }: Record<string, unknown>): Record<string, unknown> {
   if ('channel' in fields) delete fields.message
+  // What is wrong with a message may quote it.
+  if (typeof fields.wrong === 'string') fields.wrong = fields.wrong.replace(/["'].*/s, '…')
   return fields
 }
 

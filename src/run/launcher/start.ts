@@ -77,6 +77,7 @@ async function start(options: Options): Promise<void> {
   try {
     const env: Environment = { ...readEnvironment() }
     env.LOG_FORMAT ||= 'pretty'
+    env.LOG_TEXTS ||= '1'
     for (const line of envWarnings()) say(line)
     const asked = readOptions(options, env)
     if (asked.peers.length > 0)

@@ -1,7 +1,7 @@
 /** Every command for users of a cluster, on a running cluster: output for people, JSON for programs, and error messages. */
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
-import { closeSync, existsSync, openSync, readFileSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
@@ -219,7 +219,9 @@ test('logs export: all events in one file, as JSON lines or CSV; an existing fil
     new Set(['logins', 'channels', 'publications', 'messages', 'plays', 'playlists']),
   )
   const path = join(folder, 'all.csv')
+  writeFileSync(`${path}.part`, 'left by a killed export', { mode: 0o644 })
   const made = await compasso(['logs', 'export', path], env)
+  assert.equal(statSync(path).mode & 0o777, 0o600)
   assert.match(made.errors, new RegExp(`^compasso: ${events.length} events up to position \\d+ are in `))
   const rows = readFileSync(path, 'utf8').split('\r\n')
   assert.match(rows[0]!, /^\ufeffn,log,time,clock,origin,seq,id,/)

@@ -26,17 +26,37 @@ test('a single node speaks as a node', async (t) => {
   await client.queue('mail').set()
   const jobs = await client.queue('mail').addMany([{ payload: 1 }, { payload: 2 }])
   const connection = await amqp.connect(node.amqp)
-  await (await connection.createChannel()).assertQueue('orders')
+  const channel = await connection.createChannel()
+  await channel.assertQueue('orders')
+  // Neither of them ever gets a job.
+  await channel.consume('orders', () => {})
+  await client.queue('idle').set({ keepMs: 86_400_000 })
+  const idle = client.work('idle', () => {})
+  await client.call('login', { user: 'ana' })
+  await client.call('channel', { channel: 'clinic' })
+  await client.call('publish', { user: 'ana', channel: 'clinic', message: 'a private word' })
   await waitFor(() => node.log().includes('no backup has been made'), node.log)
   const [status, doctor] = [await run('status'), await run('doctor')]
   await connection.close()
+  await idle.stop()
+  await client.call('queue.delete', { queue: 'idle' })
 
   await t.test('status and doctor tell of jobs, clients, disk and backups', () => {
     for (const text of [status, doctor]) {
-      for (const fact of [/2 waiting, .* in 2 queues/, /1 AMQP connection/, /disk.* free/, /no backup has been made/])
+      for (const fact of [
+        /2 waiting, .* in 3 queues/,
+        /1 AMQP connection; 2 queues have/,
+        /disk.* free/,
+        /no backup has been made/,
+      ])
         assert.match(text, fact)
       assert.doesNotMatch(text, OF_CLUSTERS)
     }
+  })
+
+  await t.test('the log has no texts of messages', () => {
+    assert.match(node.log(), /#clinic/)
+    assert.doesNotMatch(node.log(), /a private word/)
   })
 
   await t.test('JSON and the level debug still have the cluster', async () => {

@@ -13,18 +13,19 @@ function logged(env: Record<string, string>): string[] {
   logger.tell('info', 'said', { id: 'a', user: 'ana', channel: 'samba', text: 'hunter2', event_clock: 5 })
   logger.debug({ channel: 'samba', message: 'hunter2' }, 'published')
   logger.debug({ link: 'server>broker', message: '00ff' }, 'sent')
+  logger.warn({ wrong: 'the body is not JSON: "{"text": hunter2"' }, 'a request could not be read')
   return lines
 }
 
-test('the log has the texts of messages by default, until the kept records are cleared', () => {
-  assert.equal(logged({}).filter((line) => line.includes('hunter2')).length, 2)
+test('with LOG_TEXTS=1, the log has the texts of messages, until the kept records are cleared', () => {
+  assert.equal(logged({ LOG_TEXTS: '1' }).filter((line) => line.includes('hunter2')).length, 3)
   assert.match(JSON.stringify(recentLog.read()), /hunter2/)
   recentLog.clear()
   assert.deepEqual(recentLog.read(), [])
 })
 
-test('LOG_TEXTS=0 leaves the texts out of the output and the kept records, and nothing else', () => {
-  const lines = logged({ LOG_TEXTS: '0' })
+test('the default leaves the texts out of the output and the kept records, and nothing else', () => {
+  const lines = logged({})
   assert.doesNotMatch(JSON.stringify([lines, recentLog.read()]), /hunter2/)
   const [said, , sent] = lines.map((line) => JSON.parse(line))
   assert.equal(new LogFormatter().format(said, null, 80)[0]!.text, 'clock 5  #samba  ana')

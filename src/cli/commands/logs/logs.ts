@@ -22,8 +22,8 @@ type Write = (text: string) => Promise<void>
 
 const HELP = `
 Merges the public files (logins, channels, publications, messages and all others) and the archive in the order of their
-positions. The field "log" names the file that an event comes from. The command never overwrites a file, and never
-leaves a partial one.
+positions. The field "log" names the file that an event comes from. The file gets DATA_MODE. The command never
+overwrites a file, and never leaves a partial one.
 
 Events that had no effect, have expired or were erased are omitted. To omit erased lines that are still in a file, the
 data directory must have a server that knows of the erasure.
@@ -85,7 +85,9 @@ async function exportToFile(what: Export, path: string): Promise<void> {
   const folder = dirname(path)
   if (!existsSync(folder)) throw misuse(`there is no folder ${folder} — create it, or give another name`)
   const part = `${path}.part`
-  const stream = createWriteStream(part)
+  // A file that a killed export has left would keep its mode.
+  await rm(part, { force: true })
+  const stream = createWriteStream(part, { flags: 'wx', mode: loadConfig().dataMode })
   await once(stream, 'open')
   const discard = onLeave(part)
   try {
