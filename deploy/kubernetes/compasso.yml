@@ -48,8 +48,6 @@ spec:
             - name: PEERS
               value: compasso-0.compasso-peers,compasso-1.compasso-peers,compasso-2.compasso-peers
             - { name: CLUSTER_SECRET_FILE, value: /secret/secret }
-            # How long a new cluster keeps data that has no policy. To change it later: compasso keep --fallback.
-            - { name: KEEP_FALLBACK, value: 3d }
             # The names under which clients ask the console. Add that of your ingress.
             - { name: HTTP_HOSTS, value: compasso }
             # For RabbitMQ's clients, make the secret compasso-tls, and enable these.

@@ -32,7 +32,7 @@ export type Entry = {
  */
 export type Erased = { n: number; subject: Subject; upTo: number; removedBy: number; texts: string[] }
 
-/** By `channel NAME`, `file NAME`, `default` or `fallback`. */
+/** By `channel NAME`, `file NAME`, `default`, `fallback`, or `built-in NAME` for a channel that a queue has made. */
 export type RuleBook = ReadonlyMap<string, RetentionPolicy>
 
 /** A cluster that began at this level or a later one lets old refusals expire. */
@@ -67,7 +67,7 @@ export const isRuled = (rules: RuleBook): boolean => [...rules.values()].some(({
 
 export function ruleOfChannel(rules: RuleBook, channel: string): RetentionPolicy | undefined {
   const [own, other] = [rules.get(`channel ${channel}`), rules.get('default')]
-  if (own === undefined) return other ?? rules.get('fallback')
+  if (own === undefined) return other ?? rules.get('fallback') ?? rules.get(`built-in ${channel}`)
   return own.yields && other !== undefined && ageOf(other) > own.ms ? other : own
 }
 
@@ -134,6 +134,7 @@ export class History {
       foldLine(this.fold, line, bytes)
       if (file === 'cuts') this.#note(line)
       else this.#noteStranger(line)
+      this.#noteBuiltIn(this.entries.at(-1)!)
       this.onLine(this.entries.at(-1)!)
       const hasEnded = pending !== null && pending !== this.state.storage.pending
       if (hasEnded && file !== 'cuts') check.fail(`K13: ${line.id} cancels cut ${pending.cut}`)
@@ -153,6 +154,27 @@ export class History {
     if (isRuled(this.rules)) return
     this.#dated = n
     this.#aheadMs = Math.max(0, Number(now) - EPOCH_MS - this.#cluster.world.schedule.now)
+  }
+
+  /** K34. The state says when a channel loses the built-in policy, which is safe at any time. */
+  #noteBuiltIn({ file, channel, line: { n, id, body } }: Entry): void {
+    const { check } = this.#cluster
+    const marked = this.state.storage.policies.builtIn ?? new Set()
+    if (file === 'channels' && marked.has(channel!)) {
+      const set = this.entries.findLast(({ line }) => line.id === body.with)?.line.body
+      if (set?.op !== 'set' || set.keep_ms !== undefined) check.fail(`K34: ${id} gives ${channel} the built-in policy`)
+      this.#beginRule(n, body.now)
+      this.rules.set(`built-in ${channel}`, { ms: 7 * 86_400_000, bytes: 0, builtIn: true })
+    }
+    if (
+      file === 'publications' &&
+      body.with === undefined &&
+      marked.has(channel!) &&
+      !this.state.queues.channels.has(channel!)
+    )
+      check.fail(`K34: ${channel} keeps the built-in policy after the publish ${id}`)
+    for (const name of this.rules.keys())
+      if (name.startsWith('built-in ') && !marked.has(name.slice('built-in '.length))) this.rules.delete(name)
   }
 
   #noteStranger({ n, id, log, skipped, body }: ParsedLine): void {

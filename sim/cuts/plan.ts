@@ -27,4 +27,5 @@ export const CUT_CASES: readonly string[] = [
   ...['message erased', 'key erased', 'channel erased', 'user erased', 'repeat erased', 'name searched for'],
   ...['erasure in several cuts', 'line written after its erasure'],
   ...['own lines erased', 'line of another kept', 'receipt complete', 'line expired by the fallback'],
+  'line expired by the bound',
 ]

@@ -27,6 +27,11 @@ const SKIPPED_SHARES = 8
 
 export const ownerOf = ({ file, channel }: Entry): string | null => (WITH_CHANNELS.includes(file) ? channel : null)
 
+function isOfDefaultHistory({ rules }: Proposed, entry: Entry): boolean {
+  const owner = ownerOf(entry)
+  return owner !== null && ruleOfChannel(rules, owner)?.builtIn === true
+}
+
 export class Removals {
   /** The lines that are below a low-water mark, each with the position of its compaction. */
   readonly expired = new Map<number, number>()
@@ -40,6 +45,8 @@ export class Removals {
   readonly obsolete = new Set<number>()
   /** K24: for each message or line about jobs, the size of its channel from that line on. */
   readonly #sizeFrom = new Map<Entry, number>()
+  /** K35: for each line of the default history, the size of that history from the line on. */
+  readonly #historyFrom = new Map<Entry, number>()
   /** For each channel, its newest message that has expired. */
   readonly #floors = new Map<string, number>()
   /** The lines of the erasures that earlier compactions have completed. */
@@ -107,6 +114,9 @@ export class Removals {
       this.#sizeFrom.set(entry, totals.get(entry.channel)!)
     }
 
+    const history = entries.filter((entry) => counts(entry) && isOfDefaultHistory(cut, entry))
+    history.reduceRight((later, entry) => this.#historyFrom.set(entry, later + weightOf(entry)).get(entry)!, 0)
+
     for (const [file, its] of byFile) {
       const { from, floors: stated } = archivedOf(manifest, file)
       const floors = new Map(stated)
@@ -159,6 +169,13 @@ export class Removals {
         if (entries[n - 1]?.file !== file || entries[n - 1]!.channel !== owner)
           check.fail(`K7: the floor ${n} of ${owner} in cut ${cut.cut} is none of its messages`)
     }
+
+    const isNeeded = ({ file, channel, line: { n } }: Entry): boolean =>
+      cut.needed.has(n) || (file === 'publications' && n > (cut.loaded.get(channel!) ?? n))
+    const left = history.filter((entry) => counts(entry) && !erased.has(entry) && !isNeeded(entry))
+    const leftBytes = left.reduce((sum, { bytes }) => sum + bytes.length, 0)
+    if (leftBytes > (9 / 8) * (cut.history ?? leftBytes))
+      check.fail(`K36: cut ${cut.cut} has a bound of ${cut.history}, and leaves ${leftBytes} bytes of default history`)
 
     this.#pieces.check(cut, entries, manifest, {
       mayGo: (entry, job) => erased.has(entry) || mayLose(entry, job),
@@ -283,6 +300,7 @@ export class Removals {
       return (bySize(fallback, null) ?? byAge(fallback)) && 'the fallback'
     }
     const rule = ruleOfChannel(cut.rules, owner)
+    if (rule?.builtIn && this.#historyFrom.get(entry)! > (63 / 64) * (cut.history ?? Infinity)) return 'the bound'
     if (rule?.countsJobs && rule.bytes > 0) {
       const size = file === SKIPPED ? SKIPPED_SHARES * sizes.get(owner)! : this.#sizeFrom.get(entry)!
       if (size > rule.bytes) return 'size'

@@ -5,12 +5,14 @@
 import { lacksSnapshot, trackReplication } from '../../src/core/restart/switch.ts'
 import type { CapturedState, Input } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
+import { LEVELS } from '../../src/protocol/levels.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { limitsOf } from '../../src/protocol/storage.ts'
 import type { State } from '../../src/services/index.ts'
 import { lastSweptErasure } from '../../src/services/queues/erased.ts'
 import { compact } from '../../src/services/storage/compactions.ts'
 import { type BuildOptions, build, ownLogs } from '../../src/store/compaction/build.ts'
+import { expiredIn } from '../../src/store/compaction/default-history.ts'
 import type { FileAccess } from '../../src/store/compaction/file-access.ts'
 import { archivedOf, type Manifest, manifestName } from '../../src/store/compaction/manifest.ts'
 import {
@@ -81,6 +83,7 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
     let grown = 0
     for (const [log, { length }] of liveFiles(disk))
       if (log !== 'cuts') grown += length - archivedOf(base?.manifest ?? null, log).head.bytes
+    const used = grown + (base?.manifest.history ?? 0) + expiredIn(base?.manifest)
     const room = world.raging ? weather.cuts!.room : AMPLE
     return {
       now: monotonic(server, world),
@@ -103,6 +106,7 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
       lacking: judge.losses.lackingOf(server),
       free: 3 * (isFull() ? Math.min(room, 300) : room),
       isFull: isFull(),
+      headroom: state.level < LEVELS.defaultHistory ? undefined : server.rank * weather.cuts!.disk - used,
       track: () => trackReplication(replica),
     }
   }

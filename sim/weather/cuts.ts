@@ -8,6 +8,8 @@ export type CutWeather = {
   paces: Paces
   /** The bytes that a compaction may write while the faults last. */
   room: number
+  /** What the first server's disk leaves to the default history and to bursts, in bytes. Higher ranks have more. */
+  disk: number
   /** The share of the operator's orders that are erasures. The others are retention policies. */
   erasing: number
   /** How many servers have a wrong time while the faults last. During an upgrade, only a minority has. */
@@ -27,6 +29,7 @@ type Changed = Record<'rage' | 'servers' | 'clients' | 'publishers' | 'think', n
 const SHARE = 4
 const SHORTEST_RAGE_MS = 10_000
 const LEAST_THINK_MS = 30
+const SMALL_DISK = 24_000
 const KILLING = ['power cut', 'crash point', 'several down', 'lost disk', 'full disk']
 
 /** Segments have a few lines, and there are about two compactions a second. */
@@ -37,6 +40,7 @@ export function withCuts<Weather extends Changed>(weather: Weather, random: Rand
   const cuts: CutWeather = {
     paces: { piece, much: 4000, abandoned: 600, givingUp: 300, ...times },
     room: random.pick([400, 2000, 1 << 20, 1 << 20]),
+    disk: piece === 1500 ? SMALL_DISK : 1 << 24,
     erasing: random.pick([0, 0.5, 0.5, 0.7, 1]),
     liars: random.chance(0.3) ? Math.floor((servers - 1) / 2) : !weather.mixed && random.chance(0.3) ? servers : 0,
     // Some of the other profiles check that no server fails without a cause.

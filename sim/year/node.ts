@@ -46,6 +46,8 @@ export type Rule = {
   cases: string[]
   /** The cases that a full run also tries with the defaults, if no policy bears on the others. */
   withDefaults?: string[]
+  /** The cases that it also tries with the checklist, if the fallback replaces what the others are about. */
+  withChecklist?: string[]
   /** Otherwise each case gets a new node. */
   sharesNode: boolean
   judge(node: AgeingNode, cases: string[]): Promise<void>

@@ -11,12 +11,13 @@ import { caps } from './rules/caps.ts'
 import { costs } from './rules/costs.ts'
 import { coverage } from './rules/coverage.ts'
 import { ends } from './rules/ends.ts'
+import { history } from './rules/history.ts'
 import { limits } from './rules/limits.ts'
 import { waits } from './rules/waits.ts'
 import type { Verdict } from './run.ts'
 import { readSetup, type Setup } from './setups.ts'
 
-const RULES: Readonly<Record<string, Rule>> = { coverage, ends, costs, limits, caps, waits }
+const RULES: Readonly<Record<string, Rule>> = { coverage, ends, costs, limits, history, caps, waits }
 
 function requireAmong(word: string, known: readonly string[], what: string): void {
   if (known.includes(word)) return
@@ -44,7 +45,8 @@ if (ruleName !== undefined) requireAmong(ruleName, Object.keys(RULES), 'rules')
 for (const name of ruleName === undefined ? Object.keys(RULES) : [ruleName]) {
   const rule = RULES[name]!
   for (const word of chosen) requireAmong(word, rule.cases, `cases of ${name}`)
-  const cases = chosen.length > 0 ? chosen : (setup.name === 'defaults' && rule.withDefaults) || rule.cases
+  const cases =
+    chosen.length > 0 ? chosen : ((setup.name === 'defaults' ? rule.withDefaults : rule.withChecklist) ?? rule.cases)
   if (rule.sharesNode) await runTrial([setup.name, name, ...chosen].join(' '), rule, cases)
   else for (const one of cases) await runTrial(`${setup.name} ${name} ${one}`, rule, [one])
 }

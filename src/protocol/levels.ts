@@ -30,6 +30,8 @@ export const LEVELS = {
   conversions: 19,
   /** An erasure leaves the other jobs of a line, and a deleted queue leaves nothing to a later one with its name. */
   removals: 19,
+  /** New queues have a built-in retention policy, and the history that nobody has chosen shares one bound. */
+  defaultHistory: 19,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))
@@ -131,6 +133,7 @@ export function inCluster<State>(state: State, cluster: string): State {
   const [begun, hours] = [state as StorageState, firstFallbackOf(cluster)]
   begun.level = level
   if (hours > 0) begun.storage.policies.fallback = { ms: hours * HOUR_MS, bytes: 0 }
+  if (hours > 0 && level >= LEVELS.defaultHistory) begun.storage.policies.fallbackShortens = true
   return state
 }
 

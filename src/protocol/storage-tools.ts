@@ -47,7 +47,7 @@ export type FileReport = {
 export type ChannelReport = Amount & {
   channel: string
   oldest: Oldest | null
-  /** Its own policy, or else the default or the fallback. 0 in both fields keeps everything. */
+  /** Its own policy, or else the default, the fallback or the built-in one. 0 in both fields keeps everything. */
   rule: RetentionPolicy | null
   isDefault: boolean
   isFallback?: true
@@ -105,6 +105,8 @@ export type StorageReport = DiskStatus & {
   moreChannels: number
   defaultRule: RetentionPolicy | null
   fallbackRule?: RetentionPolicy
+  /** The bound of the default history by this server's disk, in bytes. Missing if new queues get no built-in policy. */
+  historyBound?: number
   jump: Jump | null
   /** The time of the last backup, if one is marked. */
   backupAt?: number
@@ -170,6 +172,10 @@ export type KeepPreview = Keeping &
     followed?: RetentionPolicy
     /** The fallback, if it applies after an `unset`. */
     fallback?: RetentionPolicy
+    /** The built-in policy, if it applies to new queues after an `unset`. */
+    builtIn?: RetentionPolicy
+    /** Set if the default or fallback also limits AMQP queues that exist. */
+    coversAmqp?: true
     /** With the fallback as the target: the default, which leaves no channel to it. */
     defaultRule?: RetentionPolicy
   }

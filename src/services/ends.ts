@@ -13,7 +13,8 @@
  * 4. When a later proposal says that all servers know of the end, the state forgets the channels.
  *
  * A channel whose last queue was deleted is in the set `queueless`. A `publish` after that shows that a program uses
- * the channel without a queue. The channel then moves to the set `published`, and never ends.
+ * the channel without a queue. The channel then moves to the set `published`, never ends, and loses the
+ * built-in retention policy, which is only for jobs.
  */
 
 import type { ChannelFacts, PendingCompaction, StorageState } from '../protocol/storage.ts'
@@ -65,10 +66,15 @@ function forgetDeletion({ storage: { policies } }: StorageState, channel: string
     if (policies[marks]?.delete(channel) && policies[marks].size === 0) policies[marks] = undefined
 }
 
+function forgetBuiltInPolicy({ storage: { policies } }: StorageState, channel: string): void {
+  if (policies.builtIn?.delete(channel) && policies.builtIn.size === 0) policies.builtIn = undefined
+}
+
 function forgetPast(state: StorageState, channel: string): void {
   const { policies } = state.storage
   forgetDeletion(state, channel)
   if (policies.deletions?.delete(channel) && policies.deletions.size === 0) policies.deletions = undefined
+  forgetBuiltInPolicy(state, channel)
 }
 
 /** Call this when a channel is created or erased. */
@@ -114,6 +120,7 @@ export function noteMessage(state: QueueState, channel: unknown, isFollowUp: boo
   cancelEnd(state, channel)
   if (isFollowUp || !policies.queueless?.has(channel)) return
   forgetDeletion(state, channel)
+  forgetBuiltInPolicy(state, channel)
   policies.published ??= new Set()
   policies.published.add(channel)
 }

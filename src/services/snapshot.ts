@@ -100,6 +100,7 @@ export function countEntries(state: OwnState): number {
   const { entries, byName, channels, dedupe, workflows, schedules } = state.queues
   let count = entries + state.queues.packed + byName.size + (dedupe?.size ?? 0) + workflows.steps.size
   count += schedules.byId.size + schedules.bytes / ENTRY_BYTES + state.storage.policies.channels.size
+  count += state.storage.policies.builtIn?.size ?? 0
   for (const { pieces } of state.queues.uploads.open.values()) count += 1 + pieces.length
   // A channel's `tail` has its newest messages in memory, of which the first `skip` are already discarded.
   for (const { tail, skip } of channels.values()) count += tail.length - skip

@@ -77,6 +77,7 @@ export const EXCEPTIONS: readonly Exception[] = [
     cases: { 'test_queues.py': ['Handle.test_settings_schedules_and_a_purge_reach_the_servers'] },
     step: 'ambiguous-schedules',
   },
+  { file: 'e2e/nodes/single', isWhole: true, step: 'finished-jobs' },
   { file: 'e2e/clients/many-topics', test: /^100,000 topics/, message: null, step: 'subscriptions' },
   {
     file: 'e2e/security/passwords',

@@ -50,7 +50,7 @@ class Settings(TypedDict, total=False):
     from_: int | Literal["last"] | None
     """For a new queue: the position after which it begins."""
     keep_ms: Duration | None
-    """How long a new channel keeps its messages. A later call may lengthen that."""
+    """How long finished jobs stay; up to seven days by default. A later call may only lengthen a chosen time."""
     lease_ms: Duration | None
     limit: int | None
     """With so many open jobs, further ones are refused with `full`."""

@@ -14,7 +14,7 @@ const FIRST_DAYS = 90
 const QUIET_DAYS = 40
 
 /** Data without a policy must stay. So the defaults run without these habits, and may let these logs grow. */
-const NEED_POLICY = ['chat', 'forgotten-job', 'queue-without-policy']
+const NEED_POLICY = ['chat', 'forgotten-job']
 const KEPT_BY_DEFAULT = [...DECLARED_LOGS]
   .filter(([, { ends }]) => ends === 'by policy' || ends === 'by fallback')
   .map(([log]) => `lines of ${log}.jsonl`)

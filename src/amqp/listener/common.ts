@@ -41,6 +41,7 @@ export type TermOptions = {
   version?: string | undefined
   /** Whether ACCESS is `passwords`. */
   hasAnonymousClients?: boolean
+  isOfNode?: boolean
   /** The default time limit for acks; 0 is none. */
   consumerTimeoutMs?: number
   conf?: RabbitConf | undefined

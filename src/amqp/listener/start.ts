@@ -145,6 +145,7 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
     address,
     healthPort: config.healthPort,
     hasPeers: config.peers.length > 1,
+    isOfNode: config.peers.length > 0,
     outageTimeoutMs: config.outageTimeoutMs,
     secret,
     defined,

@@ -161,7 +161,7 @@ export type ResultOptions = {
 export type QueueSettings = SettingOptions & {
   /** For a new queue: the position after which it begins. By default, that is where its namesake was deleted, or 0. */
   from?: number | 'last' | undefined
-  /** How long a new channel keeps its messages. A later call may lengthen that. */
+  /** How long finished jobs stay; up to seven days by default. A later call may only lengthen a chosen time. */
   keepMs?: number | undefined
 }
 

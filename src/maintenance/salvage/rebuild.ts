@@ -16,6 +16,7 @@ import { PASSWORDS_LOG } from '../../protocol/names.ts'
 import { NO_CLUSTER, type Origin } from '../../protocol/replica.ts'
 import { pastOf } from '../../protocol/restored.ts'
 import type { Application } from '../../protocol/service.ts'
+import { CUTS_LOG } from '../../protocol/storage.ts'
 import type { State } from '../../services/index.ts'
 import { ROUTES_LOG } from '../../services/queues/listeners/logs.ts'
 import { JOB_LINES, QUEUES_LOG } from '../../services/queues/logs.ts'
@@ -124,6 +125,10 @@ export async function rebuild(
     for (const body of deathsOf(queues, state, time)) replay.append(QUEUES_LOG, body, `server-1@${views}` as Origin)
     recordLoss(state.storage, replay.last.n, time, replay.gaps, [...replay.incomplete])
   }
+
+  // A lost line may have chosen a longer policy, so the built-in one must remove nothing.
+  if (stateLostAt > 0 || mayLackEnd || replay.unapplied.has(CUTS_LOG) || replay.unapplied.has(QUEUES_LOG))
+    state.storage.policies.builtIn = undefined
 
   for (const log of output.logs.keys()) for (const part of output.partsOf(log)) part.end()
   const { digest, clock } = stored?.checkpoint ?? EMPTY_CHECKPOINT

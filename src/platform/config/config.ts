@@ -8,6 +8,7 @@ import { isIPv4 } from 'node:net'
 import { homedir, hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { quote } from '../../protocol/errors.ts'
+import { FROZEN } from '../../protocol/frozen.ts'
 import { isFallbackHours } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { PORTS } from '../../protocol/ports.ts'
@@ -439,7 +440,8 @@ const VARIABLES = {
       text === 'forever' || isFallbackHours(hours),
       'a whole number with h, d, w or y, from 1h to 100y, or forever',
     )
-    return hours || 0
+    // The cluster's identity can only state an age, so this is the longest one.
+    return text === 'forever' ? FROZEN.storage.mostMs / 3_600_000 : hours
   }, 0),
 }
 

@@ -7,7 +7,8 @@ import type { ClusterKey } from '../../platform/keys/cluster-key.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import { askStorage } from '../../platform/net/ask-storage.ts'
 import { listenerRow, managementUrl } from '../../platform/process/banner.ts'
-import { describeLastBackup, howToLimit, KEPT_FOR_EVER, keepsForEver } from '../../platform/process/upkeep.ts'
+import { describeLastBackup, KEPT_FOR_A_WEEK, KEPT_FOR_EVER, policyOfNewQueues } from '../../platform/process/upkeep.ts'
+import { isLimit } from '../../protocol/storage.ts'
 
 /** A command in a container has the node's variables already. */
 const commandFor = ({ portOffset }: Config): string =>
@@ -38,9 +39,9 @@ export async function logUpkeep(config: Config, { credentials }: ClusterKey, log
   const report = await askStorage({ url, port: 'peers', credentials }, 'storage', { brief: true }).catch(() => null)
   if (report === null) return
   const compasso = commandFor(config)
-  const retention = keepsForEver(report)
-    ? `${KEPT_FOR_EVER}; ${howToLimit(report, compasso)}`
-    : `finished jobs expire; ${compasso} keep lists the retention policies`
+  const policy = policyOfNewQueues(report)
+  const kept = !isLimit(policy) ? KEPT_FOR_EVER : policy.builtIn ? KEPT_FOR_A_WEEK : 'finished jobs expire'
+  const retention = `${kept}; ${compasso} keep lists the retention policies`
   const disk = `the disk has ${(report.freeBytes / 1e9).toFixed(1)} GB free`
   logger.tell('info', 'in plain words', { lines: [disk, retention, describeLastBackup(report, compasso, Date.now())] })
 }

@@ -102,7 +102,8 @@ export async function watchDisks(context: ServerContext, host: DiskHost): Promis
   }
   const lookAhead = (): void => {
     if (space.headroom === null || needs.position < 0) return
-    void history.note(Date.now(), space.headroom)
+    // The default history makes room by itself, so its growth fills no disk.
+    void history.note(Date.now(), space.headroom + (opened()?.snapshots.archive.manifest?.history ?? 0))
     const { diskFullInMs } = status()
     if (diskFullInMs === undefined || performance.now() < warnAt) return
     warnAt = performance.now() + WARN_AGAIN_MS

@@ -3,6 +3,7 @@
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { Park } from '../../protocol/park.ts'
+import { isUnchosen, policyOf } from '../../protocol/storage.ts'
 import { isDead } from '../../services/queues/attempts.ts'
 import { viewInBacklog } from '../../services/queues/backlog.ts'
 import { hasErased } from '../../services/queues/erased.ts'
@@ -48,6 +49,8 @@ import { type AskedJob, completeResults } from './results.ts'
 import { search } from './search.ts'
 import type { QueueTasks, TaskHost } from './tasks.ts'
 
+const KEEP_LONGER = '; to keep jobs longer, choose a retention policy, see CHANGELOG.md#finished-jobs'
+
 const BEHIND = refuse('unavailable', 'this server may not know of the newest erasures; try again', 'uncertain')
 
 export function createReadReplies(
@@ -66,10 +69,12 @@ export function createReadReplies(
     const { name } = queue.channel
     const missing = noJob(queue.name, n)
     const floor = floorOf(files, name)
-    if (n <= floor) return refuse('expired', `${missing} any more: its channel has expired up to position ${floor}`)
+    const step = isUnchosen(policyOf(state.storage.policies, name)) ? KEEP_LONGER : ''
+    if (n <= floor)
+      return refuse('expired', `${missing} any more: its channel has expired up to position ${floor}${step}`)
     // A job's lines may expire before its message, which stays while another queue has not loaded it (K6).
     if (n <= lowWaterMarkIn(files.manifest(), QUEUES_LOG, name))
-      return refuse('expired', `${missing} any more: the queue's own lines of that time have expired`)
+      return refuse('expired', `${missing} any more: the queue's own lines of that time have expired${step}`)
     const isLost = state.storage.losses?.some(({ gaps }) => gaps.some(({ last }) => n <= last))
     if (isLost) return refuse('not_found', `${missing}, or its lines were damaged and are lost`)
     return refuse('not_found', hasErased(state.storage) ? `${missing}, or its lines were erased` : missing)

@@ -128,9 +128,11 @@ export function createWriteReplies(
   }
 
   const replyToSet: Replier<{ keeps?: Keeps }> = (replyTo, data, stale) => {
-    const { queue, keep_ms, keep_bytes, paused } = fieldsOf(replyTo)
-    if (data.keeps?.by === 'default') warn(DEFAULT_APPLIES, { queue, keep_ms })
-    if (data.keeps?.by === 'request' && (data.keeps.ms !== keep_ms || data.keeps.bytes !== (keep_bytes ?? 0)))
+    const { queue, keep_ms, keep_bytes, paused, term } = fieldsOf(replyTo)
+    // Nobody has chosen what the listener asks for, so another policy is no news.
+    const keeps = term == null ? data.keeps : undefined
+    if (keeps?.by === 'default') warn(DEFAULT_APPLIES, { queue, keep_ms })
+    if (keeps?.by === 'request' && (keeps.ms !== keep_ms || keeps.bytes !== (keep_bytes ?? 0)))
       warn(LONGER_APPLIES, { queue, keep_ms })
     return paused === true && replyAfterPrefetches(replyTo, data, stale)
   }

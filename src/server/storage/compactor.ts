@@ -15,6 +15,7 @@ import {
   type SchedulerInputs,
 } from '../../store/compaction/scheduler.ts'
 import { Refused } from '../own-request.ts'
+import { headroomOf } from './headroom.ts'
 import type { StorageHost } from './host.ts'
 import type { OpenDirectory } from './open-directory.ts'
 import { runTask } from './tasks.ts'
@@ -93,6 +94,7 @@ export function startCompactor(host: StorageHost): Compactor {
     ...opened.snapshots.schedulerInputs,
     free: Math.min(free, disks.verdict().free),
     isFull: disks.verdict().state !== 'room',
+    headroom: headroomOf(host, opened, free),
     track: () => engine.trackReplication(),
   })
 

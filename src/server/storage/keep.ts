@@ -1,10 +1,13 @@
 /** The tool `keep`: sets a policy, or says what it would remove. */
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import {
+  BUILT_IN_POLICY,
   createStorage,
   followsDefault,
   hasLimits,
+  isListenerPolicy,
   POLICY_FILES,
   policyOf,
   type RetentionPolicies,
@@ -49,13 +52,18 @@ export async function answerKeep(
   const room = { roomBytes: lines === 0 ? 0 : found!.room, freeBytes: await snapshots.free() }
   const queues = { openJobs: found?.held ?? 0, heldBy: heldBy.slice(0, MAX_HELD) }
   const after = 'default' in target ? { ...policies, default: policy } : policies
-  const [resumed, overridden] = [findOverridden(policies, after), findOverridden(after, policies)]
+  const shortens = state.level >= LEVELS.defaultHistory
+  const [resumed, overridden] = [findOverridden(policies, after, false), findOverridden(after, policies, shortens)]
   const asked = { ...(resumed && { resumed }), ...(overridden && { overridden }) }
   const isByDefault = 'channel' in target && followsDefault(policies, target.channel)
-  const followed = isByDefault ? policyOf(policies, target.channel) : before === null && fallback
+  const followed = isByDefault
+    ? policyOf(policies, target.channel)
+    : before === null && (fallback ?? ('channel' in target && builtInFor(policies, target)))
   const others = {
     ...(followed && { followed }),
     ...(policy === null && fallback && { fallback }),
+    ...(policy === null && !fallback && builtInFor(after, target) && { builtIn: BUILT_IN_POLICY }),
+    ...(policy !== null && shortens && coversListener(policies, target) && { coversAmqp: true as const }),
     ...('fallback' in target && policies.default && { defaultRule: policies.default }),
   }
   return { target, rule: policy, before, lines, bytes, ...room, ...queues, ...asked, ...others }
@@ -72,9 +80,26 @@ function fallbackFor({ default: other, fallback }: RetentionPolicies, target: Ke
   return 'fallback' in target || ('channel' in target && other !== null) ? undefined : fallback
 }
 
-/** The channels whose `keep_ms` the default overrides under `policies`, but not under `others`. */
-function findOverridden(policies: RetentionPolicies, others: RetentionPolicies): AskedLimits | null {
+/** The built-in policy, if it applies to some of the target's channels while neither it nor they have another. */
+function builtInFor({ builtIn, default: other }: RetentionPolicies, target: KeepTarget): RetentionPolicy | undefined {
+  if (builtIn === undefined || other !== null || 'file' in target) return undefined
+  return !('channel' in target) || builtIn.has(target.channel) ? BUILT_IN_POLICY : undefined
+}
+
+const coversListener = ({ channels, default: other }: RetentionPolicies, target: KeepTarget): boolean =>
+  ('default' in target || ('fallback' in target && other === null)) && [...channels.values()].some(isListenerPolicy)
+
+/**
+ * The channels whose `keep_ms` the default overrides under `policies`, but not under `others`.
+ * @param onlyOfPrograms whether the listener's are left out
+ */
+function findOverridden(
+  policies: RetentionPolicies,
+  others: RetentionPolicies,
+  onlyOfPrograms: boolean,
+): AskedLimits | null {
   const channels = [...policies.channels]
+    .filter(([, own]) => !onlyOfPrograms || !isListenerPolicy(own))
     .filter(([channel]) => followsDefault(policies, channel) && !followsDefault(others, channel))
     .map(([channel, { ms, bytes }]) => ({ channel, ms, bytes }))
     .sort((a, b) => a.ms - b.ms)
@@ -92,18 +117,32 @@ function respelt({ channels, storage }: State, target: KeepTarget): KeepTarget {
 /** Policies that remove only what this change does. */
 function policyAlone(state: State, target: KeepTarget, policy: RetentionPolicy | null): RetentionPolicies {
   const [none, { policies }] = [createStorage().policies, state.storage]
-  const { fallback } = policies
-  if ('channel' in target)
-    return { ...none, channels: new Map([[target.channel, policy ?? policies.default ?? fallback ?? NO_LIMIT]]) }
+  const { fallback, builtIn, fallbackShortens } = policies
+  if ('channel' in target) {
+    const applied = policy ?? policies.default ?? fallback ?? builtInFor(policies, target) ?? NO_LIMIT
+    return { ...none, channels: new Map([[target.channel, applied]]) }
+  }
   if ('file' in target) return { ...none, files: { [target.file]: policy ?? fallback ?? NO_LIMIT } }
   // What a program has asked for depends on the default.
   const isDefault = 'default' in target
-  const channels = new Map(
-    [...policies.channels].map(([name, own]) => [name, isDefault && own.yields ? own : NO_LIMIT]),
-  )
-  if (isDefault && policy !== null) return { ...none, default: policy, channels }
+  const shortens = state.level >= LEVELS.defaultHistory
+  const mayChange = (own: RetentionPolicy): boolean =>
+    (isDefault && own.yields === true) || (shortens && isListenerPolicy(own))
+  const channels = new Map([...policies.channels].map(([name, own]) => [name, mayChange(own) ? own : NO_LIMIT]))
+  if (isDefault && policy !== null)
+    return { ...none, default: policy, channels, ...(shortens && { defaultShortens: true }) }
   const spared = isDefault ? POLICY_FILES : Object.keys(policies.files)
   const files = Object.fromEntries(spared.map((file) => [file, NO_LIMIT]))
-  if (isDefault) return { channels, files, default: null, fallback: fallback && { ...fallback, sparesState: true } }
-  return { channels, files, default: policies.default && NO_LIMIT, fallback: asFallback(state, policy ?? NO_LIMIT) }
+  const rest = { channels, files, builtIn }
+  if (isDefault) {
+    const ofChannels: RetentionPolicy | undefined = fallback && { ...fallback, sparesState: true }
+    return { ...rest, default: null, fallback: ofChannels, fallbackShortens }
+  }
+  const ofAll = policy === null ? undefined : asFallback(state, policy)
+  return {
+    ...rest,
+    default: policies.default && NO_LIMIT,
+    fallback: ofAll,
+    ...(shortens && { fallbackShortens: true }),
+  }
 }

@@ -18,10 +18,13 @@ import {
 } from '../../protocol/storage-tools.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
 import { stateOfErasure } from '../../services/storage/erase.ts'
+import { boundOf } from '../../store/compaction/default-history.ts'
 import { ALL, policyFor } from '../../store/compaction/expiry.ts'
 import { archivedOf } from '../../store/compaction/manifest.ts'
+import { PACES } from '../../store/compaction/timing.ts'
 import { readDiscards } from '../../store/directory/discards.ts'
 import type { SnapshotStore } from '../../store/directory/snapshot-store.ts'
+import { headroomOf } from './headroom.ts'
 import { findHeld, type HeldChannel, keptAtSnapshot } from './held.ts'
 import type { StorageHost } from './host.ts'
 import type { OpenDirectory } from './open-directory.ts'
@@ -106,7 +109,12 @@ function reportChannels(host: StorageHost, opened: OpenDirectory, summary: Surve
       .reverse()
       .map(({ channel, queue }) => [channel, queue]),
   )
-  const names = new Set([...held.keys(), ...policies.channels.keys(), ...(summary?.channels.keys() ?? [])])
+  const names = new Set([
+    ...held.keys(),
+    ...policies.channels.keys(),
+    ...(policies.builtIn ?? []),
+    ...(summary?.channels.keys() ?? []),
+  ])
   for (const { subject } of [...open, ...lingering]) if (subject?.kind === 'channel') names.delete(subject.channel)
   const { floors } = archivedOf(opened.snapshots.archive.manifest, PUBLICATIONS)
   const floorOf = new Map(floors.filter(([name]) => names.has(name)))
@@ -149,6 +157,8 @@ export function reportStorage(
   const { storage } = opened.state
   const { pending, receipts, policies } = storage
   const complete = receipts.filter(({ waiting }) => waiting.length === 0).slice(-COMPLETE)
+  const { grown, snapshot } = opened.snapshots.schedulerInputs
+  const headroom = host.app.compactable && headroomOf(host, opened, free)
   const discards = readDiscards(opened.snapshots.archive.directory)
   return {
     rank,
@@ -162,6 +172,7 @@ export function reportStorage(
     ...reportChannels(host, opened, surveyed?.summary ?? null),
     defaultRule: policies.default,
     ...(policies.fallback && { fallbackRule: policies.fallback }),
+    ...(headroom !== undefined && { historyBound: boundOf(headroom, grown, snapshot?.manifest, PACES.piece) }),
     jump: jumpOf(host, opened),
     ...(storage.backups && { backupAt: storage.backups.at(-1)!.time }),
     ...(storage.losses && { losses: storage.losses }),

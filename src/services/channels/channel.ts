@@ -5,6 +5,8 @@
  * of two simultaneous requests succeeds.
  */
 import { z } from 'zod'
+import { beginPolicy } from '../../protocol/calendar.ts'
+import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
 import type { StorageState } from '../../protocol/storage.ts'
 import { writeService } from '../define.ts'
@@ -36,7 +38,8 @@ export const channel = writeService({
     if (state.channels.hasTwin(channel)) return { refusal: refuse('already_exists', describeTaken(channel)) }
     return { body: { channel, ...markOf(channel) } }
   },
-  apply({ body: { channel, first } }, state) {
+  apply({ n, body }, state) {
+    const { channel, first, expires, now }: Data = body
     if (typeof channel !== 'string') return 'bad_request'
     // Old files may contain twins, so the check for them begins with the first event that is marked `first`.
     const checksTwins = state.checksChannels || first === true
@@ -45,6 +48,12 @@ export const channel = writeService({
     state.channels.add(channel)
     // An earlier channel of this name may have been removed as unused. The new one inherits nothing from it.
     forgetEnd(state, channel)
+    // K34: `queue.set` gives its new channel the built-in retention policy.
+    if (expires === true && typeof now === 'number') {
+      beginPolicy(state, n, now)
+      state.storage.policies.builtIn ??= new Set()
+      state.storage.policies.builtIn.add(channel)
+    }
     return null
   },
   describe: (_, { channel }) => describeTaken(channel),

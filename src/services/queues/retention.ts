@@ -2,7 +2,8 @@
  * The retention policy that a program can request with `keep_ms` in `queue.set`. A policy says for how long, and up to
  * how many bytes, a channel keeps its messages. A program may set one when it creates the channel, and may lengthen it
  * later. It can never shorten one, so no program removes a message that another was promised (invariant K27 in
- * compaction/INVARIANTS.md). An operator's policy takes precedence over any request.
+ * compaction/INVARIANTS.md). The built-in policy is no such promise, so a program may replace it in either direction.
+ * An operator's policy takes precedence over any request.
  *
  * In a policy, `ms` and `bytes` are the limits, where 0 is none. The flags are:
  * - `asked`: a program has set it, rather than an operator. `byListener`: that program is the AMQP listener.
@@ -12,8 +13,15 @@
  */
 
 import type { ErrorCode } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { shellWord } from '../../protocol/shell.ts'
-import { isLikeListenerPolicy, isOutweighed, type RetentionPolicy } from '../../protocol/storage.ts'
+import {
+  isLikeListenerPolicy,
+  isListenerPolicy,
+  isOutweighed,
+  keepsAsMuch,
+  type RetentionPolicy,
+} from '../../protocol/storage.ts'
 import {
   countsJobsInSize,
   lengthensPolicies,
@@ -54,10 +62,13 @@ export function checkPolicy(state: QueueState, channel: string, requested: Reten
   const { channels, queues, level } = state
   const { policies } = state.storage
   const current = policies.channels.get(channel)
+  // Listeners differ in the age that they ask for.
+  if (current && requested.byListener && level >= LEVELS.defaultHistory && isListenerPolicy(current)) return null
   if (current !== undefined)
     return !current.asked || isRepeat(current, requested) || lengthens(state, channel, requested) ? null : 'bad_request'
   // The channel exists without a policy of its own, so a first policy could remove messages that others rely on.
-  if (channels.has(channel) || queues.channels.has(channel)) return 'bad_request'
+  if ((channels.has(channel) || queues.channels.has(channel)) && !replacesBuiltIn(state, channel, requested))
+    return 'bad_request'
   return policies.channels.size >= capacityOf({ level }).askedPolicies ? 'too_large' : null
 }
 
@@ -81,10 +92,22 @@ export function lengthens({ level, storage }: QueueState, channel: string, reque
   )
 }
 
+/**
+ * Whether the request would give a channel with the built-in policy one of its own. It gains no right to erase what the
+ * channel has, and does not shorten a fallback (K13). The listener takes over no channel of native jobs.
+ */
+export function replacesBuiltIn({ storage }: QueueState, channel: string, requested: RetentionPolicy | null): boolean {
+  const { builtIn, channels, default: other, fallback } = storage.policies
+  if (requested === null || requested.byListener || requested.deletable) return false
+  if (!builtIn?.has(channel) || channels.has(channel)) return false
+  return other !== null || fallback === undefined || keepsAsMuch(requested, fallback)
+}
+
 /** A compaction that is under way goes on. It removes only what had expired when it was proposed (K13). */
 export function lengthenPolicy(state: QueueState, channel: string, requested: RetentionPolicy | null): void {
   const { channels } = state.storage.policies
   if (lengthens(state, channel, requested)) channels.set(channel, lengthened(channels.get(channel)!, requested!))
+  else if (replacesBuiltIn(state, channel, requested)) channels.set(channel, requested!)
 }
 
 /**

@@ -71,7 +71,7 @@ export const setSchema = z.object({
   keep_ms: optional(
     STORAGE_LIMITS.leastMs,
     STORAGE_LIMITS.mostMs,
-    'how long the channel keeps its messages, ms, if the request creates it or lengthens its policy; no retention policy by default',
+    'how long the channel keeps finished jobs, ms; it cannot shorten a chosen policy; a new channel keeps up to 7 days by default',
   ),
   timeout_ms,
   rate,

@@ -12,6 +12,7 @@
 import { beginPolicy } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import type { Occasion, Prepared, Service } from '../../protocol/service.ts'
 import { ageOf, followsDefault, type Keeps, mayExpire, policyOf } from '../../protocol/storage.ts'
 import { closesErasedChannels, protectsCompactions } from '../../upgrade/stored-rules.ts'
@@ -32,6 +33,7 @@ import {
   lengthenPolicy,
   lengthens,
   ONLY_OPERATOR,
+  replacesBuiltIn,
   requestedPolicy,
 } from './retention.ts'
 import { type SetRequest, setSchema } from './set-request.ts'
@@ -147,7 +149,8 @@ export const setQueue = orderedService({
     // On a full disk, a request that changes nothing makes no event. Otherwise programs that start again and again
     // would use up the space that is reserved for finishing jobs (invariant F2 in server/disk/README.md).
     if (disk === 'full' && existing !== undefined) {
-      const keepsChannel = state.channels.has(channel) && !lengthens(state, channel, requested)
+      const changesPolicy = lengthens(state, channel, requested) || replacesBuiltIn(state, channel, requested)
+      const keepsChannel = state.channels.has(channel) && !changesPolicy
       const newSettings = JSON.stringify(mergeSettings(existing.settings, settings))
       const oldSettings = JSON.stringify(mergeSettings(existing.settings, {}))
       if (keepsChannel && newSettings === oldSettings) return { data: replyTo(request, state) }
@@ -184,7 +187,8 @@ export const setQueue = orderedService({
     }
     if (state.channels.has(channel)) return { body }
     // A second event, which counts only if the first one does, creates the channel.
-    return { body, followUps: [{ log: 'channels', body: { channel, ...markOf(channel), with: id } }] }
+    const builtIn = requested === null && state.level >= LEVELS.defaultHistory && { expires: true, now }
+    return { body, followUps: [{ log: 'channels', body: { channel, ...markOf(channel), ...builtIn, with: id } }] }
   },
   reasons: { unknown_channel: 'unknown_dead_to' },
   describe,
@@ -214,11 +218,15 @@ const NO_POLICIES = refuse(
   'keep_ms: retention policies are switched off, because a plug-in has one of their names',
 )
 
-/** For a cluster without retention policies: makes `queue.set` refuse `keep_ms`, and leaves other services alone. */
+/** For a cluster without retention policies: `queue.set` refuses `keep_ms`, and gives no built-in policy. */
 export function withoutPolicies<State>(service: Service<State>): Service<State> {
   if (service.name !== setQueue.name || !('log' in service)) return service
-  const prepare = (request: Data, state: State, at: Occasion): Prepared =>
-    request.keep_ms == null ? service.prepare(request, state, at) : { refusal: NO_POLICIES }
+  const prepare = (request: Data, state: State, at: Occasion): Prepared => {
+    if (request.keep_ms != null) return { refusal: NO_POLICIES }
+    const prepared = service.prepare(request, state, at)
+    if ('followUps' in prepared) for (const { body } of prepared.followUps ?? []) delete body.expires
+    return prepared
+  }
   return { ...service, prepare }
 }
 
@@ -251,7 +259,7 @@ export function applySet(event: QueueEvent, state: QueueState): Queue | ErrorCod
   const from = request.from === 'last' ? n : (request.from ?? 0)
   if (from > n) return 'bad_request'
   const { storage } = state
-  if (requested !== null && !storage.policies.channels.has(channel)) {
+  if (requested !== null && !storage.policies.channels.has(channel) && !replacesBuiltIn(state, channel, requested)) {
     beginPolicy(state, n, now)
     storage.policies.channels.set(channel, requested)
   }

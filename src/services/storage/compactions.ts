@@ -38,6 +38,7 @@ const proposalEvent = z.object({
   piece: z.int().min(1),
   eager: z.boolean(),
   elapsed: z.object({ since: count, seen: count, ran: count }).exactOptional(),
+  history: count.exactOptional(),
 })
 const lostField = z.array(z.object({ path: z.string(), ranges: z.array(z.tuple([count, count])).min(1) })).min(1)
 const lossField = z.object({

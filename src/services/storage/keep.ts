@@ -10,6 +10,7 @@ import { z } from 'zod'
 import { beginPolicy } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import {
   type ClaimState,
   CUTS_LOG,
@@ -120,6 +121,9 @@ export function applyKeep(n: number, now: number, body: Data, state: State): Err
   else if (file === undefined) policies.default = unset ? null : { ms, bytes }
   else if (unset) delete policies.files[file]
   else policies.files[file] = { ms, bytes }
+  // Those of an earlier level leave the listener's policies as they are, so that no upgrade removes a line (K34).
+  if ((data.default || data.fallback) && state.level >= LEVELS.defaultHistory)
+    policies[data.default ? 'defaultShortens' : 'fallbackShortens'] = unset ? undefined : true
   // The AMQP listener's policy, which is now gone, marked the channel as that of an AMQP queue. So mark it separately.
   if (wasDeclared) noteDeclared(state, channel)
   // `ruledAt` tells the scheduler of compactions that a policy has changed.

@@ -11,13 +11,15 @@
  * - `queueless`: channels whose last queue was deleted. They move to `published` if a program publishes there
  *   afterwards.
  * - `deletions`: channels of which a queue was deleted, with the positions that a later queue needs.
+ * - `builtIn`: channels that a queue has created without asking for a policy.
  * - `ended`: unused channels that were removed up to position `n`, with their policies, until all servers know of that.
  */
 import { createStorage, type Storage } from '../../protocol/storage.ts'
 
 /** Returns no bytes while none of these features has been used, so that snapshot format 1 can leave the field out. */
 export function encodeStorage({ policies, lingering: _, backups, losses, ...rest }: Storage): Uint8Array[] {
-  const { fallback } = policies
+  const { fallback, defaultShortens, fallbackShortens } = policies
+  const builtIn = policies.builtIn && [...policies.builtIn]
   const declared = policies.declared && [...policies.declared].sort()
   const ofOutsiders = policies.ofOutsiders && [...policies.ofOutsiders].sort()
   const queueless = policies.queueless && [...policies.queueless]
@@ -25,7 +27,7 @@ export function encodeStorage({ policies, lingering: _, backups, losses, ...rest
   const deletions = policies.deletions && [...policies.deletions]
   // `cuts` counts the compactions, `ruledAt` is the position of the last change of a policy, and `open` has the
   // unfinished erasures.
-  const isUnused = rest.cuts + rest.ruledAt + rest.open.length + policies.channels.size === 0
+  const isUnused = rest.cuts + rest.ruledAt + rest.open.length + policies.channels.size + (builtIn?.length ?? 0) === 0
   if (
     isUnused &&
     (fallback ?? declared ?? ofOutsiders ?? queueless ?? published ?? deletions ?? backups ?? losses) === undefined
@@ -45,6 +47,9 @@ export function encodeStorage({ policies, lingering: _, backups, losses, ...rest
       queueless,
       published,
       deletions,
+      builtIn,
+      defaultShortens,
+      fallbackShortens,
     },
     ...rest,
     backups,
@@ -63,6 +68,8 @@ export function readStorage(bytes: Uint8Array): Storage {
   const queueless = rules.queueless && new Set(rules.queueless)
   const published = rules.published && new Set(rules.published)
   const deletions = rules.deletions && new Map(rules.deletions)
+  const { defaultShortens, fallbackShortens } = rules
+  const unchosen = { builtIn: rules.builtIn && new Set(rules.builtIn), defaultShortens, fallbackShortens }
   return {
     ...createStorage(),
     ...rest,
@@ -73,6 +80,7 @@ export function readStorage(bytes: Uint8Array): Storage {
       queueless,
       published,
       deletions,
+      ...unchosen,
       ...declared,
       ...ofOutsiders,
     },

@@ -92,6 +92,7 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
     policies,
     holds,
     eager,
+    historyBound: pending.history,
     ownLogPolicy: ownLogPolicyOf(policies, piece),
     endsRefusals: expiresRefusals(firstLevelOf(options.cluster)),
   }
@@ -160,6 +161,7 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
       log === app.catalog.pieces.log && filter.uploads.named.some(([upload, , n]) => upload <= last && first <= n),
   )
   if (lostPieces.length > 0) manifest.lostPieces = lostPieces
+  if (filter.horizon !== null) manifest.history = filter.horizon.bytes
   access.write(manifestName(cut), encodeManifest(manifest))
   return manifest
 }

@@ -38,6 +38,8 @@ export type RetentionLimits = Ages & {
   holds: Holds
   /** Whether a limit by size is met exactly. Otherwise no part is read for the sake of a small excess. */
   eager: boolean
+  /** K35: how many bytes of default history may stay. */
+  historyBound?: number | undefined
   /** How much a file keeps whose events count only through the state, such as `cuts.jsonl`. */
   ownLogPolicy: RetentionPolicy | null
   /** K20: whether the records of refusals expire. No upgrade may give them a policy. */
@@ -115,6 +117,7 @@ export class Expiry {
    * @param lowWaterMarks those of this file, which are raised
    * @param published the low-water marks of the publications. A channel's lines in other files expire with them.
    * @param overflows the positions up to which channels exceed their sizes (sizes.ts)
+   * @param horizonOf the position up to which an owner's lines exceed the bound of the default history, or 0
    */
   constructor(
     limits: RetentionLimits & { level: number },
@@ -123,6 +126,7 @@ export class Expiry {
     lowWaterMarks: Map<string, number>,
     published: ReadonlyMap<string, number>,
     overflows: ReadonlyMap<string, number>,
+    horizonOf: (owner: string) => number,
   ) {
     this.#lowWaterMarks = lowWaterMarks
     const { catalog, calendar, holds, now, undatedNow, eager } = limits
@@ -133,7 +137,7 @@ export class Expiry {
       const policy = policyFor(limits, log, owner)
       const ofMessages = dependentLogs(catalog).includes(log) && owner !== ALL ? (published.get(owner) ?? 0) : 0
       const followed = log === catalog.publications ? goneUpTo(limits.policies, owner) : ofMessages
-      const overflow = log === SKIPPED ? 0 : (overflows.get(owner) ?? 0)
+      const overflow = Math.max(horizonOf(owner), log === SKIPPED ? 0 : (overflows.get(owner) ?? 0))
       if (!isLimit(policy) && followed + overflow === 0) continue
       const age = policy?.ms || Number.POSITIVE_INFINITY
       const loaded = (log === catalog.publications ? holds.loaded.get(owner) : undefined) ?? Number.POSITIVE_INFINITY

@@ -20,6 +20,7 @@ import {
   sumsPins,
 } from '../../upgrade/stored-rules.ts'
 import { Authors } from './authors.ts'
+import { findHorizon, type Horizon, isOfDefaultHistory } from './default-history.ts'
 import { dependentLogs, Erasing, PERHAPS, withLosses } from './erasing.ts'
 import { ALL, bytesByOwner, DAY_MS, Expiry, NO_CHANNEL, REFUSED, type RetentionLimits } from './expiry.ts'
 import { BORROWED, chunksOf, chunksUpTo, type FileAccess, type Line, linesIn, offsetBefore } from './file-access.ts'
@@ -91,6 +92,8 @@ export class LineFilter {
   readonly expired = new Map<string, Tally>()
   /** The positions of the messages whose payloads lose a piece in this compaction. */
   readonly lostPayloads: number[] = []
+  /** Null without a bound for the default history. */
+  horizon: Horizon | null = null
   readonly #damage: Damage
   readonly #access: FileAccess
   readonly #options: FilterOptions
@@ -306,6 +309,7 @@ export class LineFilter {
         })
   }
 
+  /** It also finds the horizon, because the same parts count for that. */
   #findOverflows(files: readonly FilteredLog[]): Map<string, number> {
     const { catalog, uploads } = this
     const sized = (file: FilteredLog, filtered: FilteredPart): SizedPart => ({
@@ -321,13 +325,16 @@ export class LineFilter {
         }
       },
     })
-    const parts = files
-      .filter(({ log }) => log === catalog.publications || log === catalog.jobs.log)
-      .flatMap((file) => file.parts.map((filtered) => sized(file, filtered)))
+    const partsOf = (...logs: string[]): SizedPart[] =>
+      files.filter(({ log }) => logs.includes(log)).flatMap((file) => file.parts.map((one) => sized(file, one)))
+    const parts = partsOf(catalog.publications, catalog.jobs.log)
     const results = uploads.named.filter(
       ([, log, n, channel]) =>
         log === catalog.jobs.log && this.#verdictOfMarks(this.logs.get(log)!, n, channel) === 'stays',
     )
+    const { historyBound } = this.#options
+    if (historyBound !== undefined)
+      this.horizon = findHorizon(this.#options, historyBound, [...parts, ...partsOf(SKIPPED)], results)
     return findOverflows(this.#options, parts, results)
   }
 
@@ -335,7 +342,9 @@ export class LineFilter {
     const { log, parts, floors } = file
     const published = this.logs.get(this.catalog.publications)?.floors ?? new Map()
     const all = parts.map(({ part }) => part)
-    const expiry = new Expiry(this.#options, log, all, floors, published, overflows)
+    const upTo = this.horizon?.upTo ?? 0
+    const horizonOf = (owner: string): number => (upTo > 0 && isOfDefaultHistory(this.#options, owner) ? upTo : 0)
+    const expiry = new Expiry(this.#options, log, all, floors, published, overflows, horizonOf)
     const expired = this.expired.set(log, new Tally(this.uploads.bytesOf)).get(log)!
     for (const filtered of parts) {
       const { part } = filtered

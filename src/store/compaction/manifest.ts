@@ -118,6 +118,8 @@ export type Manifest = {
   loss?: { after: number; lost: LostBytes[]; gaps: Gap[]; messages: number[] }
   /** The gaps of any loss in the log of pieces, while one of `uploads` may lack a piece there. */
   lostPieces?: Gap[]
+  /** The bytes of default history that stay, if the proposal had a bound for them (K36). */
+  history?: number
 }
 
 /** Adds later lines of a channel to its earlier ones, if it has any. The result has no `last`. */

@@ -14,10 +14,19 @@ import {
   type Storage,
 } from '../../protocol/storage.ts'
 import { type ChannelNames, endingToReport } from './channels.ts'
+import { leastBound } from './default-history.ts'
 import { isLossDue, type LackInputs, lacksAll, lostToPropose } from './giving-up.ts'
 import type { Manifest } from './manifest.ts'
 import { createStopwatch, followCalendar, readStopwatch } from './stopwatch.ts'
-import { causeOfCompaction, PACES, type Paces, type Timing, type TimingInputs } from './timing.ts'
+import {
+  causeOfCompaction,
+  historyBoundOf,
+  keepsMuchExpired,
+  PACES,
+  type Paces,
+  type Timing,
+  type TimingInputs,
+} from './timing.ts'
 
 /** A snapshot in `archive/` or in the staging folder, with the SHA-256 of its manifest. */
 export type LocalSnapshot = { manifest: Manifest; sha256: string }
@@ -90,7 +99,8 @@ export const createScheduler = (paces: Paces = PACES): Scheduler => ({
 
 /** Whether `nextTask` may have anything to do. Most clusters never ask for deletion, and then need no timer. */
 export const mayCompact = ({ cuts, ruledAt, open, policies }: Storage, abandonedAt = 0): boolean =>
-  cuts + ruledAt + abandonedAt + open.length + policies.channels.size > 0 || policies.fallback !== undefined
+  cuts + ruledAt + abandonedAt + open.length + policies.channels.size > 0 ||
+  (policies.fallback ?? policies.builtIn) !== undefined
 
 /** @returns null if there is nothing to do now, or if the last task has not ended */
 export function nextTask(scheduler: Scheduler, inputs: SchedulerInputs): CompactionTask | null {
@@ -229,9 +239,11 @@ function proposalOf(scheduler: Scheduler, inputs: SchedulerInputs): Proposal | n
   const elapsed = readStopwatch(scheduler.stopwatch, now)
   // A server that has started since the last compaction has measured less time than the others, so they go first.
   const isLast = cause === 'age' && elapsed.seen < scheduler.paces.calendar - scheduler.paces.turn
-  if (now - scheduler.dueAt < (place + (isLast ? order.length : 0)) * scheduler.paces.turn) return null
+  // The others may have larger disks, and then they propose nothing.
+  const turn = cause === 'space' ? scheduler.paces.turn / 10 : scheduler.paces.turn
+  if (now - scheduler.dueAt < (place + (isLast ? order.length : 0)) * turn) return null
   scheduler.stopwatch.proposed = { cut: storage.cuts + 1, time: inputs.time, at: now }
-  return {
+  const proposal: Proposal = {
     cut: storage.cuts + 1,
     after: snapshot?.manifest.cut ?? 0,
     now: inputs.time,
@@ -243,6 +255,24 @@ function proposalOf(scheduler: Scheduler, inputs: SchedulerInputs): Proposal | n
     eager: isFull || storage.ruledAt > (snapshot?.manifest.position ?? 0) || snapshot?.manifest.next === 'more',
     elapsed,
     ...(lost.length > 0 && { lost }),
+  }
+  return withBound(proposal, scheduler.paces, inputs)
+}
+
+/** On a small disk, segments are small too, so that the oldest history can go as whole files. */
+const SEGMENTS_IN_BOUND = 4
+
+/** K36: adds the bound of the default history by this server's disk. */
+function withBound(proposal: Proposal, paces: Paces, inputs: SchedulerInputs): Proposal {
+  const bound = historyBoundOf(paces, inputs)
+  if (bound === null) return proposal
+  const least = leastBound(paces.piece)
+  return {
+    ...proposal,
+    piece: Math.min(paces.piece, Math.max(least, Math.floor(bound / SEGMENTS_IN_BOUND))),
+    eager: proposal.eager || keepsMuchExpired(bound, inputs),
+    // After a burst, all that stays is in the live files, and must be copied before anything is freed.
+    history: inputs.grown > bound ? Math.max(least, Math.min(bound, proposal.room)) : bound,
   }
 }
 

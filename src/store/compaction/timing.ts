@@ -1,9 +1,11 @@
 /**
- * Decides when the next compaction is due, and why: for an erasure, a new retention policy, a size limit, or the age of
- * lines. It also delays compactions while another server is copying the snapshot. scheduler.ts acts on the result.
+ * Decides when the next compaction is due, and why: for an erasure, a new retention policy, a size limit, the disk's
+ * space, or the age of lines. It also delays compactions while another server is copying the snapshot. scheduler.ts
+ * acts on the result.
  */
 import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
 import { hasLimits, policyOf, type RetentionPolicies, type Storage } from '../../protocol/storage.ts'
+import { boundOf, expiredIn } from './default-history.ts'
 import { OVERSHOOT } from './expiry.ts'
 import type { Manifest } from './manifest.ts'
 import type { Stopwatch } from './stopwatch.ts'
@@ -69,10 +71,15 @@ export type TimingInputs = {
   exceedsLimit?: (policies: RetentionPolicies) => boolean
   free: number
   isFull: boolean
+  /** The free bytes beyond the reserve of this server's own disk. Without them, the default history has no bound. */
+  headroom?: number | undefined
 }
 
-/** `urgent`: an operator waits, or a compaction must be replaced. `user`: a user's erasure. Others: routine. */
-export type CompactionCause = 'urgent' | 'user' | 'size' | 'age'
+/**
+ * `urgent`: an operator waits, or a compaction must be replaced. `user`: a user's erasure. `space`: this
+ * server's disk needs it. Others: routine.
+ */
+export type CompactionCause = 'urgent' | 'user' | 'space' | 'size' | 'age'
 
 /** @returns why a compaction is due now, or null */
 export function causeOfCompaction(timing: Timing, inputs: TimingInputs): CompactionCause | null {
@@ -94,10 +101,15 @@ function causeOf(timing: Timing, inputs: TimingInputs): CompactionCause | null {
   const erasures = storage.open.filter(({ n, upTo }) => upTo > 0 || n <= known)
   const cause = erasures.length === 0 ? 'size' : erasures.every(({ byUser }) => byUser) ? 'user' : 'urgent'
   if (erasures.some(({ upTo }) => upTo === 0)) return cause
+  const bound = historyBoundOf(paces, inputs)
+  // Jobs may have ended since, so that whole files can go, which takes no room.
+  if (bound !== null && isFull && grown > 0 && since >= paces.quietPause && erasures.length === 0) return 'space'
   if (next === 'stuck') return after(paces.stuckPause, cause)
   if (next === 'more' || erasures.length > 0) return cause
   if (since >= pauseForPieces(paces, inputs)) return 'size'
   if (!hasPolicy) return null
+  if (bound !== null && (snapshot?.manifest.history ?? 0) + grown > OVERSHOOT * bound) return 'space'
+  if (bound !== null && since >= paces.quietPause && keepsMuchExpired(bound, inputs)) return 'space'
   const isBeyondAllowance = grown > 0 && grown >= Math.min(slack, allowanceOfNewChannels(storage))
   if (isBeyondAllowance && (!mayGather(paces, inputs) || (inputs.exceedsLimit?.(storage.policies) ?? true)))
     return after(grown >= paces.much ? 0 : paces.quietPause, 'size')
@@ -113,6 +125,16 @@ function causeOf(timing: Timing, inputs: TimingInputs): CompactionCause | null {
   // The time of the snapshot may come from a clock that is ahead.
   return Math.max(since, time - (storage.bases.at(-1)?.time ?? 0)) >= paces.calendar ? 'age' : null
 }
+
+/** K36: the bound of the default history by this server's disk, or null if there is none. */
+export function historyBoundOf({ piece }: Paces, { headroom, grown, snapshot, storage }: TimingInputs): number | null {
+  if (headroom === undefined || !hasLimits(storage.policies)) return null
+  return boundOf(headroom, grown, snapshot?.manifest, piece)
+}
+
+/** Expired lines usually stay in their segment until half of it has expired. A small disk cannot wait for that. */
+export const keepsMuchExpired = (bound: number, { snapshot }: TimingInputs): boolean =>
+  expiredIn(snapshot?.manifest) > bound / 2
 
 /** K18: whether the live files may grow further, if a compaction would free nothing. */
 function mayGather({ piece }: Paces, { position, snapshot, grown, free, isFull }: TimingInputs): boolean {
@@ -155,7 +177,7 @@ function allowanceOfNewChannels({ policies, ruledAt, cuts }: Storage): number {
  */
 function waitsForJoin({ paces, seen, joining }: Timing, inputs: TimingInputs, cause: CompactionCause): boolean {
   const { storage, now, grown, free, isFull } = inputs
-  if (joining === null || cause === 'urgent' || isFull || grown > free / 4) return false
+  if (joining === null || cause === 'urgent' || cause === 'space' || isFull || grown > free / 4) return false
   const factor = 2 ** (storage.cuts - joining.cuts)
   // A user's name is closed until its compaction, so those pauses begin short.
   if (cause === 'user') return now - seen.at < Math.min(paces.pause * factor, 2 * paces.stuckPause)

@@ -12,6 +12,10 @@ import { type FileHandle, open, readdir, rename, unlink } from 'node:fs/promises
 import { join } from 'node:path'
 
 export const SEGMENT_BYTES = 16 << 20
+const LEAST_SEGMENT_BYTES = 256 << 10
+/** With its free files, the journal has up to six segments. So it takes at most a tenth of a small disk. */
+export const segmentBytesFor = (diskBytes: number): number =>
+  Math.min(SEGMENT_BYTES, Math.max(LEAST_SEGMENT_BYTES, 2 ** Math.floor(Math.log2(diskBytes / 64))))
 export const SEGMENT_ENDING = '.wal'
 /**
  * What a free file is filled with. With zeros, tools such as grep would take a segment for a binary file. The piece is

@@ -1,4 +1,4 @@
-/** A backlog fills real small file systems. The workers return, and retention makes room. */
+/** A backlog fills real small file systems. The workers return, and the default history or a policy makes room. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -86,9 +86,9 @@ for (const { engine, count, small } of CASES) {
     await drain()
 
     const policy = { channel: queue, bytes: 1 << 20 }
-    await patiently(async () => askStorage(await peerOf(cluster, 'server-1'), 'keep', policy))
+    if (small === 3) await patiently(async () => askStorage(await peerOf(cluster, 'server-1'), 'keep', policy))
     await producer
-    // More than the disks could take without the policy.
+    // More than the disks could take if finished jobs stayed.
     for (const before = confirmed.length; confirmed.length < 2 * before; await drain())
       confirmed.push(...(await client.call('enqueue', { channel: queue, jobs: BULKY }, PATIENT)).ns!)
     assert.deepEqual(done, confirmed)

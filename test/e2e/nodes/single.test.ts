@@ -1,4 +1,4 @@
-/** A single node speaks of queues, clients, disk and backups, and says if finished jobs are kept for ever. */
+/** A single node speaks of queues, clients, disk and backups, and says how long finished jobs are kept. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -67,17 +67,20 @@ test('a single node speaks as a node', async (t) => {
       assert.ok(checks.includes(check), check)
   })
 
-  await t.test('all three say that finished jobs stay, and their line changes that', async () => {
-    assert.match(doctor, /! retention +the finished jobs of queue mail are kept for ever/)
-    const lines = [node.log(), status, doctor].map((text) => /for ever.*?compasso (keep [\w -]+)/s.exec(text)?.[1])
-    assert.deepEqual(lines, Array(3).fill('keep --fallback 7d'))
-    assert.match(await run('keep'), /^(?!.*fallback)/s)
-    await run(`${lines[0]} --yes`)
+  await t.test('new queues keep a week and AMQP queues an hour, and doctor names a queue that keeps all', async () => {
+    for (const text of [node.log(), status, doctor])
+      assert.match(text, /new queues keep finished jobs for up to 7 days/)
+    assert.doesNotMatch(doctor, /! retention/)
+    assert.match(await run('keep'), /channel orders +1 hour, at most 100 MB/)
+    await client.call('channel', { channel: 'samba' })
+    await client.queue('samba').set()
+    const advice = /! retention +the finished jobs of queue samba are kept for ever.*?compasso (keep [\w -]+)/s
+    await run(`${advice.exec(await run('doctor'))![1]} --yes`)
     await run(`backup ${join(folder, 'backup')}`)
     // Jobs that wait for some seconds without a worker would be a problem of their own.
     client.work('mail', {}, () => 'sent')
     await Promise.all(jobs.map(({ n }) => client.result('mail', n)))
-    assert.match(await run('doctor'), /keeps 7 days of finished jobs.*last backup was made.*no problems found/s)
+    assert.match(await run('doctor'), /up to 7 days.*last backup was made.*no problems found/s)
   })
 
   await t.test('the log of a start, a restart and their ends has nothing of the cluster', async () => {

@@ -112,9 +112,7 @@ async function createHost(number: number, home: string, all: ChildProcess[]): Pr
     address,
     home,
     output,
-    // The tests account for every line of the files, and compactions would add their own.
-    deployed: (name) =>
-      readFileSync(join(DEPLOY, name), 'utf8').replace('KEEP_FALLBACK=3d', '').replaceAll('NUMBER', String(number)),
+    deployed: (name) => readFileSync(join(DEPLOY, name), 'utf8').replaceAll('NUMBER', String(number)),
     write(name, text) {
       writeFileSync(join(home, name), text, { mode: 0o600 })
       return join(home, name)

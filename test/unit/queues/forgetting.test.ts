@@ -138,6 +138,8 @@ test('keep_ms sets a policy only on a channel that it creates, and can be repeat
   assert.match(call('queue.set', { ...request, keep_ms: HOUR }).description, /^keep_ms.*compasso keep sensors 1h$/)
   call('(keep)', { channel: 'sensors', ms: 9 * HOUR })
   for (const queue of ['a', 'b']) assert.equal(call('queue.set', { ...request, queue }).status, 'OK')
+  // As a channel of an earlier release, it has no built-in policy that a program could replace.
+  state.storage.policies.builtIn = undefined
   for (const queue of ['q', 'c'])
     assert.match(call('queue.set', { ...request, queue, channel: 'q' }).description, /^keep_ms.*compasso keep q 2h$/)
   // Its server did not know the channel yet.

@@ -2,8 +2,9 @@
 import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import { hashed, keepsName } from '../../../platform/text/amqp-names.ts'
 import type { Data } from '../../../protocol/envelope.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { type Keeps, LISTENER_POLICY } from '../../../protocol/storage.ts'
+import { type Keeps, LISTENER_POLICY, STORAGE_LIMITS } from '../../../protocol/storage.ts'
 import type { Taken } from '../../../services/queues/take.ts'
 import type { ListenerView, QueueView } from '../../../services/queues/view.ts'
 import type { Message } from '../message.ts'
@@ -28,18 +29,26 @@ type Opened = { view: NativeView; isNew: boolean }
 
 const SETTINGS = { from: 'last', attempts: 0, backoff_ms: 0 }
 
-const NO_POLICY =
-  'an AMQP queue has no retention policy of its own, because the cluster has too many; compasso keep --fallback covers it'
+/** A node stands in for RabbitMQ, whose users do not expect acked messages to stay. */
+const POLICY_OF_NODES = { ...LISTENER_POLICY, keep_ms: STORAGE_LIMITS.leastMs }
 
-/** If the policies have run out, a queue without one serves its clients better than a refusal. */
-async function makeQueue(term: Term, queue: string, warn: ThrottledWarn): Promise<Data> {
+const termsWithOwnAge = new WeakSet<Term>()
+
+/** Below the level, a channel refuses a listener that asks for another age than the one that has made it. */
+async function policyToAsk(term: Term): Promise<Data> {
+  if (!term.isOfNode) return LISTENER_POLICY
+  if (!termsWithOwnAge.has(term) && Number((await term.read('listener', {})).level) >= LEVELS.defaultHistory)
+    termsWithOwnAge.add(term)
+  return termsWithOwnAge.has(term) ? POLICY_OF_NODES : LISTENER_POLICY
+}
+
+/** If the policies have run out, the queue gets the built-in one, which needs no slot. */
+async function makeQueue(term: Term, queue: string): Promise<Data> {
   try {
-    return await term.write('queue.set', { queue, ...SETTINGS, ...LISTENER_POLICY })
+    return await term.write('queue.set', { queue, ...SETTINGS, ...(await policyToAsk(term)) })
   } catch (error) {
     if (!isRefused(error, 'too_large')) throw error
-    const reply = await term.write('queue.set', { queue, ...SETTINGS })
-    warn(NO_POLICY, { queue })
-    return reply
+    return await term.write('queue.set', { queue, ...SETTINGS })
   }
 }
 
@@ -78,7 +87,7 @@ export async function openNative(
   if (own !== null) return own
   const queue = hashed(name)
   const existing = await findNative(term, queue)
-  if (existing === undefined) await makeQueue(term, queue, warn)
+  if (existing === undefined) await makeQueue(term, queue)
   return { view: await findOnOwnChannel(term, queue), isNew: existing === undefined }
 }
 
@@ -92,11 +101,11 @@ async function findOnOwnChannel(term: Term, queue: string): Promise<NativeView> 
 }
 
 /** @returns null if the name belongs to a channel without this queue, so that a chat never turns into jobs */
-async function tryName(term: Term, queue: string, warn: ThrottledWarn): Promise<Opened | null> {
+async function tryName(term: Term, queue: string): Promise<Opened | null> {
   const existing = await findNative(term, queue)
   if (existing !== undefined) return { view: existing, isNew: false }
   try {
-    const { keeps } = await makeQueue(term, queue, warn)
+    const { keeps } = await makeQueue(term, queue)
     const view = await findOnOwnChannel(term, queue)
     // A request for a policy succeeds on a channel for which an operator has set one.
     if ((keeps as Keeps | undefined)?.by !== 'operator') return { view, isNew: true }
@@ -123,7 +132,7 @@ async function tryFreeName(term: Term, queue: string, warn: ThrottledWarn): Prom
   let view = await findNative(term, queue)
   if (view === undefined) {
     // It fails if a native program makes the queue at the same time.
-    const isMade = await write('queue.set', { ...SETTINGS, ...LISTENER_POLICY })
+    const isMade = await write('queue.set', { ...SETTINGS, ...(await policyToAsk(term)) })
     view = await findNative(term, queue)
     if (view === undefined) return null
     if (isMade) {

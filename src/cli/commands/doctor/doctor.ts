@@ -14,7 +14,7 @@ Checks Node's version, the variables, the data directory's permissions and free 
 gateway answer, each server's state, version and clock, the schedules, and each AMQP listener. If no cluster runs, it
 names the programs that use its ports. It also names changed public files, queues that are in trouble or pin old
 messages, dead jobs that block others, a compaction that is not agreed, open erasures, and other clusters' processes.
-It warns 14 days before a certificate expires, and when a cap is half full, and says if finished jobs are kept for ever.
+It warns 14 days before a certificate expires, and when a cap is half full, and names queues that keep jobs for ever.
 For a single node, it sums up jobs, clients and backups, and names inner parts only if one is wrong, or with
 LOG_LEVEL=debug or --json.
 

@@ -2,12 +2,11 @@
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { count } from '../../../platform/logger/phrases.ts'
-import { howToLimit } from '../../../platform/process/upkeep.ts'
 import type { StorageReport } from '../../../protocol/storage-tools.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { hasNodes } from '../../cluster/starting.ts'
 import { isServing, readStatus } from '../../cluster/status.ts'
-import { shownName } from '../../terminal/queue-names.ts'
+import { shownName, typedName } from '../../terminal/queue-names.ts'
 import {
   describeBackups,
   describeClients,
@@ -34,7 +33,7 @@ export async function checkOverview(config: Config, present: ReadonlySet<string>
   ]
 }
 
-/** Warns of queues for which nobody has chosen a policy. Whoever has chosen "forever" gets no warning. */
+/** Warns of queues without any policy: those of earlier releases, and those on channels that no queue has created. */
 function judgeRetention(report: StorageReport, queues: readonly QueueView[]): Finding {
   const isChosen = (report.defaultRule ?? report.fallbackRule) != null
   const withPolicy = new Set(report.channels.flatMap(({ channel, rule }) => (rule === null ? [] : channel)))
@@ -46,7 +45,7 @@ function judgeRetention(report: StorageReport, queues: readonly QueueView[]): Fi
   return warning(
     'retention',
     `the finished jobs of queue ${shownName(first.queue)}${more} are kept for ever, so the disk fills up`,
-    howToLimit(report, commandName()),
+    `to remove them after a week, run ${commandName()} keep ${typedName(first.channel)} 7d`,
     'to keep them, the same with forever',
   )
 }

@@ -60,7 +60,7 @@ export function addSet(queue: Command): void {
     if (setting.kind === 'switch')
       command.addOption(optionOf(setting)).option(setting.flag.replace('--', '--no-'), setting.helpForOff)
   command
-    .option('--keep <age>', 'how long the channel keeps its messages, such as 7d; for a new one, or to lengthen that')
+    .option('--keep <age>', 'how long finished jobs stay, such as 30d; it cannot shorten a chosen time')
     .option('--workflow', 'for a new queue: its jobs are workflows')
     .option('--replace', 'reset the settings that you leave out, except for a pause')
     .option(...JSON_OPTION)

@@ -4,9 +4,15 @@ import type { Config } from '../../../platform/config/config.ts'
 import type { Credentials } from '../../../platform/keys/pair.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
-import { describeLastBackup, howToLimit, KEPT_FOR_EVER, keepsForEver } from '../../../platform/process/upkeep.ts'
+import {
+  describeLastBackup,
+  KEPT_FOR_A_WEEK,
+  KEPT_FOR_EVER,
+  policyOfNewQueues,
+} from '../../../platform/process/upkeep.ts'
 import type { AmqpConsumer, AmqpList } from '../../../protocol/console/amqp.ts'
 import { describeForecast } from '../../../protocol/disk.ts'
+import { isLimit } from '../../../protocol/storage.ts'
 import type { StorageReport } from '../../../protocol/storage-tools.ts'
 import type { JudgedQueue } from '../../../services/queues/troubles/list.ts'
 import { readReport } from '../../cluster/amqp.ts'
@@ -87,9 +93,10 @@ export function describeDisk({ files, freeBytes, diskFull, diskFullInMs }: Stora
 }
 
 export function describeRetention(report: StorageReport): string {
-  if (keepsForEver(report)) return `${KEPT_FOR_EVER}; ${howToLimit(report, commandName())}`
-  const policy = showPolicy(report.defaultRule ?? report.fallbackRule ?? null)
-  return `a queue without a policy of its own keeps ${policy} of finished jobs`
+  const policy = policyOfNewQueues(report)
+  if (!isLimit(policy)) return KEPT_FOR_EVER
+  if (policy.builtIn) return `${KEPT_FOR_A_WEEK}, and at most ${showBytes(report.historyBound!)} of them`
+  return `a queue without a policy of its own keeps ${showPolicy(policy)} of finished jobs`
 }
 
 export const describeBackups = (report: StorageReport): string => describeLastBackup(report, commandName(), Date.now())

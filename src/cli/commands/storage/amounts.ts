@@ -75,6 +75,7 @@ export function showAge(ms: number): string {
 
 export function showPolicy(policy: RetentionPolicy | null): string {
   if (policy === null || policy.ms + policy.bytes === 0) return 'everything'
+  if (policy.builtIn) return `up to ${showAge(policy.ms)}`
   const size = `at most ${showBytes(policy.bytes)}`
   if (policy.ms === 0) return size
   const age = showAge(ageOf(policy))

@@ -4,6 +4,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
+import { KEPT_FOR_A_WEEK, policyOfNewQueues } from '../../../platform/process/upkeep.ts'
 import { ageOf, isLimit, POLICY_FILES, type PolicyFile, type RetentionPolicy } from '../../../protocol/storage.ts'
 import type { AskedLimits, KeepPreview, KeepRequest, KeepTarget } from '../../../protocol/storage-tools.ts'
 import { learnAmqpNames } from '../../cluster/amqp-names.ts'
@@ -26,11 +27,12 @@ export type KeepOptions = Consent & {
 }
 
 const HELP = `
-Without a retention policy, a channel keeps everything. The command says what the policy would remove for good, and
-asks. Jobs that a queue has not finished always stay. A new policy replaces the old one, with both its age and its size.
-Without arguments, the command lists the policies. It needs the cluster's key.
+The command says what the policy would remove for good, and asks. Jobs that a queue has not finished always stay. A new
+policy replaces the old one, with both its age and its size. Without arguments, the command lists the policies. It needs
+the cluster's key.
 
-The fallback covers channels, direct messages, plays and the records of logins. The default covers only channels.
+The fallback covers channels, direct messages, plays and the records of logins. The default covers only channels. Both
+replace the 7 days of new queues, and can shorten what AMQP queues keep.
 
 An age has the unit h, d, w or y, and is at least 1h. A size has the unit kB, MB, GB or TB, or KiB, MiB, GiB or TiB.
 Messages age only while servers run, so that a wrong clock removes nothing. After a long stop, use --confirm-time to
@@ -142,14 +144,19 @@ function nameOf(target: KeepTarget): string {
 function describe(preview: KeepPreview): string[] {
   const { target, rule: policy, lines, openJobs, heldBy, resumed, overridden, fallback, defaultRule } = preview
   const before = preview.followed ?? preview.before
-  const own = policy === null && 'channel' in target ? 'follow the default' : `keep ${showPolicy(policy)}`
+  const { builtIn, coversAmqp } = preview
+  const withoutOwn = builtIn === undefined ? 'follow the default' : `keep ${showPolicy(builtIn)}`
+  const own = policy === null && 'channel' in target ? withoutOwn : `keep ${showPolicy(policy)}`
   const what = fallback === undefined ? own : `follow the fallback, and keep ${showPolicy(fallback)}`
-  const later = isLimit(policy ?? fallback) || resumed !== undefined ? ' yet; later, the oldest lines go for good' : ''
+  const later =
+    isLimit(policy ?? fallback ?? builtIn) || resumed !== undefined ? ' yet; later, the oldest lines go for good' : ''
   return [
     `${nameOf(target)} will ${what}${before === null ? '' : ` (until now: ${showPolicy(before)})`}.`,
     ...(defaultRule === undefined
       ? []
       : [`Channels follow the default (${showPolicy(defaultRule)}) until ${commandName()} keep --default --unset.`]),
+    ...(builtIn && !('channel' in target) ? [`But the channels of new queues will keep ${showPolicy(builtIn)}.`] : []),
+    ...(coversAmqp ? ['It also limits the acked messages of AMQP queues.'] : []),
     ...(resumed === undefined ? [] : describeResumed(resumed)),
     ...(overridden === undefined ? [] : describeOverridden(overridden, policy)),
     lines === 0 ? `Nothing would go${later}.` : `${showAmount(preview)} would go now, for good.`,
@@ -194,7 +201,7 @@ async function list({ json }: Consent): Promise<void> {
   const rules: (KeepTarget & RetentionPolicy)[] = [
     ...report.channels
       .flatMap(({ channel, rule: policy, isDefault, isFallback }) =>
-        policy === null || isFallback || (isDefault && !outlastsDefault(policy))
+        policy === null || policy.builtIn || isFallback || (isDefault && !outlastsDefault(policy))
           ? []
           : { channel, ...policy, ms: ageOf(policy) },
       )
@@ -206,8 +213,11 @@ async function list({ json }: Consent): Promise<void> {
     ...(report.fallbackRule === undefined ? [] : [{ fallback: true as const, ...report.fallbackRule }]),
   ]
   if (json === true) return printJson({ rules, more: report.moreChannels })
-  if (rules.length === 0)
-    return print(`There are no retention policies, so everything is kept; see ${commandName()} keep --help.`)
+  const hasBuiltIn = policyOfNewQueues(report)?.builtIn === true
+  if (rules.length === 0) {
+    const but = hasBuiltIn ? `, but ${KEPT_FOR_A_WEEK}` : ''
+    return print(`There are no retention policies, so everything is kept${but}; see ${commandName()} keep --help.`)
+  }
   await learnAmqpNames(report.channels.map(({ channel }) => channel))
   const label = (rule: KeepTarget): string => {
     if ('fallback' in rule) return 'all else (fallback)'

@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
+import { isUnchosen } from '../../../protocol/storage.ts'
 import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
 import { learnAmqpNames } from '../../cluster/amqp-names.ts'
 import { print, printJson, tableOf } from '../../terminal/output.ts'
@@ -81,7 +82,9 @@ function files(report: StorageReport): string[] {
   return rows.length === 0 ? [] : tableOf(['file', 'size', 'lines', 'segments', 'oldest', 'keeps'], rows)
 }
 
-function channels({ channels: all, moreChannels, defaultRule, fallbackRule }: StorageReport, isAll: boolean): string[] {
+function channels(report: StorageReport, isAll: boolean): string[] {
+  const { channels: all, moreChannels, defaultRule, fallbackRule, historyBound } = report
+  const hasBound = historyBound !== undefined && all.some(({ rule }) => isUnchosen(rule))
   const row = ({
     channel,
     bytes,
@@ -103,6 +106,7 @@ function channels({ channels: all, moreChannels, defaultRule, fallbackRule }: St
   return [
     ...(shown.length === 0 ? [] : tableOf(['channel', 'size', 'messages', 'oldest', 'keeps'], shown.map(row))),
     ...(more === 0 ? [] : [`and ${count(more, 'more channel')}`]),
+    ...(hasBound ? [`finished jobs without a chosen policy may take ${showBytes(historyBound)} in all`] : []),
     ...(defaultRule === null ? [] : [`the default is to keep ${showPolicy(defaultRule)}`]),
     ...(fallbackRule === undefined ? [] : [`the fallback is to keep ${showPolicy(fallbackRule)}`]),
   ]

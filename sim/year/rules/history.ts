@@ -1,0 +1,105 @@
+/**
+ * Rule 6: history that nobody has asked for never stops producers. Several times the disk's size passes through queues
+ * whose workers keep up. No write may be refused, and all that is not default history must stay.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Data } from '../../../src/protocol/envelope.ts'
+import { bytesIn, disk } from '../../virtual/disk.ts'
+import { type AgeingNode, DAY_MS, type Rule } from '../node.ts'
+import { add, call, DIES, declare, finish, kB, overAmqp, relay, run, times } from '../work.ts'
+
+const DISK_BYTES = 4 << 20
+const [ROUNDS, JOBS, PAUSE_MS] = [60, 5, 700]
+/** The rounds write about three times the disk's size. */
+const TEXT = 'x'.repeat((3 * DISK_BYTES) / ROUNDS / JOBS)
+
+const set = (node: AgeingNode, queue: string, settings: Data = {}): Promise<Data> =>
+  call(node, 'queue.set', { queue, ...settings })
+
+const USES: Readonly<Record<string, (node: AgeingNode, round: number) => Promise<unknown>>> = {
+  payloads: (node, round) =>
+    set(node, `q${round % 4}`).then(() => run(node, `q${round % 4}`, { payload: TEXT }, {}, JOBS)),
+  results: (node) => set(node, 'q').then(() => run(node, 'q', {}, { result: TEXT }, JOBS)),
+  'over-amqp': (node, round) =>
+    overAmqp(node, async (channel) => {
+      await channel.assertQueue(`q${round % 12}`)
+      await relay(channel, `q${round % 12}`, TEXT, JOBS)
+    }),
+  async 'deleted-queues'(node, round) {
+    await set(node, `q${round}`)
+    await add(node, `q${round}`, { payload: TEXT }, JOBS)
+    await call(node, 'queue.delete', { queue: `q${round}` })
+  },
+}
+
+async function stateOf(node: AgeingNode, queue: string, n: number): Promise<unknown> {
+  const asked = call(node, 'queue.job', { queue, n, large: true })
+  return asked.then(({ state }) => state).catch(({ code }) => code)
+}
+
+async function expectState(node: AgeingNode, queue: string, n: number, expected: string): Promise<void> {
+  const state = await stateOf(node, queue, n)
+  if (state !== expected) node.failures.push(`on day ${node.day}, a job of ${queue} is ${state}, and not ${expected}`)
+}
+
+/** Leaves one of everything that must stay. @returns the check that it has */
+async function leaveWitnesses(node: AgeingNode): Promise<() => Promise<void>> {
+  await call(node, 'login', { user: 'ana' })
+  await call(node, 'channel', { channel: 'samba' })
+  await call(node, 'publish', { user: 'ana', channel: 'samba', message: 'hello' })
+  await declare(node, 'chosen', { keep_ms: 30 * DAY_MS })
+  for (const queue of ['waiting', 'dead', 'kept']) await set(node, queue)
+  await node.command('keep kept forever')
+  const jobs: [queue: string, numbers: number[], state: string][] = [
+    ['chosen', await run(node, 'chosen'), 'done'],
+    ['kept', await run(node, 'kept'), 'done'],
+    ['dead', await run(node, 'dead', {}, DIES), 'dead'],
+    ['waiting', await add(node, 'waiting'), 'waiting'],
+  ]
+  return async () => {
+    for (const [queue, [n], state] of jobs) await expectState(node, queue, n!, state)
+    const { items } = await call(node, 'history', { channel: 'samba' })
+    if ((items as Data[]).length !== 1) node.failures.push('the chat has lost its message')
+    // Its message may have expired by now, but its result is new.
+    await finish(node, 'waiting')
+    await node.pass(DAY_MS, 2)
+    await expectState(node, 'waiting', jobs[3]![1][0]!, 'done')
+  }
+}
+
+async function fillSmallDisk(node: AgeingNode, use: (typeof USES)[string]): Promise<void> {
+  disk.small = { folder: node.folder, bytes: DISK_BYTES }
+  await node.restart()
+  const checkWitnesses = await leaveWitnesses(node)
+  await set(node, 'newest')
+  let most = 0
+  for (const round of times(ROUNDS, (index) => index)) {
+    const [newest] = await run(node, 'newest')
+    if (!(await node.expect(`round ${round}`, () => use(node, round)))) return
+    most = Math.max(most, bytesIn(node.folder))
+    await sleep(PAUSE_MS)
+    await expectState(node, 'newest', newest!, 'done')
+  }
+  const text = `the disk has ${kB(DISK_BYTES)}, and the folder has had ${kB(most)}`
+  if (node.warnings.some(({ msg }) => String(msg).includes('the disk is full'))) node.failures.push(text)
+  else node.notes.push(text)
+  await checkWitnesses()
+}
+
+async function waitForWeek(node: AgeingNode): Promise<void> {
+  const checkWitnesses = await leaveWitnesses(node)
+  await set(node, 'q')
+  const [n] = await run(node, 'q')
+  await node.pass(6.5 * DAY_MS, 13)
+  await expectState(node, 'q', n!, 'done')
+  await node.pass(6 * DAY_MS, 12)
+  await expectState(node, 'q', n!, 'expired')
+  await checkWitnesses()
+}
+
+export const history: Rule = {
+  cases: ['week', ...Object.keys(USES)],
+  withChecklist: ['over-amqp'],
+  sharesNode: false,
+  judge: (node, [name]) => (name === 'week' ? waitForWeek(node) : fillSmallDisk(node, USES[name!]!)),
+}
