@@ -78,6 +78,10 @@ export const EXCEPTIONS: readonly Exception[] = [
     step: 'ambiguous-schedules',
   },
   { file: 'e2e/nodes/single', isWhole: true, step: 'finished-jobs' },
+  // A stored message has more fields than a live one.
+  { file: 'e2e/queues/handover', test: /^a handover shows/, message: /'hello',\s+\+ +true/, step: 'subscriptions' },
+  // The subscription of a removed key ends with an error, instead of falling silent.
+  { file: 'e2e/security/keys', test: /^a removed key loses/, message: /key_refused/, step: 'subscriptions' },
   { file: 'e2e/clients/many-topics', test: /^100,000 topics/, message: null, step: 'subscriptions' },
   {
     file: 'e2e/security/passwords',
