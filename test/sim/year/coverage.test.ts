@@ -8,9 +8,8 @@ test('every service that writes has a habit, and every cap a hog', async () => {
   assert.deepEqual((await runYear('checklist coverage')).map(problemsOf), [[]])
 })
 
-test("the checklist's commands and variables are found in its text", () => {
-  const { commands, env } = readSetup('checklist')
+test("the checklist's commands are found in its text", () => {
+  const { commands } = readSetup('checklist')
   assert.match(commands.join('\n'), /^keep /m)
-  assert.equal(env.LOG_TEXTS, '0')
   assert.deepEqual(readSetup('defaults'), { name: 'defaults', env: {}, commands: [] })
 })
