@@ -39,7 +39,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     file: 'store/compaction/default-history.js',
     find: 'const horizon = horizonOf(runs, bound);',
     replace: 'const horizon = horizonOf(runs, bound / 2);',
-    profile: 'calm, cuts',
+    profile: 'calm, queues, cuts',
     seeds: 20,
   },
   {
@@ -47,7 +47,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     file: 'store/compaction/filter.js',
     find: 'upTo > 0 && isOfDefaultHistory(this.#options, owner)',
     replace: 'upTo > 0',
-    profile: 'calm, cuts',
+    profile: 'calm, queues, cuts',
     seeds: 20,
   },
   {
@@ -55,7 +55,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     file: 'store/compaction/default-history.js',
     find: 'let runs = parts.flatMap(summarise);',
     replace: 'let runs = parts.filter(({ log }) => log === catalog.publications).flatMap(summarise);',
-    profile: 'calm, cuts',
+    profile: 'calm, queues, cuts',
     seeds: 20,
   },
   {

@@ -27,11 +27,11 @@ const ROWS: readonly Row[] = [
     'policy.builtIn === true',
   ],
   [
-    'the bound waits for a full disk',
+    'default history may take the whole disk',
     'defaults history payloads',
-    'store/compaction/timing.js',
-    '+ grown > OVERSHOOT * bound',
-    '+ grown > OVERSHOOT * bound && isFull',
+    'store/compaction/default-history.js',
+    'const SHARE = 1 / 4;',
+    'const SHARE = 1;',
   ],
   [
     'the bound takes what a program has asked to keep',

@@ -74,8 +74,12 @@ async function fillSmallDisk(node: AgeingNode, use: (typeof USES)[string]): Prom
   await set(node, 'newest')
   let most = 0
   for (const round of times(ROUNDS, (index) => index)) {
-    const [newest] = await run(node, 'newest')
-    if (!(await node.expect(`round ${round}`, () => use(node, round)))) return
+    let newest: number | undefined
+    const work = async (): Promise<void> => {
+      newest = (await run(node, 'newest'))[0]
+      await use(node, round)
+    }
+    if (!(await node.expect(`round ${round}`, work))) return
     most = Math.max(most, bytesIn(node.folder))
     await sleep(PAUSE_MS)
     await expectState(node, 'newest', newest!, 'done')
