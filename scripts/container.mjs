@@ -44,6 +44,8 @@ if (isOtherCommand(words[0])) {
   process.execve('/usr/bin/env', ['env', ...found.words], { ...process.env })
 }
 if (words[0]?.startsWith('-')) words.unshift('node')
+/** rabbitmq.conf may refer to a variable that is dropped next. */
+const givenVariables = { ...process.env }
 if (words[0] === 'compasso' && words[1] !== 'start') await dropForeignVariables(true)
 else if ((words[0] ?? 'node') === 'node') for (const note of await dropForeignVariables(false)) warn(note)
 const role = words.shift() ?? (isSetUpForCluster() ? 'cluster' : 'node')
@@ -110,7 +112,7 @@ async function replaceRabbit() {
   const { joinRabbitCluster } = await import('../dist/src/rabbitmq/settings/cluster.js')
   try {
     if (isForBitnami()) process.env.BITNAMI_APP_NAME ||= 'rabbitmq'
-    const { notes, settings } = takeRabbitSettings(process.env, settingsOfBitnami(warn))
+    const { notes, settings } = takeRabbitSettings(process.env, settingsOfBitnami(warn), givenVariables)
     // This comes first, because it gives a new folder its owner.
     const ofVolume = prepareVolume()
     notes.forEach(warn)

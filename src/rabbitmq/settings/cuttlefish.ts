@@ -3,8 +3,8 @@
  * the two. No message quotes a value, which may be a secret.
  *
  * These details differ. A lone CR ends a line. No plain value ends in white space, not even at the end of the file, and
- * no value from a file ends in a line break. An `include` of one file that does not exist is an error. Spaces may
- * stand where RabbitMQ refuses them, around a path.
+ * no value from a file ends in a line break. An `include` of one file that does not exist is an error, and so is a
+ * no-break space around a plain value. Spaces may follow a path.
  */
 import { realpathSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
@@ -51,6 +51,10 @@ export function readLines(file: string, including: readonly string[] = []): Line
     if (found === null) throw new StartError(`${where}: expected "key = value"`)
     if (!take(BLANK)) throw new StartError(`${where}: only a comment may follow ${key ? 'the quotes' : 'the path'}`)
     const { long, quoted, plain } = found.groups ?? {}
+    if (plain !== plain?.trim())
+      throw new StartError(
+        `${where}: the value begins or ends with a no-break space or the like; remove it, or use quotes`,
+      )
     if (key === undefined) lines.push(...readIncluded(resolve(dirname(file), found[1]!), where, [...including, file]))
     else lines.push({ key, value: long?.replace(AROUND_LONG_VALUE, '') ?? quoted ?? plain!, where, file })
   }

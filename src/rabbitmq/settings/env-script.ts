@@ -10,9 +10,15 @@ const UNSEEN = /(?:^|[;&|{(]|\b(?:then|else|do)\s)\s*(?:\.|source|eval)\s|_ARGS=
 
 /**
  * Adds its variables to `env`, whose own values win, if it only assigns plain texts. Otherwise it is searched.
+ * @param exported gets those that it exports, by their own names
  * @throws {StartError} if it may restrict access
  */
-export function takeEnvScript(file: string, env: Environment, note: (text: string) => void): Pair[] {
+export function takeEnvScript(
+  file: string,
+  env: Environment,
+  exported: Environment,
+  note: (text: string) => void,
+): Pair[] {
   const code = read(file).replace(/^\s*#.*/gm, '')
   const lines = code.split(/[\r\n]+/).filter((line) => line.trim() !== '')
   const assignments = lines.map((line) => ASSIGNMENT.exec(line))
@@ -25,6 +31,7 @@ export function takeEnvScript(file: string, env: Environment, note: (text: strin
     const inherited = [...code.matchAll(/\$\{?(?!RABBITMQ_SERVER_)(\w+)/g)].map(([, name]) => env[name!] ?? '')
     return search(file, [code, ...inherited].join('\n'))
   }
+  for (const parts of assignments) if (/^\s*export\s/.test(parts![0])) exported[parts![1]!] = parts!.slice(2).join('')
   const nameOf = (given: string): string => given.replace(/^(RABBITMQ_)?/, 'RABBITMQ_')
   // As in RabbitMQ, a name with the prefix wins over the same without it.
   const hasPrefix = (parts: RegExpExecArray | null): number => Number(parts![1]!.startsWith('RABBITMQ_'))

@@ -35,9 +35,10 @@ const from = (where: string, pairs: Pair[]): Setting[] => pairs.map(([key, value
  * rabbitmq-env.conf to `env`.
  * @throws an error with one line
  */
-export function readSettings(env: Environment, folder: string, note: Note): Settings {
+export function readSettings(env: Environment, given: Environment, folder: string, note: Note): Settings {
   const script = pathOf(env, 'CONF_ENV_FILE', join(folder, 'rabbitmq-env.conf'))
-  const ofScript = isPresent(script, note) ? from(script, takeEnvScript(script, env, note)) : []
+  const exported: Environment = {}
+  const ofScript = isPresent(script, note) ? from(script, takeEnvScript(script, env, exported, note)) : []
   const [lines, terms]: [Line[], Setting[]] = [[], []]
   for (const file of findFiles(env, folder, note)) {
     // The content decides the format.
@@ -46,7 +47,7 @@ export function readSettings(env: Environment, folder: string, note: Note): Sett
     if (pairs !== undefined) terms.push(...from(file, pairs))
     else lines.push(...readLines(file))
   }
-  const resolved = resolveLines(lines, env)
+  const resolved = resolveLines(lines, { ...given, ...env, ...exported })
   resolved.forEach(refuseMisspelt)
   const ofArguments = ARGUMENTS.flatMap((name) => from(name, readArguments(name, env[name] ?? '')))
 

@@ -29,16 +29,18 @@ const rowOf = (name: string): Row | undefined =>
 
 /**
  * Adds to `env`, whose own values win.
+ * @param given the container's variables, with those that are not for Compasso
  * @returns notes for the log, and the settings for `cluster.ts`
  * @throws an error with one line
  */
 export function takeRabbitSettings(
   env: Environment,
   folder = '/etc/rabbitmq',
+  given: Environment = {},
 ): { notes: string[]; settings: Settings } {
   const notes: string[] = []
   const note: Note = (text) => void notes.push(text)
-  const settings = new Map(readSettings(env, folder, note))
+  const settings = new Map(readSettings(env, given, folder, note))
   takeSecrets(env)
   const hasOwnLogin = hasDefaultUser(env)
   addBitnamiKeys(settings, env, note)

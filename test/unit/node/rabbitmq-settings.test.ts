@@ -96,6 +96,14 @@ test('a value may come from a file, another key or a variable, and other files m
   assert.equal(entries!.permissions.at(-1)!.read, '')
 })
 
+test('a value may name a variable that rabbitmq-env.conf exports, or that the container has dropped', (t) => {
+  const folder = temporaryFolder(t)
+  writeFileSync(join(folder, 'rabbitmq.conf'), 'cluster_name = $(TEAM)-$(LOG_LEVEL)')
+  writeFileSync(join(folder, 'rabbitmq-env.conf'), 'export TEAM=shop')
+  const { settings } = takeRabbitSettings({}, folder, { LOG_LEVEL: 'notice' })
+  assert.equal(settings.get('cluster_name')?.value, 'shop-notice')
+})
+
 test('what cannot be resolved stops the start, and no message quotes a secret', (t) => {
   for (const [line, message] of [
     ['default_users.app.password = hush$(SECRET)', /\$\(SECRET\), which is neither a key nor a variable/],
@@ -107,6 +115,7 @@ test('what cannot be resolved stops the start, and no message quotes a secret', 
     ['default_pass = $(<empty)', /default_pass is empty/],
     ["default_pass = ''", /default_pass is empty/],
     ["default_pass = 'hush' 1", /only a comment may follow/],
+    ['default_pass =\u00A0hush', /no-break space/],
     ['include rabbitmq.conf', /includes itself/],
     ['include none.conf', /does not exist/],
     ['default_users.app.password = encrypted:hush', /empty or encrypted/],
