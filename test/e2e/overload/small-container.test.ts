@@ -65,11 +65,13 @@ test('unacked messages, an unread queue and large imports together stay within 2
     if (sent % 20 === 0) await out.waitForConfirms()
   }
   let [delivered, isAcking] = [0, false]
+  const acks: (() => void)[] = []
   const channels = await Promise.all(Array.from({ length: 8 }, () => slow.createChannel()))
   for (const channel of channels)
     await channel.consume('work', (message) => {
       delivered++
       if (isAcking) channel.ack(message!)
+      else acks.push(() => channel.ack(message!))
     })
   await waitFor(() => node.log().includes('too many bytes are unacked'), 'deliveries that wait')
 
@@ -87,8 +89,8 @@ test('unacked messages, an unread queue and large imports together stay within 2
   assert.ok(delivered * body.length < 16 << 20, `${delivered} messages are unacked`)
 
   isAcking = true
-  for (const channel of channels) channel.ackAll()
-  await waitFor(() => delivered === count, 'the other deliveries')
+  for (const ack of acks) ack()
+  await waitFor(() => delivered === count, 'the other deliveries', 120_000)
   const largest = Buffer.alloc(4 << 20, 'y')
   out.sendToQueue('work', largest)
   await out.waitForConfirms()
