@@ -188,6 +188,12 @@ export const EXCEPTIONS: readonly Exception[] = [
       "It expects a worker to ask for the servers' level before its first take, which is no part of the interface.",
   },
   {
+    file: 'docker/container',
+    test: /^it works without a volume|^it says why it cannot start/,
+    message: /no volume|Missing expected rejection/,
+    reason: 'They expect a warning or a refusal for a container without a volume, which the image now declares.',
+  },
+  {
     file: 'e2e/clients/served',
     test: /^the Python client stays with the broker/,
     message: /No module named 'compasso\._released'/,

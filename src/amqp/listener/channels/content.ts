@@ -28,7 +28,7 @@ export class Content {
       const { size, properties } = readContentHeader(payload)
       if (size > maxBytes) {
         const lacksMemory = size > fitBodyBytes() && size <= LISTENER_LIMITS.bodyBytes
-        const remedy = lacksMemory ? '; give the broker 512 MiB of memory' : ''
+        const remedy = lacksMemory ? '; give the broker 512 MiB of memory (see CHANGELOG.md#little-memory)' : ''
         refuse('PRECONDITION_FAILED', `message size ${size} is larger than max size ${maxBytes}${remedy}`)
       }
       this.properties = properties

@@ -108,7 +108,9 @@ export const maxBodyBytes = (): number => fitBudget('amqpImport', LISTENER_LIMIT
 
 export function tooLarge(most: number): HttpError {
   const isFitted = most === maxBodyBytes() && most < LISTENER_LIMITS.definitionsBytes
-  const remedy = isFitted ? ' with this little memory; send it in parts, or raise the limit of memory' : ''
+  const remedy = isFitted
+    ? ' with this little memory; send it in parts, or raise the limit of memory (see CHANGELOG.md#little-memory)'
+    : ''
   return badRequest(`the body of a request may have at most ${most} bytes${remedy}`)
 }
 
