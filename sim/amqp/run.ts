@@ -173,7 +173,7 @@ function adaptToJobs(options: ClusterOptions, random: Random): void {
   if (options.sizes?.ready !== undefined) Object.assign(options.sizes, TINY_SIZES)
 }
 
-function describe({ log, clock, origin, seq, id, time, stillLeased, meta, payload, ...rest }: Line): string {
+function describe({ log, clock, origin, seq, _fp, id, time, stillLeased, meta, payload, ...rest }: Line): string {
   return `${log} ${JSON.stringify({ ...rest, payload: typeof payload === 'string' ? payload.slice(0, 12) : undefined })}`
 }
 

@@ -15,6 +15,7 @@ import { drawCopy, MOST_IN_BATCH, TEXTS } from '../weather/batches.ts'
 import { nextId } from '../weather/keys.ts'
 import { carry } from '../weather/network.ts'
 import { countFault } from '../world.ts'
+import { createRivals, RIVAL_CLIENTS } from './rivals.ts'
 import type { Cluster } from './types.ts'
 
 const RETRY_MS = 700
@@ -30,6 +31,8 @@ const MORE_CHANNELS = Array.from({ length: 80 }, (_, i) => `${CHANNELS[i % 10]}-
 
 export type Clients = {
   operations: Operation[]
+  /** The requests that share their ids, which checks/reused-ids.ts judges. */
+  rivals: Operation[]
   /** Requests under way. */
   readonly busy: number
   /** A reply from the broker. */
@@ -55,8 +58,20 @@ export function createClients(cluster: () => Cluster): Clients {
   let busy = 0
   let stopped = false
 
+  const rivals: Operation[] = []
+  const drawRival = createRivals(cluster, rivals)
+  const nextRival = (client: Client): void => {
+    const { random, schedule } = cluster().world
+    busy++
+    perform(cluster(), client, [drawRival(client.name)], () => {
+      busy--
+      schedule.after(random.between(0, 25 * REQUEST_MS), () => next(client))
+    })
+  }
+
   const next = (client: Client): void => {
     if (stopped) return
+    if (RIVAL_CLIENTS.includes(client.name)) return nextRival(client)
     const { world, check, broker } = cluster()
     busy++
     const first = draw(cluster(), client, operations.length + 1)
@@ -77,6 +92,7 @@ export function createClients(cluster: () => Cluster): Clients {
   }
   return {
     operations,
+    rivals,
     get busy() {
       return busy
     },
@@ -90,9 +106,10 @@ export function createClients(cluster: () => Cluster): Clients {
     },
     start(count) {
       const { world } = cluster()
-      for (let i = 1; i <= count; i++) {
-        const publishes = i <= world.weather.publishers
-        const client: Client = { name: `c${i}`, publishes, clock: 0, commonIds: 0, current: null }
+      const names = Array.from({ length: count }, (_, i) => `c${i + 1}`)
+      for (const [i, name] of [...names, ...(world.weather.rivals ? RIVAL_CLIENTS : [])].entries()) {
+        const publishes = i < world.weather.publishers
+        const client: Client = { name, publishes, clock: 0, commonIds: 0, current: null }
         clients.set(client.name, client)
         world.schedule.after(world.random.between(0, 500), () => next(client))
       }

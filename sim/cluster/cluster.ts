@@ -5,6 +5,7 @@ import { makeMistakes } from '../careless/operator.ts'
 import { countCopies } from '../checks/copies.ts'
 import { checkNoDuel, newestView } from '../checks/duels.ts'
 import { checkOperations } from '../checks/operations.ts'
+import { checkReusedIds, withUniqueIds } from '../checks/reused-ids.ts'
 import { Violation } from '../checks/violation.ts'
 import { checkWhole, describe, isWhole } from '../checks/whole.ts'
 import { startCuts } from '../cuts/cuts.ts'
@@ -169,9 +170,10 @@ function play(cluster: Whole, seed: number): number {
     check.finish()
     queues?.finish()
     cuts?.finish()
+    checkReusedIds(clients.rivals, check.lines, cluster.world, check.fail)
     checkOperations(
       clients.operations,
-      weather.keys ? byOperations(check.lines) : check.lines,
+      weather.keys ? byOperations(check.lines) : withUniqueIds(clients.rivals, check.lines),
       cluster.proxy.heard,
       check.fail,
       weather.moods > 0 ? MOODY_SERVICES : [],

@@ -16,8 +16,22 @@ export function createFold(app: Application, windowPositions: number): Ordering 
 }
 
 export function foldLine(fold: Ordering, line: ParsedLine, blob: Buffer): void {
-  const { n, clock, origin, seq, id, time, log, skipped, body } = line
-  applyCopiedLine(fold, { n, clock, origin, seq, id, time, log, skipped, body, blob, start: 0, end: blob.length })
+  const { n, clock, origin, seq, fingerprint = 0, id, time, log, skipped, body } = line
+  applyCopiedLine(fold, {
+    n,
+    clock,
+    origin,
+    seq,
+    fingerprint,
+    id,
+    time,
+    log,
+    skipped,
+    body,
+    blob,
+    start: 0,
+    end: blob.length,
+  })
 }
 
 export function summarise({ state, window, digest }: Pick<Ordering, 'state' | 'window' | 'digest'>): Summary {

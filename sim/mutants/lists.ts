@@ -21,7 +21,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'lists: subscribers hear of a follow-up without effect',
     file: 'core/writes/answers.js',
-    find: 'findId(replica.window, event.id) === SUCCESS',
+    find: 'findId(replica.window, event.id, fingerprint) === SUCCESS',
     replace: 'true',
     profile: 'pauses, queues, priorities',
     seeds: 40,

@@ -24,6 +24,7 @@ import { QUEUE_MUTANTS } from './queues.ts'
 import { RECORD_MUTANTS } from './records.ts'
 import { REFUSAL_MUTANTS } from './refusals.ts'
 import { RESULT_MUTANTS } from './results.ts'
+import { REUSED_ID_MUTANTS } from './reused-ids.ts'
 import { SALVAGE_MUTANTS } from './salvage.ts'
 import { STORED_MUTANTS } from './stored.ts'
 import { TENANT_MUTANTS } from './tenants.ts'
@@ -316,8 +317,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'dedupe window per server',
     file: 'core/writes/ordering.js',
-    find: 'const knownOutcome = findHash(replica.window, event.hi, event.lo);',
-    replace: 'findHash(replica.window, event.hi, event.lo); const knownOutcome = NO_OUTCOME;',
+    find: 'const knownOutcome = findHash(replica.window, event.hi, event.lo, event.fingerprint);',
+    replace: 'findHash(replica.window, event.hi, event.lo, event.fingerprint); const knownOutcome = NO_OUTCOME;',
     profile: 'storm',
     seeds: 20,
   },
@@ -350,6 +351,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...BELONGING_MUTANTS,
   ...SALVAGE_MUTANTS,
   ...REFUSAL_MUTANTS,
+  ...REUSED_ID_MUTANTS,
   ...DISK_MUTANTS,
   ...CUT_MUTANTS,
   ...CAPTURE_MUTANTS,

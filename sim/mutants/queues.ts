@@ -17,8 +17,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: their events pass the id window',
     file: 'core/writes/ordering.js',
-    find: 'const isFirst = knownOutcome === NO_OUTCOME',
-    replace: "const isFirst = event.log === 'queues' || knownOutcome === NO_OUTCOME",
+    find: 'const isNew = knownOutcome === NO_OUTCOME',
+    replace: "const isNew = event.log === 'queues' || knownOutcome === NO_OUTCOME",
     ...COPIES,
   },
   {
@@ -82,7 +82,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a follow-up ignores its first event',
     file: 'core/writes/applying.js',
-    find: 'if (isOrphan(engine.window, event.id))',
+    find: 'if (isOrphan(engine.window, event))',
     replace: 'if (false)',
     profile: 'pauses, queues',
     seeds: 200,
@@ -249,8 +249,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: the jobs of a refused batch count',
     file: 'core/writes/chains.js',
-    find: 'return outcome !== SUCCESS',
-    replace: 'return outcome === NO_OUTCOME',
+    find: 'outcomeOfCause(window, event) !== SUCCESS',
+    replace: 'outcomeOfCause(window, event) === NO_OUTCOME',
     ...URGENT,
   },
   {

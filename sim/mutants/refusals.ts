@@ -29,7 +29,7 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
   {
     name: 'R10: told as soon as it is ordered',
     file: 'core/writes/answers.js',
-    find: 'isRecorded(outcome) ? undefined : ',
+    find: 'if (isRecorded(known) && log === REFUSALS)\n        return;',
     replace: '',
     ...LATE,
   },
@@ -51,8 +51,8 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
   {
     name: 'R10: an event behind it has no effect',
     file: 'core/writes/ordering.js',
-    find: 'knownOutcome === NO_OUTCOME || (isRecorded(knownOutcome) && event.log !== REFUSALS)',
-    replace: 'knownOutcome === NO_OUTCOME',
+    find: 'const mayCount = isRecorded(knownOutcome) || ',
+    replace: 'const mayCount = ',
     ...LATE,
   },
   {

@@ -53,8 +53,8 @@ export type TokenStore = { get(user: string): string | undefined; set(user: stri
 
 export type CallOptions = {
   /**
-   * The idempotency key: a request that repeats an id has no second effect, and gets the same answer. Default: a new
-   * ULID.
+   * The idempotency key: a request that repeats an id has no second effect, and gets the same answer, or is refused if
+   * its content differs. Default: a new ULID.
    */
   id?: string | undefined
   /** How long to try, in milliseconds; may be Infinity. Default: 15,000. A call's `wait_ms` is added. */

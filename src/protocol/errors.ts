@@ -122,6 +122,8 @@ export const REASONS = [
   'final',
   /** With `not_found`: The workflow has no such deadline to skip. */
   'not_waiting',
+  /** With `bad_request`: A request with other content has used this [id](protocol.md#ids-and-retries). */
+  'id_reused',
 ] as const
 
 export type Reason = (typeof REASONS)[number]

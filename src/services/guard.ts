@@ -21,7 +21,7 @@ import type { PluginService, PluginWrite } from './kit.ts'
 import { returned } from './plugins.ts'
 
 /** The fields that Compasso itself writes into an event's line in the log file, so that a body must not have them. */
-const RESERVED_FIELDS = ['n', 'clock', 'origin', 'seq', 'id', 'time', 'log', 'skipped']
+const RESERVED_FIELDS = ['n', 'clock', 'origin', 'seq', '_fp', 'id', 'time', 'log', 'skipped']
 const position = z.number().int().min(0).nullable()
 const QUERY = z.strictObject({
   log: z.string(),

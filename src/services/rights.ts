@@ -25,7 +25,7 @@ import { isPlain, spellingOf } from './look-alikes.ts'
 import { findServed } from './served/state.ts'
 
 /** A request as it was sent (`data`), and as its schema has read it (`checked`). */
-export type Asked = { service: string; data: Data; checked?: Data | undefined }
+export type Asked = { service: string; data: Data; checked?: Data | undefined; asSent?: Data | undefined }
 
 /**
  * The needs are taken from the request as its schema has read it, so a field counts under each of its alternative
@@ -52,9 +52,10 @@ export function checkRights(app: Application, caller: Caller, asked: Asked, stat
   try {
     const needs = service.needs(checked.request, state, caller.rights)
     // `implied` returns the names that `needs` took from the state, such as the channel of an existing queue.
-    if ('log' in service && service.implied !== undefined)
+    if ('log' in service && service.implied !== undefined) {
       Object.assign(data, service.implied(checked.request, state, caller.rights))
-    else if (!isOfPlugin(service)) asked.checked = checked.request
+      asked.asSent = checked.request
+    } else if (!isOfPlugin(service)) asked.checked = checked.request
     return needs === null ? notForLimited() : refuseLacking(caller, withLaterSpellings(needs, state))
   } catch (error) {
     return refuse('internal', `service ${name} failed: ${firstLine(error)}`)

@@ -42,7 +42,7 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
 /** The packages of the folders that must stay free of input and output. */
 const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   upgrade: [],
-  protocol: ['@msgpack/msgpack', 'msgpackr', 'node:buffer', 'node:util/types'],
+  protocol: ['@msgpack/msgpack', 'msgpackr', 'node:buffer', 'node:util/types', 'node:zlib'],
   core: ['node:buffer', 'node:zlib'],
   [COMPACTION]: ['node:buffer', 'node:zlib'],
   services: ['zod', 'unhomoglyph', 'croner'],

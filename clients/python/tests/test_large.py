@@ -187,6 +187,8 @@ class Sending(Gated):
         self.fill()
         data = {"channel": self.name, "payload": BYTES}
         first, again = (one.call("enqueue", data, id=self.name)["n"] for one in (self.client, self.gated))
+        with self.refused("bad_request"):
+            self.client.call("enqueue", {**data, "payload": BYTES + b"!"}, id=self.name)
         self.assertEqual([again, len(self.payloads(self.name))], [first, 1])
 
     def test_an_upload_without_answers_times_out_and_is_ended(self) -> None:

@@ -42,7 +42,7 @@ export async function runConversion(seed: number): Promise<AmqpOutcome> {
   const options = { servers: random.pick([1, 2, 2, 3]), sizes, level: LEVELS.conversions - 1 }
   const ledger = new ConversionLedger((what) => stage.ledger.count(what))
   cluster.log.onLine = (line) => {
-    const { clock, origin, seq, id, time, stillLeased, attemptsOfJobs, ...rest } = line
+    const { clock, origin, seq, _fp, id, time, stillLeased, attemptsOfJobs, ...rest } = line
     cluster.note(JSON.stringify(rest))
     ledger.take(line)
   }

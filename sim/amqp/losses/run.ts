@@ -34,7 +34,7 @@ export async function runLosses(seed: number): Promise<AmqpOutcome> {
     sizes: random.chance(0.6) ? TINY_SIZES : {},
   }
   cluster.log.onLine = (line) => {
-    const { clock, origin, seq, id, time, payload, data, ...rest } = line
+    const { clock, origin, seq, _fp, id, time, payload, data, ...rest } = line
     cluster.note(JSON.stringify(rest))
     ledger.take(line)
   }

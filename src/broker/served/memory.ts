@@ -5,7 +5,7 @@ export const REMEMBER_MS = 10_000
 const MAX_ENTRIES = 100_000
 
 /** The reply to a call, or null if it has none; and how many workers were lost with it. */
-export type Remembered = { reply: Buffer | null; deaths: number }
+export type Remembered = { fingerprint: number; reply: Buffer | null; deaths: number }
 
 export class Memory {
   /** The oldest first. */

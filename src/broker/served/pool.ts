@@ -9,9 +9,10 @@
  */
 import { fitBudget } from '../../platform/base/budgets.ts'
 import { noWorkerFor, type Refusal, refuse } from '../../protocol/errors.ts'
+import { ID_REUSED } from '../../protocol/fingerprint.ts'
 import { SERVED_LIMITS } from '../../protocol/served.ts'
 import { GIVE_UP_MS } from '../dispatch.ts'
-import { type Memory, REMEMBER_MS } from './memory.ts'
+import { type Memory, REMEMBER_MS, type Remembered } from './memory.ts'
 
 export const MAX_DEATHS = 3
 /** This is longer than the libraries pause before a retry. */
@@ -37,7 +38,13 @@ export type Shared = {
 export type Handed = { token: string; id: string | null; request: Buffer }
 
 /** One request of a client. @param key equal for the retries of a request; null if it has no id */
-export type ServedRequest = { key: string | null; id: string | null; request: Buffer; settle(reply: Buffer): void }
+export type ServedRequest = {
+  key: string | null
+  fingerprint: number
+  id: string | null
+  request: Buffer
+  settle(reply: Buffer): void
+}
 
 /** A `serve` that waits for a call. It gets null if its time is over. */
 export type Poll = {
@@ -52,6 +59,7 @@ type Caller = { call: Call; since: number; settle: ServedRequest['settle'] }
 type Call = {
   token: string
   key: string | null
+  fingerprint: number
   id: string | null
   /** Null while no caller waits: a worker that never answers must not use up the broker's memory. */
   request: Buffer | null
@@ -108,18 +116,21 @@ export class Pool<Connection> {
     return this.#workers.size === 0 && this.#callers.size === 0 && now >= this.#rememberedUntil
   }
 
-  call({ key, id, request, settle }: ServedRequest, now: number): void {
+  call({ key, fingerprint, id, request, settle }: ServedRequest, now: number): void {
     const before = key === null ? undefined : this.#shared.memory.get(key)
-    if (before?.reply) return settle(before.reply)
     let call = key === null ? undefined : this.#byKey.get(key)
+    const first = call ?? before
+    if (first !== undefined && first.fingerprint !== fingerprint) return settle(this.#shared.encodeRefusal(ID_REUSED))
+    if (before?.reply) return settle(before.reply)
     const hindrance = this.#whyNot(call, request)
     if (hindrance !== null) {
-      if (before !== undefined) this.#remember(key, null, before.deaths, now)
+      if (before !== undefined) this.#remember(key, before, now)
       return settle(this.#shared.encodeRefusal(hindrance))
     }
     if (call === undefined) {
       const deaths = before?.deaths ?? 0
-      call = { token: this.#shared.nextToken(), key, id, request: null, callers: new Set(), pollId: null, deaths }
+      const token = this.#shared.nextToken()
+      call = { token, key, fingerprint, id, request: null, callers: new Set(), pollId: null, deaths }
       if (key !== null) this.#byKey.set(key, call)
       ;(deaths > 0 ? this.#orphans : this.#waiting).add(call)
     }
@@ -295,12 +306,13 @@ export class Pool<Connection> {
     this.#unwanted.delete(call)
     this.#keep(call, null)
     if (call.key !== null) this.#byKey.delete(call.key)
-    if (reply !== null || call.deaths > 0) this.#remember(call.key, reply, call.deaths, now)
+    const { key, fingerprint, deaths } = call
+    if (reply !== null || deaths > 0) this.#remember(key, { fingerprint, reply, deaths }, now)
   }
 
-  #remember(key: string | null, reply: Buffer | null, deaths: number, now: number): void {
+  #remember(key: string | null, remembered: Remembered, now: number): void {
     if (key === null) return
-    this.#shared.memory.set(key, { reply, deaths }, now)
+    this.#shared.memory.set(key, remembered, now)
     this.#rememberedUntil = now + REMEMBER_MS
   }
 

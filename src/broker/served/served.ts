@@ -9,6 +9,7 @@
 
 import { isMap, type Request, readBody } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
+import { fingerprintOf, withoutFieldsOfCopy } from '../../protocol/fingerprint.ts'
 import { fromExactJson, toExactJson, toJson } from '../../protocol/json.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { decode, encode } from '../../protocol/msgpack/codec.ts'
@@ -294,7 +295,7 @@ export class Served {
     const owner = this.#host.callers.of(publicKey)?.key ?? ''
     // With these in the key, nobody gets the reply of another user or key by choosing the same id.
     const key = id === null ? null : `${service} ${id}\n${owner}\n${typeof data.token === 'string' ? data.token : ''}`
-    pool.call({ key, id, request, settle }, now)
+    pool.call({ key, fingerprint: fingerprintOf(service, withoutFieldsOfCopy(data)), id, request, settle }, now)
   }
 
   #ask(

@@ -83,8 +83,8 @@ async function tryOnce(write: LargeWrite, id: string, mustUpload: boolean): Prom
     if (!(value instanceof LargeValue)) return container
     const upload = randomUUID()
     uploads.push({ upload, value, owner: ownerOf(write, container, field) })
-    // A workflow adds its steps again in each attempt, and the servers compare their payloads by this hash.
-    const digest = service === 'step:add' ? digestOf(value) : undefined
+    // The servers recognise a retry by this hash, and a step that its workflow adds again in each attempt.
+    const digest = service === 'step:add' ? digestOf(value) : sha256Of(value.bytes)
     return { ...others, large: { upload, preview: value.preview, digest } }
   })
   // The servers will refuse the write or find its jobs stored, and need no pieces for either answer.

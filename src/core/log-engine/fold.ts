@@ -22,6 +22,7 @@ import { whyNotBeside } from '../../upgrade/gate.ts'
 import { type BufferedEvent, createEventReader, idOf } from '../records/event.ts'
 import { addToFile, DUPLICATE, SKIPPED } from '../records/lines.ts'
 import { foldEvent } from '../writes/applying.ts'
+import { followsReusedId } from '../writes/chains.ts'
 import { advance, findId, NO_OUTCOME, outcomeOfFirst } from '../writes/window.ts'
 import { requireAllLinesConfirmed, writeLines } from './existing-lines.ts'
 import { foldRise, writesOf } from './levels.ts'
@@ -171,14 +172,14 @@ function readEvents({ logs, lines }: Batch, member: Member): Event[] | null {
 function placeEvent(follower: Follower, { rank }: Batch, { buffered: event, seq }: Event): boolean {
   const { log } = event
   const id = idOf(event)
-  const knownOutcome = findId(follower.window, id)
-  const isFirst = knownOutcome === NO_OUTCOME
+  const knownOutcome = findId(follower.window, id, event.fingerprint)
+  const isFirst = knownOutcome === NO_OUTCOME && !followsReusedId(follower.window, event)
   const code = isFirst ? foldEvent(follower, event, rank) : null
-  const outcome = isFirst ? outcomeOfFirst(log, code) : knownOutcome
+  const outcome = isFirst ? outcomeOfFirst(log, code) : NO_OUTCOME
   const reason = isFirst ? code : DUPLICATE
-  advance(follower.window, ++follower.position, isFirst ? outcome : NO_OUTCOME)
+  advance(follower.window, ++follower.position, outcome)
   mixDigest(follower.digest, follower.window.scratch, event.clock, rank, seq, reason !== null)
   addToFile(follower.writers, follower.position, event, reason)
-  settle(follower, id, outcome)
+  settle(follower, id)
   return reason === null
 }

@@ -19,7 +19,8 @@ import { DISK_FULL, ID_IN_USE, mayJoin, outcomeOf, UNAVAILABLE } from '../writes
 import { chainOf } from '../writes/chains.ts'
 import { eventIdOf, isKeyed } from '../writes/key-ids.ts'
 import { prepareWrite } from '../writes/prepare.ts'
-import { codeOf, findId, NO_OUTCOME } from '../writes/window.ts'
+import { fingerprintOfWrite } from '../writes/reused-ids.ts'
+import { codeOf, findId, isSameRequest, NO_OUTCOME } from '../writes/window.ts'
 import { type Deferred, type Follower, stateOf, type Write } from './state.ts'
 
 const NO_LOG = UNAVAILABLE('the log does not answer in time; its cluster may have no quorum')
@@ -37,8 +38,10 @@ export function handleRequest(follower: Follower, clientRequest: ClientRequest):
   const { service, request } = admitted
   if (stateOf(follower) !== 'following') return reply(follower, replyTo, NO_LOG)
   const deadline = follower.now + follower.options.requestTimeoutMs
-  if (service.ack === 'read') defer(follower, { replyTo, id, service, request, deadline, rights })
-  else handleWrite(follower, { replyTo, id, scope, service, request, deadline, rights, caller }, false)
+  if (service.ack === 'read')
+    return defer(follower, { replyTo, id, fingerprint: 0, service, request, deadline, rights })
+  const fingerprint = fingerprintOfWrite(follower.state, clientRequest, service, request)
+  handleWrite(follower, { replyTo, id, scope, fingerprint, service, request, deadline, rights, caller }, false)
 }
 
 /** Lets a request wait for the next batch. The one that is on its way does not count: it may be in the log already. */
@@ -50,12 +53,14 @@ function defer(follower: Follower, pending: Omit<Deferred, 'batch'>): void {
 function handleWrite(follower: Follower, sent: Write, isFresh: boolean): void {
   // Each client key has its own request ids, so `eventIdOf` may add the key's prefix.
   const write = isKeyed(sent) ? { ...sent, id: eventIdOf(follower, sent) } : sent
-  const { replyTo, id, service, request } = write
+  const { replyTo, id, fingerprint, service, request } = write
   const waiter = follower.waiters.get(id)
   // A retry shares the answer of the copy that is under way, unless its key has limited rights and is another key.
-  if (waiter !== undefined && !mayJoin(write, waiter.write)) return reply(follower, replyTo, ID_IN_USE)
-  if (waiter !== undefined) return void waiter.replyTos.push(replyTo)
-  const knownOutcome = findId(follower.window, id)
+  if (waiter !== undefined) {
+    const isRetry = isSameRequest(waiter.write.fingerprint, fingerprint) && mayJoin(write, waiter.write)
+    return isRetry ? void waiter.replyTos.push(replyTo) : reply(follower, replyTo, ID_IN_USE)
+  }
+  const knownOutcome = findId(follower.window, id, fingerprint)
   if (knownOutcome !== NO_OUTCOME) return reply(follower, replyTo, outcomeOf(follower, knownOutcome, write, true))
   if (!diskAllows(follower.disk, diskUseOf(service, request))) return reply(follower, replyTo, DISK_FULL)
   if (follower.queuedBytes >= follower.options.queueBytes)
@@ -89,25 +94,26 @@ function addEvent(follower: Follower, write: Write, log: string, body: Data, ref
 
 export function queueEvent(
   follower: Follower,
-  { id, service }: Pick<Write, 'id' | 'service'>,
+  { id, fingerprint, service }: Pick<Write, 'id' | 'fingerprint' | 'service'>,
   log: string,
   body: Data,
 ): void {
   follower.clock = tick(follower.clock)
   const { clock, time } = follower
   const seq = ++follower.events
-  const line = makeLine({ clock, origin: follower.origin!, seq, id, time }, body)
+  const line = makeLine({ clock, origin: follower.origin!, seq, fingerprint, id, time }, body)
   const bytes = Buffer.byteLength(line)
   follower.queue.push({ service, body, id, seq, time, clock, log, line, bytes, position: follower.position })
   follower.queuedBytes += bytes
 }
 
 /** Answers the clients that wait for an id, whichever server's event has decided it. */
-export function settle(follower: Follower, id: string, outcome: number): void {
+export function settle(follower: Follower, id: string): void {
   const waiter = follower.waiters.get(id)
   if (waiter === undefined) return
   follower.waiters.delete(id)
   const { write, replyTos, refusal } = waiter
+  const outcome = findId(follower.window, id, write.fingerprint)
   const isOwnRefusal = refusal !== null && refusal.code === codeOf(outcome)
   const answer = isOwnRefusal ? { refusal } : outcomeOf(follower, outcome, write)
   for (const replyTo of replyTos) reply(follower, replyTo, answer)

@@ -107,6 +107,8 @@ export type FollowerOptions = {
 type PendingRequest<Service> = {
   replyTo: unknown
   id: string
+  /** See writes/reused-ids.ts. A read has 0. */
+  fingerprint: number
   service: Service
   request: Data
   deadline: number

@@ -10,7 +10,7 @@ import { NEWLINE, type ParsedLine, parseLine, REFUSALS, SKIPPED, type Span, text
 import { lastHead, originPart, readPlainPublic } from './plain.ts'
 
 /** A plain line that had its effect. Of its id, only the hash is known. */
-export type PlainLine = Pick<ParsedLine, 'n' | 'clock' | 'origin' | 'seq' | 'log'> & {
+export type PlainLine = Pick<ParsedLine, 'n' | 'clock' | 'origin' | 'seq' | 'fingerprint' | 'log'> & {
   skipped: null
   rank: number
   hi: number
@@ -65,8 +65,22 @@ function addPlain(
   for (const { origin, rank, part } of sources) {
     const end = readPlainPublic(view, start, part)
     if (end < 0) continue
-    const { n, clock, seq, hi, lo } = lastHead
-    lines.push({ n, clock, origin, seq, log, skipped: null, rank, hi: hi | 0, lo: lo | 0, blob, start, end })
+    const { n, clock, seq, fingerprint, hi, lo } = lastHead
+    lines.push({
+      n,
+      clock,
+      origin,
+      seq,
+      fingerprint,
+      log,
+      skipped: null,
+      rank,
+      hi: hi | 0,
+      lo: lo | 0,
+      blob,
+      start,
+      end,
+    })
     return end
   }
   return -1

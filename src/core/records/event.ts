@@ -13,7 +13,7 @@ import { type Hash, hashText } from '../../protocol/hash.ts'
 import { sentId } from '../../protocol/id-scope.ts'
 import { asBuffer } from '../../protocol/msgpack/values.ts'
 import { isCount, type Origin } from '../../protocol/replica.ts'
-import { NEWLINE, type ParsedLine, parseLine, type Span, startOf, textOf } from './lines.ts'
+import { NEWLINE, type ParsedLine, parseLine, readFingerprint, type Span, startOf, textOf } from './lines.ts'
 import { lastHead, originPart, readEventOrFollowUp } from './plain.ts'
 
 /** The line is `blob[start, end)`; all events of a batch share one blob. */
@@ -23,6 +23,7 @@ export type BufferedEvent = Span & {
   /** The hash of the id, with sign, because V8 needs no object for such numbers. */
   hi: number
   lo: number
+  fingerprint: number
   /** Null if the line is plain, is no follow-up, and nobody has asked for its id. Use `idOf`. */
   id: string | null
 }
@@ -37,20 +38,22 @@ export function createBufferedEvent(
   blob: Uint8Array,
   start: number,
   end: number,
+  fingerprint = 0,
 ): BufferedEvent {
-  if (typeof id !== 'string') return { clock, log, hi: id.hi | 0, lo: id.lo | 0, id: null, blob, start, end }
+  if (typeof id !== 'string')
+    return { clock, log, hi: id.hi | 0, lo: id.lo | 0, fingerprint, id: null, blob, start, end }
   hashText(id, hashed)
-  return { clock, log, hi: hashed.hi | 0, lo: hashed.lo | 0, id, blob, start, end }
+  return { clock, log, hi: hashed.hi | 0, lo: hashed.lo | 0, fingerprint, id, blob, start, end }
 }
 
 const QUOTE = 0x22
-/** In `{"clock":1,"origin":"server-1@1","seq":1,"id":"`. */
+/** In `{"clock":1,"origin":"server-1@1","seq":1,"id":"`. A fingerprint adds two. */
 const QUOTES_BEFORE_ID = 11
 
-export function idOf({ id, blob, start }: BufferedEvent): string {
+export function idOf({ id, blob, start, fingerprint }: BufferedEvent): string {
   if (id !== null) return id
   let first = start
-  for (let quotes = 0; quotes < QUOTES_BEFORE_ID; first++) if (blob[first] === QUOTE) quotes++
+  for (let left = QUOTES_BEFORE_ID + (fingerprint === 0 ? 0 : 2); left > 0; first++) if (blob[first] === QUOTE) left--
   let end = first
   while (blob[end] !== QUOTE) end++
   return textOf(blob, first, end)
@@ -79,18 +82,23 @@ export function createEventReader(blob: Uint8Array, origin: Origin): EventReader
     const plainEnd = readEventOrFollowUp(view, start, part)
     if (plainEnd > 0) {
       const id = lastHead.isFollowUp ? bytes.toString('latin1', lastHead.idAt, lastHead.idEnd) : lastHead
-      return lastHead.seq === seq ? createBufferedEvent(lastHead.clock, log, id, blob, start, plainEnd) : null
+      if (lastHead.seq !== seq) return null
+      return createBufferedEvent(lastHead.clock, log, id, blob, start, plainEnd, lastHead.fingerprint)
     }
     const end = blob.indexOf(NEWLINE, start) + 1
     const head = end === 0 ? null : parseHead(textOf(blob, start, end - 1), origin, seq)
-    return head === null ? null : createBufferedEvent(head.clock, log, head.id, blob, start, end)
+    return head === null ? null : createBufferedEvent(head.clock, log, head.id, blob, start, end, head.fingerprint)
   }
 }
 
 /** The largest distance from 1970 that a JavaScript date can have, ms. */
 const MAX_TIME = 8.64e15
 
-function parseHead(text: string, origin: Origin, seq: number): { clock: number; id: string } | null {
+function parseHead(
+  text: string,
+  origin: Origin,
+  seq: number,
+): { clock: number; fingerprint: number; id: string } | null {
   const line = parseJson(text) as Data | undefined
   // `addLine` replaces the closing brace to append to the line, so the line must end with it.
   if (typeof line !== 'object' || line === null || !text.endsWith('}')) return null
@@ -99,9 +107,10 @@ function parseHead(text: string, origin: Origin, seq: number): { clock: number; 
   if (typeof time !== 'number' || Math.abs(time) > MAX_TIME) return null
   // If a key occurs twice, JSON.parse takes the last one. The line must begin with the same values, for readers that
   // take the first.
-  if (line.origin !== origin || line.seq !== seq || !text.startsWith(startOf({ clock, origin, seq, id }))) return null
+  const head = { clock, origin, seq, fingerprint: readFingerprint(line._fp), id }
+  if (line.origin !== origin || line.seq !== seq || !text.startsWith(startOf(head))) return null
   // These keys are added when the event is ordered and stored, so an event must not bring its own.
   if (line.n !== undefined || line.log !== undefined || line.skipped !== undefined) return null
   for (const key in line) if (typeof line[key] === 'object' && isDeeper(line[key], FROZEN.depth)) return null
-  return { clock, id }
+  return head
 }

@@ -10,6 +10,7 @@
  */
 
 import { after, type Fixed, fixed, plainUpTo } from '../../protocol/bytes.ts'
+import { FINGERPRINT_BITS } from '../../protocol/fingerprint.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { hashAscii } from '../../protocol/hash.ts'
 import type { Origin } from '../../protocol/replica.ts'
@@ -18,6 +19,7 @@ import { readValue, tableOf } from './json.ts'
 export const POSITION = fixed('{"n":')
 export const CLOCK = fixed('{"clock":')
 const LATER_CLOCK = fixed(',"clock":')
+export const FINGERPRINT = fixed(',"_fp":')
 export const ID = fixed(',"id":"')
 const TIME = fixed('","time":')
 
@@ -28,7 +30,7 @@ export const originPart = (origin: Origin): Fixed => fixed(`,"origin":"${origin}
  * The head of the line that was read last. `hi` and `lo` are the hash of its id; only a public line has `n`. The id of
  * a *follow-up*, an event that another one has caused, is needed as text, and lies between `idAt` and `idEnd`.
  */
-export const lastHead = { n: 0, clock: 0, seq: 0, hi: 0, lo: 0, isFollowUp: false, idAt: 0, idEnd: 0 }
+export const lastHead = { n: 0, clock: 0, seq: 0, fingerprint: 0, hi: 0, lo: 0, isFollowUp: false, idAt: 0, idEnd: 0 }
 
 /**
  * Reads an event's line into `lastHead`. The bytes must be UTF-8.
@@ -59,8 +61,9 @@ const FOLLOW_UP_LETTER_AT = 18
 function readFromClock(view: DataView, start: number, origin: Fixed): number {
   const clockEnd = readDigits(view, start)
   lastHead.clock = lastNumber
-  const idAt = after(view, readDigits(view, after(view, clockEnd, origin)), ID)
+  const seqEnd = readDigits(view, after(view, clockEnd, origin))
   lastHead.seq = lastNumber
+  const idAt = readUpToId(view, seqEnd)
   if (idAt < 0) return -1
   const idEnd = plainUpTo(view, idAt, view.byteLength)
   if (idEnd === idAt || idEnd - idAt > FROZEN.idLength) return -1
@@ -72,6 +75,17 @@ function readFromClock(view: DataView, start: number, origin: Fixed): number {
   lastHead.idEnd = idEnd
   hashAscii(view, idAt, idEnd, lastHead)
   return readBody(view, readDigits(view, after(view, idEnd, TIME)))
+}
+
+/** Reads the fingerprint, if there is one, into `lastHead`. @returns where the id begins, or -1 */
+export function readUpToId(view: DataView, seqEnd: number): number {
+  const digitsAt = after(view, seqEnd, FINGERPRINT)
+  lastHead.fingerprint = 0
+  if (digitsAt < 0) return after(view, seqEnd, ID)
+  const end = readDigits(view, digitsAt)
+  if (lastNumber === 0 || lastNumber >= 2 ** FINGERPRINT_BITS) return -1
+  lastHead.fingerprint = lastNumber
+  return after(view, end, ID)
 }
 
 const DIGIT_0 = 0x30
@@ -124,5 +138,5 @@ const IN_KEY = tableOf(/\w/)
  * key with the same length and beginning merely makes its line take the slow path.
  */
 const RESERVED: number[][] = Array.from({ length: 8 }, () => [])
-for (const key of ['n', 'clock', 'origin', 'seq', 'id', 'time', 'log', 'skipped'])
+for (const key of ['n', 'clock', 'origin', 'seq', '_fp', 'id', 'time', 'log', 'skipped'])
   RESERVED[key.length]!.push(Buffer.from(`${key}"`).readUInt16BE())

@@ -145,11 +145,13 @@ function restoreEvents(replay: Replay, record: Extract<JournalRecord, { type: 'e
   const part = originPart(record.origin)
   for (const [log, start, end] of eventLines(record)) {
     const isPlain = readPlainEvent(view, start, part) === end
-    const line = isPlain ? { clock: lastHead.clock, id: lastHead } : parseLine(textOf(record.lines, start, end), log)
+    const line = isPlain
+      ? { clock: lastHead.clock, fingerprint: lastHead.fingerprint, id: lastHead }
+      : parseLine(textOf(record.lines, start, end), log)
     if (line === null) throw new Error(`the journal has an unreadable event of ${record.origin}`)
     replay.clock = Math.max(replay.clock, line.clock)
     if (seq++ > events.receivedSeq)
-      appendEvent(events, createBufferedEvent(line.clock, log, line.id, record.lines, start, end))
+      appendEvent(events, createBufferedEvent(line.clock, log, line.id, record.lines, start, end, line.fingerprint))
   }
 }
 
@@ -188,7 +190,7 @@ function order(replay: Replay, events: OriginEvents, seq: number): void {
   // If the event's service has been removed, only the old public line can say whether the event had an effect.
   const isKnown = event.log === REFUSALS || replay.app.logs.includes(event.log)
   const decide = isKnown ? foldEvent : () => readCode(findLine(replay.tails, n, events.origin, seq)?.skipped)
-  const { reason } = assignPosition(replay, event, events.rank, seq, decide)
+  const reason = assignPosition(replay, event, events.rank, seq, decide)
   if (reason !== null && findLine(replay.tails, n, events.origin, seq)?.skipped === null)
     replay.app.onRefusedLine?.({ log: event.log, n, code: reason })
   if (event.log === REFUSALS) events.refusals.delete(idOf(event))

@@ -42,7 +42,7 @@ export function settleOrder(app: Application, furthest: Restored, disks: readonl
     const { log } = event
     if (log !== REFUSALS && !app.logs.includes(log))
       throw new Unsettled(`a journal has an event for ${log}.jsonl, which no service writes; check SERVICES_DIR`)
-    const { reason } = assignPosition(engine, event, events.rank, events.orderedSeq, foldEvent)
+    const reason = assignPosition(engine, event, events.rank, events.orderedSeq, foldEvent)
     addToFile(writers, engine.position, event, reason)
   }
   const lines = new Map([...writers].map(([file, writer]) => [file, takeLines(writer)]))

@@ -10,6 +10,7 @@
  */
 import { readDigest } from '../../protocol/hash.ts'
 import type { Origin } from '../../protocol/replica.ts'
+import { REFUSALS } from '../records/lines.ts'
 import { logText, type Replica } from '../state.ts'
 import type { Input } from '../types.ts'
 import { wantedUpTo } from '../views/copy.ts'
@@ -81,6 +82,6 @@ function settleSkipped(replica: Replica): void {
   for (const [id, waiter] of [...replica.requests.writes]) {
     const outcome = findId(replica.window, id)
     if (outcome !== NO_OUTCOME || (waiter.refusal === null && waiter.seq <= replica.own!.orderedSeq))
-      settle(replica, id, outcome)
+      settle(replica, id, REFUSALS)
   }
 }

@@ -27,7 +27,7 @@ export function foldEvent(
 ): ErrorCode | null {
   const { log } = event
   if (log === REFUSALS) return codeOfRefusal(lineOf(event))
-  if (isOrphan(engine.window, event.id)) return ORPHAN
+  if (isOrphan(engine.window, event)) return ORPHAN
   const service = engine.app.folds.get(log)
   if (service?.apply === undefined) return foldWatched(engine, log, engine.position + 1, rank, event)
   const line =

@@ -10,7 +10,7 @@ import { orderedSeqs, type Replica } from '../state.ts'
 import type { CapturedState } from '../types.ts'
 import { encodeWindow } from './window.ts'
 
-/** These limit the time for which a copy blocks the event loop, and its memory. The request ids add at most 9 MB. */
+/** These limit the time for which a copy blocks the event loop, and its memory. The request ids add at most 13 MB. */
 export const CAPTURE_LIMITS = { entries: 30_000, bytes: 4 << 20 }
 
 const SEGMENT_PATH = /\/.*\.jsonl$/

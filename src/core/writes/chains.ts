@@ -5,14 +5,16 @@
  *
  * - C1. A server makes all events of a chain in one step, so they have consecutive sequence numbers.
  * - C2. The id of a follow-up consists of the hash of the first event's id and an index. So if two servers make the
- *   same chain, each follow-up counts once. It has an effect only if the id window has success for that hash.
+ *   same chain, each follow-up counts once. It has the fingerprint of the first event, and an effect only if the id
+ *   window has success for that hash and fingerprint.
  * - C3. No message, journal record or batch of a log ends inside a chain. So whoever has its first event on disk has
  *   all of them, and a change of membership keeps or drops the chain as a whole.
  */
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { encodeDigest, type Hash, hashText } from '../../protocol/hash.ts'
 import type { FollowUp, WriteService } from '../../protocol/service.ts'
-import { findHash, findId, NO_OUTCOME, positionOfId, SUCCESS, type Window } from './window.ts'
+import type { BufferedEvent } from '../records/event.ts'
+import { findHash, findId, isOfOther, NO_OUTCOME, positionOfId, SUCCESS, type Window } from './window.ts'
 
 /** Why a follow-up has no effect. */
 export const ORPHAN: ErrorCode = 'lease_lost'
@@ -29,11 +31,18 @@ export function followUpPrefix(id: string): string {
 
 /** The follow-ups of a request, each with its id and with the service that decides what subscribers get. */
 export function chainOf(
-  cause: { id: string; service: WriteService<unknown> },
+  cause: { id: string; fingerprint: number; service: WriteService<unknown> },
   followUps: readonly FollowUp[],
-): (Required<FollowUp> & { id: string })[] {
+): (Required<FollowUp> & { id: string; fingerprint: number })[] {
   const prefix = followUpPrefix(cause.id)
-  return followUps.map(({ log, body, service = cause.service }, index) => ({ id: prefix + index, service, log, body }))
+  const { fingerprint } = cause
+  return followUps.map(({ log, body, service = cause.service }, index) => ({
+    id: prefix + index,
+    fingerprint,
+    service,
+    log,
+    body,
+  }))
 }
 
 /** @param id null if only the hash of the id was kept, which is never so for a follow-up */
@@ -52,15 +61,22 @@ function wordAt(id: string, start: number): number {
   return word
 }
 
-/** Whether this is a follow-up of an event that had no effect. The hash in the window's `scratch` is preserved. */
-export function isOrphan(window: Window, id: string | null): boolean {
-  if (!isFollowUp(id)) return false
+/** The outcome of a follow-up's first event; SUCCESS for any other event. The window's `scratch` is preserved. */
+function outcomeOfCause(window: Window, { id, fingerprint }: BufferedEvent): number {
+  if (!isFollowUp(id)) return SUCCESS
   const { hi, lo } = window.scratch
-  const outcome = findHash(window, wordAt(id, 1), wordAt(id, 9))
+  const outcome = findHash(window, wordAt(id, 1), wordAt(id, 9), fingerprint)
   window.scratch.hi = hi
   window.scratch.lo = lo
-  return outcome !== SUCCESS
+  return outcome
 }
+
+/** Whether this is a follow-up of an event that had no effect. */
+export const isOrphan = (window: Window, event: BufferedEvent): boolean => outcomeOfCause(window, event) !== SUCCESS
+
+/** Whether this is a follow-up of a request that has reused an id. It must not use up an id of the other's chain. */
+export const followsReusedId = (window: Window, event: BufferedEvent): boolean =>
+  isOfOther(outcomeOfCause(window, event))
 
 /**
  * The positions of an event's follow-ups, with null for each that had no effect. Other servers' events may come between
@@ -68,10 +84,16 @@ export function isOrphan(window: Window, id: string | null): boolean {
  * @param last the newest position
  * @returns null until all are ordered
  */
-export function positionsOfChain(window: Window, last: number, id: string, length: number): (number | null)[] | null {
+export function positionsOfChain(
+  window: Window,
+  last: number,
+  { id, fingerprint }: { id: string; fingerprint: number },
+  length: number,
+): (number | null)[] | null {
   const prefix = followUpPrefix(id)
-  if (findId(window, prefix + (length - 1)) === NO_OUTCOME) return null
+  const ofLast = findId(window, prefix + (length - 1), fingerprint)
+  if (ofLast === NO_OUTCOME || isOfOther(ofLast)) return null
   return Array.from({ length }, (_, index) =>
-    findId(window, prefix + index) === SUCCESS ? positionOfId(window, last) : null,
+    findId(window, prefix + index, fingerprint) === SUCCESS ? positionOfId(window, last) : null,
   )
 }

@@ -11,5 +11,5 @@ import { SCOPES_BEGIN } from './upgrade/shared-ids.ts'
 export function raiseOf({ app, state, origin, clock }: Pick<Replica, 'app' | 'state' | 'origin' | 'clock'>): WriteItem {
   const request = { level: levelOf(state) + 1 }
   const id = request.level === SCOPES_LEVEL ? SCOPES_BEGIN : `rules-${origin}-${clock}`
-  return { replyTo: undefined, id, service: app.folds.get(RULES_LOG)!, request }
+  return { replyTo: undefined, id, fingerprint: 0, service: app.folds.get(RULES_LOG)!, request }
 }

@@ -15,13 +15,14 @@
  * client was told.
  */
 import { type ErrorCode, isRetriable, type Refusal } from '../../protocol/errors.ts'
+import { ID_REUSED } from '../../protocol/fingerprint.ts'
 import { lineOf } from '../records/event.ts'
 import { codeOfRefusal, REFUSALS } from '../records/lines.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
 import { refusalOf, reply } from './answers.ts'
 import { addEvent } from './events.ts'
 import { eventAt } from './origin-events.ts'
-import { codeOf, findId } from './window.ts'
+import { codeOf, findId, isOfOther } from './window.ts'
 
 /** Refuses a write. The state must be recent enough for a final refusal, or an earlier copy must have been refused. */
 export function refuseWrite(replica: Replica, item: WriteItem, refusal: Refusal): void {
@@ -62,8 +63,10 @@ export function settleRefusals(replica: Replica): void {
 export function answerRefused(replica: Replica, waiter: Waiter): void {
   if (replica.requests.writes.get(waiter.id) !== waiter) return
   replica.requests.writes.delete(waiter.id)
-  const code = codeOf(findId(replica.window, waiter.id)) ?? waiter.refusal!.code
-  const refusal = code === waiter.refusal!.code ? waiter.refusal! : refusalOf(code, waiter.service, waiter.request)
+  const outcome = findId(replica.window, waiter.id, waiter.fingerprint)
+  const code = codeOf(outcome) ?? waiter.refusal!.code
+  const first = code === waiter.refusal!.code ? waiter.refusal! : refusalOf(code, waiter.service, waiter.request)
+  const refusal = isOfOther(outcome) ? ID_REUSED : first
   for (const replyTo of waiter.replyTos) reply(replica, replyTo, { refusal })
   waiter.replyTos.length = 0
 }

@@ -6,6 +6,8 @@
  * hash table with linear probing finds the slot of a hash. To avoid allocations, a look-up leaves its hash in
  * `scratch`, and the functions that change the window work on that hash. Each new event overwrites the slot of the
  * event a million positions before it.
+ *
+ * A slot also has the fingerprint of its request. A look-up with another fingerprint gives OF_OTHER (reused-ids.ts).
  */
 import { ERROR_CODES, type ErrorCode } from '../../protocol/errors.ts'
 import { type Hash, hashText } from '../../protocol/hash.ts'
@@ -15,7 +17,10 @@ import { DUPLICATE, type ParsedLine, REFUSALS } from '../records/lines.ts'
  * Must be raised when the output of `encodeWindow` changes: how ids are hashed, how outcomes are numbered, or how many
  * slots there are. The state file of a snapshot (compaction/state-file.ts) then needs a reader for the old format.
  */
-export const WINDOW_FORMAT = 1
+export const WINDOW_FORMAT = 2
+
+/** Format 1 has no fingerprints. It ends with an outcome, which is never 0, and format 2 ends with an extra 0. */
+export const formatOfWindow = (encoded: Uint8Array): number => (encoded.at(-1) === 0 ? 2 : 1)
 
 export const WINDOW_POSITIONS = 1_000_000
 
@@ -30,10 +35,13 @@ export const WINDOW_POSITIONS = 1_000_000
 export const NO_OUTCOME = 0
 export const SUCCESS = 1
 const RECORDED = 128
+/** Never stored: the id is that of another request. RECORDED is added if that has only a recorded refusal. */
+export const OF_OTHER = 127
 
 export const refusalOutcome = (code: ErrorCode): number => 2 + ERROR_CODES.indexOf(code)
 export const recorded = (outcome: number): number => outcome | RECORDED
 export const isRecorded = (outcome: number): boolean => outcome >= RECORDED
+export const isOfOther = (outcome: number): boolean => (outcome & ~RECORDED) === OF_OTHER
 
 /** The error code of a refusal, recorded or not; null for other outcomes. */
 export const codeOf = (outcome: number): ErrorCode | null => ERROR_CODES[(outcome & ~RECORDED) - 2] ?? null
@@ -43,6 +51,8 @@ export type Window = {
   hi: Uint32Array
   lo: Uint32Array
   outcome: Uint8Array
+  /** 0 in a slot without an id. */
+  fingerprints: Uint32Array
   /**
    * The hash table. The bits of an entry within `mask` are its ring slot + 1, or 0 if it is empty. The bits above
    * `mask` repeat a part of the id's hash. So a search can skip most other ids without reading the ring, which is too
@@ -50,7 +60,7 @@ export type Window = {
    */
   table: Int32Array
   mask: number
-  scratch: Hash
+  scratch: Hash & { fingerprint: number }
 }
 
 export function createWindow(capacity: number = WINDOW_POSITIONS): Window {
@@ -60,24 +70,33 @@ export function createWindow(capacity: number = WINDOW_POSITIONS): Window {
     hi: new Uint32Array(capacity),
     lo: new Uint32Array(capacity),
     outcome: new Uint8Array(capacity),
+    fingerprints: new Uint32Array(capacity),
     table: new Int32Array(size),
     mask: size - 1,
-    scratch: { hi: 0, lo: 0 },
+    scratch: { hi: 0, lo: 0, fingerprint: 0 },
   }
 }
 
-/** Bytes per slot in the output of `encodeWindow`. */
-const SLOT_BYTES = 4 + 4 + 1
+/** The number of slots in an output of `encodeWindow`. It has a fraction if the length is impossible. */
+const countSlots = (encoded: Uint8Array): number =>
+  formatOfWindow(encoded) === 1 ? encoded.length / (4 + 4 + 1) : (encoded.length - 1) / (4 + 4 + 1 + 4)
 
-/** Everything that a window remembers, for `readWindow`: the slots up to the last one with an id. */
+/**
+ * Everything that a window remembers, for `readWindow`: the slots up to the last one with an id. A window without
+ * fingerprints has format 1, so servers of all releases make the same bytes of it (U4).
+ */
 export function encodeWindow(window: Window): Uint8Array[] {
   let slots = window.outcome.length
   while (slots > 0 && window.outcome[slots - 1] === NO_OUTCOME) slots--
-  return partsOf(window, slots)
+  return partsOf(window, slots, window.fingerprints.subarray(0, slots).some(Boolean) ? 2 : 1)
 }
 
-const partsOf = ({ hi, lo, outcome }: Window, slots: number): Uint8Array[] =>
-  [hi, lo, outcome].map(({ buffer, BYTES_PER_ELEMENT }) => new Uint8Array(buffer, 0, slots * BYTES_PER_ELEMENT))
+function partsOf({ hi, lo, outcome, fingerprints }: Window, slots: number, format: number): Uint8Array[] {
+  const bytesOf = ({ buffer, BYTES_PER_ELEMENT }: Uint8Array | Uint32Array): Uint8Array =>
+    new Uint8Array(buffer, 0, slots * BYTES_PER_ELEMENT)
+  const parts = [hi, lo, outcome].map(bytesOf)
+  return format === 1 ? parts : [...parts, bytesOf(fingerprints), new Uint8Array(1)]
+}
 
 /**
  * Makes a window from the output of `encodeWindow`, with its parts joined. The capacity must be the same as before.
@@ -92,10 +111,11 @@ export function readWindow(capacity: number, encoded: Uint8Array): Window | null
 
 /** Like `readWindow`, without the costly hash table. The result can be encoded again, but not searched or advanced. */
 export function readRing(capacity: number, encoded: Uint8Array): Window | null {
-  if (encoded.length % SLOT_BYTES !== 0 || encoded.length > capacity * SLOT_BYTES) return null
+  const slots = countSlots(encoded)
+  if (!Number.isInteger(slots) || slots > capacity) return null
   const window = createWindow(capacity)
   let at = 0
-  for (const part of partsOf(window, encoded.length / SLOT_BYTES)) {
+  for (const part of partsOf(window, slots, formatOfWindow(encoded))) {
     part.set(encoded.subarray(at, at + part.length))
     at += part.length
   }
@@ -107,7 +127,7 @@ export function readRing(capacity: number, encoded: Uint8Array): Window | null {
  * This gives each such slot the hash that it has in an earlier output of `encodeWindow`.
  */
 export function copyUnusedSlots({ capacity, hi, lo, outcome }: Window, encoded: Uint8Array): void {
-  const slots = encoded.length / SLOT_BYTES
+  const slots = countSlots(encoded)
   const hashes = new Uint32Array(2 * slots)
   new Uint8Array(hashes.buffer).set(encoded.subarray(0, hashes.byteLength))
   for (let slot = 0; slot < capacity; slot++) {
@@ -117,35 +137,47 @@ export function copyUnusedSlots({ capacity, hi, lo, outcome }: Window, encoded: 
   }
 }
 
-/** The outcome of an id, or NO_OUTCOME. Leaves the id's hash in `scratch`. */
-export function findId(window: Window, id: string): number {
+/** The outcome of an id, NO_OUTCOME or OF_OTHER. Leaves the id's hash and the fingerprint in `scratch`. */
+export function findId(window: Window, id: string, fingerprint = 0): number {
   hashText(id, window.scratch)
-  return findHash(window, window.scratch.hi, window.scratch.lo)
+  return findHash(window, window.scratch.hi, window.scratch.lo, fingerprint)
 }
 
 /** Like `findId`, for the hash of an id, with or without sign. */
-export function findHash(window: Window, hi: number, lo: number): number {
+export function findHash(window: Window, hi: number, lo: number, fingerprint = 0): number {
   window.scratch.hi = hi >>> 0
   window.scratch.lo = lo >>> 0
+  window.scratch.fingerprint = fingerprint
   const slot = slotOf(window)
-  return slot < 0 ? NO_OUTCOME : window.outcome[slot]!
+  if (slot < 0) return NO_OUTCOME
+  const outcome = window.outcome[slot]!
+  return isSameRequest(window.fingerprints[slot]!, fingerprint) ? outcome : OF_OTHER | (outcome & RECORDED)
 }
+
+export const isSameRequest = (fingerprint: number, other: number): boolean =>
+  fingerprint === other || fingerprint === 0 || other === 0
 
 /** The position of the id of the last `findId`, which must have found it. */
 export function positionOfId(window: Window, newestPosition: number): number {
   return newestPosition - ((newestPosition - slotOf(window)) % window.capacity)
 }
 
-/** The ring slot of the hash in `scratch`, or -1. */
+/**
+ * The ring slot of the hash in `scratch`, or -1. If no slot of that id has the fingerprint, it is the highest, because
+ * the order of the table differs between servers.
+ */
 function slotOf(window: Window): number {
   const { table, mask, scratch } = window
-  const { hi, lo } = scratch
+  const { hi, lo, fingerprint } = scratch
+  let highest = -1
   for (let at = lo & mask; ; at = (at + 1) & mask) {
     const entry = table[at]!
-    if (entry === 0) return -1
+    if (entry === 0) return highest
     if (((entry ^ hi) & ~mask) !== 0) continue
     const slot = (entry & mask) - 1
-    if (window.lo[slot] === lo && window.hi[slot] === hi) return slot
+    if (window.lo[slot] !== lo || window.hi[slot] !== hi) continue
+    if (window.fingerprints[slot] === fingerprint) return slot
+    highest = Math.max(highest, slot)
   }
 }
 
@@ -154,14 +186,15 @@ export function forgetId(window: Window): void {
   const slot = slotOf(window)
   removeFromTable(window, slot)
   window.outcome[slot] = NO_OUTCOME
+  window.fingerprints[slot] = 0
 }
 
 /**
  * Records the outcome that an event gives its id. Positions may come in any order, as long as none has left the window:
  * an accepted request replaces a recorded refusal of its id, whichever is recorded first.
  */
-export function rememberId(window: Window, id: string, position: number, outcome: number): void {
-  remember(window, findId(window, id), position, outcome)
+export function rememberId(window: Window, id: string, position: number, outcome: number, fingerprint = 0): void {
+  remember(window, findId(window, id, fingerprint), position, outcome)
 }
 
 /** Like `rememberId`, for the id that was looked up last and has `knownOutcome` so far. */
@@ -180,6 +213,7 @@ export function advance(window: Window, position: number, outcome: number): void
   const slot = position % window.capacity
   if (window.outcome[slot] !== NO_OUTCOME) removeFromTable(window, slot)
   window.outcome[slot] = outcome
+  window.fingerprints[slot] = outcome === NO_OUTCOME ? 0 : window.scratch.fingerprint
   if (outcome === NO_OUTCOME) return
   const { hi, lo } = window.scratch
   window.hi[slot] = hi

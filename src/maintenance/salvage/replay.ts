@@ -145,12 +145,12 @@ export class Replay {
     const { app, state, window, stateAt } = this.#options
     const isFoldedNow = skipped === undefined && this.isExact && n > stateAt
     const accept: typeof foldEvent = () =>
-      event.log === REFUSALS ? codeOfRefusal(event) : isOrphan(window, event.id) ? ORPHAN : null
-    const buffered = createBufferedEvent(event.clock, event.log, event.id, bytes, 0, bytes.length)
+      event.log === REFUSALS ? codeOfRefusal(event) : isOrphan(window, buffered) ? ORPHAN : null
+    const buffered = createBufferedEvent(event.clock, event.log, event.id, bytes, 0, bytes.length, event.fingerprint)
     const folding = { app, state, window, position: n - 1, digest: { hi: 0, lo: 0 } }
     const decide = () =>
       assignPosition(folding, buffered, readOrigin(event.origin)!.rank, event.seq, isFoldedNow ? foldEvent : accept)
-    const line = { ...event, n, skipped: skipped === undefined ? decide().reason : skipped }
+    const line = { ...event, n, skipped: skipped === undefined ? decide() : skipped }
     const publicLine = this.#publicLine(line, bytes)
     if (!isFoldedNow) this.#fold(line, publicLine)
     this.#store(line, publicLine, skipped === undefined)
@@ -167,7 +167,7 @@ export class Replay {
     const file = line.skipped === null ? log : SKIPPED
     output.add(file, n, bytes)
     this.#openGaps.delete(file)
-    if (n > windowAt && !isRemembered) rememberId(window, line.id, n, outcomeOfLine(line))
+    if (n > windowAt && !isRemembered) rememberId(window, line.id, n, outcomeOfLine(line), line.fingerprint)
     const pieces = file === PUBLICATIONS ? (body.large as Large | undefined)?.pieces : undefined
     if (pieces?.some((piece) => isInGap(this.gaps, PIECES_LOG, piece))) this.incomplete.add(n)
     if (file === QUEUES_LOG && body.op === 'delete') this.queues.noteDeletion(body.queue)

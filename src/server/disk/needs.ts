@@ -10,7 +10,7 @@ import type { SnapshotStore } from '../../store/directory/snapshot-store.ts'
 /** The lines of a take and a finish with a small result, and a share of a load, without the queue's name. */
 const DRAIN_BYTES_PER_JOB = 800
 /** About what a state file has for each remembered id, and for each entry of the state. */
-const [ID_BYTES, ENTRY_BYTES] = [10, 24]
+const [ID_BYTES, ENTRY_BYTES] = [14, 24]
 /** A compaction also writes a manifest, and segments in a third of the room. A state cache may come too. */
 const STATE_COPIES = 3
 

@@ -56,6 +56,8 @@ export const login = writeService({
     claim: z.boolean().nullish().describe('false refuses a name that has no password yet'),
   }),
   actor: ['user'],
+  // No hash of a password may reach the files, and `claim` depends on whether an earlier copy has set one.
+  identity: ({ user }) => ({ user }),
   ack: 'ordered',
   log: 'logins',
   prepare({ user, claim }, state: AccountState) {

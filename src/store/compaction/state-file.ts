@@ -15,6 +15,7 @@ import {
   copyUnusedSlots,
   createWindow,
   encodeWindow,
+  formatOfWindow,
   NO_OUTCOME,
   readRing,
   readWindow,
@@ -51,14 +52,14 @@ function readHead(bytes: Buffer): Head & { start: number } {
 export function readWindowOf(bytes: Buffer, windowPositions: number): { window: Window | null; position: number } {
   const { formats, checkpoint, windowBytes, start } = readHead(bytes)
   const shown = bytes.subarray(start, start + windowBytes)
-  const window = formats.window === WINDOW_FORMAT ? readWindow(windowPositions, shown) : null
+  const window = formats.window <= WINDOW_FORMAT ? readWindow(windowPositions, shown) : null
   return { window, position: checkpoint.position }
 }
 
 function splitStateFile(app: Application, shown: Uint8Array): CapturedState {
   const bytes = asBuffer(shown)
   const { formats, checkpoint, windowBytes, start } = readHead(bytes)
-  if (!(formats.state <= app.stateCodec.format) || formats.window !== WINDOW_FORMAT)
+  if (!(formats.state <= app.stateCodec.format && formats.window <= WINDOW_FORMAT))
     throw new Error(`the snapshot has the formats ${JSON.stringify(formats)}, which this version does not know`)
   const end = start + windowBytes
   return { checkpoint, window: bytes.subarray(start, end), state: bytes.subarray(end) }
@@ -202,7 +203,7 @@ export function writeStateFile(access: FileAccess, cut: number, r: Ordering): Ch
   const window = encodeWindow(r.window)
   const capture = r.app.stateCodec.capture(r.state)
   const head: Head = {
-    formats: { state: capture.format, window: WINDOW_FORMAT },
+    formats: { state: capture.format, window: formatOfWindow(window.at(-1)!) },
     checkpoint: { position: r.position, ordered: orderedSeqs(r), digest: encodeDigest(r.digest), clock: r.clock },
     windowBytes: window.reduce((sum, { length }) => sum + length, 0),
   }

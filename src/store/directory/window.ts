@@ -7,12 +7,12 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { encodeWindow, readWindow, WINDOW_FORMAT, type Window } from '../../core/writes/window.ts'
+import { encodeWindow, formatOfWindow, readWindow, type Window } from '../../core/writes/window.ts'
 import { replaceFile } from '../../platform/disk/atomic.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 
 const windowPath = (directory: string): string => join(privateFolder(directory), 'window')
-const checksumOf = (bytes: Uint8Array): number => crc32(bytes, WINDOW_FORMAT)
+const checksumOf = (bytes: Uint8Array): number => crc32(bytes, formatOfWindow(bytes))
 
 /** Writes a window. @returns its checksum, with which it can be loaded */
 export async function storeWindow(directory: string, window: Window): Promise<number> {

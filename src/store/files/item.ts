@@ -21,7 +21,7 @@ export function readItem(line: string, log: LogDeclaration): Data {
       new Payload(line.slice(line.indexOf(':', payloadKeyOffset) + 1, line.lastIndexOf('}'))),
       log,
     )
-  const { n, clock, origin, seq, id, time, ...body } = JSON.parse(line) as Data
+  const { n, clock, origin, seq, _fp, id, time, ...body } = JSON.parse(line) as Data
   keepPayloads(body, line, log)
   return { n, clock, origin, seq, id: sentId(String(id)), timestamp: time, ...body }
 }
@@ -54,7 +54,7 @@ function messageItemOf(textBeforePayload: string, payload: Payload, { payloads, 
   const { n, clock, origin, seq, id, time } = head
   // `besidePayload` has defaults for the fields that an item has even if its line lacks them.
   const item: Data = { n, clock, origin, seq, id, timestamp: time, ...besidePayload }
-  for (const name in head) if (name !== 'time') item[name] = head[name]
+  for (const name in head) if (name !== 'time' && name !== '_fp') item[name] = head[name]
   item.id = sentId(String(id))
   item[payloads!.name] = payload
   return item

@@ -232,6 +232,8 @@ test('notifications take effect; two requests with the same idempotency key take
     const batch = ['a', 'b'].map((text) => request('publish', ['ana', 'once', text]))
     await ask(batch, { 'idempotency-key': '"key-3"' })
   }
+  const other = await ask(request('publish', ['ana', 'once', 'other']), { 'idempotency-key': 'key-1' })
+  assert.match(JSON.stringify(other.error), /id_reused/)
   await waitFor(() => messages('once').length >= said.length, 'all in the file')
   assert.deepEqual([...messages('once')].sort(), [...said].sort())
 })

@@ -186,14 +186,20 @@ workflowTest(
   },
 )
 
-workflowTest('an id that is reused for a payload of another size adds nothing', async ({ client, queue, messages }) => {
-  await queue('q')
-  const add = async (id: string, payload: string) => (await client.call('enqueue', { channel: 'q', payload }, { id })).n
-  assert.equal(await add('a', TEXT), await add('a', 'small'))
-  await add('b', 'small')
-  await assert.rejects(add('b', TEXT), /used for a different request/)
-  assert.equal((await messages('q')).length, 2)
-})
+workflowTest(
+  'an id that is reused for another payload is refused, whatever its size',
+  async ({ client, queue, messages }) => {
+    await queue('q')
+    const add = async (id: string, payload: string) =>
+      (await client.call('enqueue', { channel: 'q', payload }, { id })).n
+    assert.equal(await add('a', TEXT), await add('a', TEXT))
+    for (const other of ['small', `${TEXT.slice(0, -2)}!!`])
+      await assert.rejects(add('a', other), { reason: 'id_reused' })
+    await add('b', 'small')
+    await assert.rejects(add('b', TEXT), { reason: 'id_reused' })
+    assert.equal((await messages('q')).length, 2)
+  },
+)
 
 /** @returns the names of the uploads that are begun from now on */
 function watchUploads({ network }: Cluster): Set<string> {

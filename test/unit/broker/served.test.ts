@@ -91,6 +91,20 @@ test('any reply becomes a map, and any error gets a code', () => {
   assert.equal(worker.next().data.id, '5', 'after a retriable error, the call runs again')
 })
 
+test('a used id is refused with other content, while its call runs and afterwards', () => {
+  const broker = createBroker()
+  const [worker, caller] = [broker.worker(), broker.connect()]
+  caller.say(resize('1', { width: 1, height: 2 }))
+  caller.say(resize('1', { width: 2, height: 1 }))
+  assert.equal(caller.next().data.reason, 'id_reused')
+  answer(worker, { reply: { result: 'done' } })
+  assert.equal(caller.next().data.result, 'done')
+  caller.say(resize('1', { width: 3, height: 2 }))
+  assert.equal(caller.next().data.reason, 'id_reused')
+  caller.say(resize('1', { height: 2, width: 1, timestamp: 5 }))
+  assert.equal(caller.next().data.result, 'done')
+})
+
 test('the same id with another token is another call, and only its worker can answer a call', () => {
   const broker = createBroker()
   const [first, second, caller] = [broker.worker(), broker.worker(), broker.connect()]

@@ -224,7 +224,7 @@ test("a limited key's take gets no jobs of another take with its id", () => {
   first.ask('queue.take', 'same', { queue: 'own' }, note, NO_RIGHTS)
   world.run(1000)
   first.ask('queue.take', 'same', { queue: 'own' }, note, NO_RIGHTS)
-  assert.deepEqual(answers, ['unavailable', 1, 0])
+  assert.deepEqual(answers, ['unavailable', 1, 'bad_request'])
 })
 
 test('without the log, the queue is bounded and every request is answered unavailable', () => {

@@ -13,13 +13,16 @@ test('an event keeps its content through its line, its public line and a skipped
     { noNullPrototype: true },
   )
   await fc.assert(
-    fc.property(body, fc.string({ minLength: 1 }), (body, id) => {
-      const head = { clock: 41, origin, seq: 7, id, time: 1763690000000 }
+    fc.property(body, fc.string({ minLength: 1 }), fc.constantFrom(0, 123), (body, id, fingerprint) => {
+      const head = { clock: 41, origin, seq: 7, fingerprint, id, time: 1763690000000 }
       const line = Buffer.from(makeLine(head, body))
       const writer = createLineWriter()
       addLine(writer, 12, line, 0, line.length)
       const shown = Buffer.from(takeLines(writer)).toString()
-      assert.ok(shown.startsWith(`{"n":12,"clock":41,"origin":"server-2@5","seq":7,"id":`) && shown.endsWith('}\n'))
+      const start = `{"n":12,"clock":41,"origin":"server-2@5","seq":7,${fingerprint ? '"_fp":123,' : ''}"id":`
+      assert.ok(shown.startsWith(start) && shown.endsWith('}\n'))
+      const event = createEventReader(line, origin)(0, 'publications', 7)
+      if (event !== null) assert.deepEqual([idOf(event), event.fingerprint], [id, fingerprint])
       assert.equal(shown.indexOf('\n'), shown.length - 1)
       assert.deepEqual(parseLine(shown, 'publications'), { ...head, n: 12, log: 'publications', skipped: null, body })
       addLine(writer, 13, line, 0, line.length, { log: 'publications', reason: 'duplicate' })

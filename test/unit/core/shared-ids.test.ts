@@ -28,5 +28,5 @@ test("on the built-in engine, a limited key's take gets no jobs of another take 
   assert.match(answers, /owner: .*"jobs":\[\{/)
   assert.match(answers, /repeat: .*"jobs":\[\{/)
   assert.match(answers, /thief: unavailable/)
-  assert.match(answers, /thief again: .*"jobs":\[\]/)
+  assert.match(answers, /thief again: bad_request, id: another request/)
 })

@@ -1,5 +1,6 @@
 """Finds the large values in an encoded request, and puts the names of their uploads in their places."""
 
+from hashlib import sha256
 from typing import NamedTuple
 
 from .._codec import Fields, encode, is_list, is_map, join_list, join_map, split_list, split_map
@@ -45,7 +46,7 @@ class Found(NamedTuple):
     """The map that has had the value."""
     owner: Fields
     """The further fields of `upload:begin`."""
-    digest: str | None
+    digest: str
 
 
 class LargeRequest:
@@ -80,7 +81,7 @@ class LargeRequest:
     def with_uploads(self, uploads: list[str]) -> Fields:
         for (value, holder, _, digest), upload in zip(self.found, uploads, strict=True):
             large = {"upload": upload, "preview": value.preview()}
-            holder["large"] = encode(large if digest is None else {**large, "digest": digest})
+            holder["large"] = encode({**large, "digest": digest})
         return self._fields | {
             name: join_list([item if isinstance(item, bytes) else join_map(item) for item in items])
             for name, items in self._lists.items()
@@ -89,7 +90,7 @@ class LargeRequest:
     def _take_from(self, holder: Fields, field: str, path: str) -> Fields:
         if field in holder and (value := to_large(holder[field], path + field)) is not None:
             packed = holder.pop(field)
-            digest = digest_of(value, packed) if self._service == "step:add" else None
+            digest = digest_of(value, packed) if self._service == "step:add" else sha256(value.content).hexdigest()
             owner = {name: given for name, given in self._owner_of(holder, field).items() if given is not None}
             self.found.append(Found(value, holder, owner, digest))
         return holder

@@ -151,7 +151,8 @@ async function csvLines(longest: Longest, progress: Progress, write: Write): Pro
   const end = await mergeEvents(longest, progress.add, (event): undefined => {
     for (const name of Object.keys(event)) names.add(name)
   })
-  const columns = [...names]
+  // A request's fingerprint says nothing to a reader.
+  const columns = [...names].filter((name) => name !== '_fp')
   await write(csvRow(columns))
   const line = (event: MergedEvent): string => {
     const fields = new Map(Object.entries(event)).set('time', new Date(Number(event.time)).toJSON() ?? event.time)

@@ -17,12 +17,14 @@ import { uploadField } from './services.ts'
 const reference = mapOf({
   upload: uploadField,
   preview: optionalText(LIMITS.large.previewLength, "the beginning of the value's JSON"),
-  digest: optionalText(LIMITS.keyLength, 'for a step: a hash of the value'),
+  digest: optionalText(LIMITS.keyLength, 'a hash of the value, by which a repeated request or step is recognised'),
 })
 
 export class Uploaded extends Payload {
   readonly upload: string
   readonly preview: string
+  /** What a retry must repeat. It has a new upload. */
+  readonly identity: string
 
   /**
    * A repeated step is compared with the stored one by a hash of this placeholder's text (invariant Q29 in
@@ -32,6 +34,7 @@ export class Uploaded extends Payload {
     super(JSON.stringify({ $large: digest ?? upload }))
     this.upload = upload
     this.preview = preview ?? ''
+    this.identity = `${digest ?? ''} ${this.preview}`
   }
 }
 
