@@ -47,6 +47,14 @@ const ROWS: readonly Row[] = [
     'queue.dead >= maxIdle(allQueues)',
     '[...allQueues.byName.values()].some(({ dead }) => dead >= maxIdle(allQueues))',
   ],
+  ['names of closed jobs never end', 'checklist ends job', 'services/queues/name-keeping.js', '!policy?.ms', 'true'],
+  [
+    'the names of a backlog have no limit',
+    'checklist caps kept-names',
+    'services/queues/admission.js',
+    'countOtherNames(queue) < share',
+    'true',
+  ],
   [
     'a deleted queue leaves its channel',
     'defaults ends temporary-queue',

@@ -1,4 +1,4 @@
-/** Q45 and Q99: which `dedupe` names are in use. No two channels of a run have a name in common. */
+/** Q45, Q99 and Q119: which `dedupe` names are in use. No two channels of a run have a name in common. */
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import type { Judge, Ledger } from './ledger.ts'
 
@@ -8,11 +8,13 @@ type Facts = {
   capacity: number
   ledgersOf(channel: unknown): Ledger[]
   hasErased(): boolean
+  /** Whether closed jobs keep their names. No run has so many that a queue uses up its share. */
+  isLasting(): boolean
   hasExpired(n: number): boolean
 }
 
-/** `keepers` has the queues in which the job was open when its name was forgotten. */
-type Named = { line: ParsedLine; keepers: Ledger[] }
+/** `keepers` has the queues in which the job was open when its name was forgotten; with `isLasting`, all. */
+type Named = { line: ParsedLine; keepers: Ledger[]; isLasting?: true }
 
 /** The files decide whether a job of a backlog is still there, so the state may be wrong after erasure or expiry. */
 export type Use = 'used' | 'free' | 'uncertain'
@@ -37,6 +39,15 @@ export class NameLedger {
     if (oldest) this.#keep(oldest)
     this.#recent.push(named)
     if (named !== null) this.#all.set(named.line.body.dedupe, [...this.#namesakesOf(named.line.body.dedupe), named])
+  }
+
+  /** The jobs that keep their names at the rise to level 19 go on keeping them when they close. */
+  noteRise(): void {
+    for (const named of this.#facts.isLasting() ? [...this.#all.values()].flat() : []) {
+      if (this.#facts.hasExpired(named.line.n)) continue
+      named.keepers = named.keepers.filter(({ open }) => open.has(named.line.n))
+      if (named.keepers.length > 0) named.isLasting = true
+    }
   }
 
   noteRetry(jobs: readonly number[]): void {
@@ -70,12 +81,15 @@ export class NameLedger {
   #keep(named: Named): void {
     const { n, body } = named.line
     if (this.#namesakesOf(body.dedupe).at(-1) !== named) return
-    named.keepers = this.#facts.ledgersOf(body.channel).filter(({ open }) => open.has(n) || this.#facts.hasExpired(n))
+    const ledgers = this.#facts.ledgersOf(body.channel)
+    if (this.#facts.isLasting()) named.isLasting = true
+    named.keepers = ledgers.filter(({ open }) => named.isLasting || open.has(n) || this.#facts.hasExpired(n))
     if (this.#isKept(named)) this.#facts.judge.count('name kept by its job')
   }
 
-  #isKept({ line: { n, body }, keepers }: Named): boolean {
-    return this.#facts.ledgersOf(body.channel).some((ledger) => keepers.includes(ledger) && ledger.open.has(n))
+  #isKept({ line: { n, body }, keepers, isLasting }: Named): boolean {
+    const keeps = (ledger: Ledger): boolean => keepers.includes(ledger) && (isLasting || ledger.open.has(n))
+    return this.#facts.ledgersOf(body.channel).some(keeps)
   }
 
   #useBy({ line: { n, body } }: Named): Use {

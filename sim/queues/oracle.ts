@@ -65,6 +65,7 @@ export class Oracle {
       judge: this.#judge,
       capacity: this.queues.sizes.dedupe,
       ledgersOf: (channel) => this.#ledgersOf(channel),
+      isLasting: () => this.#witness.state.level >= LEVELS.conversions,
       hasErased: () => hasErased(this.#witness.state.storage),
       hasExpired: (n) => this.hasExpired(n, this.position),
     })
@@ -87,7 +88,9 @@ export class Oracle {
     while (this.#lines.has(this.position + 1)) {
       const line = this.#lines.get(++this.position)!
       const { size } = this.#witness.state.channels
+      const { level } = this.#witness.state
       this.#witness.follow(line)
+      if (this.#witness.state.level > level) this.#names.noteRise()
       for (let left = this.#witness.state.channels.size; left < size; left++) this.#names.add(null)
       if (line.skipped !== null) this.#skipped(line)
       else if (this.terms.isOld(line.body.term)) this.#judge.fail(`Q19: ${line.id} counts, although its term is over`)

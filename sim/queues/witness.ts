@@ -9,6 +9,7 @@ import { inCluster } from '../../src/protocol/levels.ts'
 import { readOrigin } from '../../src/protocol/replica.ts'
 import { createApplication, type State } from '../../src/services/index.ts'
 import { PUBLICATIONS } from '../../src/services/publication.ts'
+import { followLevel } from '../../src/services/queues/name-keeping.ts'
 import { encodeQueues, readQueues } from '../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../src/services/queues/types.ts'
 import type { Check } from '../cluster/types.ts'
@@ -25,7 +26,10 @@ export function createWitness(sizes: Sizes, { bytesOf, identity }: Check): Witne
     state,
     follow(line) {
       if (line.n === 1) inCluster(state, identity())
-      if (line.n % SNAPSHOT_EVERY === 0) state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
+      if (line.n % SNAPSHOT_EVERY === 0) {
+        state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
+        followLevel(state)
+      }
       if (line.skipped !== null) return
       if (line.log !== PUBLICATIONS) return void app.folds.get(line.log)?.apply?.(line, state)
       const blob = bytesOf(line)

@@ -197,7 +197,6 @@ export const HOGS: Readonly<Record<string, Hog>> = {
         jobs: variantsOf(prefix, JOBS).map((dedupe) => ({ payload: 'x', dedupe })),
       }),
     wayOut: dropAll,
-    onlyWarns: true,
   },
   policies: {
     cap: 'policies',

@@ -12,10 +12,10 @@ import { LIMITS } from '../protocol/limits.ts'
 import { CAPACITY } from './capacity.ts'
 import type { State } from './index.ts'
 import { nonEmptyQueues } from './queues/activity.ts'
-import { countBlocked, countUnparkedTimers, maxDelayed, maxIdle } from './queues/admission.ts'
+import { countBlocked, countUnparkedTimers, maxDelayed, maxIdle, maxOtherNames } from './queues/admission.ts'
 import { bytesOf } from './queues/listeners/state.ts'
 import { countReady, urgentFullAt } from './queues/memory-limits.ts'
-import { countIds, countOtherNames, maxIds, maxOtherNames } from './queues/name-keeping.ts'
+import { countIds, countOtherNames, maxIds } from './queues/name-keeping.ts'
 import { countLinks, linksOf } from './queues/steps/links.ts'
 import type { Queue, Route } from './queues/types.ts'
 import { senderOf } from './queues/uploads/shares.ts'
@@ -104,13 +104,12 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     remedy: 'start workers, drop workflows with compasso queue, or raise JOBS_IN_MEMORY',
   },
   {
-    // This cap refuses nothing. Beyond it, jobs in a backlog lose their names.
     name: 'kept_names',
     what: 'old dedupe names that open jobs keep',
     used: ({ queues }) => queues.naming.others,
     limit: ({ queues }) => maxOtherNames(queues),
     users: byQueue(countOtherNames),
-    remedy: 'start workers for that queue, or use compasso queue drop; otherwise jobs in its backlog lose their names',
+    remedy: 'start workers, drop jobs with compasso queue, or raise JOBS_IN_MEMORY',
   },
   {
     name: 'uploads',

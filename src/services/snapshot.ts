@@ -14,6 +14,7 @@ import type { AccountState } from './accounts/state.ts'
 import type { ChannelState } from './channels/state.ts'
 import { playlists, profiles } from './course/music/snapshot.ts'
 import type { MusicState } from './course/music/state.ts'
+import { followLevel } from './queues/name-keeping.ts'
 import { encodeQueueParts, readQueues } from './queues/snapshot.ts'
 import type { Queues, RouteState, Term } from './queues/types.ts'
 import type { ServedState } from './served/state.ts'
@@ -97,8 +98,9 @@ const ENTRY_BYTES = 100
 
 /** Estimates the work of `captureState`, as the number of jobs, names and other entries in the state. */
 export function countEntries(state: OwnState): number {
-  const { entries, byName, channels, dedupe, workflows, schedules } = state.queues
+  const { entries, byName, channels, dedupe, naming, workflows, schedules } = state.queues
   let count = entries + state.queues.packed + byName.size + (dedupe?.size ?? 0) + workflows.steps.size
+  count += naming.ids + naming.others + naming.granted.ids + naming.granted.others
   count += schedules.byId.size + schedules.bytes / ENTRY_BYTES + state.storage.policies.channels.size
   count += state.storage.policies.builtIn?.size ?? 0
   for (const { pieces } of state.queues.uploads.open.values()) count += 1 + pieces.length
@@ -155,4 +157,5 @@ export function restoreState(stored: Uint8Array, state: OwnState): void {
     readField(field)
   }
   if (offset < bytes.length) throw new Error('there are bytes after the state')
+  followLevel(state)
 }

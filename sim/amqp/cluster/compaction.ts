@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { ask, NO_CAUSE, Refused } from '../../../src/server/own-request.ts'
+import { followLevel } from '../../../src/services/queues/name-keeping.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import type { Server } from './server.ts'
 
@@ -31,5 +32,6 @@ export async function compactRegularly(server: Server): Promise<never> {
 export function installSnapshot({ process, state }: Server): void {
   process.after(0, () => {
     state.queues = readQueues([Buffer.concat(encodeQueues(state.queues))])
+    followLevel(state)
   })
 }

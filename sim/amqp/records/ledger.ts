@@ -14,7 +14,7 @@ export const RECORD_CASES = [
   ...['failure replayed', 'failure reopened', 'retry refused', 'retry skipped a step', 'dead job dropped'],
   ...['dead job expired', 'steps purged', 'job erased', 'workflow diverged', 'plain worker refused'],
   ...['signal taken', 'signal kept', 'signal repeated', 'signal heard in a later round', 'deadline skipped'],
-  ...['id in use', 'id used again', 'attempts came back', 'progress read', 'workers stopped'],
+  ...['id in use', 'attempts came back', 'progress read', 'workers stopped'],
   ...['signal moved', 'trial'],
 ] as const
 
@@ -105,12 +105,9 @@ export class RecordLedger {
   /** The paths of the runs whose functions have returned, by their values. */
   readonly pathsOfValues = new Map<unknown, string>()
   readonly count: Count
-  readonly #keepsAllNames: boolean
 
-  /** @param keepsAllNames whether the ring of names forgets none */
-  constructor(count: Count, keepsAllNames: boolean) {
+  constructor(count: Count) {
     this.count = count
-    this.#keepsAllNames = keepsAllNames
   }
 
   get roots(): Job[] {
@@ -135,10 +132,7 @@ export class RecordLedger {
     this.jobs.set(job.n, job)
     root.hasLegs ||= queue === LEGS
     if (parent !== undefined) noteRenewal(parent)
-    else if (namesake !== undefined && !namesake.isErased) {
-      if (this.#keepsAllNames || namesake.isOpen) fail('doubled', `${job} has the id of ${namesake}`)
-      this.count('id used again')
-    }
+    else if (namesake !== undefined && !namesake.isErased) fail('doubled', `${job} has the id of ${namesake}`)
   }
 
   #erase(job: Job): void {

@@ -30,7 +30,7 @@ export async function runRecords(seed: number, busyMs = BUSY_MS): Promise<AmqpOu
   const memory = { loadsAll: random.chance(0.6), keepsAllNames: random.chance(0.4) }
   const sizes = { dedupe: memory.keepsAllNames ? ALL_NAMES : FEW_NAMES, ...(!memory.loadsAll && TINY_SIZES) }
   const options = { servers: random.pick([1, 2, 2, 3]), brokers: random.pick([1, 1, 2]), sizes }
-  const ledger = new RecordLedger((what) => stage.ledger.count(what), memory.keepsAllNames)
+  const ledger = new RecordLedger((what) => stage.ledger.count(what))
   const drawn = {
     attempts: random.pick([1, 1, 2, 3, 5]),
     failing: random.pick([0.15, 0.3, 0.5]),
@@ -39,7 +39,7 @@ export async function runRecords(seed: number, busyMs = BUSY_MS): Promise<AmqpOu
   }
   const scene: Scene = { stage, ledger, ...drawn, past: new Map(), failures: new Set(), serial: 0 }
   cluster.log.onLine = (line) => {
-    const { clock, origin, seq, id, time, stillLeased, attemptsOfJobs, ...rest } = line
+    const { clock, origin, seq, _fp, id, time, stillLeased, attemptsOfJobs, ...rest } = line
     cluster.note(JSON.stringify(rest))
     ledger.take(line)
   }

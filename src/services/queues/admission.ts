@@ -20,6 +20,7 @@
 
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { isWithinShare, TOO_MANY_WAITS } from './feed-hooks.ts'
 import { hasJobOfKey } from './job-hooks.ts'
 import type { LineFields } from './job-request.ts'
@@ -32,7 +33,7 @@ import {
   urgentFullAt,
 } from './memory-limits.ts'
 import { isUrgentLine, keyOf } from './message.ts'
-import { countIds, hasCapacityForId } from './name-keeping.ts'
+import { countIds, countOtherNames, hasCapacityForId, largestShareOf } from './name-keeping.ts'
 import { BLOCKED, type JobState, type Queue, type Queues, TIMED } from './types.ts'
 
 /** When a large queue or key has reached a limit, the small ones may still exceed it by this fraction. */
@@ -129,6 +130,39 @@ function isFullFor(allQueues: Queues, { jobs }: Queue, key: number, state: JobSt
   return (jobs.packed?.countOfKey(key, state) ?? 0) >= limit * SMALL_KEY_FRACTION
 }
 
+/** The budget for the names that open jobs of plain queues keep beyond the ring. A name takes about 25 bytes. */
+const budgetOfNames = (allQueues: Queues): number => budgetOf(allQueues) / 3
+
+export const maxOtherNames = (allQueues: Queues): number => largestShareOf(budgetOfNames(allQueues))
+
+/**
+ * Says why a queue has no memory for another open job with a `dedupe` name, which it could never forget (Q99).
+ * @param overdraft the multiple of the budget that the job may fill
+ */
+function describeNameExcess({ queues: allQueues, level }: MemoryState, queue: Queue, overdraft = 1): string | null {
+  if (level < LEVELS.conversions) return null
+  const budget = overdraft * budgetOfNames(allQueues)
+  const share = Math.max(GUARANTEED_FRACTION * budget, SHARE_OF_FREE * (budget - allQueues.naming.others))
+  // Loaded jobs have limits of their own, so only a queue with a backlog is refused.
+  const fits = queue.isWorkflow
+    ? hasCapacityForId(allQueues, queue, overdraft)
+    : countOtherNames(queue) < share || countOtherNames(queue) <= queue.jobs.size
+  const remedy = 'run or drop some, or raise JOBS_IN_MEMORY. See "Request ids and names" in the changelog'
+  return fits ? null : `another named job in queue ${quote(queue.name)}: too many are open; ${remedy}`
+}
+
+/**
+ * Makes a `queue.finish` wait if a queue has no memory for the name of a job that it sends. That happens only well
+ * after the queue has begun to refuse its producers.
+ */
+export function refuseNamedFollowUp(state: MemoryState, channel: string): Refusal | null {
+  for (const queue of state.queues.channels.get(channel)?.queues ?? []) {
+    const shortage = describeNameExcess(state, queue, 1 + RESERVE)
+    if (shortage !== null) return refuse('unavailable', `the servers have no memory for ${shortage}`, 'overloaded')
+  }
+  return null
+}
+
 /**
  * Says which of a queue's shares a new job would exceed, or returns null if it fits.
  * @param delayedBefore null unless the job is delayed; then the number of delayed jobs before it in its request
@@ -180,6 +214,7 @@ export function refuseForMemory(
   else
     for (const queue of queues)
       shortage ??= describeExcess(state.queues, queue, keyOf(line.key), isDelayed ? earlier.delayed : null, isStep)
+  if (line.dedupe !== undefined && !isStep) for (const queue of queues) shortage ??= describeNameExcess(state, queue)
   if (shortage !== null) return refuse('full', `the servers have no memory for ${shortage}`, 'no_memory')
   earlier.delayed += Number(isDelayed)
   earlier.urgent += Number(isUrgent)

@@ -3,9 +3,9 @@
  * job with it.
  *
  * The latest names are kept as hashes in a ring buffer (dedupe.ts). Normally a name is in use for as long as the ring
- * remembers it. With `dedupe_until`, the name is free again once a worker has taken the job, or once the job is done or
- * dropped (invariant Q45 in README.md). Nothing updates the ring then: `jobUsingName` looks at the job instead. An open
- * job keeps its name when the ring forgets it (name-keeping.ts).
+ * or a queue remembers it. With `dedupe_until`, the name is free again once a worker has taken the job, or once the job
+ * is done or dropped (invariant Q45 in README.md). Nothing updates the ring then: `jobUsingName` looks at the job
+ * instead. A queue keeps the names of its jobs when the ring forgets them (name-keeping.ts).
  */
 
 import type { Data } from '../../protocol/envelope.ts'
@@ -15,7 +15,7 @@ import { keepsNames } from '../../upgrade/stored-rules.ts'
 import { isMarkedDropped, retriedAt } from './backlog.ts'
 import { flagsOf, makeEntry, UNTIL_CLOSED, UNTIL_TAKEN, URGENT } from './job-names.ts'
 import { isFollowUpLine, isUrgentLine } from './message.ts'
-import { addToRing, keepId, tagOf } from './name-keeping.ts'
+import { addToRing, followLevel, keepId, tagOf } from './name-keeping.ts'
 import type { Queue, QueueState, Queues } from './types.ts'
 
 /** The newest entry for a name; 0 if there is none, or if the channel was erased since. */
@@ -23,7 +23,8 @@ function entryOf({ dedupe, channels }: Queues, channel: string, name: string): n
   const hash = hashOf(`${channel}\n${name}`)
   const inRing = dedupe?.find(hash) ?? 0
   let entry = inRing !== 0 && inRing > dedupe!.find(hashOf(channel)) ? inRing : 0
-  for (const { names } of channels.get(channel)?.queues ?? []) entry = Math.max(entry, names?.find(hash) ?? 0)
+  for (const { names, closedNames } of channels.get(channel)?.queues ?? [])
+    entry = Math.max(entry, names?.find(hash) ?? 0, closedNames?.find(hash) ?? 0)
   return entry
 }
 
@@ -44,7 +45,9 @@ export function forgetDedupes({ queues, level }: QueueState, channel: string): v
  * Records the name of the new job `n`.
  * @param fields those of its stored message, which has a `dedupe`
  */
-export function addName({ queues: allQueues, level }: QueueState, n: number, fields: Data): void {
+export function addName(state: QueueState, n: number, fields: Data): void {
+  const { queues: allQueues, level } = state
+  followLevel(state)
   const until = fields.dedupe_until
   const end = until === 'taken' ? UNTIL_TAKEN : until === 'closed' ? UNTIL_CLOSED : 0
   const channel = allQueues.channels.get(fields.channel as string)!

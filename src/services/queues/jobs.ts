@@ -76,6 +76,7 @@ export function addQueue(allQueues: Queues, name: string, channel: Channel, sett
     jobs: new OpenJobs(),
     isWorkflow: false,
     names: undefined,
+    closedNames: undefined,
     ready: new Heap(byPriority),
     lineup: undefined,
     timers: new Heap(byDue),

@@ -1,19 +1,23 @@
 /**
- * Lets an open job keep its `dedupe` name for longer than the ring of recent names does (invariant Q99 in
+ * Lets a job keep its `dedupe` name for longer than the ring of recent names does (invariants Q99 and Q119 in
  * workflows/README.md). The id of a workflow is in its queue's `names` from its start, and goes into the ring again at
- * its end. The name of any other job gets there when the ring forgets it. The ring has a *tag* for each name, a short
- * hash of its channel, which leads to the queues that may still have the job.
+ * its end. When the ring forgets any other name, that goes into `names` if its job is open, and otherwise into
+ * `closedNames`. The ring has a *tag* for each name, a short hash of its channel, which leads to the queues.
  *
- * A *backlog*, the jobs that are only on disk, has no limit, and its names take memory. So a queue keeps those only
- * within its share of a budget. Stored events depend on that share.
+ * A *backlog*, the jobs that are only on disk, has no limit, and its names take memory. So admission.ts refuses further
+ * named jobs in time. Closed jobs must stop no producer, so a queue that has used its share for those forgets its own
+ * oldest ones. Stored events depend on that share.
  */
 import { hashOf } from '../../protocol/hash.ts'
+import { LEVELS } from '../../protocol/levels.ts'
+import { policyOf } from '../../protocol/storage.ts'
 import { nonEmptyQueues } from './activity.ts'
 import { backlogSize, mayBeInBacklog } from './backlog.ts'
+import { ClosedNames } from './closed-names.ts'
 import { Dedupe } from './dedupe.ts'
 import { flagsOf, type JobName, JobNames, URGENT } from './job-names.ts'
 import { packedBudget, SHARE_OF_FREE } from './memory-limits.ts'
-import type { Queue, Queues } from './types.ts'
+import type { Queue, QueueState, Queues } from './types.ts'
 
 /** It has 32 bits, and is never 0. If two channels have one tag, a queue merely keeps some names in vain. */
 export const tagOf = (channel: string): number => (hashOf(channel) % (2 ** 32 - 1)) + 1
@@ -21,6 +25,13 @@ export const tagOf = (channel: string): number => (hashOf(channel) % (2 ** 32 - 
 const kindOf = ({ isWorkflow }: Queue): 'ids' | 'others' => (isWorkflow ? 'ids' : 'others')
 
 const countNames = ({ names }: Queue): number => names?.size ?? 0
+
+const capacityOf = ({ closedNames }: Queue): number => closedNames?.capacity ?? 0
+
+/** Call this when the level may have changed, and before a name is added. Closing a job does not know the level. */
+export function followLevel({ queues, level }: Pick<QueueState, 'queues' | 'level'>): void {
+  queues.naming.isLasting = level >= LEVELS.conversions
+}
 
 /** Call this for a queue that is created or restored. */
 export function indexByTag({ naming }: Queues, queue: Queue): void {
@@ -31,12 +42,15 @@ export function indexByTag({ naming }: Queues, queue: Queue): void {
 /** Call this when the tables of a queue have been restored. */
 export function countRestoredNames({ naming }: Queues, queue: Queue): void {
   naming[kindOf(queue)] += countNames(queue)
+  naming.granted[kindOf(queue)] += capacityOf(queue)
 }
 
 /** Call this for a plain queue that is converted. */
 export function countNamesAsIds({ naming }: Queues, queue: Queue): void {
   naming.others -= countNames(queue)
   naming.ids += countNames(queue)
+  naming.granted.others -= capacityOf(queue)
+  naming.granted.ids += capacityOf(queue)
 }
 
 /** Call this for a queue that is deleted. */
@@ -46,6 +60,7 @@ export function forgetNamesOf({ naming }: Queues, queue: Queue): void {
   if (others.length > 0) naming.queuesByTag.set(tag, others)
   else naming.queuesByTag.delete(tag)
   naming[kindOf(queue)] -= countNames(queue)
+  naming.granted[kindOf(queue)] -= capacityOf(queue)
 }
 
 function keepName({ naming }: Queues, queue: Queue, name: JobName): void {
@@ -55,18 +70,48 @@ function keepName({ naming }: Queues, queue: Queue, name: JobName): void {
   naming[kindOf(queue)] += queue.names.size - before
 }
 
-/** Usually 1,000,000, for the ids of workflows and for the other names each. A name takes about 25 bytes. */
-const budgetOfBacklogs = (allQueues: Queues): number => packedBudget(allQueues) / 3
+/** Keeps the name of a closed job. A queue is granted up to as many as stay free, or a small guarantee. */
+function keepClosedName(allQueues: Queues, queue: Queue, name: JobName): void {
+  const { granted } = allQueues.naming
+  // Usually 1,000,000 for all queues of workflows, and 500,000 for all others.
+  const budget = packedBudget(allQueues) / (queue.isWorkflow ? 3 : 6)
+  const share = Math.max(budget / 5000, budget - granted[kindOf(queue)])
+  queue.closedNames ??= new ClosedNames()
+  const { closedNames } = queue
+  if (closedNames.table.size >= closedNames.capacity && closedNames.capacity < share) {
+    closedNames.capacity++
+    granted[kindOf(queue)]++
+  }
+  closedNames.add(name, queue.lastEventAt)
+}
 
-/** Whether a queue may keep another name of its backlog: up to four times what is free, or a small guarantee. */
+/** Ends the names of the closed jobs that are older than their channels' policies. Call this after a compaction. */
+export function expireClosedNames({ queues: allQueues, storage: { policies, calendar } }: QueueState): void {
+  for (const queue of allQueues.byName.values()) {
+    const { closedNames, channel } = queue
+    const policy = closedNames && policyOf(policies, channel.name)
+    if (closedNames === undefined || !policy?.ms) continue
+    const keptMs = Math.max(policy.ms, policy.leastMs ?? 0)
+    const [aged = 0] = calendar.findLast(([, , age = 0]) => age >= keptMs) ?? []
+    // No line expires that a queue of the channel has still to load (K6).
+    const behind = channel.queues.filter(({ unloaded, loaded, since }) => unloaded > 0 || loaded < since)
+    allQueues.naming.granted[kindOf(queue)] -= closedNames.capacity
+    closedNames.expire(Math.min(aged, ...behind.map(({ loaded }) => loaded)))
+    allQueues.naming.granted[kindOf(queue)] += closedNames.capacity
+    if (closedNames.table.size === 0) queue.closedNames = undefined
+  }
+}
+
+/** Whether a queue may keep another name of its backlog. Below level 19, nothing refuses such a job in time. */
 function hasCapacityForBacklog(allQueues: Queues, queue: Queue): boolean {
-  const budget = budgetOfBacklogs(allQueues)
+  if (allQueues.naming.isLasting) return true
+  const budget = packedBudget(allQueues) / 3
   return countNames(queue) < Math.max(budget / 10_000, SHARE_OF_FREE * (budget - allQueues.naming[kindOf(queue)]))
 }
 
 /**
  * Keeps the id of a new workflow.
- * @param isFollowUp whether another write has sent it, so that `hasCapacityForId` could not refuse it
+ * @param isFollowUp whether another write has sent it
  */
 export function keepId(allQueues: Queues, queue: Queue, name: JobName, isFollowUp: boolean): void {
   if (!isFollowUp || hasCapacityForBacklog(allQueues, queue)) keepName(allQueues, queue, name)
@@ -79,16 +124,19 @@ function isInBacklog(queue: Queue, entry: number): boolean {
   return (backlogSize(queue) > 0 || queue.loaded < queue.since) && mayBeInBacklog(queue, n) && !wasLoadedAtOnce
 }
 
-function keepIfOpen(allQueues: Queues, name: JobName & { tag: number }): void {
+function keepForgotten(allQueues: Queues, name: JobName & { tag: number }): void {
   const { hash, entry, tag } = name
   // For a stored name without a tag, all queues are searched.
   for (const queue of tag === 0 ? nonEmptyQueues(allQueues) : (allQueues.naming.queuesByTag.get(tag) ?? [])) {
-    const keeps =
+    const isOpen =
       queue.jobs.has(Math.floor(entry)) ||
       (tag !== 0 && isInBacklog(queue, entry) && hasCapacityForBacklog(allQueues, queue))
+    if (!isOpen && (tag === 0 || !allQueues.naming.isLasting)) continue
     // The erasure of a channel has freed its names, although a new queue may not have found out that their jobs are
     // gone.
-    if (keeps && entry > allQueues.dedupe!.find(hashOf(queue.channel.name))) keepName(allQueues, queue, { hash, entry })
+    if (entry <= allQueues.dedupe!.find(hashOf(queue.channel.name))) continue
+    if (isOpen) keepName(allQueues, queue, { hash, entry })
+    else keepClosedName(allQueues, queue, name)
   }
 }
 
@@ -96,7 +144,7 @@ function keepIfOpen(allQueues: Queues, name: JobName & { tag: number }): void {
 export function addToRing(allQueues: Queues, { hash, entry }: JobName, tag: number): void {
   allQueues.dedupe ??= new Dedupe(allQueues.sizes.dedupe)
   const forgotten = tag === 0 ? undefined : allQueues.dedupe.nextForgotten
-  if (forgotten !== undefined) keepIfOpen(allQueues, forgotten)
+  if (forgotten !== undefined) keepForgotten(allQueues, forgotten)
   allQueues.dedupe.add(hash, entry, tag)
 }
 
@@ -105,6 +153,7 @@ function release(allQueues: Queues, queue: Queue, name: JobName): void {
   allQueues.naming[kindOf(queue)]--
   if (queue.isWorkflow && allQueues.dedupe!.find(name.hash) <= name.entry)
     addToRing(allQueues, name, tagOf(queue.channel.name))
+  else if (allQueues.naming.isLasting) keepClosedName(allQueues, queue, name)
 }
 
 /**
@@ -139,16 +188,15 @@ export const countIds = (queue: Queue): number => (queue.isWorkflow ? countNames
 export const countOtherNames = (queue: Queue): number => (queue.isWorkflow ? 0 : countNames(queue))
 
 /** What a single queue can have of a budget. */
-const largestShareOf = (budget: number): number => Math.floor((budget * SHARE_OF_FREE) / (SHARE_OF_FREE + 1))
+export const largestShareOf = (budget: number): number => Math.floor((budget * SHARE_OF_FREE) / (SHARE_OF_FREE + 1))
 
 export const maxIds = ({ accepted }: Queues): number => largestShareOf(IDS_PER_JOB * accepted)
 
-export const maxOtherNames = (allQueues: Queues): number => largestShareOf(budgetOfBacklogs(allQueues))
-
 /**
  * Whether a request may add another id. A queue's share is four times what is free. No stored event depends on this.
+ * @param overdraft the multiple of the budget that it may fill
  */
-export function hasCapacityForId({ accepted, naming }: Queues, queue: Queue): boolean {
-  const budget = IDS_PER_JOB * accepted
+export function hasCapacityForId({ accepted, naming }: Queues, queue: Queue, overdraft = 1): boolean {
+  const budget = overdraft * IDS_PER_JOB * accepted
   return countIds(queue) < Math.max(GUARANTEED * budget, SHARE_OF_FREE * (budget - naming.ids))
 }

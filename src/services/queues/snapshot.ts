@@ -11,6 +11,7 @@
 import { FROZEN } from '../../protocol/frozen.ts'
 import { createActivity } from './activity.ts'
 import { createMarks } from './backlog.ts'
+import { ClosedNames } from './closed-names.ts'
 import { Dedupe } from './dedupe.ts'
 import { leasesWith } from './feature.ts'
 import { FEATURE_LIST, FEATURES } from './features.ts'
@@ -52,6 +53,8 @@ type Head = {
     isMarked?: true | undefined
     /** Set if the queue has tables of the names that its open jobs keep. */
     namesCheckedUpTo?: number | undefined
+    /** Set if the queue has a table of its closed jobs' names: how many it may have. */
+    closedNames?: number | undefined
   }[]
   ages?: Queues['ages']
   /** How many more columns the row of each job has (stored-jobs.ts). */
@@ -74,7 +77,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     waiting: { queues: new Set(), rows: 0 },
     schedules: FEATURES.schedules.createState(),
     dedupe: null,
-    naming: { queuesByTag: new Map(), ids: 0, others: 0 },
+    naming: { queuesByTag: new Map(), ids: 0, others: 0, granted: { ids: 0, others: 0 }, isLasting: false },
     uploads: FEATURES.uploads.createState(),
     swept: 0,
     accepted: FROZEN.jobsInMemory,
@@ -150,6 +153,7 @@ function encodeQueue(queue: Queue): Head['queues'][number] {
     overtakers: undefined,
     lineup: undefined,
     namesCheckedUpTo: queue.names?.checkedUpTo,
+    closedNames: queue.closedNames?.capacity,
   } satisfies Head['queues'][number] & Record<string, unknown>
   for (const part of FEATURE_PARTS) Object.assign(stored, part.encodeQueue?.(queue))
   return stored
@@ -184,6 +188,7 @@ const tablesOf = ({ byName }: Queues): Table[] =>
     ...(queue.jobs.packed?.tables ?? []),
     ...Object.values(queue.marks ?? {}),
     ...(queue.names?.tables ?? []),
+    ...(queue.closedNames === undefined ? [] : [queue.closedNames.table]),
     ...FEATURE_PARTS.flatMap((part) => part.tablesOf?.(queue) ?? []),
   ])
 
@@ -257,6 +262,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     if (stored.isPacked) queue.jobs.packed = new PackedJobs()
     if (stored.isMarked) queue.marks = createMarks()
     if (stored.namesCheckedUpTo !== undefined) queue.names = new JobNames(stored.namesCheckedUpTo)
+    if (stored.closedNames !== undefined) queue.closedNames = new ClosedNames(stored.closedNames)
   }
   for (const part of FEATURE_PARTS) part.restoreShared?.(allQueues, head, nextNumber)
   readTables(allQueues, { number: nextNumber, bytes: nextBytes })

@@ -12,6 +12,7 @@ import type { Settings } from '../../protocol/queue-settings.ts'
 import type { StorageState } from '../../protocol/storage.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import type { Ages } from './ages.ts'
+import type { ClosedNames } from './closed-names.ts'
 import type { Dedupe } from './dedupe.ts'
 import type { Heap, Ranking } from './heap.ts'
 import type { Job } from './job.ts'
@@ -106,6 +107,8 @@ export type Queue = Counts & {
   isWorkflow: boolean
   /** @internal Only while an open job keeps its `dedupe` name here (name-keeping.ts). */
   names: JobNames | undefined
+  /** @internal Only while a closed job keeps its name here. */
+  closedNames: ClosedNames | undefined
   /** @internal The open jobs up to `loaded`, and the later ones with a priority. */
   jobs: OpenJobs
   /** @internal The READY jobs, in the order in which takes get them. */
@@ -285,9 +288,16 @@ export type Queues = {
   dedupe: Dedupe | null
   /**
    * @internal See name-keeping.ts: the queues by the tags of their channels, oldest first; and how many names the
-   * queues of workflows keep, and the others.
+   * queues of workflows keep, and the others. `granted` has the same sums for the capacities of `closedNames`.
+   * `isLasting` says whether the level is 19 or higher.
    */
-  naming: { queuesByTag: Map<number, Queue[]>; ids: number; others: number }
+  naming: {
+    queuesByTag: Map<number, Queue[]>
+    ids: number
+    others: number
+    granted: { ids: number; others: number }
+    isLasting: boolean
+  }
   /** @internal */
   uploads: Uploads
   /** The last erasure for which this server has dropped the leased jobs (erased.ts). No event or snapshot has it. */

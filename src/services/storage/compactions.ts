@@ -18,7 +18,7 @@ import { recordLoss } from '../../protocol/losses.ts'
 import { CUTS_LOG, type Storage, type StorageState } from '../../protocol/storage.ts'
 import { fencesErasures } from '../../upgrade/stored-rules.ts'
 import { orderedService } from '../define.ts'
-import { endChannels, settleEnds } from '../ends.ts'
+import { endChannels, expireClosedNames, settleEnds } from '../ends.ts'
 import { beginCompaction, type ErasableState, forgetAgain } from '../forget.ts'
 import { giveReceipts } from './receipts.ts'
 
@@ -122,6 +122,7 @@ export function applyBuilt(position: number, rank: number, body: Data, state: Er
   storage.bases = [...storage.bases, { cut, after, n, sha256, time: Math.max(...times) }].slice(-KEPT_SNAPSHOTS)
   // Record the compaction's time, from which retention policies tell the age of the lines before it.
   dateCompaction(state, pending, times)
+  expireClosedNames(state)
   if (data.ending !== undefined) endChannels(state, pending, data.ending, position)
   giveReceipts(state, pending, new Map(data.erasures), new Map(data.kept))
   // A damaged state file is replaced without the loss of any line.

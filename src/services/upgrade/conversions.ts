@@ -2,12 +2,14 @@
 import { LEVELS } from '../../protocol/levels.ts'
 import { declaresChannels, packsJobs } from '../../upgrade/stored-rules.ts'
 import { noteDeclared } from '../declared.ts'
+import { followLevel } from '../queues/name-keeping.ts'
 import { repack } from '../queues/packing/policy.ts'
 import { DEAD, type QueueState, type RouteState } from '../queues/types.ts'
 
 /** Call this when `state.level` has just risen by one, at the time `now`. */
 export function convertAtRise(state: QueueState & RouteState, now: number): void {
   const begins = (rule: (level: number) => boolean): boolean => rule(state.level) && !rule(state.level - 1)
+  followLevel(state)
   if (begins(packsJobs)) beginPacking(state, now)
   if (begins(declaresChannels)) for (const { channel } of state.routes.values()) noteDeclared(state, channel)
   if (state.level === LEVELS.removals)

@@ -4,14 +4,17 @@ import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { forget } from '../../../src/services/forget.ts'
+import { createApplication } from '../../../src/services/index.ts'
 import { backlogQuestionIn } from '../../../src/services/queues/backlog-question.ts'
 import { findDedupe } from '../../../src/services/queues/dedupe-names.ts'
+import { expireClosedNames } from '../../../src/services/queues/name-keeping.ts'
 import { pinnedLinesOf } from '../../../src/services/queues/pinned-lines.ts'
 import { addToHistory, type JobHistory } from '../../../src/services/queues/reads/job-history.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import { sourceOf } from '../../../src/services/queues/steps/wait.ts'
 import { createWatch } from '../../../src/services/queues/troubles/watch.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
+import { restoreState, stateBytes } from '../../../src/services/snapshot.ts'
 import { createBench } from './harness.ts'
 import { createFilledRecordBench, createRecordBench, SMALL } from './record-state.ts'
 import { applyFixture, readFixture } from './stored.ts'
@@ -62,7 +65,7 @@ test('Q99: an id outlasts the ring, also in a backlog, and is remembered after t
   finish(take())
   assert.equal(start('a').code, 'already_exists')
   flood('second')
-  assert.equal(start('a').status, 'OK')
+  assert.equal(start('a').code, 'already_exists')
   call('queue.purge', { queue: 'trips' })
   assert.equal(queueOf().names, undefined)
   start('g', { dedupe_until: 'closed' })
@@ -114,8 +117,8 @@ function createBacklogBench(sizes: Partial<Sizes> = {}, level?: number) {
   return { bench, call, state, add, flood, drop, known }
 }
 
-test('Q99: a plain job keeps its name in a backlog, also through a snapshot, and a closed one does not', () => {
-  const { call, state, add, flood, drop, known } = createBacklogBench()
+test('Q99: at level 18, a plain job keeps its name in a backlog and a snapshot, and a closed one does not', () => {
+  const { call, state, add, flood, drop, known } = createBacklogBench({}, 18)
   const names = ['open', 'dropped early', 'dropped late', 'urgent']
   const [, early, late, urgent] = names.map((name) => add(name, name === 'urgent' ? { priority: 1 } : {}).n)
   for (const n of [early, urgent]) drop(n)
@@ -152,21 +155,93 @@ test('Q99: a new queue keeps the names of older messages, unless their channel w
   }
 })
 
-test('Q10, Q99: the names of a backlog stay within a share, also the ids of follow-ups, which nothing refuses', () => {
+test('Q10, Q99: a queue refuses named jobs, and later named follow-ups, before an open job would lose its name', () => {
   for (const workflow of [false, true]) {
-    const { bench, call, state } = createBacklogBench({ packed: 30 })
+    const { call, state } = createBacklogBench({ packed: 300 })
+    state.queues.accepted = 16
     call('queue.set', { queue: 'long', workflow })
-    for (let i = 0; i < 50; i++) {
+    const names: string[] = []
+    const fill = (add: (dedupe: string) => Data): unknown => {
+      for (let reply = add(`${names.length}`); names.length < 200; reply = add(`${names.length}`))
+        if (reply.code === undefined) names.push(`${names.length}`)
+        else return reply.code
+      return 'never refused'
+    }
+    assert.equal(
+      fill((dedupe) => call('enqueue', { channel: 'long', payload: 0, dedupe })),
+      'full',
+    )
+    const accepted = names.length
+    const sendOn = (dedupe: string): Data => {
       call('enqueue', { channel: 'others', payload: 0 })
       const { lease, jobs } = call('queue.take', { queue: 'others' })
-      const send = [{ channel: 'long', payload: 0, dedupe: `${i}` }]
-      call('queue.finish', { queue: 'others', lease, done: [{ n: jobs[0].n }], send })
+      const send = [{ channel: 'long', payload: 0, dedupe }]
+      return call('queue.finish', { queue: 'others', lease, done: [{ n: jobs[0].n }], send })
     }
-    const queue = state.queues.byName.get('long')!
-    assert.deepEqual([queue.unloaded, queue.names!.size], [48, 8])
-    bench.call('queue.delete', { queue: 'long' })
-    assert.deepEqual([state.queues.naming.ids, state.queues.naming.others], [0, 0])
+    assert.deepEqual([fill(sendOn), names.length > accepted, sendOn('0').status], ['unavailable', true, 'OK'])
+    for (const dedupe of 'abcdefgh')
+      assert.equal(call('enqueue', { channel: 'others', payload: 0, dedupe }).status, 'OK')
+    assert.ok(names.every((name) => findDedupe(state.queues, 'long', name) > 0))
+    call('queue.purge', { queue: 'long' })
+    assert.equal(call('enqueue', { channel: 'long', payload: 0, dedupe: 'new' }).status, 'OK')
+    call('queue.delete', { queue: 'long' })
+    assert.deepEqual([state.queues.naming.ids, state.queues.naming.granted.ids], [0, 0])
   }
+})
+
+test('Q119: only its own queue pushes out the name of a closed job, the oldest first, also after a snapshot', () => {
+  const { call, state } = createBench({ dedupe: 4, packed: 1200 })
+  const use = (queue: string, count: number, prefix = ''): string[] => {
+    call('queue.set', { queue })
+    return Array.from({ length: count }, (_, i) => {
+      call('queue.drop', { queue, jobs: [call('enqueue', { channel: queue, payload: 0, dedupe: prefix + i }).n] })
+      return prefix + i
+    })
+  }
+  const known = (queue: string, names: string[]): string[] =>
+    names.filter((name) => findDedupe(state.queues, queue, name) > 0)
+  const ofFirst = use('first', 90)
+  const ofHog = use('hog', 500)
+  for (const queue of ['third', 'fourth', 'fifth']) use(queue, 100)
+  const { granted } = state.queues.naming
+  const restored = createApplication().create()
+  restoreState(stateBytes(state), restored)
+  state.queues = restored.queues
+  assert.deepEqual([state.queues.naming.granted, state.queues.naming.isLasting], [granted, true])
+  assert.ok(granted.others <= 200)
+  assert.deepEqual(known('first', ofFirst), ofFirst)
+  const left = known('hog', ofHog)
+  assert.deepEqual([left, left.length > 45], [ofHog.slice(-left.length), true])
+  const later = use('first', 10, 'later ')
+  assert.ok(known('first', [...ofFirst, ...later]).length >= 80)
+})
+
+test('the fixture with the names of closed jobs keeps its meaning and its bytes', () => {
+  const bytes = readFixture('closed-names-level-19.bin')
+  const queues = readQueues([bytes])
+  assert.deepEqual(
+    ['old', 'newer', 'newest', 'other'].map((name) => findDedupe(queues, 'mails', name) > 0),
+    [true, true, true, false],
+  )
+  assert.deepEqual([queues.naming.granted.others, Buffer.concat(encodeQueues(queues))], [2, bytes])
+})
+
+test("Q119: the name of a closed job ends with its channel's retention, and gives its memory back", () => {
+  const { call, state } = createBench({ dedupe: 1 })
+  call('queue.set', { queue: 'short', keep_ms: 3_600_000 })
+  const [, second] = ['old', 'newer', 'newest'].map((dedupe) => {
+    const { n } = call('enqueue', { channel: 'short', payload: 0, dedupe })
+    call('queue.drop', { queue: 'short', jobs: [n] })
+    return n
+  })
+  const knownAt = (position: number, age: number): boolean[] => {
+    state.storage.calendar = [[position, 0, age]]
+    expireClosedNames(state)
+    return ['old', 'newer'].map((name) => findDedupe(state.queues, 'short', name) > 0)
+  }
+  assert.deepEqual(knownAt(second + 9, 3_599_999), [true, true])
+  assert.deepEqual(knownAt(second, 3_600_000), [false, true])
+  assert.deepEqual([knownAt(second + 9, 3_600_000), state.queues.naming.granted.others], [[false, false], 0])
 })
 
 test("Q44: a name that the ring forgets is looked for only in its channel's queues", (t) => {
