@@ -142,9 +142,9 @@ test('Q99: a name from below level 18 stays if its job is loaded', () => {
   assert.deepEqual(known(['loaded', 'in the backlog', 'later']), ['loaded', 'later'])
 })
 
-test('Q99: a new queue keeps the names of older messages, unless their channel was erased', () => {
+test('Q99: at level 18, a new queue keeps the names of older messages, unless their channel was erased', () => {
   for (const isErased of [false, true]) {
-    const { bench, call, state, add, flood, known } = createBacklogBench()
+    const { bench, call, state, add, flood, known } = createBacklogBench({}, 18)
     add('old')
     if (isErased) forget(state, { kind: 'channel', channel: 'subs' }, bench.now)
     else call('queue.delete', { queue: 'subs' })

@@ -38,7 +38,7 @@ const app = createApplication()
 
 const KNOWN: Record<number, object> = {
   18: { effects: '02e20a9a05e4f924', erasures: 'd45a617fa7914f84' },
-  19: { effects: 'a0388018ec194cdc', erasures: '0e5a9589562c9281' },
+  19: { effects: 'f91ba3498663b796', erasures: '0e5a9589562c9281' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in docs/internals/levels.md'
 
