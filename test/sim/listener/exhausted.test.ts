@@ -90,12 +90,10 @@ virtualTest('dead jobs keep no queue from expiring', ON_4, async (scene) => {
 
 const PACKING = { ...ON_4, sizes: { ready: 4, tail: 2, load: 4 } }
 
-virtualTest('large messages stay too, and only dead_keep_ms lets them expire', PACKING, async (scene) => {
+virtualTest('large messages stay too, and dead_keep_ms lets such jobs expire', PACKING, async (scene) => {
   const texts = ['a'.repeat(200_000), ...range(6)]
   await scene.declare({ q: quorum() })
   await exhaust(scene, ...texts)
-  await sleep(30_000)
-  assert.deepEqual(scene.cluster.servers[0]!.state.queues.ages, [], 'no server measures their age')
   await scene.client.call('queue.retry', { queue: 'q', jobs: (await deadIn(scene)).map(({ n }) => n) })
   await sleep(SETTLE_MS)
   assert.deepEqual((await scene.drain('q')).sort(), texts.sort())

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { expiredIn } from '../../../src/services/queues/dead-expiry.ts'
 import { mayLoadMore } from '../../../src/services/queues/memory-limits.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
@@ -51,6 +52,19 @@ test('none is deleted for its size, and too many of them refuse new jobs like ot
   assert.match(add('q').description, /dead jobs; retry or drop them/)
   assert.ok(queueOf('q').dead > 10)
   assert.equal(queueOf('q').done, 0)
+})
+
+test('they expire only by dead_keep_ms', () => {
+  const { call, exhaust, state, queueOf, now } = benchOf({}, 19)
+  const YEAR_MS = 365 * 86_400_000
+  const expired = (): number[] => {
+    state.queues.ages = [[Number.MAX_SAFE_INTEGER, YEAR_MS]]
+    return expiredIn(state, queueOf('q'), now + YEAR_MS).map(({ n }) => n)
+  }
+  const { n } = exhaust('q')
+  assert.deepEqual(expired(), [])
+  call('queue.set', { queue: 'q', dead_keep_ms: 60_000 })
+  assert.deepEqual(expired(), [n])
 })
 
 test('exhausted jobs do not fill the limit of their queue', () => {
