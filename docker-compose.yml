@@ -20,7 +20,7 @@ x-locks: &locks locks:/locks
 x-lab: &lab lab:/lab
 x-lab-orders: &lab-orders lab:/lab:ro
 
-# Without ACCESS, each container chooses it from these two. It then gives up root, and cannot reach them any more.
+# Each container learns from these two whether the cluster has users. It then gives up root, and cannot reach them any more.
 x-host-data: &host-data
   type: bind
   source: ${DATA_DIR:-./data}
@@ -77,8 +77,7 @@ x-process: &process
 
 x-environment: &environment
   BIND_HOST: 0.0.0.0
-  # Clients need no key, because their ports are published on 127.0.0.1 only.
-  # The default is open, or with defined users passwords (docs/operate/security.md).
+  # Clients need no login until a user is defined, so their ports are published on 127.0.0.1 only.
   ACCESS: ${ACCESS:-}
   COMPOSE_HOST_DIR: /root/host
   COMPOSE_HAS_USER: ${RABBITMQ_DEFAULT_USER:+1}${RABBITMQ_DEFAULT_PASS:+1}
@@ -230,9 +229,26 @@ services:
   server:
     <<: *process
     command: [server]
-    environment: *locking
+    environment:
+      <<: *locking
+      # The servers check the logins of native clients.
+      AMQP_DEFINITIONS: ${AMQP_DEFINITIONS:+/definitions.json}
+      RABBITMQ_DEFAULT_USER: ${RABBITMQ_DEFAULT_USER:-}
+      RABBITMQ_DEFAULT_PASS: ${RABBITMQ_DEFAULT_PASS:-}
+      RABBITMQ_DEFAULT_VHOST: ${RABBITMQ_DEFAULT_VHOST:-}
     volumes:
-      [*host-data, *host-users, *keys, *locks, *data, *checkout, *plugins, *lab-orders, *log-ca, *log-cert, *log-key]
+      - *host-data
+      - *host-users
+      - *keys
+      - *locks
+      - *data
+      - *checkout
+      - *plugins
+      - *lab-orders
+      - *log-ca
+      - *log-cert
+      - *log-key
+      - *definitions
     depends_on: [ref]
     deploy:
       replicas: ${REPLICAS:-3}

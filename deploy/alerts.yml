@@ -121,11 +121,6 @@ groups:
         for: 1m
         annotations:
           summary: A plain queue keeps jobs with steps or waits until compasso queue convert makes workflows of them.
-      - alert: CompassoHiddenNamesake
-        expr: queue_kind:compasso_jobs_trouble:majority{kind="hidden_namesake"}
-        for: 1m
-        annotations:
-          summary: An AMQP queue with this name is hidden from the queue's workers. See compasso doctor.
       - alert: CompassoQueuesHidden
         expr: max by (job) (compasso_hidden_queues) > 0
         for: 1m

@@ -126,8 +126,7 @@ async function replaceRabbit() {
 }
 
 async function prepareProcess() {
-  if (process.env.COMPOSE_HOST_DIR && !process.env.ACCESS)
-    await chooseComposeAccess().catch((error) => fail(error.message, 2))
+  if (process.env.COMPOSE_HOST_DIR) await chooseComposeAccess().catch((error) => fail(error.message, 2))
   // The keys belong to root, because the containers that share them run as different users.
   const { KEYS_DIR } = process.env
   // These two write the data as its owner, and the keys as root.

@@ -1,5 +1,5 @@
 /**
- * Chooses ACCESS for a container of docker-compose.yml. All must choose alike, so each has the data folder and the
+ * Finds out for a container of docker-compose.yml whether its cluster is closed, before any port opens. So each has the data folder and the
  * definitions in COMPOSE_HOST_DIR, which it can no longer reach once it has given up root.
  */
 import { existsSync, statSync } from 'node:fs'
@@ -8,13 +8,19 @@ import { join } from 'node:path'
 const { env } = process
 
 export async function chooseComposeAccess() {
-  env.ACCESS = 'open'
-  const hasSettings = Boolean(env.COMPOSE_HAS_USER || env.COMPOSE_HAS_DEFINITIONS)
-  if (!hasSettings && !existsSync(join(env.COMPOSE_HOST_DIR, 'data'))) return
-  const { defaultAccess } = await import('../../dist/src/run/node/default-access.js')
-  const { hasUsersIn } = await import('../../dist/src/amqp/listener/definitions/file.js')
-  const hasUsers = Boolean(env.COMPOSE_HAS_USER) || (hasSettings && asOwnerOf('definitions.json', hasUsersIn))
-  env.ACCESS = asOwnerOf('data', (dataDir) => defaultAccess(dataDir, hasUsers))
+  env.ACCESS ||= 'passwords'
+  if (env.ACCESS === 'passwords' && (await isClosed())) env.COMPASSO_STARTS_CLOSED = '1'
+}
+
+async function isClosed() {
+  if (env.COMPOSE_HAS_USER) return true
+  if (env.COMPOSE_HAS_DEFINITIONS) {
+    const { hasUsersIn } = await import('../../dist/src/amqp/listener/definitions/file.js')
+    if (asOwnerOf('definitions.json', hasUsersIn)) return true
+  }
+  if (!existsSync(join(env.COMPOSE_HOST_DIR, 'data'))) return false
+  const { hasLostGuest } = await import('../../dist/src/platform/config/access.js')
+  return asOwnerOf('data', hasLostGuest)
 }
 
 /** Root lacks the capability to read the files of others, and their owner can reach them only by a relative path. */
@@ -24,7 +30,7 @@ function asOwnerOf(name, read) {
     process.chdir(env.COMPOSE_HOST_DIR)
     if (uid === 0) process.seteuid(statSync(name).uid)
   } catch ({ code }) {
-    throw new Error(`cannot look at ${env.COMPOSE_HOST_DIR}/${name} (${code}); set ACCESS to keys, passwords or open`)
+    throw new Error(`cannot look at ${env.COMPOSE_HOST_DIR}/${name} (${code}); set ACCESS to keys or open`)
   }
   try {
     return read(name)

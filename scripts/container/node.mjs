@@ -56,13 +56,11 @@ export async function openLoneNode() {
   if (env.BIND_HOST === '0.0.0.0') env.ADVERTISE_HOST ||= '127.0.0.1'
   if (env.ACCESS) return
   const { loadConfig } = await import('../../dist/src/platform/config/config.js')
-  const { defaultAccess, definesUsers } = await import('../../dist/src/run/node/default-access.js')
-  const config = loadConfig()
-  env.ACCESS = config.access ?? defaultAccess(config.dataDir, definesUsers(config))
-  if (env.ACCESS === 'keys') return
-  const what = env.ACCESS === 'open' ? '' : ' native queues, but not those of AMQP users'
+  const { startsClosed } = await import('../../dist/src/run/node/closed.js')
+  env.ACCESS = loadConfig().access ?? 'passwords'
+  if (env.ACCESS !== 'passwords' || startsClosed(loadConfig())) return
   process.stderr.write(
-    `compasso: warning: everybody who reaches a port of this container can read and write${what}; publish ports as in -p 127.0.0.1:5672:5672, or set ACCESS=keys\n`,
+    'compasso: warning: everybody who reaches a port of this container can read and write; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS, or publish ports as in -p 127.0.0.1:5672:5672\n',
   )
 }
 

@@ -1,5 +1,7 @@
 /** What a real role needs of its simulated process. */
+
 import pino from 'pino'
+import { createDoor } from '../../src/platform/config/access.ts'
 import type { Config } from '../../src/platform/config/config.ts'
 import type { ClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { withTell } from '../../src/platform/logger/logger.ts'
@@ -12,6 +14,7 @@ export function createRole(config: Config, clusterKey: ClusterKey, write: (line:
     logger: withTell(pino({ level: 'warn', base: null, timestamp: false }, { write })),
     messages: null,
     clusterKey,
+    door: createDoor(config),
     clientKey: undefined,
     audit() {},
     measure() {},

@@ -1,5 +1,7 @@
 /** The process of the AMQP gateway, which answers queues of a RabbitMQ server. */
+
 import { connect } from '../client/client.ts'
+import { withCredentials } from '../client/credentials.ts'
 import { watchCluster } from '../client/readiness.ts'
 import { createMethods } from '../http/rpc/methods.ts'
 import { isDoneWithin } from '../platform/base/done-within.ts'
@@ -18,7 +20,7 @@ runRole('amqp', async ({ config, logger, clientKey, clusterKey, onStop, setHealt
   // A wrong file stops the start. Later it only fails a connection, because it may be in the middle of its renewal.
   if (tls !== undefined) readTlsFiles(tls)
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
-  const client = connect({ broker: config.brokerUrls, key: clientKey, log: logger, exactPayloads: true })
+  const client = connect({ broker: config.brokerUrls, ...withCredentials(clientKey), log: logger, exactPayloads: true })
   setClock(() => client.clock)
 
   const problems = new Map<string, string | null>()

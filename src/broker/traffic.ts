@@ -5,11 +5,13 @@
  * clocks, because the broker has a clock like every other process (protocol/msgpack/carried.ts).
  */
 
+import type { Door } from '../platform/base/door.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
 import { createThrottledWarn, type ThrottledWarn } from '../platform/logger/throttled-warnings.ts'
 import { createHistogram, observe } from '../platform/metrics/histogram.ts'
 import type { Readings } from '../platform/metrics/measure.ts'
+import { isClosedNotice } from '../protocol/caller.ts'
 import { noWorkerFor, type Refusal, refuse } from '../protocol/errors.ts'
 import { fromJson, isJson, toJson } from '../protocol/json.ts'
 import { mergeClient, mergeTrusted, tick } from '../protocol/lamport.ts'
@@ -17,9 +19,11 @@ import type { BrokerCounts, LogFields, LogMessage } from '../protocol/log-messag
 import { endsWithWideClock, firstClock, withLastClock } from '../protocol/msgpack/carried.ts'
 import { isMapValue } from '../protocol/msgpack/entries.ts'
 import { isPark, isWake, isWithdrawal, readPark } from '../protocol/park.ts'
+import { NEEDS_LOGIN } from '../protocol/rights.ts'
 import { BROKER_ITSELF } from '../protocol/served.ts'
 import {
   markCaller,
+  markGuest,
   mayHandBack,
   mayPark,
   offerParking,
@@ -57,6 +61,8 @@ export type TrafficOptions = {
   isConnected?(identity: Buffer): boolean
   /** Without it, every connection has all rights. */
   callers?: Callers | undefined
+  /** Without it, no client is a guest. */
+  door?: Door
   /** Without it, every connection may serve every name. */
   served?: ServedOptions
   /** The time for timestamps, ms since 1970, if the `now` of the methods counts from another moment. */
@@ -111,6 +117,7 @@ export class Traffic {
   readonly #timestamp: (now: number) => number
   readonly #boot: Buffer
   readonly #callers: Callers
+  readonly #door: Door | undefined
   readonly #dispatch: Dispatch
   readonly #logger: Logger
   readonly #messages: MessageLog | null
@@ -125,10 +132,12 @@ export class Traffic {
     toClient,
     isConnected = () => true,
     callers = NO_CALLERS,
+    door,
     served,
     wallTime,
   }: TrafficOptions) {
     this.#callers = callers
+    this.#door = door
     this.#timestamp = (now) => wallTime?.() ?? now
     this.served = new Served({
       ...(served ?? { whyNot: () => null, onWorkers() {}, onBusy() {} }),
@@ -201,6 +210,7 @@ export class Traffic {
     const carried = firstClock(body)
     this.#clock = mergeClient(this.#clock, carried)
     this.#messages?.received('client>broker', body, carried, this.#clock)
+    if (connection?.publicKey === null && this.#door?.isClosed) return this.#refuseGuest(route, body, wantsJson, now)
     const index = this.routes.size === 0 ? MAIN : (this.routes.get(serviceOf(body) ?? '') ?? MAIN)
     if (index === MAIN && connection !== undefined && this.served.wants(body)) {
       if (this.served.take({ route, connection, json: wantsJson ? message.body : null }, body, now)) return
@@ -249,6 +259,7 @@ export class Traffic {
     const stamp = writeStamp(this.#boot, request.number, this.#clock, mayReturn)
     if (request.backEnd === MAIN) offerParking(stamp, request.mayPark)
     const caller = request.backEnd === MAIN ? this.#callers.of(request.publicKey) : null
+    if (request.backEnd === MAIN && request.publicKey === null && this.#door !== undefined) markGuest(stamp)
     if (caller === null) return [...request.route, stamp, EMPTY, body]
     markCaller(stamp)
     return [...request.route, caller.frame, stamp, EMPTY, body]
@@ -260,6 +271,7 @@ export class Traffic {
    * @param worker the worker's number there
    */
   reply(frames: Buffer[], now: number, backEnd = MAIN, worker = NO_WORKER): void {
+    if (backEnd === MAIN && isClosedNotice(frames)) return this.#door?.close()
     if (backEnd === MAIN && isWake(frames)) return this.parking.wake(frames[1]!, worker, now)
     const message = readWorker(frames)
     if (message === null) return this.#drop(frames, 'worker', 'it must hand back the frames it got')
@@ -325,6 +337,13 @@ export class Traffic {
     this.#clock = tick(this.#clock)
     const reply = refusalReply(EMPTY, refusal, this.#timestamp(now), this.#clock)
     this.#answer({ route, body: EMPTY, isJson: true }, reply, now)
+  }
+
+  #refuseGuest(route: Buffer[], body: Buffer, isJson: boolean, now: number): void {
+    this.counts.refused++
+    this.#warn('refused a client without a login', { why: NEEDS_LOGIN.description })
+    this.#clock = tick(this.#clock)
+    this.#answer({ route, body, isJson }, refusalReply(body, NEEDS_LOGIN, this.#timestamp(now), this.#clock), now)
   }
 
   /** Takes back a request from a busy worker and sends it to the next one. */

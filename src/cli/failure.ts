@@ -48,7 +48,7 @@ export function fileError({ code, path }: NodeJS.ErrnoException): string | null 
 /** What to do about an error code of the cluster, if the error's description does not say it. */
 const HINTS: Readonly<Record<string, string>> = {
   key_refused:
-    "KEY_FILE must be a current file from the operator's compasso keys add; on the cluster's host, set ACCESS=keys",
+    "KEY_FILE must be a current file from the operator's compasso keys add; a user needs the right COMPASSO_USER and COMPASSO_PASSWORD; on the cluster's host, set ACCESS=keys",
   unknown_channel: `${commandName()} channels lists all channels, ${commandName()} channel NAME creates one`,
   unknown_user: `${commandName()} users lists all users; ${commandName()} login NAME adds one`,
   unknown_service: `${commandName()} call lists all services`,

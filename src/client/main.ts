@@ -3,10 +3,12 @@
  * file connects a client as the configuration says, chooses the bot's name, and runs the bot until the process stops.
  * If the login is refused, it tries another name.
  */
+
 import { runRole } from '../platform/process/role.ts'
 import { connect } from './client.ts'
 import { runBot } from './course/bot.ts'
 import { botName, numberAt } from './course/names.ts'
+import { withCredentials } from './credentials.ts'
 import { KEEPS_LARGE } from './payload-reader.ts'
 
 /** When the process stops, calls in flight may take this long. */
@@ -18,7 +20,7 @@ runRole('client', async ({ config, logger, clientKey, onStop, setHealth, setCloc
   const options = {
     broker: config.brokerUrls,
     proxy: config.proxyOutUrls,
-    key: config.access === 'keys' ? clientKey : undefined,
+    ...withCredentials(clientKey),
     log: logger,
     [KEEPS_LARGE]: true,
   }

@@ -32,10 +32,14 @@ export type ClientOptions = {
   /** Endpoints of proxies, needed only for `subscribe`. The client subscribes to all of them. */
   proxy?: string | string[] | undefined
   /**
-   * For a cluster with ACCESS=keys: the path of a file from `compasso keys add`, which also has the default endpoints.
+   * For a cluster with keys: the path of a file from `compasso keys add`, which also has the default endpoints.
    * Alternatively the three keys in that file, of 32 bytes each.
    */
   key?: string | Record<'serverKey' | 'publicKey' | 'secretKey', Uint8Array> | undefined
+  /** For a cluster with users: the name of one, whose permissions then apply. Its subscriptions need no proxy. */
+  user?: string | undefined
+  /** The password of `user`. It is not encrypted on its way. */
+  password?: string | undefined
   log?: ClientLog | undefined
   /**
    * Stores each user's token; a `new Map()` will do. The client stores the token of every login there, and sends it

@@ -1,6 +1,7 @@
 /** The console's HTTP side: the gateway, with the page and its routes. Only requests need it. */
 
 import { type Client, type ClientOptions, connect } from '../client/client.ts'
+import { withCredentials } from '../client/credentials.ts'
 import { SKIPPED } from '../core/records/lines.ts'
 import { createAccess } from '../http/gateway/access/access.ts'
 import { createKeyTokens } from '../http/gateway/access/key-tokens.ts'
@@ -13,8 +14,8 @@ import { openRpcOf } from '../http/rpc/openrpc.ts'
 import { Semaphore } from '../http/rpc/semaphore.ts'
 import { followServed } from '../http/rpc/served.ts'
 import { version } from '../platform/base/version.ts'
-import type { Credentials } from '../platform/keys/pair.ts'
 import { createPassSeal } from '../platform/keys/pass.ts'
+import type { ActingKey } from '../platform/net/credentials.ts'
 import type { SharedKeys } from '../platform/net/share-keys.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import { type ConsoleApplication, loadApplication } from './application.ts'
@@ -26,6 +27,7 @@ import { addStorageRoute } from './operate/storage.ts'
 import { pageFiles } from './page-files.ts'
 import type { Recording } from './queues/recording.ts'
 import { addQueueRoutes } from './queues/routes.ts'
+import { createUserClients } from './users/clients.ts'
 import { loadUsers } from './users/users.ts'
 import type { Processes } from './watch/processes.ts'
 import type { KeptRoster } from './watch/roster.ts'
@@ -42,6 +44,8 @@ export type ConsoleParts = Pick<GatewayOptions, 'client' | 'health'> & {
   roster: KeptRoster
   /** Null if a plug-in has replaced the queues. */
   recording: Recording | null
+  /** Resolves when the cluster has first answered, and so has said if it is closed, or has been silent for long. */
+  heard: Promise<void>
 }
 
 export type Serving = {
@@ -52,20 +56,26 @@ export type Serving = {
 }
 
 export async function createServing(context: RoleContext, parts: ConsoleParts): Promise<Serving> {
-  const { config, logger, clusterKey, audit } = context
-  const { client, options, keys, processes, roster, recording, health } = parts
+  const { config, logger, clusterKey, audit, door } = context
+  const { client, options, keys, processes, roster, recording, health, heard } = parts
   const app = parts.app ?? (await loadApplication(config))
-  const connectWith = (key: Credentials): Client => connect({ ...options, proxy: [], key })
+  const connectWith = (key: ActingKey | undefined): Client =>
+    connect({ ...options, proxy: [], ...withCredentials(key) })
   const keyTokens = keys && createKeyTokens({ clusterKey, audit }, keys.list, connectWith)
-  const anonymousClient =
-    config.access === 'passwords' ? connect({ ...options, key: clusterKey.anonymousCredentials }) : undefined
-  const users = loadUsers(context, client, anonymousClient)
+  let guestClient: Client | undefined
+  // The console's own client would repeat a guest's call with its key, if the cluster closed meanwhile.
+  const guest = (): Client => {
+    guestClient ??= config.access === 'open' ? client : connectWith(undefined)
+    return guestClient
+  }
+  const userClients = createUserClients((user) => connectWith({ ...clusterKey.actingCredentials, user }))
+  const users = loadUsers(context, client, userClients)
   const methods = createMethods(app.services)
   const allMethods = followServed(client, methods)
   const openRpc = async (): Promise<object> => openRpcOf(await allMethods(), version())
   const semaphore = new Semaphore(HTTP_LIMITS.callPages)
   const watched = { processes, roster, logs: [...app.logs, SKIPPED] }
-  const access = createAccess({ config, clusterKey, audit }, app, client, { keyTokens, anonymousClient, users })
+  const access = createAccess({ config, clusterKey, audit, door }, app, client, { keyTokens, guest, users, heard })
   const gateway = createGateway({
     client,
     logger,
@@ -98,6 +108,7 @@ export async function createServing(context: RoleContext, parts: ConsoleParts): 
   })
   return {
     gateway,
-    closeClients: (graceMs) => Promise.all([anonymousClient?.close(graceMs), keyTokens?.close(graceMs)]),
+    closeClients: (graceMs) =>
+      Promise.all([guestClient?.close(graceMs), userClients.close(graceMs), keyTokens?.close(graceMs)]),
   }
 }

@@ -5,7 +5,7 @@
 
 import { isIP } from 'node:net'
 import { connect } from '../client/client.ts'
-import { OPEN_PROXY } from '../client/open-proxy.ts'
+import { withCredentials } from '../client/credentials.ts'
 import { KEEPS_LARGE } from '../client/payload-reader.ts'
 import { watchCluster } from '../client/readiness.ts'
 import { SHARED_CLOCK } from '../client/shared-clock.ts'
@@ -29,6 +29,8 @@ import { askWith } from './watch/servers.ts'
 /** When the process stops, calls in flight get GRACE_MS, and their answers LEAVE_MS. The launcher waits for 1.5 s in total. */
 const GRACE_MS = 1000
 const LEAVE_MS = 200
+/** People need the console most while the servers are in trouble, so guests wait only this long for their first answer. */
+const FIRST_ANSWER_MS = 3000
 
 /** @param loadsOnDemand whether the HTTP side is loaded at the first connection. Many nodes never get one. */
 export async function startConsole(context: RoleContext, loadsOnDemand = false): Promise<void> {
@@ -38,10 +40,9 @@ export async function startConsole(context: RoleContext, loadsOnDemand = false):
   const options = {
     broker: config.brokerUrls,
     proxy: config.proxyOutUrls,
-    key: clientKey,
+    ...withCredentials(clientKey),
     [SHARED_CLOCK]: ownClock,
     [KEEPS_LARGE]: true,
-    [OPEN_PROXY]: config.access === 'passwords',
     log: logger,
     exactPayloads: true,
   }
@@ -58,10 +59,23 @@ export async function startConsole(context: RoleContext, loadsOnDemand = false):
   const recording = hasQueues ? startRecording(context, client, stopping.signal) : null
   const health = () => ({ ready, ...(why !== undefined && { why }), clock: client.clock })
 
+  const heard = Promise.withResolvers<void>()
+  setTimeout(heard.resolve, FIRST_ANSWER_MS).unref()
+
   let serving: Serving | undefined
   const load = async (): Promise<Serving> => {
     const { createServing } = await import('./serve.ts')
-    return createServing(context, { client, options, app, keys, processes, roster, recording, health })
+    return createServing(context, {
+      client,
+      options,
+      app,
+      keys,
+      processes,
+      roster,
+      recording,
+      health,
+      heard: heard.promise,
+    })
   }
   const serveWhenWanted = async (held: HeldPort): Promise<void> => {
     await held.wanted
@@ -99,6 +113,7 @@ export async function startConsole(context: RoleContext, loadsOnDemand = false):
       void processes.list()
       void roster.refresh()
     }
+    if (nowReady) heard.resolve()
     logOutage(reason)
     ready = nowReady
     why = reason

@@ -50,7 +50,7 @@ export function describeStoredUsers({ missingSettings, lockedOut }: UserRisks): 
 export const UNPROTECTED = {
   found:
     'the passwords of AMQP users protect only the AMQP ports: whoever reaches the broker or the console can read and delete their queues',
-  next: 'set ACCESS=passwords, and review the accounts that doctor names',
+  next: 'remove ACCESS=open, or set ACCESS=passwords',
 }
 export const LACKS_TLS = {
   found: 'there is no AMQP listener, because with ACCESS=keys it needs TLS',

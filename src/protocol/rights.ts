@@ -1,5 +1,5 @@
 /**
- * The rights of a limited key. services/rights.ts holds each request against them; docs/operate/keys.md is for
+ * The rights of a limited key or user. services/rights.ts holds each request against them; docs/operate/keys.md is for
  * users.
  */
 import { isMap } from './envelope.ts'
@@ -13,16 +13,22 @@ export type Right = (typeof RIGHTS)[number]
 /** For each right, its patterns in NFC. A pattern is a name, or the beginning of names followed by `*`. */
 export type Rights = Readonly<Record<Right, readonly string[]>>
 
-/** `except` says to which names no pattern applies. */
-export type AnonymousRights = Rights & { except(name: string): boolean }
+/** A defined user's permissions are regular expressions, so a function stands in place of the patterns. */
+export type UserRights = Rights & { permits(right: Right, name: string): boolean }
 
 /** What a request needs: for each right, the names of channels, queues or services. `{}` lets every key pass. */
 export type Needs = { readonly [One in Right]?: readonly string[] }
 
 /**
- * The key with which a request came. `rights` is null if it has all. `publicKey` is hex; an anonymous client has none.
+ * The key or the user with which a request came. `rights` is null if it has all. `publicKey` is hex, and only a key has
+ * it. A caller with `login` has no rights until a server has checked that; its `password` is null if the console has.
  */
-export type Caller = { readonly key: string; readonly rights: Rights | null; readonly publicKey?: string }
+export type Caller = {
+  readonly key: string
+  readonly rights: Rights | null
+  readonly publicKey?: string
+  readonly login?: { user: string; password: string | null }
+}
 
 /** The most keys of a cluster, and the most patterns of one key, for all its rights together. */
 export const KEY_LIMITS = { keys: 1000, patterns: 100 } as const
@@ -32,17 +38,31 @@ export const KEY_RIGHTS = 'key:rights'
 
 export const NO_RIGHTS: Rights = { send: [], work: [], read: [], manage: [] }
 
-/**
- * With ACCESS=passwords, a client from beyond loopback without a login. No key can have this name. The servers give it
- * its rights (services/anonymous-clients.ts), so one that does not know it refuses it.
- */
-export const ANONYMOUS_CALLER: Caller = { key: '(no login)', rights: NO_RIGHTS }
+const USER_PREFIX = 'user: '
 
-export const isAnonymous = (rights: Rights | null | undefined): rights is AnonymousRights =>
-  rights != null && 'except' in rights
+/** What stands for a user in place of a key's name. No key can have such a name. */
+export const callerNameOf = (user: string): string => USER_PREFIX + user
+
+/** @returns null for the name of a key */
+export const userOfCaller = (name: string): string | null =>
+  name.startsWith(USER_PREFIX) ? name.slice(USER_PREFIX.length) : null
+
+export const isOfUser = (rights: Rights | null | undefined): rights is UserRights =>
+  rights != null && 'permits' in rights
+
+export const LOGIN_STEP = 'see "One login for every port" in the changelog of 0.6.0'
+
+/** The answer of a closed cluster to a client without a login. */
+export const NEEDS_LOGIN: Refusal = refuse(
+  'unauthorised',
+  `this cluster has users, so a client needs a name and a password, or a key; ${LOGIN_STEP}`,
+  'no_right',
+)
+
+const PERMISSIONS: Readonly<Record<Right, string>> = { send: 'write', work: 'read', read: 'read', manage: 'configure' }
 
 export function allows(rights: Rights, right: Right, name: string): boolean {
-  if (isAnonymous(rights) && rights.except(name)) return false
+  if (isOfUser(rights)) return rights.permits(right, name)
   const usual = name.normalize()
   return rights[right].some((one) => (one.endsWith('*') ? usual.startsWith(one.slice(0, -1)) : usual === one))
 }
@@ -52,7 +72,13 @@ export function refuseLacking({ key, rights }: Caller, needs: Needs): Refusal | 
   if (rights === null) return null
   for (const right of RIGHTS) {
     const name = needs[right]?.find((one) => !allows(rights, right, one))
-    if (name !== undefined) return noRight(`key ${key} lacks the right --${right} for ${JSON.stringify(name)}`)
+    if (name === undefined) continue
+    const user = userOfCaller(key)
+    const lack =
+      user === null
+        ? `key ${key} lacks the right --${right}`
+        : `user ${JSON.stringify(user)} lacks the permission ${PERMISSIONS[right]}`
+    return noRight(`${lack} for ${JSON.stringify(name)}`)
   }
   return null
 }

@@ -6,7 +6,8 @@
  * Layout, 24 bytes big-endian: the broker's boot id (8), the request number (8), the clock (8). The request number uses
  * 53 of its 64 bits. The highest bit says that the worker may hand the request back, by replying with an empty body.
  * The broker then gives it to another worker. The next bit says that it may park the request, and the third that the
- * broker takes wakes (park.ts). The fourth says that the frame before the stamp names the caller (caller.ts).
+ * broker takes wakes (park.ts). The fourth says that the frame before the stamp names the caller (caller.ts), and
+ * the fifth that the client has neither a key nor a login.
  */
 export const STAMP_BYTES = 24
 
@@ -30,10 +31,16 @@ const RETURNABLE = 0x80
 const PARKABLE = 0x40
 const TAKES_WAKES = 0x20
 const HAS_CALLER = 0x10
+const IS_GUEST = 0x08
+export const isGuest = (stamp: Uint8Array): boolean => (stamp[8]! & IS_GUEST) !== 0
 export const mayHandBack = (stamp: Uint8Array): boolean => (stamp[8]! & RETURNABLE) !== 0
 export const mayPark = (stamp: Uint8Array): boolean => (stamp[8]! & PARKABLE) !== 0
 export const takesWakes = (stamp: Uint8Array): boolean => (stamp[8]! & TAKES_WAKES) !== 0
 export const hasCaller = (stamp: Uint8Array): boolean => (stamp[8]! & HAS_CALLER) !== 0
+
+export function markGuest(stamp: Buffer): void {
+  stamp[8] = stamp[8]! | IS_GUEST
+}
 
 export function markCaller(stamp: Buffer): void {
   stamp[8] = stamp[8]! | HAS_CALLER

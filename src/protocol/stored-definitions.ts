@@ -15,6 +15,8 @@ export const MARKS = {
   hadUsers: `${DEFINITION_PREFIX}mark: had users`,
   /** An operator has deleted the built-in `guest`, or has given it a password. */
   lostGuest: `${DEFINITION_PREFIX}mark: lost guest`,
+  /** An operator has taken a right from the built-in `guest`. */
+  limitedGuest: `${DEFINITION_PREFIX}mark: limited guest`,
   /** Something is stored that a listener's settings do not tell it. So one that would ignore it gets no term (D44). */
   provisioned: `${DEFINITION_PREFIX}mark: provisioned`,
   /** The cluster follows RabbitMQ 3 unless its settings name a version. */
@@ -22,3 +24,6 @@ export const MARKS = {
 } as const
 
 export type Mark = (typeof MARKS)[keyof typeof MARKS]
+
+/** With one of these, a client without a login has no rights. */
+export const CLOSING_MARKS: readonly Mark[] = [MARKS.hadUsers, MARKS.lostGuest, MARKS.limitedGuest]

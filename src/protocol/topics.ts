@@ -6,10 +6,10 @@
 export const TOPIC_BYTES = 256
 
 /**
- * A server adds this frame to a publication that anonymous clients must not get. A proxy that cannot tell them drops
- * it.
+ * A server of a closed cluster adds this frame to each publication, so that its proxy closes first. A proxy that does
+ * not know the frame drops the publication, or passes it only to its own host.
  */
-export const ONLY_LOCAL = Buffer.from('local')
+export const CLOSED_FRAME = Buffer.from('local')
 
 export const REPLICA_PREFIX = 'replica'
 

@@ -15,7 +15,7 @@ import { mergeClient, mergeTrusted, tick } from '../protocol/lamport.ts'
 import { firstClock, lastClock, withLastClock } from '../protocol/msgpack/carried.ts'
 import { encode } from '../protocol/msgpack/codec.ts'
 import { INBOX_PREFIX } from '../protocol/route.ts'
-import { ONLY_LOCAL, REPLICA_PREFIX, ROLL_CALL_PREFIX, TOPIC_BYTES } from '../protocol/topics.ts'
+import { CLOSED_FRAME, REPLICA_PREFIX, ROLL_CALL_PREFIX, TOPIC_BYTES } from '../protocol/topics.ts'
 import { WELCOME_TOPIC, WHICH_CLUSTER_PREFIX } from '../protocol/welcome.ts'
 import { Inboxes } from './inboxes.ts'
 import { Naming } from './naming.ts'
@@ -33,8 +33,8 @@ const NOTHING = { publications: 0, bytes: 0, subscriptions: 0, malformed: 0 }
 export type ForwardOptions = {
   logger: Logger
   toSubscribers(frames: Uint8Array[]): void
-  /** To the subscribers on loopback. Missing if the proxy cannot tell them from others. */
-  toLocal?: ((frames: Uint8Array[]) => void) | undefined
+  /** Called before each publication of a closed cluster. */
+  onClosed?(): void
   toPublishers(frames: Uint8Array[]): void
 }
 
@@ -72,10 +72,13 @@ export class Forward {
     return this.#topics.count
   }
 
-  /** Handles a message from a publisher: `[topic, body]`, perhaps followed by ONLY_LOCAL. */
+  /** Handles a message from a publisher: `[topic, body]`, perhaps followed by CLOSED_FRAME. */
   publication(frames: Buffer[]): void {
-    const toLocal = frames.length === 3 && frames[2]!.equals(ONLY_LOCAL) ? this.#options.toLocal : undefined
-    if (frames.length !== 2 && toLocal === undefined) {
+    if (frames.length === 3 && frames[2]!.equals(CLOSED_FRAME)) {
+      frames.pop()
+      this.#options.onClosed?.()
+    }
+    if (frames.length !== 2) {
       this.#counts.malformed++
       this.#warn('dropped a publication: a topic and a body were expected', { frames: frames.length })
       return
@@ -103,8 +106,7 @@ export class Forward {
       frames[1] = withLastClock(body, 'sent', this.#clock)
       this.#messages?.sent('proxy>client', frames[1], this.#clock)
     }
-    if (toLocal === undefined) this.#options.toSubscribers(frames)
-    else toLocal(frames.slice(0, 2))
+    this.#options.toSubscribers(frames)
   }
 
   /** Merges the clock of a foreign publisher. Its message is forwarded unchanged. */

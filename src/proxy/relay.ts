@@ -1,6 +1,6 @@
 /**
  * A port in front of sockets of ZeroMQ's library, which are then bound on loopback. The library accepts every
- * connection, and tells nothing about it. A relay can refuse one, and can choose a socket for it.
+ * connection, and tells nothing about it. A relay can refuse one.
  */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
@@ -12,7 +12,7 @@ import type { RoleContext } from '../platform/process/role.ts'
 
 const INNER_HOST = '127.0.0.1'
 /** Where the sockets behind the port are bound. */
-export const INNER_URL = `tcp://${INNER_HOST}:*`
+const INNER_URL = `tcp://${INNER_HOST}:*`
 /** As for the library's own sockets. */
 const BACKLOG = 1024
 const TCP = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 1000 }
@@ -60,7 +60,7 @@ export async function bindPort<Bound extends Relay & { moveTo(url: string): stri
     while (relay === undefined && !isClosed)
       try {
         inner ??= bound.moveTo(INNER_URL)
-        relay = await openRelay(context, Number(new URL(bound.endpoint).port), use, () => inner!)
+        relay = await openRelay(context, Number(new URL(bound.endpoint).port), use, inner)
       } catch {
         // The library releases the port and its descriptors in the background.
         await sleep(LISTEN_AGAIN_MS)
@@ -72,7 +72,7 @@ export async function bindPort<Bound extends Relay & { moveTo(url: string): stri
   }
   const hasFew = descriptorLimit() <= FEW_DESCRIPTORS
   const bound: Bound = await bind(hasFew ? { url: INNER_URL, gate } : { url, gate, onAccept })
-  if (hasFew) relay = await openRelay(context, port, use, () => bound.endpoint)
+  if (hasFew) relay = await openRelay(context, port, use, bound.endpoint)
   const close = (): void => {
     isClosed = true
     relay?.close()
@@ -95,18 +95,18 @@ function innerAddressOf(outer: Socket): string {
   return address
 }
 
-/** @param endpointFor chooses the socket for a connection  @throws any error from listening */
-export async function openRelay(
+/** @param innerUrl the endpoint of the socket  @throws any error from listening */
+async function openRelay(
   { config: { bindHost: host }, logger }: RoleContext,
   port: number,
   use: PortUse,
-  endpointFor: (outer: Socket) => string,
+  innerUrl: string,
 ): Promise<Relay> {
   const open = new Set<Socket>()
   /** Resolves when the library has its own descriptor, which it shows by its greeting. */
   const join = async (outer: Socket): Promise<void> => {
     if (outer.destroyed || !mayConnect(use, ROOM_TO_JOIN)) return void outer.destroy()
-    const innerPort = Number(new URL(endpointFor(outer)).port)
+    const innerPort = Number(new URL(innerUrl).port)
     const inner = connect({ ...TCP, host: INNER_HOST, port: innerPort, localAddress: innerAddressOf(outer) })
     const end = (): void => {
       outer.destroy()

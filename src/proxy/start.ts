@@ -36,7 +36,7 @@ export async function startProxy(
   const forward = new Forward({
     logger,
     toSubscribers: (frames) => subscribers.send(frames),
-    toLocal: config.access === 'passwords' ? (frames) => subscribers.sendLocally?.(frames) : undefined,
+    onClosed: () => context.door.close(),
     toPublishers: (frames) => up.send(frames),
   })
   const gate = clusterGate(context, 'publishers')

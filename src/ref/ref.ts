@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto'
 import { type RefEffect, type RefInput, refStep } from '../core/ref/ref.ts'
 import type { Persisted, RefState } from '../core/ref/state.ts'
+import type { Door } from '../platform/base/door.ts'
 import { slackMs } from '../platform/base/own-slack.ts'
 import type { Audit } from '../platform/logger/audit.ts'
 import type { Logger } from '../platform/logger/logger.ts'
@@ -16,6 +17,7 @@ import { quote, type Refusal, refuse } from '../protocol/errors.ts'
 import { fromJson, isJson, toJson } from '../protocol/json.ts'
 import { mergeClient, mergeTrusted, tick } from '../protocol/lamport.ts'
 import { decodeRequest, encode } from '../protocol/msgpack/codec.ts'
+import { NEEDS_LOGIN } from '../protocol/rights.ts'
 import { createPlainServers } from './plain.ts'
 import { needsKey, readRequest } from './requests.ts'
 
@@ -35,6 +37,8 @@ export type RefOptions = {
   audit: Audit
   /** The answer to `keys`: where commands on this machine find the cluster's key. Null if other machines can ask. */
   keysDir: string | null
+  /** Without it, the cluster is open. */
+  door?: Door
   /** Writes the state. Messages that depend on it are sent when this returns, or when its promise resolves. */
   persist(state: Persisted): unknown
   send(frames: Uint8Array[]): void
@@ -73,6 +77,7 @@ export class Ref {
     }
     const { requests, batch } = this.#read(body, hasKey)
     if (!hasKey) requests[0]!.wrong ??= this.#checkGuest(requests[0]!)
+    else if (requests.some(({ data }) => data.closed === true)) this.#options.door?.close()
     const isServer = requests.some(({ service, data }) => SERVERS_ASK.has(service) || data.instance != null)
     for (const request of requests) this.#hear(request)
     const carried = Math.max(...requests.map(({ clock }) => clock))
@@ -135,6 +140,7 @@ export class Ref {
 
   #checkGuest(request: Request): Refusal | null {
     const { service, data } = request
+    if (this.#options.door?.isClosed) return NEEDS_LOGIN
     const { reservations: leases, names, installed } = this.#options.state
     const name = typeof data.user === 'string' ? data.user : ''
     const isMember = leases.get(name)?.hasDisk === true || (names.has(name) && installed.has(names.get(name)!))

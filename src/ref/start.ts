@@ -58,6 +58,7 @@ export async function startRef(context: RoleContext): Promise<string> {
     logger,
     audit,
     keysDir: isLoopback(config.bindHost) ? config.keysDir : null,
+    door: context.door,
     persist(now) {
       if (now.cluster !== NO_CLUSTER) markUsed(keyFile)
       return save(now)

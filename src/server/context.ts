@@ -9,9 +9,11 @@ import type { ThrottledWarn } from '../platform/logger/throttled-warnings.ts'
 import { isMismatch, type Port } from '../platform/net/ports.ts'
 import type { Clock } from '../protocol/lamport.ts'
 import type { Instance } from '../protocol/replica.ts'
+import type { AccountRules } from '../services/accounts/account.ts'
+import type { Schedules } from '../services/queues/schedules/state.ts'
 import type { ClusterTime } from './time.ts'
 
-export type ServerContext = {
+export type ServerContext = AccountRules & {
   readonly name: string
   readonly instance: Instance
   readonly logger: Logger
@@ -25,8 +27,10 @@ export type ServerContext = {
   readonly time: ClusterTime
   readonly jobsInMemory: number
   readonly extraDelayedJobs: number
-  /** Gives undefined until a broker has confirmed the list. It is missing if clients need no keys. */
+  /** Gives undefined until a broker has confirmed the list. */
   readonly keyList?: () => KeyList | undefined
+  /** Whether the owner of a schedule may still send to its channel. Without it, all may. */
+  readonly standingOf?: Schedules['standingOf']
 }
 
 const WRONG_PORT = 'an address leads to the wrong port'

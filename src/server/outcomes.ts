@@ -5,13 +5,12 @@ import { createTokens } from '../platform/keys/tokens.ts'
 import { type Data, extend } from '../protocol/envelope.ts'
 import { refuse } from '../protocol/errors.ts'
 import { scopeOfId, sentId } from '../protocol/id-scope.ts'
+import type { LevelState } from '../protocol/levels.ts'
 import { MESSAGES_LOG } from '../protocol/names.ts'
 import type { Origin } from '../protocol/replica.ts'
-import { isAnonymous, type Rights } from '../protocol/rights.ts'
 import type { Query } from '../protocol/service.ts'
 import { findOnline, isOnlineQuery } from '../services/accounts/online.ts'
 import type { AccountState } from '../services/accounts/state.ts'
-import { isLineShown } from '../services/anonymous-clients.ts'
 import { asMessages, isCourseQuery } from '../services/channels/course-query.ts'
 import type { State } from '../services/index.ts'
 import { PUBLICATIONS } from '../services/publication.ts'
@@ -31,9 +30,8 @@ import { createQueueReplies, type QueueReplies, type QueueRepliesOptions } from 
 import { createVisibleFiles, type VisibleFiles } from './visible-files.ts'
 
 const BUSY = refuse('unavailable', 'too many history queries are waiting; try again', 'overloaded')
-const OVERTAKEN = refuse('unavailable', 'something was erased during this query; try again')
 
-type Question = { query: Query; rights: Rights | null | undefined }
+type Question = { query: Query }
 
 export type Outcomes = {
   /** @param position the last position that the answer to a query may contain */
@@ -93,28 +91,22 @@ export function connectOutcomes(
 export function createOutcomes(
   context: ServerContext,
   publisher: Publisher,
-  state: AccountState,
+  state: AccountState & LevelState,
   kept: Pick<VisibleFiles, 'query' | 'isWithheld'> & Partial<VisibleFiles>,
   queueReplies: QueueReplies | null = null,
 ): Outcomes {
   const logChat = createChat(context.logger)
   const proven = new WeakMap<Query, string>()
-  const checkReader = createReaderCheck(createTokens(context.clusterKey), state, proven)
-  const lookups = createLookups<Question>(async ({ query, rights }, upTo) => {
-    if (isOnlineQuery(query)) return findOnline((page) => lookAs(rights, page, upTo), context.time.now())
-    const page = await lookAs(rights, query, upTo)
+  const checkReader = createReaderCheck(createTokens(context.clusterKey), state, proven, context)
+  const lookups = createLookups<Question>(async ({ query }, upTo) => {
+    if (isOnlineQuery(query)) return findOnline((page) => look(page, upTo), context.time.now())
+    const page = await look(query, upTo)
     checkFloor(query, page.floor)
     return isCourseQuery(query) ? asMessages(page) : page
   })
   const join = joinResends()
-  const lookAs = async (rights: Question['rights'], query: Query, upTo: number): ReturnType<VisibleFiles['query']> => {
-    const erasedAt = kept.erasedAt?.()
+  const look = async (query: Query, upTo: number): ReturnType<VisibleFiles['query']> => {
     const page = await kept.query(query, upTo)
-    if (isAnonymous(rights)) {
-      // An erased channel is no longer declared, but its lines may have been read before.
-      if (kept.erasedAt?.() !== erasedAt) throw new Refused(OVERTAKEN)
-      page.items = page.items.filter((item) => isLineShown(rights, query.log, item))
-    }
     if (query.log !== MESSAGES_LOG) return page
     return { ...page, items: page.items.map((item) => asReadBy(proven.get(query), item, state, kept)) }
   }
@@ -124,7 +116,7 @@ export function createOutcomes(
     if (!('query' in outcome)) return answer(replyTo, outcome)
     const { query, stale } = outcome
     if (!hasRoom(replyTo)) return answerFound(replyTo, null, stale)
-    const question = { query, rights: replyTo.batch.caller?.rights }
+    const question = { query }
     join(replyTo, async () => ({ found: await lookups.ask(question, position), stale })).then(
       ({ found, stale }) =>
         found === null ? answer(replyTo, { refusal: BUSY }) : answerFound(replyTo, found, stale || found.stale),

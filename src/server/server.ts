@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs'
 import { rawAt } from '../core/time/physical.ts'
 import { everySecond } from '../platform/base/every-second.ts'
 import { StartError } from '../platform/base/start-error.ts'
+import { followsGuest } from '../platform/config/access.ts'
 import { readCompose } from '../platform/config/compose.ts'
 import type { Config } from '../platform/config/config.ts'
 import { createTokens } from '../platform/keys/tokens.ts'
@@ -25,8 +26,8 @@ import type { DirectServer } from '../protocol/direct-link.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { createClock, merge } from '../protocol/lamport.ts'
 import type { Endpoint, Instance } from '../protocol/replica.ts'
+import { userOfCaller } from '../protocol/rights.ts'
 import type { Application } from '../protocol/service.ts'
-import { anonymousRights } from '../services/anonymous-clients.ts'
 import { createApplication, withInternal } from '../services/index.ts'
 import { createDamageTracker, isOnlyCopy } from '../store/directory/damage-tracker.ts'
 import { applyDataMode } from '../store/directory/data-mode.ts'
@@ -36,8 +37,10 @@ import { hasCheckpoint } from '../store/directory/layout.ts'
 import type { StoreOptions } from '../store/directory/store.ts'
 import type { Remnant } from '../store/files/remnant.ts'
 import { createAuthoriser } from './accounts/authorise.ts'
-import { isHiddenFromAnonymous } from './accounts/privacy.ts'
+import { watchGuest } from './accounts/closing.ts'
+import { createHashing } from './accounts/hashing.ts'
 import { checkSelfErasure } from './accounts/self-erasure.ts'
+import { createLogins } from './accounts/users/logins.ts'
 import { startBuiltinEngine } from './builtin/start.ts'
 import { capSourceOf, SERVER_CAPS } from './caps.ts'
 import { createIntake, type OwnBroker } from './clients/intake.ts'
@@ -56,6 +59,7 @@ import { createInspection } from './peers/inspection.ts'
 import { createPeers } from './peers/peers.ts'
 import { answerTool, type Tools } from './peers/tools.ts'
 import { checkBeginning } from './queues/beginning.ts'
+import { judgeOwners } from './queues/schedules/owners.ts'
 import { connectRef } from './ref/link.ts'
 import { createMending, createRepairSource, readServers, type Server } from './ref/mending.ts'
 import { findRankedDirectory } from './ref/rank.ts'
@@ -75,8 +79,11 @@ const engineAdvice = ({ logAddress }: Config): string =>
 export type RunningServer = { app: Application; engine: Engine; direct: DirectServer }
 
 export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Promise<RunningServer> {
-  const { config, logger, clusterKey, onStop, setHealth, fatal } = role
+  const { config, logger, door, onStop, setHealth, fatal } = role
   fitHeapGrowth()
+  const hashing = createHashing()
+  const logins = createLogins(role, () => engine, hashing)
+  const judgeKeys = judgeOwners(() => shared?.list)
   // Schedules stop with the rights of their keys. This host's folder is also one more copy of the list.
   let shared: SharedKeys | undefined
   shareKeys(role, 'server').then(
@@ -116,7 +123,14 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
     time,
     jobsInMemory: config.jobsInMemory,
     extraDelayedJobs: config.extraDelayedJobs,
-    ...(config.access === 'keys' && { keyList: () => shared?.list }),
+    usesKeys: config.access === 'keys',
+    holdsRules: config.holdRules,
+    keyList: () => shared?.list,
+    standingOf(owner, channel) {
+      const user = userOfCaller(owner.name)
+      if (user !== null) return logins.standingOf(user, channel)
+      return door.isClosed ? judgeKeys(owner, channel) : 'allowed'
+    },
   }
 
   // Messages may arrive before the engine runs. Until then, they are ignored.
@@ -125,10 +139,14 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   let storage: ServerStorage | null = null
   let noteHosts: (() => void) | null = null
 
+  const mayBeClosed = followsGuest(config) && !door.isClosed && config.amqpDefinitions !== null
+  if (mayBeClosed && (await logins.load()).areInSettings) door.close()
+
   // ref decides this server's rank, and with it the directory.
   const ref = connectRef(context, {
     config,
     fatal,
+    door,
     engineAdvice: engineAdvice(config),
     roster: () => engine?.roster(),
     onAnswer(data) {
@@ -164,9 +182,13 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   const advertised = (endpoint: string): string => `tcp://${config.advertiseHost}:${endpoint.split(':').at(-1)}`
   // Under Compose, a name stands for all containers of a service, which come and go.
   const isComposed = readCompose() !== null
-  const isOnlyLocal = (topic: string): boolean =>
-    config.access === 'passwords' && isHiddenFromAnonymous(engine?.state() ?? null, topic)
-  const publisher = createPublisher(context, isComposed ? [] : config.proxyInUrls, config, isOnlyLocal, ref.atOwnRef)
+  const noteGuest = watchGuest(door, directory, warn)
+  const isClosed = (): boolean => {
+    noteGuest(engine?.state() ?? null)
+    return door.isClosed
+  }
+  const mustClose = (): boolean => followsGuest(config) && isClosed()
+  const publisher = createPublisher(context, isComposed ? [] : config.proxyInUrls, config, mustClose, ref.atOwnRef)
   if (isComposed) onStop(followInstances(config.proxyInUrls, publisher.use))
   let tools: Tools = mending.tools
   measure(() => serverReadings(tools, app.logs))
@@ -193,7 +215,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
       rank,
       publisher,
       isOnlyRoute: config.replicaRoute === 'proxy',
-      credentials: config.access === 'keys' ? clusterKey.clientCredentials : undefined,
+      credentials: role.clientKey,
       follow(onUrls) {
         if (isComposed) return followInstances(config.proxyOutUrls, onUrls)
         onUrls(config.proxyOutUrls)
@@ -212,9 +234,10 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
   const intake = createIntake(context, {
     urls: isComposed ? [] : config.brokerBackUrls,
     own: ownBroker,
-    anonymousRights: anonymousRights(() => engine?.state() ?? null),
+    door,
+    isClosed,
     app,
-    onRequests: (requests) => authorise?.(requests),
+    onRequests: (requests) => logins.admit(requests, (admitted) => authorise?.(admitted)),
     onExchange: (count) => engine?.onExchange?.(count),
     beforeReply: () => engine?.beforeReply?.(),
   })
@@ -252,6 +275,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
     intake,
     keepClockIn,
     wakeStorage() {
+      noteGuest(engine?.state() ?? null)
       space.stepDone()
       storage?.wake()
     },
@@ -262,13 +286,20 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
     throw error
   })
   engine = running
+  noteGuest(running.state())
   running.onDisk(disks.verdict().state)
   // The reserve depends on the state, which is known only now.
   void space.look()
-  authorise = createAuthoriser(context, app, running, [
-    checkSelfErasure(createTokens(context.clusterKey), running, config.logAddress?.kind === 'amqp'),
-    checkBeginning(running),
-  ])
+  authorise = createAuthoriser(
+    context,
+    app,
+    running,
+    [
+      checkSelfErasure(createTokens(context.clusterKey), running, config.logAddress?.kind === 'amqp'),
+      checkBeginning(running),
+    ],
+    hashing,
+  )
   tools = running
   const registry = new RegistryFile({ directory, state: () => running.state(), isFull: () => space.isFull, warn })
   const stopTicking = everySecond(() => void registry.tick())

@@ -12,7 +12,6 @@ import type { Application, Host, Service, Watch, WriteService } from '../protoco
 import { levelEntry } from '../protocol/writes.ts'
 import { FIRST_SERVICES } from '../upgrade/first-services.ts'
 import { OLDEST_LEVEL } from '../upgrade/levels.ts'
-import { withAnonymousCheck } from './anonymous-clients.ts'
 import { unlessClosed } from './closed.ts'
 import { channelFactsOf } from './ends.ts'
 import { guard } from './guard.ts'
@@ -75,15 +74,14 @@ export function assembleApplication<State extends StateWithPlugins>(
   const enabled: readonly Service<State>[] = hasStorage
     ? [...besideStorage.map(unlessClosed), ...STORAGE.services]
     : besideStorage.map(withoutPolicies)
-  // Refuse each service below its feature level, and keep anonymous clients away from the channels of AMQP queues.
-  const builtIn: Service<State>[] = [...enabled.map(fromItsLevel).map(withAnonymousCheck), raiseLevel]
+  // Refuse each service below its feature level.
+  const builtIn: Service<State>[] = [...enabled.map(fromItsLevel), raiseLevel]
   const allServices = [...builtIn, ...pluginServices]
 
   // Of two services with one name the later wins, so a plug-in replaces a built-in service.
   const services = new Map(allServices.map((service): [string, Service<State>] => [service.name, service]))
   for (const [alias, service] of Object.entries(aliases)) services.set(alias, services.get(service.name)!)
-  for (const service of replaceable)
-    if (!services.has(service.name)) services.set(service.name, withAnonymousCheck(service))
+  for (const service of replaceable) if (!services.has(service.name)) services.set(service.name, service)
   const internal = builtIn.filter(({ name }) => isInternal(name))
   for (const { name } of internal) services.delete(name)
 

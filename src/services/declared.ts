@@ -1,9 +1,9 @@
 /**
- * Tracks which channels are *declared*, which means that they store the messages of an AMQP queue (invariant A11 in
- * server/accounts/README.md). With ACCESS=passwords, anonymous clients may use every name except the declared ones.
+ * Tracks which channels are *declared*, which means that they store the messages of an AMQP queue, for which RabbitMQ's
+ * permissions hold, and whose name a scrape without a token does not get.
  * Nearly all declared channels are recognised by their retention policy, which the AMQP listener has set. The set
  * `policies.declared` has the others: those that a native program had first, and those whose policy an operator has
- * replaced. An anonymous client comes from beyond loopback without a login, and stored fields call it `outsider`.
+ * replaced. Stored events may have the mark `outsider`, which release 0.5.0 gave to those of *anonymous clients*.
  */
 
 import type { Data } from '../protocol/envelope.ts'
@@ -69,7 +69,7 @@ export function forgetDeclared({ storage: { policies } }: StorageState, channel:
 
 /**
  * Whether an anonymous client's event names something that became declared after its request was checked. Such an event
- * must have no effect (A12).
+ * must have no effect.
  */
 export const namesNewlyDeclared = ({ outsider, queue, channel, dead_to }: Data, state: QueueState): boolean =>
   outsider === true && [queue, channel, dead_to].some((name) => typeof name === 'string' && isDeclared(state, name))

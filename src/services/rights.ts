@@ -1,7 +1,6 @@
 /**
- * Decides whether a caller may make a request, before the server passes it on. A caller has all rights, has an access
- * key with limited rights, or is an anonymous client under ACCESS=passwords. An anonymous client comes from beyond
- * loopback without a login, and may use nearly everything except AMQP's queues. A service's function `needs` says which
+ * Decides whether a caller may make a request, before the server passes it on. A caller has all rights, or is a
+ * key or a user with limited rights. A service's function `needs` says which
  * rights (send, work, read, manage) a request requires for which names. This file compares those with the caller's
  * rights, and refuses a limited key if the service has no such function.
  */
@@ -9,20 +8,14 @@
 import type { Data } from '../protocol/envelope.ts'
 import { type Refusal, refuse } from '../protocol/errors.ts'
 import { isOfPlugin } from '../protocol/plugin.ts'
-import {
-  type Caller,
-  isAnonymous,
-  type Needs,
-  noRight,
-  RIGHTS,
-  type Rights,
-  refuseLacking,
-} from '../protocol/rights.ts'
+import { type Caller, isOfUser, type Needs, noRight, RIGHTS, refuseLacking, userOfCaller } from '../protocol/rights.ts'
 import { type Application, checkRequest, firstLine } from '../protocol/service.ts'
-import { checkAnonymous, isOpenToAnonymous, NEEDS_LOGIN } from './anonymous-clients.ts'
 import type { State } from './index.ts'
 import { isPlain, spellingOf } from './look-alikes.ts'
 import { findServed } from './served/state.ts'
+
+/** As in RabbitMQ, a user who may read a queue may also remove its messages. */
+const READERS_MAY: readonly string[] = ['queue.purge', 'queue.retry', 'queue.drop']
 
 /** A request as it was sent (`data`), and as its schema has read it (`checked`). */
 export type Asked = { service: string; data: Data; checked?: Data | undefined; asSent?: Data | undefined }
@@ -38,19 +31,24 @@ export function checkRights(app: Application, caller: Caller, asked: Asked, stat
   const { service: name, data } = asked
   // Null stands for all rights.
   if (caller.rights === null) return null
-  if (isAnonymous(caller.rights)) return checkWithoutLogin(app, caller.rights, asked, state)
   const service = app.services.get(name)
   // The name may be that of an RPC service which a user's worker offers. Calling it needs the right `send`, as at the
   // broker. Any other name is refused later, as unknown.
   if (service === undefined)
     return findServed(state, name) === undefined ? null : refuseLacking(caller, { send: [name] })
-  const notForLimited = (): Refusal =>
-    noRight(`key ${caller.key} is limited, and this request to ${name} needs all rights`)
+  const notForLimited = (): Refusal => {
+    const user = userOfCaller(caller.key)
+    if (user === null) return noRight(`key ${caller.key} is limited, and this request to ${name} needs all rights`)
+    return noRight(`the permissions of user ${JSON.stringify(user)} do not cover this request to ${name}`)
+  }
+  // A `term` says that a request comes from the active AMQP listener.
+  if (isOfUser(caller.rights) && data.term != null) return notForLimited()
   if (service.needs === undefined) return notForLimited()
   const checked = checkRequest(service.schema, data)
   if ('refusal' in checked) return checked.refusal
   try {
-    const needs = service.needs(checked.request, state, caller.rights)
+    const asKey = service.needs(checked.request, state, caller.rights)
+    const needs = isOfUser(caller.rights) && READERS_MAY.includes(name) ? asKey && { read: asKey.manage! } : asKey
     // `implied` returns the names that `needs` took from the state, such as the channel of an existing queue.
     if ('log' in service && service.implied !== undefined) {
       Object.assign(data, service.implied(checked.request, state, caller.rights))
@@ -60,17 +58,6 @@ export function checkRights(app: Application, caller: Caller, asked: Asked, stat
   } catch (error) {
     return refuse('internal', `service ${name} failed: ${firstLine(error)}`)
   }
-}
-
-/** Checks an anonymous client's request. It needs no names from the state, because it is checked again when it runs. */
-function checkWithoutLogin(app: Application, rights: Rights, asked: Asked, state: State): Refusal | null {
-  const service = app.services.get(asked.service)
-  if (service === undefined || isOpenToAnonymous(service)) return null
-  if (service.needs === undefined) return NEEDS_LOGIN
-  const checked = checkRequest(service.schema, asked.data)
-  if ('refusal' in checked) return checked.refusal
-  asked.checked = checked.request
-  return checkAnonymous(service, checked.request, state, rights)
 }
 
 /**

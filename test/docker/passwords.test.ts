@@ -6,18 +6,19 @@ import { connect } from '../../src/client/client.ts'
 import { createProject } from './project.ts'
 
 const USER = { RABBITMQ_DEFAULT_USER: 'app', RABBITMQ_DEFAULT_PASS: 'secret' }
-const { env, compose } = await createProject('passwords', { BOTS: '0', REPLICAS: '1', ...USER })
+const { env, compose } = await createProject('passwords', { BOTS: '1', REPLICAS: '1', ...USER })
 
-test("a defined user's queue is closed to the host, and the data to the broker's user", async (t) => {
+test("with a defined user, the host needs a login, and the data is closed to the broker's user", async (t) => {
   await compose('build', 'ref')
-  await compose('up', '--detach', '--wait', 'server', 'listener')
+  await compose('up', '--detach', '--wait', 'server', 'listener', 'client_auto')
   const connection = await amqplib.connect(`amqp://app:secret@127.0.0.1:${env.AMQP_HOST_PORT}`)
   await (await connection.createChannel()).assertQueue('bills')
   await connection.close()
-  const client = connect({ broker: `tcp://127.0.0.1:${env.BROKER_HOST_PORT}` })
-  t.after(() => client.close())
-  await client.call('queue.set', { queue: 'native' })
-  await assert.rejects(client.call('history', { channel: 'bills' }), { reason: 'no_right' })
+  const broker = `tcp://127.0.0.1:${env.BROKER_HOST_PORT}`
+  const [guest, app] = [connect({ broker }), connect({ broker, user: 'app', password: 'secret' })]
+  t.after(() => Promise.all([guest.close(), app.close()]))
+  await assert.rejects(guest.call('queue.set', { queue: 'native' }), { reason: 'no_right' })
+  await app.call('history', { channel: 'bills' })
   assert.match(await compose('exec', '-T', 'ref', 'compasso', 'queues'), /bills/)
   await assert.rejects(compose('exec', '-T', '--user', '1000', 'broker', 'ls', '/root/host'), /Permission denied/)
 })

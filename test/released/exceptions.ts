@@ -83,12 +83,8 @@ export const EXCEPTIONS: readonly Exception[] = [
   // The subscription of a removed key ends with an error, instead of falling silent.
   { file: 'e2e/security/keys', test: /^a removed key loses/, message: /key_refused/, step: 'subscriptions' },
   { file: 'e2e/clients/many-topics', test: /^100,000 topics/, message: null, step: 'subscriptions' },
-  {
-    file: 'e2e/security/passwords',
-    test: /^an older release's folder stays open/,
-    message: null,
-    step: 'passwords-of-older-clusters',
-  },
+  { file: 'e2e/security/passwords', isWhole: true, step: 'one-login-for-every-port' },
+  { file: 'docker/passwords', isWhole: true, step: 'one-login-for-every-port' },
   {
     file: PYTHON,
     cases: { 'test_values.py': ['Errors.test_a_stored_error_names_its_class_and_its_causes'] },

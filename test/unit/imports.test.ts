@@ -103,8 +103,9 @@ test('no file imports from a higher or a sibling layer', () => {
       const target = unitOf(join(dirname(file), name))
       // Types cost nothing at run time, so the library may use those of the services.
       if (unit === 'client' && target === 'services') return typesOf(file).includes(name)
-      // The listener's users log in to the console, and both must read their permissions alike.
-      if (isBelow(file, 'src/console/users') && target === 'amqp') return true
+      // The listener's users log in to the console and the broker, and all must read their permissions alike.
+      if ((isBelow(file, 'src/console/users') || isBelow(file, 'src/server/accounts/users')) && target === 'amqp')
+        return true
       // These run whole processes, whose timers and sockets `sim/virtual` replaces.
       if (isBelow(file, 'sim/amqp') || isBelow(file, 'sim/virtual') || isBelow(file, 'sim/year')) return true
       // These work on real folders.

@@ -23,6 +23,7 @@ Endpoints = str | Sequence[str]
 
 # A `close` without a limit interrupts the running handlers after this time.
 PATIENCE_SECONDS = 5
+LOGIN_BYTES = 255
 ENDPOINT = re.compile(r"tcp://[A-Za-z0-9\[:][\w.:%;*\[\]-]*:\d+|ipc://.+", re.ASCII)
 CURVE = {"serverkey": zmq.CURVE_SERVERKEY, "publickey": zmq.CURVE_PUBLICKEY, "secretkey": zmq.CURVE_SECRETKEY}
 
@@ -34,14 +35,20 @@ class BaseClient:
         *,
         proxy: Endpoints | None = None,
         key: str | os.PathLike[str] | None = None,
+        user: str | None = None,
+        password: str | None = None,
     ) -> None:
-        self._curve, brokers, proxies = ({}, [], []) if key is None else _read_key(key)
+        self._credentials, brokers, proxies = ({}, [], []) if key is None else _read_key(key)
+        if user is not None or password is not None:
+            if key is not None:
+                raise ValueError("a client takes either a key, or a user and a password")
+            self._credentials = _login(user, password)
         brokers = _endpoints(broker) or brokers
         self._proxies = _endpoints(proxy) or proxies
         if not brokers:
             raise ValueError('a client needs a broker, as in Client("tcp://127.0.0.1:5555"), or a key')
         self._processes: dict[Process, tuple[Brokers, list[Running]]] = {
-            this_process(): (Brokers(Wire(self._curve, 0), brokers), [])
+            this_process(): (Brokers(Wire(self._credentials, 0), brokers), [])
         }
 
     def _own(self) -> tuple[Brokers, list[Running]]:
@@ -49,7 +56,7 @@ class BaseClient:
         if (own := self._processes.get(this_process())) is not None:
             return own
         parent, _ = list(self._processes.values())[-1]
-        brokers = Brokers(Wire(self._curve, parent.wire.clock), parent.endpoints)
+        brokers = Brokers(Wire(self._credentials, parent.wire.clock), parent.endpoints)
         brokers.is_closed = parent.is_closed
         return self._processes.setdefault(this_process(), (brokers, []))
 
@@ -82,7 +89,7 @@ class BaseClient:
         # The proxy does not carry the texts for a user with a password, so they come from the history.
         if from_ is None and (not live or (user is not None and token is not None)):
             from_ = "last"
-        if from_ is None and not self._proxies:
+        if from_ is None and not self._proxies and not self._brokers.wire.has_login:
             raise ValueError("a live subscription needs a client with a proxy")
         of = {"channel": channel} if user is None else {"user": user, "token": token}
         return kind(self._brokers, self._proxies, of, from_)
@@ -142,6 +149,15 @@ def _endpoints(given: Endpoints | None) -> list[str]:
         if not ENDPOINT.fullmatch(endpoint):
             raise ValueError(f"{endpoint!r} is not an endpoint such as tcp://127.0.0.1:5555")
     return endpoints
+
+
+def _login(user: str | None, password: str | None) -> dict[int, bytes]:
+    """Returns the sockets' options."""
+    given = {int(zmq.PLAIN_USERNAME): user, int(zmq.PLAIN_PASSWORD): password}
+    options = {option: value.encode() if isinstance(value, str) else b"" for option, value in given.items()}
+    if not all(0 < len(value) <= LOGIN_BYTES for value in options.values()):
+        raise ValueError(f"a login needs a user and a password, each a text of 1 to {LOGIN_BYTES} bytes")
+    return options
 
 
 def _read_key(path: str | os.PathLike[str]) -> tuple[dict[int, bytes], list[str], list[str]]:

@@ -24,6 +24,7 @@ EVENTS = (
     zmq.EVENT_CONNECTED
     | zmq.EVENT_HANDSHAKE_SUCCEEDED
     | zmq.EVENT_HANDSHAKE_FAILED_AUTH
+    | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL
     | zmq.EVENT_DISCONNECTED
     | zmq.EVENT_CLOSED
 )
@@ -122,13 +123,21 @@ class Connection:
                 self.has_opened = True
                 self._timer.cancel()
             elif event == zmq.EVENT_HANDSHAKE_FAILED_AUTH:
-                self._end(CallError("key_refused", f"{self.broker} has refused the key; the cluster's log says why"))
+                self._refuse()
+            elif event == zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL:
+                # libzmq cannot read the refusal of a login.
+                if self._wire.has_login:
+                    self._refuse()
             elif event == zmq.EVENT_CLOSED:
                 self._lose(f"nothing listens at {self.broker}")
             else:
                 self._read_replies()
                 hint = "" if self.has_opened else "; does it need a key?"
                 self._lose(f"{self.broker} has closed the connection{hint}")
+
+    def _refuse(self) -> None:
+        what = "name and password" if self._wire.has_login else "key"
+        self._end(CallError("key_refused", f"{self.broker} has refused the {what}; the cluster's log says why"))
 
     def _lose(self, why: str) -> None:
         self._end(CallError("timeout", why, True))

@@ -80,7 +80,8 @@ class BaseSubscription:
         if len(name.encode()) > TOPIC_BYTES:
             raise CallError("bad_request", f"a topic has at most {TOPIC_BYTES} bytes")
         self._topics = {topic.encode() for topic in (yield from topics_of(self._brokers, kind, name))}
-        if self._wire.has_key and (yield from _is_limited(self._brokers)):
+        # A proxy knows no users, and cannot check the rights of a key.
+        if self._wire.has_login or (self._wire.has_key and (yield from _is_limited(self._brokers))):
             self._poll_seconds = LIMITED_POLL_SECONDS
             proxies, start = [], "last" if start is None else start
         try:

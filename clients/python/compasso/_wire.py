@@ -1,4 +1,4 @@
-"""Envelopes, the Lamport clock, and sockets with the client's key."""
+"""Envelopes, the Lamport clock, and sockets with the client's key or login."""
 
 import errno
 import threading
@@ -48,17 +48,18 @@ def no_socket(error: zmq.ZMQError) -> CallError:
 class Wire:
     """What the sockets of a client in one process share: the loop, the key and the Lamport clock."""
 
-    def __init__(self, curve: dict[int, bytes], clock: int) -> None:
+    def __init__(self, credentials: dict[int, bytes], clock: int) -> None:
         self.loop = current_loop()
         self.clock = clock
-        self.has_key = bool(curve)
-        self._curve = curve
+        self.has_login = zmq.PLAIN_USERNAME in credentials
+        self.has_key = zmq.CURVE_SECRETKEY in credentials
+        self._credentials = credentials
         self._lock = threading.Lock()
 
     def socket(self, kind: int) -> "zmq.Socket[bytes]":
         socket = self.loop.context.socket(kind)
         socket.linger = 0
-        for option, value in self._curve.items():
+        for option, value in self._credentials.items():
             socket.set(option, value)
         return socket
 

@@ -39,8 +39,6 @@ export type TermOptions = {
   hashSeals?: HashSeals
   /** The version of RabbitMQ that the settings name. */
   version?: string | undefined
-  /** Whether ACCESS is `passwords`. */
-  hasAnonymousClients?: boolean
   isOfNode?: boolean
   /** The default time limit for acks; 0 is none. */
   consumerTimeoutMs?: number
@@ -73,7 +71,7 @@ export class Common {
     this.version = options.version ?? DEFAULT_VERSION
     this.bodies = new LargeBodies(term, this.memory, this.buffers)
     this.saved = new SavedRoutes(term)
-    this.replicated = new ReplicatedQueues(term, this.saved, options.warn, options.hasAnonymousClients)
+    this.replicated = new ReplicatedQueues(term, this.saved, options.warn)
   }
 
   /** Those of new quorum queues. */

@@ -391,7 +391,7 @@ export class Connection implements Link, Holder {
     this.#beat()
     const closeOn = (signal: AbortSignal | undefined, why: string): void =>
       void this.ended.then(onAbort(signal, () => void this.close(new Refusal('CONNECTION_FORCED', why))))
-    closeOn(this.login.revoked, 'the key was changed or removed')
+    closeOn(this.login.revoked, this.login.owner ? 'the key was changed or removed' : 'the cluster has got users')
     closeOn(this.login.defined?.deleted, `user '${this.login.user}' is deleted`)
     closeOn(this.vhost.deleted, `vhost '${this.vhost.name}' is deleted`)
     closeOn(this.#narrowed, `permissions of user '${this.login.user}' in vhost '${this.vhost.name}' were changed`)

@@ -2,14 +2,15 @@
 
 import type { AddressInfo, Server, Socket } from 'node:net'
 import { type Client, connect } from '../../client/client.ts'
+import { withCredentials } from '../../client/credentials.ts'
 import { PAYLOAD_READER } from '../../client/payload-reader.ts'
 import { SHARED_CLOCK } from '../../client/shared-clock.ts'
 import { createLogouts } from '../../http/rpc/logouts.ts'
 import { createMethods } from '../../http/rpc/methods.ts'
 import { hasStoredUsers } from '../../platform/config/access.ts'
-import type { Credentials } from '../../platform/keys/pair.ts'
 import { createThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { ownClock } from '../../platform/net/ask.ts'
+import type { ClientCredentials } from '../../platform/net/credentials.ts'
 import { shareKeys } from '../../platform/net/share-keys.ts'
 import { IN_USE_BY_RABBITMQ, isLoopback, listenerVariableOf } from '../../platform/process/open-ports.ts'
 import { loadServices } from '../../platform/process/plugins.ts'
@@ -59,7 +60,7 @@ export type Neighbours = {
 
 export async function startListener(context: RoleContext, neighbours: Neighbours = {}): Promise<Listener> {
   const { ownServer, onBound, members } = neighbours
-  const { config, logger, clientKey, clusterKey, audit, onStop, setClock, fatal } = context
+  const { config, logger, clientKey, clusterKey, door, audit, onStop, setClock, fatal } = context
   const { bindHost: host, listenerTls, managementPort, httpPort: consolePort } = config
   const wanted = config.amqpPort ?? fatal('AMQP_PORT must be set, for example to 5672')
   const lacksTls = config.access === 'keys' && !isLoopback(host) && listenerTls === undefined
@@ -69,6 +70,7 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
     )
   const definitions = loadDefinitions(context)
   const { vhosts: defined, digest, version } = definitions
+  if (definitions.users.size > 0) door.close()
   if (lacksTls && definitions.users.size === 0 && !hasStoredUsers(config.dataDir))
     fatal('AMQP_WITHOUT_TLS=1 admits only defined users; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS')
   const unprotected = isUnprotected(config, definitions.users) || undefined
@@ -77,10 +79,11 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
   const open = listenerTls ? createTls(listenerTls, warn) : (socket: Socket) => socket
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const options = { broker: config.brokerUrls, log: logger, [SHARED_CLOCK]: ownClock }
-  const forQueues = { ...options, key: clientKey, [PAYLOAD_READER]: readJobPayload }
+  const forQueues = { ...options, ...withCredentials(clientKey), [PAYLOAD_READER]: readJobPayload }
   const client = connect(forQueues)
   // The calls of users have clients of their own, because JSON-RPC passes payloads on as they are.
-  const connectWith = (key: Credentials | undefined): Client => connect({ ...options, key, exactPayloads: true })
+  const connectWith = (key: ClientCredentials | undefined): Client =>
+    connect({ ...options, ...withCredentials(key), exactPayloads: true })
   const forUsers = connectWith(clientKey)
   setClock(() => client.clock)
   const brokers = throughBrokers(client.call)
@@ -99,6 +102,7 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
     audit,
     users,
     access: config.access,
+    door,
     admitsOnlyDefined: lacksTls,
     refusesGuest: config.amqpDefaults.conf?.refusesGuest,
     keys: keys ? { list: keys.list, clusterKey, connectWith } : null,
@@ -152,12 +156,11 @@ export async function startListener(context: RoleContext, neighbours: Neighbours
     settings,
     hashSeals,
     version,
-    hasAnonymousClients: config.access === 'passwords',
     consumerTimeoutMs: config.consumerTimeoutMs,
     conf: config.amqpDefaults.conf,
     open,
     admit,
-    ...(keys && { owners: new Owners(keys) }),
+    ...(keys && { owners: new Owners(keys, door) }),
     answers: createAnswers(forUsers, createMethods(app.services), clusterKey.secretFor('amqp ids'), warn),
     warn,
     audit,

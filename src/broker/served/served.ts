@@ -145,6 +145,11 @@ export class Served {
     then?.(reply, now)
   }
 
+  /** Sends a request to the servers with the rights of a key. */
+  askAs(publicKey: Buffer, body: Buffer, now: number): Promise<Buffer> {
+    return new Promise((resolve) => this.#ask({ publicKey }, [], body, now, resolve))
+  }
+
   closed(connection: Connection, now: number): void {
     this.#timestamp = this.#host.timestamp(now)
     for (const [name, pool] of this.#pools) {
@@ -299,7 +304,7 @@ export class Served {
   }
 
   #ask(
-    { publicKey }: Connection,
+    { publicKey }: Pick<Connection, 'publicKey'>,
     more: Buffer[],
     body: Buffer,
     now: number,

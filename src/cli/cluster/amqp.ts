@@ -1,14 +1,13 @@
 /** Asks the active AMQP listener for a command. */
 import { hostname } from 'node:os'
 import { commandName } from '../../platform/base/installation.ts'
-import { checksLogins } from '../../platform/config/access.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { monitoringToken } from '../../platform/keys/tokens.ts'
 import { acceptChoices, closeAmqp, ListenerError, readAmqp, WHY_ABSENT } from '../../platform/net/ask-listener.ts'
 import type { AmqpClient, AmqpOpenChoices, AmqpReport, AmqpScope } from '../../protocol/console/amqp.ts'
 import { quote } from '../../protocol/errors.ts'
 import { EXIT, Failure, misuse } from '../failure.ts'
-import { findClusterKey } from './keys.ts'
+import { findClusterKey, findClusterKeyIfAny } from './keys.ts'
 import { readListenerHealth } from './listeners.ts'
 
 async function findUrls(config: Config): Promise<string[]> {
@@ -21,14 +20,14 @@ async function findUrls(config: Config): Promise<string[]> {
 
 function asFailure(error: unknown): never {
   if (!(error instanceof ListenerError)) throw error
-  if (error.status === 401)
-    throw new Failure("the listener asks for its cluster's key — set ACCESS=keys, and the cluster's DATA_DIR")
+  if (error.status === 401) throw new Failure("the listener asks for its cluster's key — set the cluster's DATA_DIR")
   throw new Failure(error.message, error.status === 503 ? EXIT.unreachable : EXIT.failed)
 }
 
 export async function readReport(config: Config, query: Record<string, string>): Promise<AmqpReport> {
   const urls = await findUrls(config)
-  const token = checksLogins(config) ? monitoringToken(await findClusterKey(config)) : undefined
+  const key = await (config.access === 'keys' ? findClusterKey : findClusterKeyIfAny)(config)
+  const token = key && monitoringToken(key)
   const report = await readAmqp(urls, query, token).catch(asFailure)
   if (report.state === 'active') return report
   throw new Failure(WHY_ABSENT[report.state], EXIT.unreachable)

@@ -1,21 +1,57 @@
 /** Finds the key with which a command connects. */
 
-import { needsOwnKey } from '../../platform/config/access.ts'
+import { Door } from '../../platform/base/door.ts'
+import { StartError } from '../../platform/base/start-error.ts'
 import { readCompose } from '../../platform/config/compose.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { readKeyFile } from '../../platform/keys/key-file.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { AskError, ask } from '../../platform/net/ask.ts'
+import { type ClientCredentials, fitsLogin, LOGIN_BYTES, type SpareKey } from '../../platform/net/credentials.ts'
 import type { Whereabouts } from '../../protocol/status.ts'
 import { isLocal, probe } from './probe.ts'
 
-/** For the broker, and with ACCESS=keys for the proxy. Undefined if none is needed. */
-export function clientCredentials(config: Config): Credentials | undefined {
-  const { keyFile, keysDir } = config
+/** For the broker and the proxy. */
+export function clientCredentials(config: Config): ClientCredentials {
+  const { keyFile, keysDir, login, access, refUrl } = config
   if (keyFile !== null) return readKeyFile(keyFile).credentials
-  return needsOwnKey(config) ? readClusterKey(keysDir).clientCredentials : undefined
+  if (login !== null && !Object.values(login).every(fitsLogin))
+    throw new StartError(`set both COMPASSO_USER and COMPASSO_PASSWORD, each to at most ${LOGIN_BYTES} bytes`)
+  if (login !== null) return login
+  if (access === 'keys') return readClusterKey(keysDir).clientCredentials
+  const cluster = `${refUrl} ${keysDir}`
+  if (!spareKeys.has(cluster)) spareKeys.set(cluster, createSpareKey(config))
+  return spareKeys.get(cluster)!
 }
+
+/** All connections of a command share what one of them has learned. */
+const spareKeys = new Map<string, SpareKey>()
+
+/** A command that cannot read the cluster's key goes on as a guest, and the cluster tells it what it needs. */
+function createSpareKey(config: Config): SpareKey {
+  const door = new Door('open')
+  const key: Omit<SpareKey, 'credentials'> & { credentials: Credentials | undefined } = {
+    door,
+    credentials: undefined,
+    async take() {
+      key.credentials ??= (await findClusterKeyIfAny(config))?.clientCredentials
+      door.close()
+    },
+  }
+  // The entry point of a container has read the key already.
+  if (config.startsClosed) {
+    key.credentials = readClusterKey(config.keysDir).clientCredentials
+    door.close()
+  }
+  return key
+}
+
+/** Undefined if this user cannot read it. */
+export const findClusterKeyIfAny = (config: Config): Promise<ClusterKey | undefined> =>
+  findClusterKey(config).catch((error: unknown) =>
+    error instanceof StartError || error instanceof AskError ? undefined : Promise.reject(error),
+  )
 
 /**
  * The key of the cluster that the commands talk to. A ref on this machine says where its key is, and so do the servers.

@@ -11,7 +11,9 @@ const LIMIT_MS = 1500
 /** Leaves out the brokers and proxies that name another cluster. @throws {Failure} if no broker remains */
 export async function withoutForeignAddresses(config: Config): Promise<Config> {
   if (!isFounded(ownCluster())) return config
-  const [brokers, proxyOutUrls] = await Promise.all([askBrokers(config), ownProxies(config)])
+  // The brokers say whether the proxies need the key.
+  const brokers = await askBrokers(config)
+  const proxyOutUrls = await ownProxies(config)
   const brokerUrls = config.brokerUrls.filter((_, index) => !areDifferentClusters(ownCluster(), brokers[index]!))
   if (brokerUrls.length === 0)
     throw new Failure(`${describeBrokers(config, brokers)}, not to ${ownCluster()} — correct PEERS or BROKER_URL`)
@@ -22,7 +24,7 @@ async function ownProxies(config: Config): Promise<string[]> {
   const urls = config.proxyOutUrls
   if (urls.length === 1) return urls
   const { askProxy } = await import('../../platform/net/libzmq/own-proxies.ts')
-  const credentials = config.access === 'keys' ? clientCredentials(config) : undefined
+  const credentials = clientCredentials(config)
   const names = await Promise.all(urls.map((url) => askProxy(url, credentials, LIMIT_MS)))
   const own = urls.filter((address, index) => meet({ cluster: names[index]!, port: 'subscribers', address }) === null)
   if (own.length === 0) throw new Failure('all proxies belong to other clusters — correct PEERS or PROXY_OUT_URL')

@@ -1,6 +1,5 @@
 /** Finds processes at their health ports, and so the running servers without ref. */
 
-import { checksLogins } from '../../platform/config/access.ts'
 import { readCompose } from '../../platform/config/compose.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { reachable } from '../../platform/config/peers.ts'
@@ -15,7 +14,7 @@ export async function findServers(config: Config): Promise<Whereabouts[]> {
   const isGiven = config.healthAddresses.length > 0
   const urls = await findHealthUrls(config, 'server')
   // Without the key no server is found, and the command says that ref is missing.
-  const found = await askWhereabouts(urls, LIMIT_MS, checksLogins(config) ? findMonitoringToken(config) : undefined)
+  const found = await askWhereabouts(urls, LIMIT_MS, findMonitoringToken(config))
   // At a usual address there may be a server of another cluster.
   return found.filter(({ ref }) => isGiven || ref === config.refUrl)
 }

@@ -3,7 +3,7 @@
 import { userInfo } from 'node:os'
 import type { WaitOptions } from '../../client/calls/requests.ts'
 import type { CallOptions, Client, Data, ReplyOf, RequestOf, ServiceName } from '../../client/client.ts'
-import { OPEN_PROXY } from '../../client/open-proxy.ts'
+import { withCredentials } from '../../client/credentials.ts'
 import { commandName } from '../../platform/base/installation.ts'
 import { type Config, loadConfig } from '../../platform/config/config.ts'
 import { EXIT, Failure } from '../failure.ts'
@@ -48,12 +48,11 @@ export async function withClient<T>(use: (client: Client) => Promise<T>, options
   const client = connect({
     broker: brokerUrls,
     tokens: options.anonymous === true ? undefined : savedTokens(brokerUrls),
-    key: clientCredentials(config),
+    ...withCredentials(clientCredentials(config)),
     exactPayloads: true,
     ...(options.proxy === true && {
       proxy: proxyOutUrls,
       [KEEPS_LARGE]: true,
-      [OPEN_PROXY]: config.access === 'passwords',
     }),
   })
   const usual: WaitOptions = { builtIn: true, keepsLarge: !options.whole }

@@ -4,7 +4,7 @@ import { CallError } from '../../client/error.ts'
 import { loadConfig } from '../../platform/config/config.ts'
 import { createTokens, OPERATOR, sessionOf } from '../../platform/keys/tokens.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
-import { findClusterKey } from '../cluster/keys.ts'
+import { findClusterKey, findClusterKeyIfAny } from '../cluster/keys.ts'
 import { request, setDefaultUser, withClient } from '../cluster/session.ts'
 import { savedTokens } from '../cluster/tokens.ts'
 import { misuse } from '../failure.ts'
@@ -13,6 +13,8 @@ import { askPasswords } from '../terminal/password.ts'
 
 const OPERATOR_TOKEN_MS = 60_000
 const LOGOUT_MS = 3000
+
+const NOT_ADMITTED = "once the cluster has users, this name opens it only after --operator on the cluster's host"
 
 const LOGIN_HELP = `
 If the name has a password, the command asks for it, and keeps a token in ~/.compasso_tokens for seven days.
@@ -92,29 +94,20 @@ async function setPassword(
   user: string,
   { operator, remove, json }: { operator?: true; remove?: true; json?: true },
 ): Promise<void> {
-  const tokens = operator ? createTokens(await findClusterKey(loadConfig())) : null
+  let key = operator && (await findClusterKey(loadConfig()))
   const needsCurrent = !operator && (await request('account', { user }).catch(nullIfUnauthorised))?.protected !== false
+  // A14 of server/accounts: whoever can read the cluster's key makes an account as its operator.
+  if (!needsCurrent) key ??= await findClusterKeyIfAny(loadConfig())
   const questions = needsCurrent ? ['Current password'] : []
   if (!remove) questions.push('New password', ...(process.stdin.isTTY ? ['New password again'] : []))
   const answers = await askPasswords(...questions)
   const password = needsCurrent ? answers.shift() : undefined
   if (answers[0] !== answers.at(-1)) throw misuse('the two passwords differ; nothing was changed')
   if (!remove && answers[0] === password) throw misuse('the new password must differ from the current one')
-  const token = tokens?.make(user, OPERATOR, Date.now() + OPERATOR_TOKEN_MS)
+  const token = key && createTokens(key).make(user, OPERATOR, Date.now() + OPERATOR_TOKEN_MS)
   const change = { user, password, new_password: answers[0], release: remove, token }
   const { outsider } = await withClient((client) => client.call('login', change), { anonymous: operator === true })
-  if (outsider && !needsCurrent) await admit(user, answers[0]!)
+  if (outsider && !needsCurrent) say(NOT_ADMITTED)
   if (json === true) printJson({ user, protected: !remove })
   else print(`${escapeControls(user)} has ${remove ? 'no' : 'a new'} password`)
-}
-
-/** A14 of server/accounts: whoever can read the cluster's key is no anonymous client. */
-async function admit(user: string, password: string): Promise<void> {
-  try {
-    const token = createTokens(await findClusterKey(loadConfig())).make(user, OPERATOR, Date.now() + OPERATOR_TOKEN_MS)
-    if (!(await withClient((client) => client.call<string>('login', { user, password, token }))).outsider) return
-  } catch {
-    // The password is set in any case.
-  }
-  say("unless ACCESS is open, the console and AMQP admit this name only after --operator on the cluster's host")
 }

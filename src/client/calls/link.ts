@@ -5,13 +5,15 @@
  * again.
  */
 
-import type { Credentials } from '../../platform/keys/pair.ts'
+import type { ClientCredentials } from '../../platform/net/credentials.ts'
 import { dial } from '../../platform/net/zmtp/zmtp.ts'
 
 export type LinkOptions = {
-  credentials?: Credentials | undefined
+  credentials?: ClientCredentials | undefined
   /** Called after each handshake that decides about the key: with the reason for a refusal, or null. */
   onHandshake?(refusal: string | null): void
+  /** As for `dial`. */
+  onLoginNeeded?: (() => void) | undefined
   /** Called when the connection has ended. */
   onLost?(): void
   /** Whether any call still waits for this batch. Queued batches that nobody waits for are not sent. */
@@ -81,6 +83,7 @@ export function connectBroker(url: string, options: LinkOptions): BrokerLink {
   const connection = dial(url, {
     port: 'clients',
     credentials,
+    onLoginNeeded: options.onLoginNeeded,
     heartbeats: true,
     onOpen: () => onHandshake?.(null),
     onLost: () => onLost?.(),

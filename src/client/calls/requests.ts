@@ -9,9 +9,9 @@
  */
 
 import { onAbort } from '../../platform/base/waiting.ts'
-import type { Credentials } from '../../platform/keys/pair.ts'
 import type { MessageLog } from '../../platform/logger/message-log.ts'
 import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
+import type { ClientCredentials } from '../../platform/net/credentials.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { Clock } from '../../protocol/lamport.ts'
 import { firstClock, lastClock } from '../../protocol/msgpack/carried.ts'
@@ -72,7 +72,8 @@ export const closedError = (): CallError => new CallError('unavailable', 'the cl
 
 /** What the calls and the subscriptions of one client have in common. */
 export type Shared = {
-  credentials: Credentials | undefined
+  credentials: ClientCredentials | undefined
+  onLoginNeeded?(): void
   clock: Clock
   warn: ThrottledWarn
   messages: MessageLog | null
@@ -119,6 +120,7 @@ export function createRequests<Large extends LargeCalls>(
   const links = urls.map((url, broker) =>
     connectBroker(url, {
       credentials,
+      onLoginNeeded: shared.onLoginNeeded,
       onHandshake: (refusal) => noteHandshake(broker, refusal),
       onLost: () => table.connectionLost(broker),
       isWanted: (batch) => table.isWanted(batch),

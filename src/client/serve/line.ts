@@ -5,7 +5,7 @@
  * gives that session's unanswered calls to other workers.
  */
 
-import type { Credentials } from '../../platform/keys/pair.ts'
+import type { ClientCredentials } from '../../platform/net/credentials.ts'
 import { dial } from '../../platform/net/zmtp/zmtp.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import type { Clock } from '../../protocol/lamport.ts'
@@ -30,7 +30,7 @@ export type Session = {
 }
 
 export type LineOptions = {
-  credentials: Credentials | undefined
+  credentials: ClientCredentials | undefined
   clock: Clock
   onSession(session: Session): void
   onRefused(why: string): void

@@ -10,8 +10,8 @@
  * handlers. A handler that may have noticed is *cut short*, and its caller gets the retriable error `CLOSING`.
  */
 import { onAbort, pause } from '../../platform/base/waiting.ts'
-import type { Credentials } from '../../platform/keys/pair.ts'
 import { createThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
+import type { ClientCredentials } from '../../platform/net/credentials.ts'
 import { capturePlain, captureReply } from '../../protocol/capture.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
@@ -35,7 +35,7 @@ import type { ServeHandler, ServeOptions, Serving } from './types.ts'
 
 export type ServeContext = {
   brokers: readonly string[]
-  credentials: Credentials | undefined
+  credentials: ClientCredentials | undefined
   clock: Clock
   warn: Warn
   running: RunningHandlers

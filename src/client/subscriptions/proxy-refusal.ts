@@ -17,6 +17,8 @@ export type ProxyRefusal = {
    * @returns whether the key is limited
    */
   isKeyLimited(): Promise<boolean>
+  /** Call this when the client has no key, and the proxies need one. */
+  giveUp(): void
 }
 
 const DEADLINE_MS = 5000
@@ -31,6 +33,7 @@ export function watchProxyRefusal(call: Requests['call'], ending: AbortSignal): 
   }
   return {
     limited: limitedKey.signal,
+    giveUp: () => limitedKey.abort(),
     async isKeyLimited() {
       if (!limitedKey.signal.aborted) asking ??= ask()
       await asking

@@ -6,6 +6,7 @@
  */
 
 import { onAbort } from '../../platform/base/waiting.ts'
+import { isSpare } from '../../platform/net/credentials.ts'
 import { hasName } from '../../platform/net/libzmq/named.ts'
 import { followOwnProxies } from '../../platform/net/libzmq/own-proxies.ts'
 import { keepConnected } from '../../platform/net/libzmq/retry.ts'
@@ -70,7 +71,9 @@ export function createSubscriptions(
   const socket = createSocket('sub', { receiveHighWaterMark: READ_AHEAD })
   const confirmations = createConfirmations(socket, closed.signal)
   const onRefused = async (proxy: string): Promise<void> => {
-    if (credentials === undefined || (await refusal.isKeyLimited()) || closed.signal.aborted) return
+    // A spare key and a proxy may disagree for a moment, while the cluster closes.
+    if (credentials === undefined || isSpare(credentials) || (await refusal.isKeyLimited()) || closed.signal.aborted)
+      return
     warn('a proxy refused the key', { proxy })
   }
   // The cluster's own processes and commands check that each of several proxies belongs to their cluster.

@@ -1,8 +1,8 @@
 /** `GET /amqp`, `POST /amqp/close` and `POST /amqp/api`, which the active listener answers. */
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { z } from 'zod'
-import { addressOf, isFromThisMachine, passes, tokenOf } from '../../http/gateway/access/caller.ts'
-import { isDefinedUser, visitors } from '../../http/gateway/access/visitor.ts'
+import { addressOf, passes, tokenOf } from '../../http/gateway/access/caller.ts'
+import { visitors } from '../../http/gateway/access/visitor.ts'
 import { busy, HttpError } from '../../http/gateway/http-error.ts'
 import { readQuery } from '../../http/gateway/query.ts'
 import { readToken } from '../../platform/keys/tokens.ts'
@@ -18,7 +18,7 @@ const PAGE_CALLS =
 /** A listener's health port takes few connections, and must have some left for its health check. */
 const MOST_AT_ONCE = 16
 
-export function addAmqpRoutes(app: FastifyInstance, processes: Processes, { config, clusterKey }: RoleContext): void {
+export function addAmqpRoutes(app: FastifyInstance, processes: Processes, { door, clusterKey }: RoleContext): void {
   const withListeners = async <Result>(ask: (urls: string[]) => Promise<Result>): Promise<Result> => {
     const known = (await processes.list()).filter(({ role }) => role === 'listener')
     const awake = known.filter(({ state }) => mayAnswer(state))
@@ -36,8 +36,9 @@ export function addAmqpRoutes(app: FastifyInstance, processes: Processes, { conf
   }
   const userOf = (request: FastifyRequest): string => {
     // An open console checks no token, so the name in one could be a lie.
-    const isChecked = config.access === 'keys' || (config.access === 'passwords' && !isFromThisMachine(request))
-    return passes.get(request)?.user?.name ?? (isChecked ? readToken(tokenOf(request))?.user : undefined) ?? 'console'
+    return (
+      passes.get(request)?.user?.name ?? (door.isClosed ? readToken(tokenOf(request))?.user : undefined) ?? 'console'
+    )
   }
   app.get<{ Querystring: Record<string, string> }>('/amqp', ({ query }) =>
     withFewAtOnce((urls) => readAmqp(urls, query, processes.token)),
@@ -54,8 +55,7 @@ export function addAmqpRoutes(app: FastifyInstance, processes: Processes, { conf
         'the console only lists and adds queues, exchanges and bindings; use the management port',
       )
     // A caller who is no visitor has all rights.
-    const isDefined = visitor !== undefined
-    const as = { user: isDefined && isDefinedUser(visitor) ? visitor.name : userOf(request), isDefined }
+    const as = { user: visitor?.name ?? userOf(request), isDefined: visitor !== undefined }
     const answer = await withFewAtOnce((urls) => manageAmqp(urls, clusterKey, { ...call, as }))
     if (answer.status < 400) return answer
     const { detail, reason } = answer.body as Record<string, string>

@@ -8,7 +8,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
-import { seesAllNames } from '../../http/gateway/access/visitor.ts'
 import { readQuery } from '../../http/gateway/query.ts'
 import { shared } from '../../platform/base/shared.ts'
 import { LogFormatter, levelOf } from '../../platform/logger/formatter.ts'
@@ -34,14 +33,13 @@ const RECORDS = z.array(z.looseObject({ level: z.number(), time: z.number(), msg
 
 export function addOperatorRoutes(app: FastifyInstance, processes: Processes): void {
   const gather = shared(() => gatherMetrics(processes))
-  const scrape = async (hidesAmqp: boolean): ReturnType<typeof toPrometheus> => {
-    const measured = [...(await gatherMetrics(processes, scrapePath(hidesAmqp))), ...unseenOf(processes)]
+  const scrape = async (): ReturnType<typeof toPrometheus> => {
+    const measured = [...(await gatherMetrics(processes, scrapePath(false))), ...unseenOf(processes)]
     return toPrometheus(measured.map(({ name, role, readings }) => ({ labels: { process: name, role }, readings })))
   }
-  const scrapeAll = shared(() => scrape(false))
-  const scrapeNative = shared(() => scrape(true))
-  app.get('/metrics', async (request, reply) => {
-    const { type, text } = await (seesAllNames(request) ? scrapeAll() : scrapeNative())
+  const scrapeAll = shared(scrape)
+  app.get('/metrics', async (_, reply) => {
+    const { type, text } = await scrapeAll()
     return reply.type(type).send(text)
   })
   app.get('/summary', shared(createSummaries(gather)))

@@ -1,49 +1,32 @@
 /** Lets the listener's users log in to the console. */
 import { hasPassword, type User } from '../../amqp/listener/access/users.ts'
-import { DefinitionsError, readDefinitionsFile } from '../../amqp/listener/definitions/file.ts'
-import { settingsOf } from '../../amqp/listener/definitions/load.ts'
-import { parseDefinitions } from '../../amqp/listener/definitions/parse.ts'
+import { readSettings } from '../../amqp/listener/definitions/load.ts'
 import { followUsers, isInDoubt, USER_IN_DOUBT } from '../../amqp/listener/definitions/stored/follow.ts'
 import { createHashSeals } from '../../amqp/listener/definitions/stored/format.ts'
 import { userId } from '../../amqp/listener/definitions/stored/items.ts'
-import { CallError, type Client, type Data } from '../../client/client.ts'
+import { CallError, type Client } from '../../client/client.ts'
 import type { DefinedUser, DefinedUsers } from '../../http/gateway/access/visitor.ts'
 import { HttpError } from '../../http/gateway/http-error.ts'
 import { createTokens, readToken, TOKEN_MS } from '../../platform/keys/tokens.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
-import { createUserCalls } from './calls.ts'
-import { followDeclarations } from './declarations.ts'
+import type { UserClients } from './clients.ts'
 
-/**
- * @param anonymousClient the client for all that a user's permissions do not cover; undefined if that is refused
- * @returns undefined if the definitions cannot be used
- */
-export function loadUsers(
-  context: RoleContext,
-  own: Client,
-  anonymousClient: Client | undefined,
-): DefinedUsers | undefined {
-  const { config, logger, clusterKey } = context
-  const giveUp = (why: string): undefined => void logger.warn(`defined users cannot log in to the console: ${why}`)
-  let file: Data = {}
-  try {
-    if (config.amqpDefinitions !== null) file = readDefinitionsFile(config.amqpDefinitions)
-  } catch (error) {
-    if (error instanceof DefinitionsError) return giveUp(error.message)
-    throw error
-  }
-  const definitions = parseDefinitions(file, config.amqpDefaults)
-  if (definitions.problems.length > 0) return giveUp(definitions.problems[0]!)
-  const current = followUsers(own, settingsOf(definitions, config), createHashSeals(clusterKey)).read
+/** It closes the door if the settings name a user. @returns undefined if the definitions cannot be used */
+export function loadUsers(context: RoleContext, own: Client, clients: UserClients): DefinedUsers | undefined {
+  const { config, logger, clusterKey, door } = context
+  const read = readSettings(config)
+  if ('problem' in read || read.settings.items.some(({ section }) => section === 'users')) door.close()
+  if ('problem' in read) return void logger.warn(`defined users cannot log in to the console: ${read.problem}`)
+  const { settings, file } = read
+  const current = followUsers(own, settings, createHashSeals(clusterKey)).read
   // Plain passwords get new salts at each start. With this in place of a hash, a token lasts until the settings change.
   const ofSettings = clusterKey.secretFor(`users ${JSON.stringify([file.users, config.amqpDefaults])}`).toString('hex')
   const tokens = createTokens(clusterKey)
-  const declarations = followDeclarations(own)
   const visitorOf = (user: User): DefinedUser => ({
     name: user.name,
     isUnlimited: user.isUnlimited,
     isAdministrator: user.tags.includes('administrator'),
-    ...createUserCalls(user, { own, anonymousClient, declarations }),
+    clientFor: (response) => clients.of(user.name, response),
   })
   /** A token is valid for one `version`. The built-in `guest` logs in as an account. */
   const find = async (name: string): Promise<{ user: User; version: string; isDoubted: boolean } | undefined> => {
@@ -51,7 +34,7 @@ export function loadUsers(
     const user = known.users.get(name)
     if (user === undefined || user.isBuiltIn) return undefined
     const password = known.named.has(userId(name)) ? ofSettings : user.hash?.bytes.toString('hex')
-    return { user, version: `${config.access} ${password}`, isDoubted: isInDoubt(known, name) }
+    return { user, version: `${config.access ?? 'passwords'} ${password}`, isDoubted: isInDoubt(known, name) }
   }
   return {
     has: async (name) => (await find(name)) !== undefined,

@@ -1,8 +1,8 @@
 /** Logs when the cluster stops answering the console, with the cause, and when it answers again. */
 import { slackMs } from '../../platform/base/own-slack.ts'
 import type { Config } from '../../platform/config/config.ts'
-import type { Credentials } from '../../platform/keys/pair.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
+import type { ClientCredentials } from '../../platform/net/credentials.ts'
 import { dial } from '../../platform/net/zmtp/zmtp.ts'
 import type { Cause } from '../../protocol/log-messages.ts'
 import type { Processes } from './processes.ts'
@@ -21,7 +21,7 @@ type Addresses = Pick<Config, 'brokerUrls' | 'refUrl'>
 export function createOutageLog(
   logger: Logger,
   config: Addresses,
-  key: Credentials | undefined,
+  key: ClientCredentials | undefined,
   processes: Processes,
 ): (why: string | undefined) => void {
   let quietUntil = performance.now() + START_MS
@@ -53,7 +53,7 @@ export function createOutageLog(
 
 async function findCause(
   { brokerUrls, refUrl }: Addresses,
-  key: Credentials | undefined,
+  key: ClientCredentials | undefined,
   processes: Processes,
 ): Promise<Cause> {
   const [roster, ...brokers] = await Promise.all([
@@ -68,7 +68,7 @@ async function findCause(
 }
 
 /** Whether a process takes part in a handshake, even if it refuses the key. */
-function isUp(url: string, credentials: Credentials | undefined): Promise<boolean> {
+function isUp(url: string, credentials: ClientCredentials | undefined): Promise<boolean> {
   return new Promise((resolve) => {
     const end = (hasAnswered: boolean): void => {
       clearTimeout(timer)

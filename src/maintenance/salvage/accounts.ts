@@ -1,21 +1,21 @@
 /** Keeps the names of users closed whose passwords may have been in lost lines (N6). */
 import type { Data } from '../../protocol/envelope.ts'
-import { ANONYMOUS_HASH_PREFIX } from '../../services/accounts/account.ts'
+import { GUESTS_HASH, makerOf } from '../../services/accounts/account.ts'
 import type { State } from '../../services/index.ts'
 
 /** No password matches this hash, and no earlier token is valid with it. */
 const LOCKED = 'locked'
 
-const isLocked = (hash: string): boolean => hash === LOCKED || hash === ANONYMOUS_HASH_PREFIX + LOCKED
+const isLocked = (hash: string): boolean => hash === makerOf(hash) + LOCKED
 
 export const lockedUsers = ({ passwords }: State): string[] =>
   [...passwords].flatMap(([user, hash]) => (isLocked(hash) ? user : [])).sort()
 
-/** An account whose hash is unknown counts as an anonymous client's, which opens neither the console nor AMQP. */
+/** An account whose hash is unknown counts as a guest's, which opens neither the console nor AMQP. */
 export function lock(state: State, user: string): void {
-  const isAnonymous = state.passwords.get(user)?.startsWith(ANONYMOUS_HASH_PREFIX) ?? true
+  const maker = makerOf(state.passwords.get(user) ?? GUESTS_HASH)
   state.users.add(user)
-  state.passwords.set(user, isAnonymous ? ANONYMOUS_HASH_PREFIX + LOCKED : LOCKED)
+  state.passwords.set(user, maker + LOCKED)
   state.passwordChanges++
 }
 

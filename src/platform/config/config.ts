@@ -41,6 +41,10 @@ export type Config = {
   keysDir: string
   /** The path of the client's key that commands use; null if there is none. */
   keyFile: string | null
+  /** The login of commands that cannot read the cluster's key. */
+  login: { user: string; password: string } | null
+  /** Whether the program that has started this process has found that the cluster is closed. */
+  startsClosed: boolean
   /** The host name or address at which others can reach this process. */
   advertiseHost: string
   brokerPort: number
@@ -164,11 +168,15 @@ export function loadConfig(env: Environment = readEnvironment()): Config {
     }
   })
   const config = assemble(withDefaultsOfNodes(Object.fromEntries(values) as Given, (name) => name in given))
+  config.startsClosed = given[STARTS_CLOSED] === '1'
   if (given[RABBITMQ_CONF]) config.amqpDefaults.conf = JSON.parse(given[RABBITMQ_CONF])
   return config
 }
 
-/** With peers, other defaults apply: a node is reachable, admits no anonymous client, and has a listener if it can. */
+/** Only a node, the launcher and a container's entry point set this variable. */
+export const STARTS_CLOSED = 'COMPASSO_STARTS_CLOSED'
+
+/** With peers, other defaults apply: a node is reachable, needs keys, and has a listener if it can. */
 function withDefaultsOfNodes(values: Given, isSet: (name: keyof Given) => boolean): Given {
   const { PEERS: peers } = values
   if (peers.length === 0) return values
@@ -188,6 +196,9 @@ function withDefaultsOfNodes(values: Given, isSet: (name: keyof Given) => boolea
   given.REF_URL ??= urlsOfPeers(peers, given.REF_PORT)[0]
   return given
 }
+
+const loginOf = ({ COMPASSO_USER: user = '', COMPASSO_PASSWORD: password = '' }: Given): Config['login'] =>
+  user === '' && password === '' ? null : { user, password }
 
 /** In a malformed URL, nobody can tell where the password is. */
 function shown(name: string, value: string): string {
@@ -358,6 +369,8 @@ const VARIABLES = {
   ACCESS: oneOf('keys, passwords or open', ['keys', 'passwords', 'open'], undefined),
   KEYS_DIR: path,
   KEY_FILE: keyFile,
+  COMPASSO_USER: (text?: string): string | undefined => text,
+  COMPASSO_PASSWORD: (text?: string): string | undefined => text,
   ADVERTISE_HOST: text(/^[A-Za-z0-9._-]+$/, 'a host name or IPv4 address'),
   BROKER_PORT: port(PORTS.brokerFront),
   BROKER_BACK_PORT: port(PORTS.brokerBack),
@@ -455,7 +468,7 @@ type Given = { [Name in keyof typeof VARIABLES]: ReturnType<(typeof VARIABLES)[N
 export const VARIABLE_NAMES: readonly string[] = Object.keys(VARIABLES)
 
 /** The variables whose value may contain a password. */
-const SECRETS = ['AMQP_URL', 'LOG_URL', 'CLUSTER_SECRET', 'RABBITMQ_DEFAULT_PASS']
+const SECRETS = ['AMQP_URL', 'LOG_URL', 'CLUSTER_SECRET', 'RABBITMQ_DEFAULT_PASS', 'COMPASSO_PASSWORD']
 
 function assemble(given: Given): Config {
   const at = (name: Exclude<keyof Given, `AMQP_${string}`> & `${string}_PORT`): number =>
@@ -467,7 +480,7 @@ function assemble(given: Given): Config {
   const proxyInPort = at('PROXY_IN_PORT')
   const proxyOutPort = at('PROXY_OUT_PORT')
   const refPort = at('REF_PORT')
-  const mayHaveLab = given.LAB === '1' && (given.ACCESS ?? 'open') === 'open' && given.HTTP_HOSTS.length === 0
+  const mayHaveLab = given.LAB === '1' && given.ACCESS !== 'keys' && given.HTTP_HOSTS.length === 0
   const jobsInMemory = given.JOBS_IN_MEMORY ?? fitMemory(LIMITS.jobsInMemory)
   const logTls = tlsFiles(given, 'LOG', given.LOG_URL?.shown ?? null)
   return {
@@ -479,6 +492,8 @@ function assemble(given: Given): Config {
     access: given.ACCESS ?? null,
     keysDir: given.KEYS_DIR === undefined ? resolve(given.DATA_DIR, 'keys') : resolve(given.KEYS_DIR),
     keyFile: given.KEY_FILE?.path ?? null,
+    login: loginOf(given),
+    startsClosed: false,
     // 0.0.0.0 means every interface, so others cannot connect to it. In a container, the host name works.
     advertiseHost: given.ADVERTISE_HOST ?? (given.BIND_HOST === '0.0.0.0' ? hostname() : given.BIND_HOST),
     brokerPort,

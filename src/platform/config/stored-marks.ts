@@ -1,5 +1,5 @@
-/** Finds a mark of the stored definitions in a data folder. ACCESS must be chosen before any server has read that. */
-import { closeSync, openSync, readdirSync, readSync } from 'node:fs'
+/** Finds out from a data folder whether its cluster is closed. Ports open before any server has read that folder. */
+import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Mark } from '../../protocol/stored-definitions.ts'
 
@@ -13,6 +13,12 @@ const PLACES: readonly [folder: string, files: RegExp][] = [
 
 /** The directories of the servers in a data folder, and that of a restored backup. */
 const serverDirectories = (dataDir: string): string[] => entriesLike(dataDir, /^(server-\d+|restored)$/)
+
+/** An empty file, which a server keeps for as long as its state lacks the built-in `guest`. */
+export const closedNoteOf = (serverDirectory: string): string => join(serverDirectory, 'private', 'closed')
+
+export const hasClosedNote = (dataDir: string): boolean =>
+  serverDirectories(dataDir).some((directory) => existsSync(closedNoteOf(directory)))
 
 /** Whether the folder has one of these marks. What cannot be read has none. */
 export function hasStoredMark(dataDir: string, ...marks: Mark[]): boolean {

@@ -47,11 +47,9 @@ export class ClusterKey {
     return { ...makePair(this.secretFor('curve client')), serverKey: this.credentials.serverKey }
   }
 
-  /**
-   * With ACCESS=passwords, the gateway makes the calls of anonymous clients with this, so that they count as theirs.
-   */
-  get anonymousCredentials(): Credentials {
-    return { ...makePair(this.secretFor('curve outsider')), serverKey: this.credentials.serverKey }
+  /** The console makes the calls of a defined user with this, and the broker gives them that user's rights. */
+  get actingCredentials(): Credentials {
+    return { ...makePair(this.secretFor('curve acting')), serverKey: this.credentials.serverKey }
   }
 
   /** The key itself, as its file has it. Only backups need that. */

@@ -9,6 +9,7 @@
  *   name it, so their connections cannot be relayed from one kind to another. See ports.ts.
  */
 
+import type { Door } from '../base/door.ts'
 import type { ClientKey } from '../keys/client-keys.ts'
 import type { ClusterKey } from '../keys/cluster-key.ts'
 import type { KeyList } from '../keys/list.ts'
@@ -22,15 +23,27 @@ export type Gate = {
   port: Port
   /** The pair with which the port proves that it belongs to the cluster. */
   pair: KeyPair
-  /** Whether connections without a key are accepted too. The owner of the port must then limit what they can do. */
+  /** While it is open, connections without a key are accepted. When it closes, they are ended. */
+  door?: Door
+  /** Whether connections without a key are always accepted. The owner of the port must then limit what they can do. */
   hasGuests?: boolean
-  /** @returns why a key may not enter, or null if it may */
-  check(publicKey: Buffer): string | null
+  /** @param user see `ActingKey`  @returns why a key may not enter, or null if it may */
+  check(publicKey: Buffer, user?: string): string | null
+  /** Whether a client may log in with a name and a password. It needs `logIn`. */
+  takesPasswords?: boolean
+  /**
+   * @param password null if the console has checked the login
+   * @returns the key that stands for this login from now on, or null if the login is wrong
+   * @throws if that cannot be told now
+   */
+  logIn?(user: string, password: string | null): Promise<Buffer | null>
   /** Records a refusal. @param address null if it is not known */
   onRefused(why: string, address: string | null): void
   /** Registers a function that ends the connections of a key that may no longer enter. */
   onRemoved?(disconnect: (publicKey: Buffer) => void): void
 }
+
+export const admitsGuests = ({ door, hasGuests }: Gate): boolean => hasGuests === true || door?.isClosed === false
 
 type Owner = { clusterKey: ClusterKey; audit: Audit }
 
@@ -46,19 +59,20 @@ export function clusterGate({ clusterKey, audit }: Owner, port: Port, name: stri
   }
 }
 
+const NOT_CLOSED = 'this port takes keys only with ACCESS=keys, or once the cluster has users'
 const MUST_READ_HISTORY = 'is limited, so it must read the history'
 
 /**
  * The gate of a port for clients, or for the workers of one service.
- * @param list undefined if such ports are open to everybody. They then have no gate.
+ * @param list undefined with ACCESS=open
  */
 export function clientGate(
-  owner: Owner & { logger: Logger },
+  owner: Owner & { logger: Logger; door: Door },
   list: KeyList | undefined,
   port: 'clients' | 'subscribers' | 'workers',
   worker: string | null = null,
-): Gate | undefined {
-  if (list === undefined) return undefined
+): Gate {
+  const { door } = owner
   const gate = clusterGate(owner, port, worker === null ? undefined : `the port for ${worker}`)
   const ownClient = owner.clusterKey.clientCredentials.publicKey
   const listeners: ((publicKey: Buffer) => void)[] = []
@@ -67,16 +81,18 @@ export function clientGate(
     // The proxy cannot tell whose subscription it gets.
     return port === 'subscribers' && key.rights !== undefined ? MUST_READ_HISTORY : null
   }
-  list.onChange((key, change) => {
+  list?.onChange((key, change) => {
     if (change === 'removed' || whyNot(key) !== null) for (const disconnect of listeners) disconnect(key.publicKey)
   })
   const mention = createThrottledWarn({ warn: (fields, text) => owner.logger.info(fields, text) })
   return {
     ...gate,
+    door,
     // The libraries try the proxy with every key, so that refusal is no event for the audit log.
     onRefused: (why, address) => (why.endsWith(MUST_READ_HISTORY) ? mention(why) : gate.onRefused(why, address)),
     check(publicKey) {
       if (worker === null && publicKey.equals(ownClient)) return null
+      if (list === undefined || !door.isClosed) return NOT_CLOSED
       const key = list.find(publicKey)
       if (key !== null) return whyNot(key) && `key ${fingerprint(publicKey)} of ${key.name} ${whyNot(key)}`
       const name = list.nameOf(publicKey)

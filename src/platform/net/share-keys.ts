@@ -1,6 +1,7 @@
 /** Keeps the list of keys the same on all hosts: processes and commands exchange theirs with all of BROKER_URL. */
 
 import { isDoneWithin } from '../base/done-within.ts'
+import type { Door } from '../base/door.ts'
 import { everySecond } from '../base/every-second.ts'
 import { unusable } from '../base/start-error.ts'
 import type { Config } from '../config/config.ts'
@@ -55,6 +56,7 @@ type Owner = {
   clusterKey: ClusterKey
   logger: Logger
   audit: Audit
+  door: Door
 }
 
 /** @throws {StartError} */
@@ -73,12 +75,12 @@ function auditChanges(list: KeyList, audit: Audit): void {
   })
 }
 
-/** @returns undefined if clients need no keys @throws {StartError} */
+/** The exchanges begin when the cluster is closed. @returns undefined with ACCESS=open @throws {StartError} */
 export async function shareKeys(
-  { config, clusterKey, logger, audit }: Owner,
+  { config, clusterKey, logger, audit, door }: Owner,
   role: 'broker' | 'proxy' | 'console' | 'server' | 'listener',
 ): Promise<SharedKeys | undefined> {
-  if (config.access !== 'keys') return undefined
+  if (config.access === 'open') return undefined
   const list = readList(config.keysDir)
   if (role === 'broker' || role === 'proxy') auditChanges(list, audit)
   let isFailing = false
@@ -92,8 +94,6 @@ export async function shareKeys(
       isFailing = true
     }
   }
-  const credentials = clusterKey.clientCredentials
-  const brokers = brokerExchanges(list, config.brokerUrls, { kept: createExchanges(credentials) }, role === 'broker')
   const busy = new Set<BrokerExchange>()
   let onHeard: () => void
   const heard = new Promise<void>((resolve) => {
@@ -106,12 +106,18 @@ export async function shareKeys(
     if (error === null) onHeard()
     busy.delete(broker)
   }
-  everySecond(() => {
-    list.review()
-    store()
-    for (const broker of brokers) void exchange(broker)
-  })
-  const first = Promise.all(brokers.map(exchange))
-  if (brokers.length > 1) await isDoneWithin(first, FIRST_EXCHANGE_MS)
+  const begin = async (): Promise<void> => {
+    const kept = createExchanges(clusterKey.clientCredentials)
+    const brokers = brokerExchanges(list, config.brokerUrls, { kept }, role === 'broker')
+    everySecond(() => {
+      list.review()
+      store()
+      for (const broker of brokers) void exchange(broker)
+    })
+    const first = Promise.all(brokers.map(exchange))
+    if (brokers.length > 1) await isDoneWithin(first, FIRST_EXCHANGE_MS)
+  }
+  if (door.isClosed) await begin()
+  else door.onClose(begin)
   return { list, store, heard }
 }

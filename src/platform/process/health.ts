@@ -10,7 +10,9 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Socket } from 'node:net'
 import type { Readable } from 'node:stream'
 import { readClusterName } from '../../protocol/belonging.ts'
+import { LOGIN_STEP } from '../../protocol/rights.ts'
 import type { Whereabouts } from '../../protocol/status.ts'
+import type { Door } from '../base/door.ts'
 import { isSameSecret } from '../keys/tokens.ts'
 import type { Trace } from '../logger/trace.ts'
 import type { Readings } from '../metrics/measure.ts'
@@ -23,6 +25,7 @@ import { isLoopback } from './open-ports.ts'
 
 /** These paths are for operators. Web pages must not read them by DNS rebinding, so they need an address as Host. */
 const PRIVATE = ['/trace', '/logs', '/peer', '/amqp', '/amqp/queues']
+const METRICS = ['/metrics', '/metrics.json']
 /** Readers of the trace stay connected, and must leave connections for the health check. */
 const MAX_TRACE_READERS = 16
 const MAX_CONNECTIONS = 64
@@ -36,10 +39,11 @@ export type Scrape = (hidesAmqp: boolean) => Promise<Parameters<typeof toPrometh
 export const scrapePath = (hidesAmqp: boolean): string => `/metrics.json?${hidesAmqp ? 'native' : 'scrape'}`
 
 export type HealthAccess = {
-  /** The private paths need it as a bearer token. */
+  /** Once the door is closed, the private paths need it as a bearer token. */
   token: string
-  /** Whether they are open on loopback. */
-  trustsLoopback?: boolean
+  door: Door
+  /** Whether the metrics are private too. */
+  hidesMetrics?: boolean
   /** Whether other hosts need it for the metrics of AMQP queues. */
   hidesAmqp?(): boolean
 }
@@ -91,9 +95,8 @@ export async function startHealth(
   let detail: Record<string, unknown> = {}
   const isLocal = ({ socket }: IncomingMessage): boolean => isLoopback(socket.remoteAddress ?? '')
   const hasToken = ({ headers }: IncomingMessage): boolean =>
-    access === undefined || isSameSecret(headers.authorization ?? '', `Bearer ${access.token}`)
-  const isOperator = (request: IncomingMessage): boolean =>
-    hasToken(request) || (access?.trustsLoopback === true && isLocal(request))
+    access !== undefined && isSameSecret(headers.authorization ?? '', `Bearer ${access.token}`)
+  const isOperator = (request: IncomingMessage): boolean => access?.door.isClosed !== true || hasToken(request)
   const hidesAmqp = (request: IncomingMessage): boolean =>
     request.url === scrapePath(true) || (!isLocal(request) && !hasToken(request) && access?.hidesAmqp?.() === true)
   const readings = (isScrape: boolean, request: IncomingMessage): Readings => ({
@@ -135,8 +138,17 @@ export async function startHealth(
     if (refusal !== null) return sendJson(response, 421, { error: refusal })
     if (PRIVATE.includes(path) && !isOwnHost(request.headers.host ?? host, []))
       return sendJson(response, 403, { error: `ask for ${path} with an IP address or localhost` })
-    if (PRIVATE.includes(path) && !isOperator(request))
-      return sendJson(response, 401, { error: `${path} needs the bearer token that compasso monitoring-token prints` })
+    const isPrivate = PRIVATE.includes(path) || (METRICS.includes(path) && access?.hidesMetrics === true)
+    if (isPrivate && !isOperator(request)) {
+      const step = METRICS.includes(path) ? `; ${LOGIN_STEP}` : ''
+      const error = `${path} needs the bearer token that compasso monitoring-token prints${step}`
+      return sendJson(response, 401, { error })
+    }
+    if (isPrivate && access !== undefined && !hasToken(request))
+      response.once(
+        'close',
+        access.door.onClose(() => response.destroy()),
+      )
     try {
       await route(response)
     } catch (error) {

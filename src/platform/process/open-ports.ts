@@ -1,6 +1,7 @@
 /** The ports that each process listens on, and what happens if other machines can reach them. */
 
 import { existsSync } from 'node:fs'
+import type { Door } from '../base/door.ts'
 import { commandName } from '../base/installation.ts'
 import { type Config, ConfigError } from '../config/config.ts'
 import type { Logger } from '../logger/logger.ts'
@@ -52,14 +53,17 @@ export const isLoopback = (host: string): boolean => host.startsWith('127.')
 export function requireAccess({ bindHost, access }: Config): void {
   if (isLoopback(bindHost) || access !== null) return
   throw new ConfigError(
-    `BIND_HOST=${bindHost} lets other machines connect, so set ACCESS=keys (clients need a key from ${commandName()} keys add) or ACCESS=open (everybody may read and write)`,
+    `BIND_HOST=${bindHost} lets other machines connect, so set ACCESS=keys (clients need a key from ${commandName()} keys add), ACCESS=passwords (they need a login once a user is defined) or ACCESS=open (everybody may read and write)`,
   )
 }
 
 /** Logs a warning if clients on other machines need no key, unless this is a container. */
-export function warnIfOpen(logger: Logger, { bindHost, access }: Config): void {
-  if (isLoopback(bindHost) || access !== 'open' || isContainer()) return
-  logger.warn(`ACCESS=open lets everybody who reaches ${bindHost} read and write; consider ACCESS=keys`)
+export function warnIfOpen(logger: Logger, { bindHost, access }: Config, door?: Door): void {
+  if (isLoopback(bindHost) || isContainer()) return
+  if (access === 'open')
+    logger.warn(`ACCESS=open lets everybody who reaches ${bindHost} read and write; consider ACCESS=keys`)
+  else if (door?.isClosed === false)
+    logger.warn(`everybody who reaches ${bindHost} can read and write as guest, until you define a user`)
 }
 
 /**

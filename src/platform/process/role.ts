@@ -5,20 +5,21 @@
 
 import { randomUUID } from 'node:crypto'
 import type { Whereabouts } from '../../protocol/status.ts'
+import type { Door } from '../base/door.ts'
 import { requireNode } from '../base/oldest-node.ts'
 import { StartError } from '../base/start-error.ts'
-import { checksLogins, hidesAmqpMetrics, needsOwnKey } from '../config/access.ts'
+import { createDoor, followsGuest, hidesAmqpMetrics } from '../config/access.ts'
 import { readCompose } from '../config/compose.ts'
 import { type Config, ConfigError, envWarnings, loadConfig } from '../config/config.ts'
 import { type ClusterKey, makeClusterKey, readClusterKey } from '../keys/cluster-key.ts'
 import { ignoreClusterKey } from '../keys/git.ts'
-import type { Credentials } from '../keys/pair.ts'
 import { monitoringToken } from '../keys/tokens.ts'
 import { type Audit, createAudit } from '../logger/audit.ts'
 import { createLogger, type Logger, type LogStream } from '../logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../logger/message-log.ts'
 import { createThrottledWarn } from '../logger/throttled-warnings.ts'
 import { type Metrics, measure, processReadings } from '../metrics/measure.ts'
+import { type ClientCredentials, spareKeyOf } from '../net/credentials.ts'
 import { logRefusalsTo } from '../net/descriptors.ts'
 import { belongTo } from '../net/own-cluster.ts'
 import { endOnErrors, type Stopper, stopOnRequest, unwind } from './ending.ts'
@@ -36,8 +37,10 @@ export type RoleContext = {
   logger: Logger
   messages: MessageLog | null
   clusterKey: ClusterKey
-  /** The key for the brokers, and with ACCESS=keys for the proxies; undefined if none is needed. */
-  clientKey: Credentials | undefined
+  /** Whether every port needs a login or a key. */
+  door: Door
+  /** The key for the brokers and the proxies; undefined with ACCESS=open. */
+  clientKey: ClientCredentials | undefined
   audit: Audit
   /** Adds a source of this role's metrics. */
   measure: Metrics['measure']
@@ -91,12 +94,13 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<unk
     }
     const context = await openRole(log, config, {
       clusterKey: readClusterKey(config.keysDir),
+      door: createDoor(config),
       onStop: (stopper) => stoppers.push(stopper),
       onHealth: (ready) => tellLauncher({ ready, clock: log.readClock() }),
       fatal: (message) => fail(new StartError(message)),
     })
     // In a cluster started by the launcher, the launcher gives this warning once for all processes.
-    if (!process.connected) warnIfOpen(logger, config)
+    if (!process.connected) warnIfOpen(logger, config, context.door)
     if (role !== 'ref') belongTo(await findCluster(role, config, context.clusterKey, createThrottledWarn(logger)))
     await start(context)
   }
@@ -115,20 +119,23 @@ export function createRoleLog(role: Role, config: Config, instruments: Instrumen
 }
 
 /** What a role needs of its process. `onHealth` is called whenever its readiness changes. */
-type Host = Pick<RoleContext, 'clusterKey' | 'onStop' | 'fatal'> & { onHealth(ready: boolean): void }
+type Host = Pick<RoleContext, 'clusterKey' | 'door' | 'onStop' | 'fatal'> & { onHealth(ready: boolean): void }
 
-/** @returns undefined if the health ports are open */
-export function healthAccess(config: Config, clusterKey: ClusterKey): HealthAccess | undefined {
-  if (!checksLogins(config)) return undefined
-  const trustsLoopback = config.access === 'passwords'
-  return { token: monitoringToken(clusterKey), trustsLoopback, hidesAmqp: () => hidesAmqpMetrics(config) }
+export function healthAccess(config: Config, clusterKey: ClusterKey, door: Door): HealthAccess {
+  const hidesAmqp = (): boolean => hidesAmqpMetrics(config)
+  return { token: monitoringToken(clusterKey), door, hidesMetrics: followsGuest(config), hidesAmqp }
+}
+
+function clientKeyOf({ access }: Config, { clusterKey, door }: Omit<Host, 'onHealth'>): ClientCredentials | undefined {
+  if (access === 'open') return undefined
+  return access === 'keys' ? clusterKey.clientCredentials : spareKeyOf(door, () => clusterKey.clientCredentials)
 }
 
 /** Opens a role's health port, and makes its context. */
 export async function openRole(log: RoleLog, config: Config, { onHealth, ...host }: Host): Promise<RoleContext> {
   const { role, logger, instruments } = log
   logRefusalsTo(logger)
-  const access = healthAccess(config, host.clusterKey)
+  const access = healthAccess(config, host.clusterKey, host.door)
   const health = await startHealth(role, config.bindHost, config.healthPort, () => log.readClock(), access, instruments)
   host.onStop(() => health.close())
   let wasReady = false
@@ -137,7 +144,7 @@ export async function openRole(log: RoleLog, config: Config, { onHealth, ...host
     config,
     logger,
     messages: createMessageLog(logger),
-    clientKey: needsOwnKey(config) ? host.clusterKey.clientCredentials : undefined,
+    clientKey: clientKeyOf(config, host),
     audit: createAudit(logger, instruments),
     measure: instruments.measure,
     setHealth(ready, detail) {

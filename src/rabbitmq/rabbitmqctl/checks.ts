@@ -54,19 +54,19 @@ function numberOf({ operands: [text = ''] }: Call): number {
 
 async function checkOnlineNodes(call: Call): Promise<Result> {
   const wanted = numberOf(call)
-  const running = (await readNodes(call.config, call.nodeName)).filter(({ isRunning }) => isRunning)
+  const running = (await readNodes(call, call.nodeName)).filter(({ isRunning }) => isRunning)
   if (running.length < wanted) throw unavailable(`only ${running.length} of ${wanted} nodes are running`)
   return passed(call)
 }
 
 async function checkLocalAlarms(call: Call, success: string): Promise<Result> {
-  const alarms = await alarmsOf(call.config, call.nodeName)
+  const alarms = await alarmsOf(call, call.nodeName)
   if (alarms.length > 0) throw unavailable(alarms.join('; '))
   return passed(call, success)
 }
 
-const allAlarms = async ({ config, nodeName }: Call): Promise<string[]> =>
-  (await readNodes(config, nodeName)).flatMap(({ alarms }) => alarms)
+const allAlarms = async (call: Call): Promise<string[]> =>
+  (await readNodes(call, call.nodeName)).flatMap(({ alarms }) => alarms)
 
 async function checkAlarms(call: Call): Promise<Result> {
   const alarms = await allAlarms(call)
@@ -117,7 +117,7 @@ function checkProtocol(call: Call): Result {
 async function showStatus(call: Call): Promise<Result> {
   const { pid } = process
   const uptime = Math.floor(process.uptime())
-  const alarms = await alarmsOf(call.config, call.nodeName)
+  const alarms = await alarmsOf(call, call.nodeName)
   const listeners = portsOf(call)
   // Ansible's modules choose their commands by this.
   const rabbitVersion = fullVersionOf(call.config.amqpDefaults.version)

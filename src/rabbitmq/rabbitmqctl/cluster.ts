@@ -21,8 +21,8 @@ export const CLUSTER: Readonly<Record<string, Subcommand>> = {
   join_cluster: { operands: [1, 1], run: checkJoined },
 }
 
-async function showCluster({ config, nodeName }: Call): Promise<Result> {
-  const nodes = await readNodes(config, nodeName)
+async function showCluster({ config, token, nodeName }: Call): Promise<Result> {
+  const nodes = await readNodes({ config, token }, nodeName)
   const all = nodes.map(({ name }) => name)
   const running = nodes.filter(({ isRunning }) => isRunning).map(({ name }) => name)
   const alarms = nodes.flatMap((node) => node.alarms)

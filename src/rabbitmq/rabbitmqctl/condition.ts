@@ -1,4 +1,4 @@
-/** Reads the condition of this node and its peers from their health ports, at paths that need no token. */
+/** Reads the condition of this node and its peers from their health ports. */
 
 import type { Config } from '../../platform/config/config.ts'
 import { othersOf, type Peer, reachable, showPeer } from '../../platform/config/peers.ts'
@@ -7,9 +7,11 @@ import { healthPortOf } from '../../platform/process/health-ports.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { LACKS_TLS } from '../../protocol/listener-health.ts'
 import { HEALTH_OFFSETS } from '../../protocol/ports.ts'
-import { unavailable } from './call.ts'
+import { type Call, unavailable } from './call.ts'
 
 type Role = keyof typeof HEALTH_OFFSETS
+
+type Asker = Pick<Call, 'config' | 'token'>
 
 const OWN_LIMIT_MS = 10_000
 /** A dead peer must not use up the time limit of this node's health check. */
@@ -22,9 +24,9 @@ export function healthUrl(config: Config, role: Role, peer?: Peer): string {
 }
 
 /** A silent peer gives an empty map. @throws {CommandError} if a role of this node is silent */
-async function ask(config: Config, role: Role, path: string, peer?: Peer): Promise<Data> {
+async function ask(config: Config, role: Role, path: string, peer?: Peer, token?: string): Promise<Data> {
   const limitMs = peer === undefined ? OWN_LIMIT_MS : PEER_LIMIT_MS
-  const answer = await getJson(healthUrl(config, role, peer) + path, limitMs).catch(() => null)
+  const answer = await getJson(healthUrl(config, role, peer) + path, limitMs, token).catch(() => null)
   if (isMap(answer)) return answer
   if (peer === undefined) throw unavailable(`this node's ${role} does not answer`)
   return {}
@@ -46,9 +48,9 @@ export async function requireServing(config: Config): Promise<void> {
 }
 
 /** What blocks publishers on a node, in RabbitMQ's words. @param peer by default this node */
-export async function alarmsOf(config: Config, name: string, peer?: Peer): Promise<string[]> {
+export async function alarmsOf({ config, token }: Asker, name: string, peer?: Peer): Promise<string[]> {
   const [server, listener] = await Promise.all([
-    ask(config, 'server', '/metrics.json', peer),
+    ask(config, 'server', '/metrics.json', peer, token),
     ask(config, 'listener', '/healthz', peer),
   ])
   return [
@@ -65,13 +67,14 @@ export const countRunning = async (config: Config): Promise<number> =>
 
 /** All nodes, this one first. */
 export function readNodes(
-  config: Config,
+  asker: Asker,
   ownName: string,
 ): Promise<{ name: string; isRunning: boolean; alarms: string[] }[]> {
+  const { config } = asker
   return Promise.all(
     [undefined, ...othersOf(config)].map(async (peer) => {
       const name = peer === undefined ? ownName : `rabbit@${showPeer(peer)}`
-      const [runs, alarms] = await Promise.all([isRunning(config, peer), alarmsOf(config, name, peer)])
+      const [runs, alarms] = await Promise.all([isRunning(config, peer), alarmsOf(asker, name, peer)])
       return { name, isRunning: runs, alarms }
     }),
   )

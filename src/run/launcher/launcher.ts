@@ -4,7 +4,9 @@
  */
 
 import { aborted } from '../../platform/base/waiting.ts'
+import { createDoor, followsGuest, hasLostGuest } from '../../platform/config/access.ts'
 import type { Config, Environment } from '../../platform/config/config.ts'
+import { STARTS_CLOSED } from '../../platform/config/config.ts'
 import { createLogger, type Logger } from '../../platform/logger/logger.ts'
 import { requireAccess, warnIfOpen } from '../../platform/process/open-ports.ts'
 import { onParentGone } from '../../platform/process/parent.ts'
@@ -43,7 +45,8 @@ export async function runCluster(config: Config, env: Environment): Promise<stri
   requireAccess(config)
   const usual = planCluster(config, env)
   const moved = await moveHealthPorts(config, usual)
-  const plans = planCluster(config, env, moved)
+  config.startsClosed = followsGuest(config) && hasLostGuest(config.dataDir)
+  const plans = planCluster(config, config.startsClosed ? { ...env, [STARTS_CLOSED]: '1' } : env, moved)
   const lock = await prepare(config, plans)
   const names = plans.map(({ name }) => name)
   const output = createOutput(config, [OWN_NAME, ...names])
@@ -110,7 +113,7 @@ export async function runCluster(config: Config, env: Environment): Promise<stri
 
 function announce(config: Config, logger: Logger, plans: readonly ProcessPlan[]): void {
   logger.tell('info', 'cluster ready', config.logFormat === 'json' ? addresses(config, plans) : {})
-  warnIfOpen(logger, config)
+  warnIfOpen(logger, config, createDoor(config))
   if (config.logFormat !== 'pretty') return
   const hasEnter = onEnter(() => process.stdout.write(banner(config, true)))
   process.stdout.write(banner(config, hasEnter))

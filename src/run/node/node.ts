@@ -3,8 +3,8 @@
 import { existsSync } from 'node:fs'
 import { shareMemoryAmongRoles } from '../../platform/base/budgets.ts'
 import { StartError } from '../../platform/base/start-error.ts'
-import { mayDefineUsers, needsOwnKey } from '../../platform/config/access.ts'
-import { type Config, type Environment, envWarnings, loadConfig } from '../../platform/config/config.ts'
+import { createDoor, mayDefineUsers } from '../../platform/config/access.ts'
+import { type Config, type Environment, envWarnings, loadConfig, STARTS_CLOSED } from '../../platform/config/config.ts'
 import { showPeer } from '../../platform/config/peers.ts'
 import { usedFolders } from '../../platform/disk/marks.ts'
 import { clusterKeyFile } from '../../platform/keys/cluster-key.ts'
@@ -35,6 +35,7 @@ import { membershipIn } from '../../rabbitmq/settings/membership.ts'
 import { checkRestored } from '../../server/ref/restored.ts'
 import { createOutput } from '../launcher/output.ts'
 import { logReady, logUpkeep } from './banner.ts'
+import { accessForPeers, startsClosed } from './closed.ts'
 import { loadConsoleThread } from './console.ts'
 import { requireOwnRef, serverFor } from './folder.ts'
 import { clusterOfNode, watchForForeignPeers } from './foreign-peers.ts'
@@ -60,7 +61,9 @@ export async function runNode(given: Environment): Promise<void> {
   const placed = loadConfig(env)
   checkRestored(placed)
   env.SERVER_NAME = serverFor(placed, usedFolders(placed.dataDir))
+  if (startsClosed(placed)) env[STARTS_CLOSED] = '1'
   const config = loadConfig(env)
+  const door = createDoor(config)
   const membership = membershipIn(env)
   if (membership.beginsAlone) config.replicas = 1
   requireOwnRef(config)
@@ -80,7 +83,7 @@ export async function runNode(given: Environment): Promise<void> {
   const listener = createNodeListener(logger, membersOf(config))
   const fail = endOnErrors('node', logger, listener.recoversFrom)
   for (const line of [...envWarnings(), ...keyWarnings, ...pluginWarnings(config.servicesDir)]) logger.warn(line)
-  warnIfOpen(logger, config)
+  warnIfOpen(logger, config, door)
   const lacksTls = config.amqpPort === null && !env.AMQP_PORT
   const amqp: NoListener = lacksTls ? { noListener: { hasUsers: mayDefineUsers(config) } } : {}
   if (lacksTls) logger[mayDefineUsers(config) ? 'error' : 'warn'](`${LACKS_TLS.found}; ${LACKS_TLS.next}`)
@@ -90,24 +93,22 @@ export async function runNode(given: Environment): Promise<void> {
   config.healthAddresses = await choosePorts(config, own, logger).catch(fail)
   env.HEALTH_ADDRESSES = config.healthAddresses.join()
   const port = healthPortOf(config, 'node')
-  const access = healthAccess(config, clusterKey)
+  const access = healthAccess(config, clusterKey, door)
   const health = await startHealth('node', config.bindHost, port, () => 0, access, instruments).catch(fail)
-  health.setScrape(scrapeRoles(config, own, access?.token))
+  health.setScrape(scrapeRoles(config, own, access.token))
   const told: Environment = {
     ...env,
     DATA_DIR: config.dataDir,
     KEYS_DIR: config.keysDir,
-    // On loopback the two are the same, and a command then needs no key.
-    ...(config.access === 'passwords' && !needsOwnKey(config) && { ACCESS: 'open' }),
   }
   // Commands on this host learn the peers and the folders from this route.
   health.tellThisHost('/variables', Object.fromEntries(NODE_VARIABLES.map((name) => [name, told[name]])))
-  health.answerThisHost('/rabbitmqctl', createRabbitmqctl(config, access?.token, process.env.RABBITMQ_NODENAME))
+  health.answerThisHost('/rabbitmqctl', createRabbitmqctl(config, access.token, process.env.RABBITMQ_NODENAME))
   const identity: Identity = {
     server: config.name,
     peers: config.peers.map(showPeer).join(),
     key: tagOf(clusterKey),
-    access: config.access ?? 'open',
+    access: accessForPeers(config),
   }
   const ready = new Set<NodeRole>()
   let state: 'starting' | 'running' | 'stopping' = 'starting'
@@ -146,7 +147,7 @@ export async function runNode(given: Environment): Promise<void> {
   fitGarbageToContainer()
   shareCluster(config.refUrl, createThrottledWarn(logger))
   const consoleThread = loadConsoleThread(env, logger, events)
-  const roles = createRoles(config, clusterKey, events)
+  const roles = createRoles(config, clusterKey, events, door)
   stopOnRequest(logger, NODE_LIMIT_MS, async () => {
     state = 'stopping'
     update()

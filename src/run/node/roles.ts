@@ -1,5 +1,6 @@
 /** Opens several roles in one thread, each with its own log, health port and metrics, and stops them in order. */
 
+import { createDoor } from '../../platform/config/access.ts'
 import type { Config } from '../../platform/config/config.ts'
 import type { ClusterKey } from '../../platform/keys/cluster-key.ts'
 import { type Stopper, unwind } from '../../platform/process/ending.ts'
@@ -22,7 +23,12 @@ export type Roles = {
   stop(...roles: NodeRole[]): Promise<boolean>
 }
 
-export function createRoles(shared: Config, clusterKey: ClusterKey, events: RoleEvents): Roles {
+export function createRoles(
+  shared: Config,
+  clusterKey: ClusterKey,
+  events: RoleEvents,
+  door = createDoor(shared),
+): Roles {
   const stops = new Map<NodeRole, () => Promise<boolean>>()
   return {
     open(role, changes) {
@@ -33,6 +39,7 @@ export function createRoles(shared: Config, clusterKey: ClusterKey, events: Role
       stops.set(role, () => unwind(stoppers, log.logger))
       return openRole(log, config, {
         clusterKey,
+        door,
         onStop: (stopper) => stoppers.push(stopper),
         onHealth: (ready) => events.onHealth(role, ready),
         fatal: events.fatal,

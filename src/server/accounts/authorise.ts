@@ -17,19 +17,22 @@ import type { Engine } from '../engine.ts'
 import { catchUp, Refused, UNCERTAIN } from '../own-request.ts'
 import type { RequestCheck } from '../request-check.ts'
 import { checkActingUser } from './acting-user.ts'
+import { createHashing, type Hashing } from './hashing.ts'
 import { createLogin } from './login.ts'
 
 const NO_STATE = refuse('unavailable', 'this server is still loading its files; try again')
 
 /** @returns the function that checks requests, and passes those that are allowed to the engine */
 export function createAuthoriser(
-  { clusterKey, audit }: ServerContext,
+  context: ServerContext,
   app: Application,
   engine: Engine,
   checks: readonly RequestCheck[],
+  hashing: Hashing = createHashing(),
 ): Engine['onRequests'] {
+  const { clusterKey, audit } = context
   const tokens = createTokens(clusterKey)
-  const logIn = createLogin(engine, clusterKey, audit)
+  const logIn = createLogin(engine, context, hashing)
 
   const hasPassword = ({ service, data }: ClientRequest): boolean =>
     isAboutPassword(data) && app.services.get(service)?.name === 'login'

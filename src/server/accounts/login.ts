@@ -2,24 +2,32 @@
 import { createHmac } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClientRequest } from '../../core/types.ts'
-import type { ClusterKey } from '../../platform/keys/cluster-key.ts'
 import { createTokens, OPERATOR, TOKEN_MS } from '../../platform/keys/tokens.ts'
-import type { Audit } from '../../platform/logger/audit.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { STORE_HASH } from '../../protocol/names.ts'
-import { isAnonymous } from '../../protocol/rights.ts'
 import { checkRequest } from '../../protocol/service.ts'
-import { ANONYMOUS_HASH_PREFIX, markOfAccount } from '../../services/accounts/account.ts'
+import {
+  type AccountRules,
+  GUESTS_HASH,
+  makerOf,
+  OPERATORS_HASH,
+  opensCluster,
+} from '../../services/accounts/account.ts'
 import { login } from '../../services/accounts/login.ts'
 import type { State } from '../../services/index.ts'
 import { ACTORS } from '../../services/index.ts'
 import type { ServiceTypes } from '../../services/types.ts'
+import type { ReplyTo } from '../clients/replies.ts'
+import type { ServerContext } from '../context.ts'
 import type { Engine } from '../engine.ts'
 import { ask, catchUp, Refused, UNCERTAIN } from '../own-request.ts'
-import { createHashing } from './hashing.ts'
+import type { Hashing } from './hashing.ts'
 
 type Fields = ServiceTypes['login']['request']
+
+const isOfGuest = ({ replyTo }: ClientRequest): boolean => (replyTo as ReplyTo).batch.isGuest === true
 
 const SPREAD_POLL_MS = 25
 const SPREAD_POLLS = 200
@@ -27,11 +35,10 @@ const SPREAD_POLLS = 200
 /** @returns a function that returns the data of a login's reply, or throws `Refused`. The state must be up to date. */
 export function createLogin(
   engine: Engine,
-  clusterKey: ClusterKey,
-  audit: Audit,
+  { clusterKey, audit, ...rules }: Pick<ServerContext, 'clusterKey' | 'audit' | keyof AccountRules>,
+  hashing: Hashing,
 ): (request: ClientRequest) => Promise<Data> {
   const tokens = createTokens(clusterKey)
-  const hashing = createHashing()
   const state = (): State => {
     const current = engine.state()
     if (current === null) throw new Refused(UNCERTAIN)
@@ -70,22 +77,19 @@ export function createLogin(
     const matches = async (hash: string | null, password: string | null): Promise<boolean> =>
       hash === null || password === null
         ? hash === password
-        : hashing.matches(hash.replace(ANONYMOUS_HASH_PREFIX, ''), password, isOperator)
+        : hashing.matches(hash.slice(makerOf(hash).length), password, isOperator)
 
     let hash = currentHash()
     if (hash === null && claim === false) throw wrong
-    // A14: only the operator takes the mark away.
-    const wasMarked = hash?.startsWith(ANONYMOUS_HASH_PREFIX) === true
-    const isMarked = !isOperator && (hash === null ? isAnonymous(request.rights) : wasMarked)
+    // A14: only the operator changes who counts as the maker. Older servers cannot read the operator's prefix.
+    const operators = state().level < LEVELS.conversions ? '' : OPERATORS_HASH
+    const maker = isOperator ? operators : hash !== null ? makerOf(hash) : isOfGuest(request) ? GUESTS_HASH : ''
     // The current password comes first, so that the owner's change does not count as a wrong guess.
     const isOwnersChange = wanted !== password && hash !== null && (await matches(hash, password))
     // This is true for an ordinary login, and for the retry of a change.
-    const isSet = !isOwnersChange && !(isOperator && wasMarked) && (await matches(hash, wanted))
+    const isSet = !isOwnersChange && (hash === null || makerOf(hash) === maker) && (await matches(hash, wanted))
     if (!(isOwnersChange || isSet || hash === null || isOperator)) throw wrong
-    const made =
-      isSet || wanted === null
-        ? null
-        : (isMarked ? ANONYMOUS_HASH_PREFIX : '') + (await hashing.hash(wanted, isOperator))
+    const made = isSet || wanted === null ? null : maker + (await hashing.hash(wanted, isOperator))
     await ask(engine, request, login.name, { user, claim: hash === null && made !== null }, request.id)
     if (!isSet) {
       await ask(engine, request, STORE_HASH, { user, hash: made, replaces: hash }, changeId(request, user))
@@ -101,7 +105,12 @@ export function createLogin(
     if (state().claims.get(user)?.confirmed === 0)
       await ask(engine, request, STORE_HASH, { user, hash, replaces: hash })
     const expires = Date.now() + TOKEN_MS
-    return { ...login.success, token: tokens.make(user, hash, expires), expires, ...markOfAccount(hash) }
+    return {
+      ...login.success,
+      token: tokens.make(user, hash, expires),
+      expires,
+      ...(!opensCluster(hash, state(), rules) && { outsider: true }),
+    }
   }
 
   // Clients and brokers repeat a request that takes long. Its copies must not cost further hashes, or count as guesses.
@@ -111,7 +120,7 @@ export function createLogin(
     if ('refusal' in checked) throw new Refused(checked.refusal)
     const fields = checked.request as Fields
     const isOperator = tokens.isValid(request.data.token, fields.user, OPERATOR)
-    const key = JSON.stringify([request.id, fields, isOperator, isAnonymous(request.rights)])
+    const key = JSON.stringify([request.id, fields, isOperator, isOfGuest(request)])
     const reply = running.get(key) ?? logIn(request, fields, isOperator).finally(() => running.delete(key))
     running.set(key, reply)
     return reply

@@ -2,14 +2,8 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { MESSAGES_LOG, PASSWORDS_LOG } from '../../protocol/names.ts'
 import type { ReplicaMessage } from '../../protocol/replica.ts'
-import { INBOX_PREFIX } from '../../protocol/route.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
-import { REPLICA_PREFIX, SERVERS_TOPIC } from '../../protocol/topics.ts'
 import type { AccountState } from '../../services/accounts/state.ts'
-import { isHidden } from '../../services/anonymous-clients.ts'
-import { isClosed } from '../../services/closed.ts'
-import { PUBLICATIONS } from '../../services/publication.ts'
-import type { QueueState } from '../../services/queues/types.ts'
 import type { VisibleFiles } from '../visible-files.ts'
 
 /** Clients that know nothing of passwords show this in place of the text. */
@@ -40,11 +34,3 @@ const PRIVATE_LOGS: readonly string[] = [MESSAGES_LOG, PASSWORDS_LOG, CUTS_LOG]
 /** Whether anybody may watch this message between servers. */
 export const isPublic = (message: ReplicaMessage): boolean =>
   message.type !== 'events' || message.logs.every(([log]) => !PRIVATE_LOGS.includes(log))
-
-/** A13. The servers' messages to each other have every event, and only those to an inbox are sealed. */
-export function isHiddenFromAnonymous(state: QueueState | null, topic: string): boolean {
-  if (topic === SERVERS_TOPIC || topic.startsWith(INBOX_PREFIX)) return false
-  if (state === null || topic.startsWith(REPLICA_PREFIX) || isHidden(state, topic)) return true
-  // An erasure in the step of the message has taken the channel's mark away.
-  return state.storage.open.length > 0 && isClosed(state.storage, PUBLICATIONS, { channel: topic })
-}

@@ -1,9 +1,11 @@
 /** Checks the reader of an account or of direct messages again: the password may have changed during the wait. */
+
 import type { Outcome } from '../../core/types.ts'
 import type { Tokens } from '../../platform/keys/tokens.ts'
+import type { LevelState } from '../../protocol/levels.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
 import type { Query } from '../../protocol/service.ts'
-import { account } from '../../services/accounts/account.ts'
+import { type AccountRules, account, opensCluster } from '../../services/accounts/account.ts'
 import type { AccountState } from '../../services/accounts/state.ts'
 import { isCourseQuery } from '../../services/channels/course-query.ts'
 import type { ReplyTo } from '../clients/replies.ts'
@@ -11,14 +13,22 @@ import { UNCERTAIN } from '../own-request.ts'
 import { checkToken } from './acting-user.ts'
 
 /** @param proven receives the queries for direct messages whose reader has shown a token, with that reader */
-export function createReaderCheck(tokens: Tokens, state: AccountState, proven: WeakMap<Query, string>) {
+export function createReaderCheck(
+  tokens: Tokens,
+  state: AccountState & LevelState,
+  proven: WeakMap<Query, string>,
+  rules: AccountRules = {},
+) {
   return ({ batch, index }: ReplyTo, outcome: Outcome): Outcome => {
     const { service, data } = batch.requests[index]!
     if (service === account.name && 'data' in outcome) {
       const user = data.user as string
       const isCurrent = outcome.stale !== true && outcome.data.protected === state.passwords.has(user)
       const refusal = isCurrent ? checkToken(tokens, state, user, data.token) : UNCERTAIN
-      return refusal === null ? outcome : { refusal }
+      if (refusal !== null) return { refusal }
+      const hash = state.passwords.get(user)
+      if (hash === undefined || opensCluster(hash, state, rules)) return outcome
+      return { ...outcome, data: { ...outcome.data, outsider: true } }
     }
     if (!('query' in outcome) || outcome.query.log !== MESSAGES_LOG) return outcome
     if (outcome.stale) return { refusal: UNCERTAIN }

@@ -2,13 +2,15 @@
  * A server's connection to one proxy. ZeroMQ's library cannot name a cluster in its handshake, so the proxy names its
  * own in a subscription (proxy/naming.ts). Each proxy has its own socket, so that a foreign one can be left out.
  */
+
 import { everySecond } from '../../platform/base/every-second.ts'
 import { keepConnected } from '../../platform/net/libzmq/retry.ts'
 import { createSocket, readLoop, SocketWriter } from '../../platform/net/libzmq/sockets.ts'
 import { meet, ownCluster } from '../../platform/net/own-cluster.ts'
 import { isFounded, mayPublish } from '../../protocol/belonging.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
-import { clusterOfTopic, ONLY_LOCAL } from '../../protocol/topics.ts'
+import { INBOX_PREFIX } from '../../protocol/route.ts'
+import { CLOSED_FRAME, clusterOfTopic } from '../../protocol/topics.ts'
 import type { ServerContext } from '../context.ts'
 import { createSubscriptions } from './subscriptions.ts'
 
@@ -27,7 +29,7 @@ const REFUSED =
 export type ProxyLink = {
   /** Whether the proxy has a subscriber for a topic, and is not foreign. */
   wants(topic: string): boolean
-  send(topic: string, body: Uint8Array, isOnlyLocal: boolean): void
+  send(topic: string, body: Uint8Array): void
   close(): void
 }
 
@@ -35,6 +37,7 @@ type Events = {
   /** As for `mayPublish`. */
   atOwnRef(): string | null
   onSignal(topic: string): void
+  isClosed(): boolean
 }
 
 export function connectProxy({ warn, clusterKey }: ServerContext, url: string, events: Events): ProxyLink {
@@ -45,8 +48,11 @@ export function connectProxy({ warn, clusterKey }: ServerContext, url: string, e
   let isOwn = false
   const isForeign = (): boolean =>
     !isOwn && naming.cluster !== '' && !mayPublish(ownCluster(), naming.cluster, events.atOwnRef())
-  const send = (topic: string, body: Uint8Array, isOnlyLocal = false): void => {
-    if (!writer.send(isOnlyLocal ? [topic, body, ONLY_LOCAL] : [topic, body]))
+  const send = (topic: string, body: Uint8Array): void => {
+    // The messages to an inbox are sealed.
+    if (
+      !writer.send(events.isClosed() && !topic.startsWith(INBOX_PREFIX) ? [topic, body, CLOSED_FRAME] : [topic, body])
+    )
       warn('dropped a publication: the queue is full')
   }
   const compare = (): void => {

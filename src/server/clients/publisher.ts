@@ -42,14 +42,14 @@ export type Publisher = {
 type Run = { batch: object | undefined; maps: Data[] }
 
 /**
- * @param isOnlyLocal such a topic reaches only the subscribers on a proxy's loopback
+ * @param mustClose whether the proxies must admit no subscriber without a key
  * @param atOwnRef as for `mayPublish`
  */
 export function createPublisher(
   context: ServerContext,
   proxyUrls: readonly string[],
   form: PublicationForm,
-  isOnlyLocal: (topic: string) => boolean = () => false,
+  mustClose: () => boolean = () => false,
   atOwnRef: () => string | null = () => null,
 ): Publisher {
   const { clock, messages } = context
@@ -57,7 +57,7 @@ export function createPublisher(
   const links = new Map<string, ProxyLink>()
   let onSignal = (_topic: string): void => {}
   const connect = (url: string): void => {
-    links.set(url, connectProxy(context, url, { atOwnRef, onSignal: (topic) => onSignal(topic) }))
+    links.set(url, connectProxy(context, url, { atOwnRef, isClosed: mustClose, onSignal: (topic) => onSignal(topic) }))
   }
   let isClosed = false
   const use = (urls: readonly string[]): void => {
@@ -70,7 +70,7 @@ export function createPublisher(
     return false
   }
   const publish = (topic: string, body: Uint8Array): void => {
-    for (const link of links.values()) if (link.wants(topic)) link.send(topic, body, isOnlyLocal(topic))
+    for (const link of links.values()) if (link.wants(topic)) link.send(topic, body)
   }
   /** @param maps what the bodies contain; the trace needs only their ids */
   const publishAll = (topic: string, bodies: readonly Buffer[], maps: readonly Data[]): void => {

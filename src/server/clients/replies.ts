@@ -41,6 +41,8 @@ export type Batch = {
   isGivenBack: boolean
   /** Missing unless the message came with a key from the list. */
   caller?: Caller | undefined
+  /** Whether its client has neither a key nor a login. */
+  isGuest?: boolean
   /** The scope of that key's ids. */
   scope?: string | undefined
   /** For a take of the listener in this thread: whether it has the messages in memory, and needs only their numbers. */

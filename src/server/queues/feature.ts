@@ -10,7 +10,7 @@ import type { Task, TaskHost } from './tasks.ts'
 
 /** What a feature may use of its server. `now` gives the time on which the servers agree. */
 export type FeatureHost = TaskHost &
-  Answering & { now(): number; logger: ServerContext['logger']; keyList: ServerContext['keyList'] }
+  Answering & { now(): number; logger: ServerContext['logger']; standingOf: ServerContext['standingOf'] }
 
 type ReplierOfEach<Services> = { readonly [Index in keyof Services]: ServiceReplier<Services[Index]> }
 

@@ -2,7 +2,6 @@
 
 // Which troubles a listener's queues have, and from which they are exempt.
 export { findDelayQueues } from './listeners/delay-queues.ts'
-export { Namesakes } from './listeners/namesakes.ts'
 // When the queues of the listener in this thread have work.
 export { createWatches } from './listeners/watches.ts'
 // What a parked job waits for, in the replies that describe jobs.

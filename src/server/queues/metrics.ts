@@ -1,6 +1,6 @@
 /** The metrics of job queues. They are made from the state for each scrape, so a job costs nothing extra. */
 import { measure, type Readings } from '../../platform/metrics/measure.ts'
-import { isHidden } from '../../services/anonymous-clients.ts'
+import { isDeclared } from '../../services/declared.ts'
 import { urgentFullAt } from '../../services/queues/memory-limits.ts'
 import type { Watch } from '../../services/queues/troubles/watch.ts'
 import type { QueueState } from '../../services/queues/types.ts'
@@ -16,7 +16,7 @@ export function measureQueues(state: QueueState, watch: Watch, now: () => number
 
 function readingsOf(state: QueueState, watch: Watch, now: number, hidesAmqp: boolean): Readings {
   const { byName, entries } = state.queues
-  const shown = [...byName].filter(([name]) => !(hidesAmqp && isHidden(state, name)))
+  const shown = [...byName].filter(([name]) => !(hidesAmqp && isDeclared(state, name)))
   const views = shown.map(([, queue]) => viewQueue(queue, now))
   const each = <Value>(value: (view: QueueView) => Value, among = views): Record<string, Value> =>
     Object.fromEntries(among.map((view) => [view.queue, value(view)]))

@@ -21,7 +21,6 @@ import { type ChainReplies, createChainReplies } from './chains.ts'
 import type { Completion, Files } from './completion.ts'
 import { watchLosses } from './damage.ts'
 import { watchDeadExpiry } from './dead-expiry.ts'
-import { Namesakes } from './hooks.ts'
 import { createLoader, type QueueHost } from './loader.ts'
 import { createMemoryFitter, createRingFitter, createRingRelease, hasManyJobs } from './memory.ts'
 import { measureQueues } from './metrics.ts'
@@ -61,7 +60,6 @@ export type QueueTasks = {
   loader: ReturnType<typeof createLoader>
   sweeper: ReturnType<typeof createSweeper>
   troubles: ReturnType<typeof watchTroubles>
-  namesakes: Namesakes
   /** Call this when all effects of a step are carried out. */
   stepDone(): void
   stop(): void
@@ -78,8 +76,7 @@ export function startQueueTasks(
   const loader = createLoader(host)
   const sweeper = createSweeper({ ...host, erasedAmong: (jobs) => completion.erasedAmong(jobs, position()) })
   const deadExpiry = watchDeadExpiry({ ...host, logger, now })
-  const namesakes = new Namesakes(state)
-  const troubles = watchTroubles(state, now, (n) => completion.messageAt(n, position()), namesakes, logger)
+  const troubles = watchTroubles(state, now, (n) => completion.messageAt(n, position()), logger)
   measureQueues(state, troubles.watch, now)
   const fitToMemory = createMemoryFitter(jobsInMemory, CONTAINER_BYTES, extraDelayedJobs)
   const findRing = () => host.files.readable(PUBLICATIONS)?.lastLines
@@ -124,7 +121,7 @@ export function startQueueTasks(
     // This comes last, because `wakes` clears the changes.
     {
       changed: () => wake(waking.wakes(state.queues, now())),
-      tick: () => wake(waking.review(state.queues, now(), (queue) => namesakes.isNew(queue))),
+      tick: () => wake(waking.review(state.queues, now())),
       needsTicks: () => !waking.isIdle,
     },
   ]
@@ -133,7 +130,6 @@ export function startQueueTasks(
     loader,
     sweeper,
     troubles,
-    namesakes,
     stepDone() {
       for (const task of tasks) task.stepDone?.()
       const { changed } = state.queues.activity

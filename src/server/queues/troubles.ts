@@ -7,7 +7,6 @@ import type { QueueState, RouteState } from '../../services/queues/types.ts'
 import type { ServerContext } from '../context.ts'
 import { findFirstDamaged } from './damage.ts'
 import { findDelayQueues } from './hooks.ts'
-import type { Namesakes } from './listeners/namesakes.ts'
 
 const UNTAKEN = 'idle workers have left a ready job untaken for a minute; compasso doctor says what helps'
 
@@ -22,7 +21,6 @@ export function watchTroubles(
   state: QueueState & RouteState,
   now: () => number,
   messageAt: (n: number) => Promise<Data | null | 'hidden'>,
-  namesakes: Namesakes,
   logger: ServerContext['logger'],
 ): Troubles {
   const metaOf = async (n: number): Promise<Data | undefined> => {
@@ -32,7 +30,6 @@ export function watchTroubles(
   const watch = createWatch(
     findDelayQueues(state, now, metaOf),
     ({ name }, job) => logger.warn({ queue: name, job }, UNTAKEN),
-    (queue) => namesakes.has(queue),
     findFirstDamaged(state),
   )
   let timer: NodeJS.Timeout | undefined

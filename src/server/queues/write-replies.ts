@@ -11,7 +11,6 @@ import { mayHavePrefetched } from '../../services/queues/prefetch.ts'
 import { purge } from '../../services/queues/purge.ts'
 import { setQueue } from '../../services/queues/set.ts'
 import { type Taken, take, unusedId } from '../../services/queues/take.ts'
-import { NAMESAKE_REMEDY } from '../../services/queues/troubles/list.ts'
 import type { Queue } from '../../services/queues/types.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
@@ -34,15 +33,13 @@ const LOADING_MS = 300
 const DEFAULT_APPLIES =
   "the operator's default applies in place of keep_ms, because the default allows more; compasso keep can change that"
 
-const HIDDEN_NAMESAKE = `an AMQP queue with this name is hidden from clients without a login, so this worker gets none of its messages; ${NAMESAKE_REMEDY}`
-
 const LONGER_APPLIES =
   'a longer retention applies in place of keep_ms, because a program has asked for it since; compasso keep can shorten it'
 
 export function createWriteReplies(
   { time, warn }: ServerContext,
   host: TaskHost,
-  { loader, sweeper, namesakes }: QueueTasks,
+  { loader, sweeper }: QueueTasks,
   answering: Answering,
 ): AnyServiceReplier[] {
   const { state, completion, waking, ownRequests } = host
@@ -53,11 +50,7 @@ export function createWriteReplies(
   const replyAfterDeletion = confirmingDeletion({ ...host, ...answering })
   const hasWaited = new WeakSet<ReplyTo>()
 
-  const parkTake = (replyTo: ReplyTo, queue: Queue, empty: Data, stale: boolean): void => {
-    const hasNamesake = namesakes.has(queue)
-    const data = hasNamesake ? { ...empty, warning: HIDDEN_NAMESAKE } : empty
-    if (hasNamesake && namesakes.isFirstWarning(queue, fieldsOf(replyTo).worker))
-      return answer(replyTo, { data, stale })
+  const parkTake = (replyTo: ReplyTo, queue: Queue, data: Data, stale: boolean): void => {
     const park = waking.parkTake(queue, waitOf(replyTo), time.agreed())
     // A listener gets no workflow and no job that has waited, and must not ask for it without a pause. Reviews still
     // wake it.

@@ -11,7 +11,7 @@ import type { ServerContext } from '../context.ts'
 import { connectLink, type PeerLink } from './asking.ts'
 import type { RankedDirectory } from './rank.ts'
 
-export type RefLinkOptions = Pick<RoleContext, 'config' | 'fatal'> & {
+export type RefLinkOptions = Pick<RoleContext, 'config' | 'fatal' | 'door'> & {
   engineAdvice: string
   /** The cluster as the engine knows it, once that runs. */
   roster(): RefStatus | undefined
@@ -27,7 +27,7 @@ export type RefLink = PeerLink & {
 
 export function connectRef(context: ServerContext, options: RefLinkOptions): RefLink {
   const { instance, warn } = context
-  const { config, fatal, engineAdvice, onAnswer } = options
+  const { config, fatal, door, engineAdvice, onAnswer } = options
   let settled: (RankedDirectory & { trust: Trust }) | null = null
   let isBelieved = true
   const undecided = undecidedAt(config.refUrl)
@@ -56,7 +56,12 @@ export function connectRef(context: ServerContext, options: RefLinkOptions): Ref
   return {
     ...link,
     atOwnRef: () => (isBelieved ? undecided : null),
-    tell: (service, data) => link.tell(service, { ...data, ...foundFor(data.cluster, settled?.disks ?? []) }),
+    tell: (service, data) =>
+      link.tell(service, {
+        ...data,
+        ...foundFor(data.cluster, settled?.disks ?? []),
+        ...(door.isClosed && { closed: true }),
+      }),
     settle(ranked) {
       const { rank, directory } = ranked
       settled = { ...ranked, trust: createTrust({ rank, directory, refUrl: config.refUrl, engineAdvice }) }

@@ -133,7 +133,7 @@ async function takeInventory(host: StorageHost, after: number, given: readonly s
 /** A change is confirmed once a broker has it, and reaches this host only a second later. */
 async function listKeys({ config, context }: StorageHost): Promise<Pick<Inventory, 'keys' | 'silentBrokers'>> {
   const list = readList(config.keysDir)
-  const urls = config.access === 'keys' ? config.brokerUrls : []
+  const urls = context.keyList?.() !== undefined || config.access === 'keys' ? config.brokerUrls : []
   const brokers = brokerExchanges(list, urls, { credentials: context.clusterKey.clientCredentials })
   const errors = await Promise.all(brokers.map((broker) => broker.exchange()))
   const entries = [...list.after(0)].map(({ entry }) => entry).sort((a, b) => a.publicKey.compare(b.publicKey))

@@ -7,6 +7,7 @@
 
 import { z } from 'zod'
 import { isStoredName } from '../../protocol/frozen.ts'
+import { LEVELS, type LevelState } from '../../protocol/levels.ts'
 import { PASSWORDS_LOG, STORE_HASH } from '../../protocol/names.ts'
 import { BELONGINGS, type StorageState } from '../../protocol/storage.ts'
 import { recordsClaims } from '../../upgrade/stored-rules.ts'
@@ -17,15 +18,28 @@ import { name } from '../schema.ts'
 import type { AccountState } from './state.ts'
 
 /**
- * The prefix of the hash of an account that an anonymous client has made. That is a client from beyond loopback without
- * a login, which the stored and public names call an outsider. Unless ACCESS is `open`, such an account opens neither
- * the console nor the AMQP listener (invariant A14 in server/accounts/README.md).
+ * A prefix of an account's hash says who has made it (invariant A14 in server/accounts/README.md): a client without a
+ * login, which the stored and public names call an outsider, or an operator with the cluster's key.
  */
-export const ANONYMOUS_HASH_PREFIX = 'outsider:'
+export const GUESTS_HASH = 'outsider:'
+export const OPERATORS_HASH = 'operator:'
 
-/** Returns the field by which a reply says that an anonymous client has made the account. */
-export const markOfAccount = (hash: string | null | undefined): { outsider?: true } =>
-  hash?.startsWith(ANONYMOUS_HASH_PREFIX) ? { outsider: true } : {}
+export const makerOf = (hash: string): string => [GUESTS_HASH, OPERATORS_HASH].find((one) => hash.startsWith(one)) ?? ''
+
+/** Whether the cluster has ACCESS=keys, and whether it has HOLD_RULES. */
+export type AccountRules = { usesKeys?: boolean; holdsRules?: boolean }
+
+/**
+ * Whether an account opens a closed cluster. Nothing says who has made one without a prefix. With keys, that was the
+ * owner of a key. While the last release's rules are held, an operator cannot give it the prefix.
+ */
+export function opensCluster(hash: string, { level }: LevelState, { usesKeys, holdsRules }: AccountRules): boolean {
+  const trustsUnmarked = usesKeys === true || (holdsRules === true && level < LEVELS.conversions)
+  return makerOf(hash) === OPERATORS_HASH || (makerOf(hash) === '' && trustsUnmarked)
+}
+
+/** The server adds `outsider`. */
+type AccountReply = { status: string; protected: boolean; outsider?: true }
 
 const user = name('user', "the user's name")
 
@@ -36,7 +50,7 @@ const user = name('user', "the user's name")
  * Send the user's `token` too. `protected` is true if the token is valid, and false if the name has no password.
  * Otherwise the answer is `unauthorised`. Where other reads would be `stale`, the answer is `unavailable`.
  * Here and in `login`, `outsider` marks an account that
- * [opens neither console nor AMQP](access.md#accounts).
+ * [opens no closed cluster](access.md#accounts).
  */
 export const account = readService({
   name: 'account',
@@ -44,7 +58,7 @@ export const account = readService({
   schema: z.object({ user }),
   actor: ['user'],
   read: ({ user }, { passwords }: AccountState) => ({
-    data: { status: 'sucesso', protected: passwords.has(user), ...markOfAccount(passwords.get(user)) },
+    data: { status: 'sucesso', protected: passwords.has(user) } as AccountReply,
   }),
 })
 

@@ -54,7 +54,6 @@ export type Trouble = {
     | 'growing_backlog'
     | 'dead_jobs'
     | 'deadlock'
-    | 'hidden_namesake'
     | 'damaged_jobs'
     | 'diverged'
     | 'unconverted'

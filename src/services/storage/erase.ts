@@ -13,7 +13,7 @@ import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
-import { isAnonymous, noRight } from '../../protocol/rights.ts'
+import { isOfUser, noRight } from '../../protocol/rights.ts'
 import {
   CUTS_LOG,
   type Erasure,
@@ -171,9 +171,9 @@ export const erasure = readService({
   needs: NOTHING,
   read({ erasure: n }, { storage }: StorageState, _now, rights) {
     const data = statusOfErasure(storage, n)
-    const hasLimitedKey = rights !== undefined && !isAnonymous(rights)
+    const mayManage = isOfUser(rights) || rights?.manage.length !== 0
     // A limited access key can erase only channels, with the right `manage`, so it may follow only such erasures.
-    if (hasLimitedKey && data !== null && (data.kind !== 'channel' || rights.manage.length === 0))
+    if (rights !== undefined && data !== null && (data.kind !== 'channel' || !mayManage))
       return { refusal: noRight('a limited key may read only the receipts of channels, and needs --manage for that') }
     const why = `there is no erasure ${n}; the last ${FROZEN.storage.receipts} receipts are kept`
     return data === null ? { refusal: refuse('not_found', why) } : { data: { ...data } }

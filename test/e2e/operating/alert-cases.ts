@@ -154,7 +154,6 @@ export const CASES: Readonly<Record<string, readonly Case[]>> = {
   CompassoDeadlock: troubleCases('deadlock', 2),
   CompassoOldLease: troubleCases('old_lease', 2),
   CompassoUnconverted: troubleCases('unconverted', 2),
-  CompassoHiddenNamesake: troubleCases('hidden_namesake', 2),
   CompassoQueuesHidden: [
     { when: 'one scrape lacks the token', series: servers('hidden_queues', '0 2x8', '0x9', '0x9'), firesAt: 2 },
     { when: 'all scrapes send it', series: all('hidden_queues', '0x9') },

@@ -84,7 +84,7 @@ for (const { source, charge } of [
       await succeeds(['restore', join(folder, source)], { DATA_DIR: node.config.dataDir })
     }
     await start()
-    const client = connect({ broker: node.broker })
+    const client = connect({ broker: node.broker, user: 'clerk', password: PASSWORD })
     t.after(() => client.close(0))
     const charges = client.queue('charges')
     await succeeds(['queue', 'convert', 'orders'], node.env)

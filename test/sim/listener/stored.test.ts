@@ -1,8 +1,10 @@
 /** Stored users, virtual hosts, permissions and policies (D41 to D46). The program `provisioning` adds the faults. */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { createUserClients } from '../../../src/console/users/clients.ts'
 import '../../../sim/virtual/seam.ts'
 import { type Cluster, KEY } from '../../../sim/amqp/cluster/cluster.ts'
 import { askManagement } from '../../../sim/amqp/management.ts'
@@ -457,7 +459,7 @@ virtualTest('a console that is cut off ends the session of an added user, until 
   const own = new Process(cluster.scheduler, 'console')
   const config = { ...loadConfig({ ACCESS: 'passwords' }), amqpDefaults: APP.amqpDefaults }
   const users = await own.run(
-    async () => loadUsers(createRole(config, KEY, assert.fail), cluster.connect(), undefined)!,
+    async () => loadUsers(createRole(config, KEY, assert.fail), cluster.connect(), createUserClients(assert.fail))!,
   )
   const ask = async (work: () => Promise<unknown>) =>
     own.run(() => work().then((answer) => (answer ? 'admitted' : 'refused'), String))

@@ -1,32 +1,37 @@
 /**
- * Nodes with defined users, and clients from beyond loopback.
- * Run it as root: unshare --net node dist/test/support/programs/passwords-main.js container|namesake|missing|cookie|older|compose|nodes
+ * Clusters with users, and clients with and without a login.
+ * Run it as root: unshare --net node dist/test/support/programs/passwords-main.js PART
  */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { get } from 'node:http'
 import { networkInterfaces, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { gunzipSync } from 'node:zlib'
 import amqplib, { type ConfirmChannel } from 'amqplib'
+import { Subscriber } from 'zeromq'
 import { connect, type Data } from '../../../src/client/client.ts'
 import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { createPassSeal, PASS_HEADER } from '../../../src/platform/keys/pass.ts'
 import { createTokens, monitoringToken, OPERATOR } from '../../../src/platform/keys/tokens.ts'
-import { LISTENER_POLICY } from '../../../src/protocol/storage.ts'
 import { MARKS } from '../../../src/protocol/stored-definitions.ts'
 import { readMarkCopies } from '../../../src/store/directory/mark-copies.ts'
 import { ROOT } from '../../runner/files.ts'
 import { endProcess, hasEnded, startProcess } from '../child.ts'
+import { basic, checkFullLogin, checkLimitedLogin, connectAs, rpcAs } from '../clients/logins.ts'
 import { type Ability, type Ask, checkManagementRights, EVERYTHING, MANAGER } from '../clients/management-rights.ts'
 import {
   assertHidden,
   checkBroker,
+  checkConsole,
   checkEveryPort,
   checkHealth,
+  checkHealthWithKeys,
   checkPrometheus,
   checkProxy,
   FAR,
@@ -34,8 +39,7 @@ import {
   rpc,
   SECRET,
 } from '../clients/outsider.ts'
-import { PYTHON, PYTHON_ENV } from '../clients/python-package.ts'
-import { checkIdentities, checkRaces, checkSharing } from '../clients/sharing.ts'
+import { packageIsMissing } from '../clients/python-package.ts'
 import { unpackData } from '../fixtures/old-data.ts'
 import { tool } from '../hostile/tools.ts'
 import { waitFor } from '../wait.ts'
@@ -69,12 +73,12 @@ async function start(variables: Variables, role = 'node'): Promise<void> {
 }
 
 /** Starts three servers and the other roles on this host, as `npm start` does. */
-async function startCluster(variables: Variables): Promise<void> {
+async function startCluster(variables: Variables, login = 'app:secret'): Promise<void> {
   const child = startProcess([process.execPath, join(ROOT, 'dist/src/run/launcher/main.js')], { ...BASE, ...variables })
   running.push(child)
   for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (part) => (log += part))
   await waitFor(
-    () => open('app:secret').catch(() => null),
+    () => open(login).catch(() => null),
     () => log,
     120_000,
     200,
@@ -177,7 +181,6 @@ async function checkDefinedManagers(): Promise<void> {
 
 /** `reader` has no tag, and Ana has made her account herself. */
 function checkScrapers(dataDir: string): Promise<void> {
-  const basic = (login: string): string => `Basic ${btoa(login)}`
   const refused = ['app:wrong', 'reader:secret', 'guest:guest', `${ANA.user}:${ANA.password}`].map(basic)
   const tagged = Object.entries(TAGGED).map(([tag, may]) => [basic(`${tag}:secret`), may.includes('nodes')])
   return checkPrometheus(15692, {
@@ -190,22 +193,6 @@ async function checkSelfMade(token: string): Promise<void> {
   assert.equal(await logIn(ANA.user, ANA.password), undefined)
   assert.equal((await http(8080, '/logs', token)).status, 401)
   await assert.rejects(open(`${ANA.user}:${ANA.password}`), /ACCESS.REFUSED/)
-}
-
-/** Both sides keep what is theirs. */
-async function checkTakenNames(channel: ConfirmChannel): Promise<void> {
-  const taken: Record<string, Data> = {
-    plain: { queue: 'plain', paused: true },
-    alike: { queue: 'beside', channel: 'alike', ...LISTENER_POLICY },
-    spelt: { queue: 'spelt\u200b', ...LISTENER_POLICY },
-  }
-  for (const [name, request] of Object.entries(taken)) {
-    assert.equal((await rpc('queue.set', request)).status, 'OK')
-    await send(channel, name)
-    assert.equal((await rpc('enqueue', { channel: name, payload: 1 })).status, 'OK')
-    assert.equal((await channel.checkQueue(name)).messageCount, 1)
-  }
-  assertHidden(await rpc('publications', {}), 'a taken name')
 }
 
 async function container(): Promise<void> {
@@ -227,6 +214,10 @@ async function container(): Promise<void> {
   ]
   const variables = { ...APP, AMQP_DEFINITIONS: join(home, 'definitions.json') }
   writeFileSync(variables.AMQP_DEFINITIONS, JSON.stringify({ users, vhosts: [{ name: 'shop' }], permissions }))
+  await start({})
+  await rpc('login', { ...ANA, password: 'her-first-password' })
+  const { token } = await rpc('login', { ...ANA, password: 'her-first-password', new_password: ANA.password })
+  await stop()
   await start(variables)
   const root = await open('app:secret')
   const shop = await open('clerk:secret', 'shop')
@@ -235,7 +226,10 @@ async function container(): Promise<void> {
   await root.assertExchange(SECRET, 'direct')
   root.publish(SECRET, SECRET, Buffer.from('unroutable'))
   await send(root, `${SECRET}-gone`)
-  const local = connect({ broker: 'tcp://127.0.0.1:5555' })
+  const local = connect({
+    broker: 'tcp://127.0.0.1:5555',
+    key: readClusterKey(join(BASE.DATA_DIR, 'keys')).clientCredentials,
+  })
   await local.call('queue.set', { queue: `${SECRET}-second`, channel: SECRET })
   await local.call('schedule.set', {
     schedule: SECRET,
@@ -247,15 +241,10 @@ async function container(): Promise<void> {
   const queues = namesIn(await local.call('queues', {}))
   await local.close()
   await root.deleteQueue(`${SECRET}-gone`)
-  await checkEveryPort({ queues, publish })
-  assert.equal((await root.checkQueue(SECRET)).messageCount, 2)
-  await checkTakenNames(root)
+  await checkEveryPort()
+  assert.equal((await root.checkQueue(SECRET)).messageCount, 1)
   await checkOwnRights(queues[0]!)
-  await rpc('login', { ...ANA, password: 'her-first-password' })
-  const { token } = await rpc('login', { ...ANA, password: 'her-first-password', new_password: ANA.password })
-  assert.equal((await rpc('account', { user: ANA.user, token })).protected, true)
   await checkSelfMade(String(token))
-  assert.ok(await isRefused('history', { channel: SECRET }, String(token)))
   await checkDefinedManagers()
   await checkScrapers(BASE.DATA_DIR)
 
@@ -264,14 +253,15 @@ async function container(): Promise<void> {
   const restored = { ...variables, DATA_DIR: join(home, 'restored') }
   await command('restore copy', restored)
   await start(restored)
-  await checkBroker(5555, { queues, publish })
+  await checkBroker(5555)
   await stop()
 
   await start({ ...restored, ACCESS: 'keys', AMQP_WITHOUT_TLS: '1' })
   await checkSelfMade(String(token))
   await checkOwnRights(queues[0]!)
   await checkScrapers(restored.DATA_DIR)
-  assert.ok(await isRefused('history', { channel: 'open' }, await logIn('app')))
+  assert.ok(await isRefused('history', { channel: 'open' }, await logIn('reader')))
+  await assert.rejects(connectAs('app').call('queues', {}), /takes no login/)
   await checkDefinedManagers()
   const key = readClusterKey(join(restored.DATA_DIR, 'keys'))
   const operator = connect({ broker: 'tcp://127.0.0.1:5555', key: key.clientCredentials })
@@ -282,61 +272,184 @@ async function container(): Promise<void> {
   assert.equal((await http(8080, '/logs', await logIn(ANA.user, ANA.password))).status, 200)
 }
 
-const PYTHON_WORKER = `
-import logging, compasso
-logging.basicConfig()
-compasso.Client("tcp://${FAR}:5555").work("letters", lambda job: None).wait()
-`
+/** Calls the management API. */
+async function manage(login: string, method: string, path: string, body?: Data): Promise<void> {
+  const status = await askAs(login)(method, path, body)
+  assert.ok(status < 300, `${method} ${path}: ${status}`)
+}
 
-/** The workers come first, so the AMQP queues get other native names. */
-async function namesake(): Promise<void> {
-  await start(APP)
-  const warnings: string[] = []
-  const payloads: unknown[] = []
-  const far = connect({ broker: `tcp://${FAR}:5555`, log: { warn: (_, line) => void warnings.push(String(line)) } })
-  for (const queue of ['mails', 'letters', 'native']) await far.call('queue.set', { queue })
-  for (const queue of ['mails', 'native']) far.work(queue, ({ payload }) => void payloads.push(payload))
-  let pythonLog = ''
-  const python = startProcess([PYTHON, '-c', PYTHON_WORKER], PYTHON_ENV)
-  running.push(python)
-  python.stderr!.on('data', (part) => (pythonLog += part))
-  await far.call('enqueue', { channel: 'letters', payload: 1 })
+async function addUser(login: string, name: string, tags: string, names: string): Promise<void> {
+  await manage(login, 'PUT', `users/${name}`, { password: 'secret', tags })
+  await manage(login, 'PUT', `permissions/%2F/${name}`, { configure: names, write: names, read: names })
+}
+
+/** Resolves when the stream has begun. `text` is all that it has had until its end. */
+async function stream(port: number, path: string, headers = {}): Promise<{ text: Promise<string> }> {
+  const [response] = await once(get({ host: FAR, port, path, headers }), 'response')
+  assert.equal(response.statusCode, 200, path)
+  let all = ''
+  response.on('data', (part: Buffer) => (all += part)).on('error', () => {})
+  return { text: new Promise((resolve) => response.on('close', () => resolve(all))) }
+}
+
+async function readAll<Item>(items: AsyncIterable<Item>, take: (item: Item) => unknown): Promise<void> {
+  for await (const item of items) take(item)
+}
+
+/** Guests are at work when `close` runs. They must get nothing that is sent afterwards. */
+async function checkClosing(close: () => Promise<unknown>): Promise<void> {
+  const guest = connect({ broker: `tcp://${FAR}:5555`, proxy: `tcp://${FAR}:5558`, log: { warn() {} } })
+  for (const queue of ['jobs', 'posted']) await guest.call('queue.set', { queue })
+  const subscriptions = [guest.subscribe('jobs'), guest.subscribe('jobs', { live: true })]
+  await Promise.all(subscriptions.map(({ ready }) => ready))
+  const socket = new Subscriber({ linger: 0 })
+  socket.connect(`tcp://${FAR}:5558`)
+  socket.subscribe('')
+  let published = ''
+  void readAll(socket, (frames) => (published += frames))
   await waitFor(
-    async () => (await far.call('queues', { queue: 'letters' })).queues[0]!.done === 1,
-    () => pythonLog,
+    async () => (await guest.call('publish', { channel: 'posted', payload: 'first' })) && published.includes('first'),
+    'a publication',
   )
-  const readTroubles = async (): Promise<string[]> =>
-    (await far.call('queues', { details: true })).queues.flatMap(({ queue, troubles = [] }) =>
-      troubles.filter(({ kind }) => kind !== 'no_worker').map(({ kind }) => `${queue} ${kind}`),
-    )
-  const scrape = async (token?: string): Promise<string> => (await http(9110, '/metrics', token)).text
-  assert.deepEqual(await readTroubles(), [])
+  await guest.call('queue.purge', { queue: 'posted' })
+  const streams = await Promise.all([
+    stream(8080, '/events?channel=jobs'),
+    stream(8080, '/live'),
+    stream(9111, '/trace'),
+  ])
+  const refused = [
+    guest.call('queue.take', { queue: 'jobs', wait_ms: 20_000 }),
+    ...subscriptions.map((one) => readAll(one, (message) => assertHidden(message, 'a subscription'))),
+  ].map((one) => assert.rejects(one, /One login for every port/))
+  const posted = rpc('queue.take', { queue: 'posted', wait_ms: 20_000 }).catch(String)
+  const tail = startProcess([process.execPath, programOf('cli'), 'tail', 'jobs', '--from', '0'], BASE)
+  running.push(tail)
+  let followed = ''
+  tail.stdout!.on('data', (part) => (followed += part))
+  await guest.call('queue.set', { queue: 'jobs', paused: true })
+  await guest.call('publish', { channel: 'jobs', payload: 'early' })
+  await waitFor(() => followed.includes('early'), 'the command to follow')
+  await guest.call('queue.purge', { queue: 'jobs' })
+  await guest.call('queue.set', { queue: 'jobs', paused: false })
 
-  const channel = await open('app:secret')
-  for (const queue of ['mails', 'letters', SECRET]) await send(channel, queue)
-  assert.deepEqual(await readTroubles(), ['letters hidden_namesake', 'mails hidden_namesake'])
-  const remedy = /hidden.*that AMQP queue, delete it, and declare it again .* ACCESS=keys or ACCESS=open/
-  await waitFor(() => remedy.test(warnings.join()) && remedy.test(pythonLog), 'the warnings of both workers')
-  assert.match(await command('doctor'), remedy)
-  assert.match(await command('queues'), /mails .*hidden namesake/)
-  const metrics = await scrape()
-  assert.match(metrics, /^compasso_hidden_queues\S* 3$/m)
-  assert.match(metrics, /^compasso_jobs_trouble\S*queue="mails",kind="hidden_namesake"\S* 1$/m)
-  const token = monitoringToken(readClusterKey(join(BASE.DATA_DIR, 'keys')))
-  assert.match(await scrape(token), /^compasso_hidden_queues\S* 0$/m)
-  for (const shown of [metrics, warnings.join(), pythonLog, await far.call('queue.take', { queue: 'mails' })]) {
-    assertHidden(shown, 'a warning')
-    assert.doesNotMatch(JSON.stringify(shown), /amqp\.\w+~/)
+  await close()
+  const app = connectAs('app')
+  for (const channel of ['jobs', 'posted']) await app.call('enqueue', { channel, payload: SECRET })
+  await Promise.all(refused)
+  assertHidden([await posted, await Promise.all(streams.map((one) => one.text))], 'an open request')
+  await waitFor(() => followed.includes(SECRET), "the command to go on with the cluster's key")
+  assertHidden(published, 'a plain subscriber')
+  assert.equal(((await app.call('queue.take', { queue: 'posted' })).jobs as Data[]).length, 1)
+  socket.close()
+  await Promise.all([guest.close(), app.close()])
+}
+
+/** Asks for the log and the queues from the first moment of a start on. */
+async function checkStart(restart: () => Promise<void>): Promise<void> {
+  await Promise.all(running.splice(0).map((child) => endProcess(child, 'SIGTERM')))
+  const statuses = new Set<number>()
+  let isStarting = true
+  const asking = [9100, 9101, 9102, 9103, 9111, 8080].map(async (port) => {
+    for (; isStarting; await sleep(50))
+      await http(port, '/logs').then(
+        ({ status }) => statuses.add(status),
+        () => {},
+      )
+  })
+  const guest = connect({ broker: `tcp://${FAR}:5555`, log: { warn() {} } })
+  const refused = assert.rejects(guest.call('queues', {}, { deadlineMs: 120_000 }), /One login for every port/)
+  await restart()
+  isStarting = false
+  await Promise.all([...asking, refused])
+  await guest.close()
+  assert.deepEqual([...statuses], [401])
+}
+
+/** A user loses its permissions while it follows a channel, and waits for a job. */
+async function checkNarrowing(): Promise<void> {
+  const [app, ana] = [connectAs('app'), connectAs('ana')]
+  await ana.call('queue.set', { queue: 'ana-late' })
+  await ana.call('schedule.set', { schedule: 'ana-daily', channel: 'ana-late', payload: 1, every_ms: 86_400_000 })
+  const subscription = ana.subscribe('ana-late')
+  await subscription.ready
+  const refused = [
+    readAll(subscription, (message) => assertHidden(message, 'a subscription')),
+    ana.call('queue.take', { queue: 'ana-late', wait_ms: 20_000 }),
+  ].map((one) => assert.rejects(one, { reason: 'no_right' }))
+  const events = await stream(8080, '/events?channel=ana-late', { authorization: basic('ana:secret') })
+  const readSchedules = async (): Promise<string> => JSON.stringify(await app.call('schedules', {}))
+  assert.doesNotMatch(await readSchedules(), /"problem":"/)
+  await manage('app:secret', 'PUT', 'permissions/%2F/ana', { configure: '', write: '', read: '' })
+  await app.call('enqueue', { channel: 'ana-late', payload: SECRET })
+  await Promise.all(refused)
+  assertHidden(await events.text, 'the stream')
+  assert.match(await readSchedules(), /"problem":"/)
+  await manage('app:secret', 'DELETE', 'users/ana')
+  await assert.rejects(ana.call('queues', {}), /wrong name or password/)
+  await Promise.all([app.close(), ana.close()])
+}
+
+/** The container begins without users, and gets them as from the manual's `init.sh`. */
+async function closing(): Promise<void> {
+  await start({})
+  await rpc('login', ANA)
+  const ended = once(await open(`${ANA.user}:${ANA.password}`), 'close')
+  await addUser('guest:guest', 'app', 'administrator', '.*')
+  await checkClosing(() => manage('app:secret', 'DELETE', 'users/guest'))
+  await ended
+  await checkEveryPort()
+  await assert.rejects(open(`${ANA.user}:${ANA.password}`), /ACCESS.REFUSED/)
+  await assert.rejects(connectAs(ANA.user, ANA.password).call('queues', {}), /wrong name or password/)
+  await command('password rui', {}, 'his-own-password')
+  await open('rui:his-own-password')
+  await connectAs('rui', 'his-own-password').call('users', {})
+
+  await checkStart(() => start({}))
+  await checkFullLogin(!packageIsMissing())
+  await addUser('app:secret', 'ana', '', '^ana')
+  await checkLimitedLogin()
+  assert.match(await command('queues'), /others/)
+  const elsewhere = { BROKER_URL: `tcp://${FAR}:5555`, REF_URL: `tcp://${FAR}:5559`, DATA_DIR: join(home, 'none') }
+  assert.match(await command('queues', elsewhere), /One login for every port/)
+  const listed = await command('queues', { ...elsewhere, COMPASSO_USER: 'ana', COMPASSO_PASSWORD: 'secret' })
+  assert.deepEqual([listed.includes('ana-jobs'), listed.includes('others')], [true, false])
+  await checkNarrowing()
+
+  const key = join(home, 'own.key')
+  assert.doesNotMatch(await command(`keys add own --out ${key}`), /keys work only/)
+  const withKey = connect({ key })
+  await withKey.subscribe('news', { live: true }).ready
+  await withKey.call('publish', { channel: 'news', payload: 1 })
+}
+
+/** Separate processes, as under `npm start`, with each other way of changing `guest`. */
+async function processes(): Promise<void> {
+  const variables = {
+    ACCESS: 'passwords',
+    BIND_HOST: '0.0.0.0',
+    AMQP_PORT: '5672',
+    AMQP_MANAGEMENT_PORT: '15672',
+    REPLICAS: '1',
+    BOTS: '1',
   }
-  assert.deepEqual([warnings.length, pythonLog.match(/hidden/g)!.length, payloads], [1, 1, []])
-
-  await stop()
-  await start({ ...APP, ACCESS: 'open' })
-  const next = await open('app:secret')
-  await next.deleteQueue('mails')
-  await send(next, 'mails')
-  await waitFor(() => payloads.includes(SECRET), 'the message to reach the worker')
-  assert.deepEqual(await readTroubles(), ['letters hidden_namesake'])
+  for (const close of [
+    () => manage('app:secret', 'DELETE', 'permissions/%2F/guest'),
+    () => command('password guest', {}, 'its-own-password'),
+  ]) {
+    await startCluster(variables, 'guest:guest')
+    await addUser('guest:guest', 'app', 'administrator', '.*')
+    await waitFor(async () => (await http(8080, '/healthz').catch(() => null))?.status === 200, 'the console')
+    await checkClosing(close)
+    await checkBroker(5555)
+    await checkProxy(5558)
+    await checkConsole(8080)
+    const newest = async (): Promise<unknown> => (await rpcAs('app:secret', 'publications', { limit: 1 })).position
+    const before = JSON.stringify(await newest())
+    await waitFor(async () => JSON.stringify(await newest()) !== before, 'the bot to go on')
+    await checkStart(() => startCluster(variables))
+    await stop()
+    rmSync(BASE.DATA_DIR, { recursive: true })
+  }
 }
 
 /** As under Compose when `.env` is lost. */
@@ -344,8 +457,8 @@ async function missing(): Promise<void> {
   const checkClosed = async (warning: RegExp, variables: Variables): Promise<void> => {
     await start(variables)
     for (const login of ['app:guest', 'guest:guest']) await assert.rejects(open(login), /ACCESS.REFUSED/)
-    const channel = await open('app:secret')
-    await checkBroker(5555, { queues: [SECRET], publish: () => send(channel) })
+    await open('app:secret')
+    await checkBroker(5555)
     await checkHealth(9110)
     assertHidden((await http(8080, '/queues')).text, 'the console')
     assert.equal(await logIn('app', 'guest'), undefined)
@@ -380,11 +493,9 @@ async function older(): Promise<void> {
   writeFileSync(join(home, 'old.tar'), gunzipSync(readFileSync(join(ROOT, 'test/vectors/backup-archive-1.tar.gz'))))
   assert.match(await command(`restore ${join(home, 'old.tar')} --new-secret`), /now has 67 events/)
   await start(APP)
-  assert.match(JSON.stringify(await rpc('channels', {})), /afterwards/)
-  const channel = await open('app:secret')
-  await send(channel)
-  await checkBroker(5555, { queues: [SECRET], publish: () => send(channel) })
-  await checkHealth(9110)
+  assert.match(JSON.stringify(await rpcAs('app:secret', 'channels', {})), /afterwards/)
+  await send(await open('app:secret'))
+  await checkEveryPort()
   await stop()
   await start({ ...APP, ACCESS: 'open' })
   assert.notEqual(((await rpc('history', { channel: SECRET })).items as Data[]).length, 0)
@@ -395,16 +506,14 @@ async function older(): Promise<void> {
     const variables = { ...APP, DATA_DIR: join(home, name), BIND_HOST: '0.0.0.0', AMQP_PORT: '5672' }
     unpackData(name, variables.DATA_DIR)
     await startCluster({ ...variables, ACCESS: 'passwords' })
-    const native = namesIn(JSON.parse((await http(8080, '/queues')).text))
-    assert.ok(native.length > 0 && !native.includes('letters'), `${name}: ${native}`)
-    assert.ok(await isRefused('history', { channel: 'letters' }), name)
-    assert.ok(await isRefused('queue.take', { queue: 'letters' }), name)
+    await checkBroker(5555)
+    await checkProxy(5558)
     assert.ok(await (await open('app:secret')).get('letters'), name)
     await stop()
   }
 }
 
-/** As in docker-compose.yml, the processes reach each other from beyond loopback, and only two have the users. */
+/** As in docker-compose.yml, the processes reach each other from beyond loopback, and only three have the users. */
 async function compose(): Promise<void> {
   mkdirSync(BASE.DATA_DIR)
   const ports = { BROKER: 5555, BROKER_BACK: 5556, PROXY_IN: 5557, PROXY_OUT: 5558, REF: 5559 }
@@ -423,17 +532,16 @@ async function compose(): Promise<void> {
     COMPOSE_HAS_USER: '1',
   }
   const starts = Object.entries(roles).map(([role, port]) =>
-    start({ ...common, HEALTH_PORT: String(port), ...(['console', 'listener'].includes(role) && APP) }, role),
+    start({ ...common, HEALTH_PORT: String(port), ...(['console', 'listener', 'server'].includes(role) && APP) }, role),
   )
   await Promise.all(starts)
   const channel = await open('app:secret')
-  const target = { queues: [SECRET], publish: () => send(channel) }
-  await target.publish()
-  await checkBroker(5555, target)
-  await checkProxy(5558, target)
+  await send(channel)
+  await checkBroker(5555)
+  await checkProxy(5558)
+  await checkConsole(8080)
   assert.match((await http(8080, '/queues', await logIn('app'))).text, /hush/)
-  await checkSharing((queue) => send(channel, queue))
-  await checkIdentities()
+  await checkFullLogin(false)
 }
 
 async function cookie(): Promise<void> {
@@ -479,16 +587,17 @@ async function nodes(): Promise<void> {
       const channel = await open('app:secret', '', 5672 + offset)
       await send(channel)
       assert.ok(namesIn(await rpc('queues', {}, token, 8080 + offset)).includes(SECRET))
-      await checkHealth(9110 + offset)
+      await (access.ACCESS === undefined ? checkHealthWithKeys : checkHealth)(9110 + offset)
       await waitFor(
         async () => (await http(9110 + offset, '/metrics', monitoring)).text.includes(SECRET),
         'the metrics',
       )
       if (access.ACCESS === undefined) continue
-      const target = { queues: [SECRET], publish: () => send(channel) }
-      await checkBroker(5555 + offset, target)
-      await checkProxy(5558 + offset, target)
-      await checkRaces(5555 + offset, channel)
+      await checkBroker(5555 + offset)
+      await checkProxy(5558 + offset)
+      const app = connect({ broker: `tcp://${FAR}:${5555 + offset}`, user: 'app', password: 'secret' })
+      assert.ok(namesIn(await app.call('queues', {})).includes(SECRET))
+      await app.close()
     }
     assert.match(await command('queues', own(0)), /hush/)
     await stop()
@@ -496,7 +605,7 @@ async function nodes(): Promise<void> {
 }
 
 try {
-  await { container, namesake, missing, cookie, older, compose, nodes }[process.argv[2] as 'nodes']()
+  await { container, closing, processes, missing, cookie, older, compose, nodes }[process.argv[2] as 'nodes']()
 } finally {
   await Promise.all(running.map((child) => endProcess(child)))
   rmSync(home, { recursive: true, force: true })

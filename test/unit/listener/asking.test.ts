@@ -1,12 +1,14 @@
 /** How the console and the commands find the active listener among those that answer. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Door } from '../../../src/platform/base/door.ts'
 import { readAmqp } from '../../../src/platform/net/ask-listener.ts'
 import { startHealth } from '../../../src/platform/process/health.ts'
 
 test('the report is that of the newest term, needs the token, and an absence has its cause', async (t) => {
   const start = async (answer: object): Promise<string> => {
-    const health = await startHealth('listener', '127.0.0.1', 0, () => 0, { token: 'token' })
+    const health = await startHealth('listener', '127.0.0.1', 0, () => 0, { token: 'token', door: new Door('closed') })
     t.after(health.close)
     health.addRoute('GET', '/amqp', () => [200, answer])
     return `http://127.0.0.1:${health.port}`

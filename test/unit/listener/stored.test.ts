@@ -10,7 +10,7 @@ import { makeClusterKey, readClusterKey } from '../../../src/platform/keys/clust
 import { FORMER_SECRETS } from '../../../src/platform/keys/former-secrets.ts'
 import { retireKeys } from '../../../src/platform/keys/retired.ts'
 import { MARKS } from '../../../src/protocol/stored-definitions.ts'
-import { defaultAccess, definesUsers } from '../../../src/run/node/default-access.ts'
+import { startsClosed } from '../../../src/run/node/closed.ts'
 import { ROOT } from '../../runner/files.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
@@ -48,15 +48,16 @@ test('a container finds the marks wherever a server has them', (t) => {
       mkdirSync(dirname(join(DATA_DIR, name)), { recursive: true })
       writeFileSync(join(DATA_DIR, name), text)
     }
-    const config = loadConfig({ DATA_DIR })
-    return defaultAccess(config.dataDir, definesUsers(config))
+    return startsClosed(loadConfig({ DATA_DIR })) ? 'closed' : 'open'
   }
   const [hadUsers, lostGuest] = [JSON.stringify(MARKS.hadUsers), JSON.stringify(MARKS.lostGuest)]
   const acrossChunks = ' '.repeat((1 << 20) - 9) + hadUsers
   for (const name of ['server-1/routes.jsonl', 'restored/archive/snapshot-3', 'server-2/private/journal-1.wal'])
-    assert.equal(accessWith({ [name]: acrossChunks }), 'passwords', name)
+    assert.equal(accessWith({ [name]: acrossChunks }), 'closed', name)
   assert.equal(accessWith({ 'server-1/publications.jsonl': hadUsers }), 'open')
   assert.equal(accessWith({ 'server-1/routes.jsonl': JSON.stringify(MARKS.provisioned) }), 'open')
-  assert.equal(accessWith({ 'server-1/routes.jsonl': lostGuest }), 'passwords')
-  assert.equal(accessWith({ 'server-1/routes.jsonl': lostGuest, '.peers': 'a,b,c' }), 'open')
+  assert.equal(accessWith({ 'server-1/routes.jsonl': lostGuest }), 'closed')
+  assert.equal(accessWith({ 'server-1/routes.jsonl': lostGuest, '.peers': 'a,b,c' }), 'closed')
+  assert.equal(accessWith({ 'server-1/routes.jsonl': JSON.stringify(MARKS.limitedGuest) }), 'closed')
+  assert.equal(accessWith({ 'server-1/private/closed': '' }), 'closed')
 })

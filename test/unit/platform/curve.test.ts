@@ -219,7 +219,7 @@ test('a subscriber whose key was refused reports it, and tries again', async (t)
     log: { warn: (_, text) => warnings.push(text) },
   })
   t.after(() => client.close(0))
-  client.subscribe('samba')
+  client.subscribe('samba', { live: true })
   socket.receiveTimeout = 30_000
   while (!String(await socket.receive()).endsWith('samba')) {}
   // The client first asks whether its key is limited, and no broker answers here.

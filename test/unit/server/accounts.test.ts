@@ -6,6 +6,7 @@ import type { ClientRequest } from '../../../src/core/types.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { createTokens } from '../../../src/platform/keys/tokens.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { STORE_HASH } from '../../../src/protocol/names.ts'
 import { createAuthoriser } from '../../../src/server/accounts/authorise.ts'
 import { createHashing } from '../../../src/server/accounts/hashing.ts'
@@ -20,7 +21,7 @@ const clusterKey = new ClusterKey()
 const password = 'hush-hush one'
 
 test('account confirms a token only if it is valid when the answer is sent', () => {
-  const state = createAccounts()
+  const state = { ...createAccounts(), level: NEWEST_LEVEL }
   const outcomes = createOutcomes({ clusterKey } as never, null as never, state, {
     query: () => assert.fail(),
     isWithheld: () => assert.fail(),
@@ -49,10 +50,10 @@ test('the last allowed attempt is enough to change a password', async (t) => {
   }
   const logIn = createLogin(
     { state: () => state, trackReplication: () => () => true, onRequests } as never,
-    clusterKey,
-    () => {},
+    { clusterKey, audit() {} },
+    createHashing(),
   )
-  const asAna = (fields: Data) => logIn({ id: 'id', data: { user: 'ana', ...fields } } as never)
+  const asAna = (fields: Data) => logIn({ id: 'id', data: { user: 'ana', ...fields }, replyTo: { batch: {} } } as never)
   await asAna({ password })
   for (let i = 0; i < 9; i++) await assert.rejects(asAna({ password: 'hush-hush guess' }), /wrong password for/)
   for (const attempt of ['the change', 'its retry'])

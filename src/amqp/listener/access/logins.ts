@@ -4,10 +4,11 @@
  */
 
 import { createHmac, randomBytes } from 'node:crypto'
+import { setMaxListeners } from 'node:events'
 import { CallError, type CallOptions, type Client, type Data } from '../../../client/client.ts'
 import { isPasswordLogin } from '../../../http/rpc/calls.ts'
+import { Door } from '../../../platform/base/door.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { checksLogins } from '../../../platform/config/access.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import type { ClusterKey } from '../../../platform/keys/cluster-key.ts'
 import type { KeyList } from '../../../platform/keys/list.ts'
@@ -33,7 +34,7 @@ export type Login = {
   owner?: string
   /** It makes the calls that the user sends to `compasso.rpc` or to an old queue. */
   client: Client
-  /** Aborted when the key is changed or removed. */
+  /** Aborted when the key is changed or removed, or the cluster closes for an account that no operator has made. */
   revoked?: AbortSignal
 }
 
@@ -56,11 +57,12 @@ export type LoginOptions = {
   /** Gives the current users. */
   users(): Promise<ReadonlyMap<string, User>>
   access?: Config['access']
+  door?: Door
   /** For AMQP_WITHOUT_TLS. Other secrets open more than AMQP, so nobody may get used to sending them in the clear. */
   admitsOnlyDefined?: boolean
   /** For RabbitMQ's `loopback_users.guest`. */
   refusesGuest?: boolean | undefined
-  /** Null if clients need no keys. */
+  /** Null with ACCESS=open. */
   keys: { list: KeyList; clusterKey: ClusterKey; connectWith(credentials: Credentials): Client } | null
 }
 
@@ -71,20 +73,30 @@ const isGuest = (user: string, password: string): boolean => user === 'guest' &&
 
 export function createLogins(options: LoginOptions): Admit {
   const { client, audit, users, keys, access = null, admitsOnlyDefined, refusesGuest } = options
-  const isPassword = createPasswordCheck(client, !checksLogins({ access }))
+  const door = options.door ?? new Door(access === 'keys' ? 'closed' : 'open')
+  const checkAccount = createPasswordCheck(client, door)
   const admitKey = keys && createKeyLogins(keys, audit)
-  const forPasswords = keys === null ? client : withoutClaims(client)
+  const forPasswords = withoutClaims(client, door)
+  const closing = new AbortController()
+  setMaxListeners(0, closing.signal)
+  door.onClose(() => closing.abort())
   return async (user, password) => {
     if (admitsOnlyDefined && isKeyToken(password)) return null
-    if (admitKey !== null && isKeyToken(password)) return admitKey(user, password)
-    if (keys !== null && isGuest(user, password)) return null
+    if (admitKey !== null && door.isClosed && isKeyToken(password)) return admitKey(user, password)
+    if (access === 'keys' && isGuest(user, password)) return null
     if (refusesGuest && user === 'guest') return null
-    const defined = (await users()).get(user)
+    const all = await users()
+    const defined = all.get(user)
     const login: Login = { user, ...(defined && { defined }), guard: null, client: forPasswords }
     if (defined !== undefined && !defined.isBuiltIn) return hasPassword(defined, password) ? login : null
     if (admitsOnlyDefined || (user === 'guest' && defined === undefined)) return null
-    if (access === 'passwords' && isGuest(user, password)) return null
-    if (!(await isPassword(user, password))) return null
+    const account = await checkAccount(user, password)
+    if (account === null) return null
+    if (account === 'outsider') {
+      // A14: such an account has no more rights than the built-in `guest`, and ends with it.
+      if (door.isClosed || !all.get('guest')?.isBuiltIn) return null
+      login.revoked = closing.signal
+    }
     // During that check, `guest` may have been deleted, or may have got a password.
     return defined === undefined || (defined.isBuiltIn && !defined.deleted?.aborted) ? login : null
   }
@@ -102,43 +114,46 @@ export async function warnOfGuest(
     if (name === 'guest' && access === 'keys') warn('with ACCESS=keys, guest cannot log in with the password guest')
     else if (!isLoopback(bindHost))
       warn(`everybody who reaches the AMQP port on ${bindHost} can log in as ${quote(name)} with the password guest`)
-  if (isLoopback(bindHost) || checksLogins({ access }) || !users.get('guest')?.isBuiltIn) return
+  if (isLoopback(bindHost) || access === 'keys' || !users.get('guest')?.isBuiltIn) return
   const account = await client.call('account', { user: 'guest' }, { deadlineMs: Infinity }).catch(() => null)
   if (account === null) return
   warn(
-    `everybody who reaches the AMQP port on ${bindHost} can log in as guest, with all rights; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS, run ${commandName()} password guest, or set ACCESS=keys`,
+    `everybody who reaches the AMQP port on ${bindHost} can log in as guest, with all rights; set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS, or run ${commandName()} password guest`,
   )
 }
 
-/** As over HTTP, a user cannot give a name its first password, which would let others in. */
-function withoutClaims(client: Client): Client {
+/** As over HTTP, a user of a closed cluster cannot give a name its first password, which would let others in. */
+function withoutClaims(client: Client, door: Door): Client {
   const call = (service: string, data: Data, options?: CallOptions): Promise<Data> =>
-    client.call(service, isPasswordLogin(service, data) ? { ...data, claim: false } : data, options)
+    client.call(service, door.isClosed && isPasswordLogin(service, data) ? { ...data, claim: false } : data, options)
   return Object.create(client, { call: { value: call } })
 }
 
-function createPasswordCheck(
-  client: Client,
-  admitsAnonymousAccounts: boolean,
-): (user: string, password: string) => Promise<boolean> {
+/** `outsider` is an account that opens no closed cluster, and null a wrong password. */
+type Account = 'full' | 'outsider' | null
+
+function createPasswordCheck(client: Client, door: Door): (user: string, password: string) => Promise<Account> {
   const secret = randomBytes(32)
-  const checks = new Map<string, { until: number; isRight: Promise<boolean> }>()
-  const ask = async (user: string, password: string): Promise<boolean> => {
+  const checks = new Map<string, { until: number; isRight: Promise<Account> }>()
+  // The password of `guest` may have changed.
+  door.onClose(() => checks.clear())
+  const ask = async (user: string, password: string): Promise<Account> => {
     try {
       const options = { deadlineMs: LISTENER_LIMITS.loginMs }
       // `account` refuses a name that has a password. Without `claim`, `login` would give a name its first one.
       const { outsider } = isGuest(user, password)
         ? await client.call('account', { user }, options)
         : await client.call('login', { user, password, claim: false }, options)
-      return admitsAnonymousAccounts || outsider !== true
+      return outsider ? 'outsider' : 'full'
     } catch (error) {
       if (!(error instanceof CallError)) throw error
-      return error.retriable && refuse('CONNECTION_FORCED', `the password cannot be checked now: ${error.description}`)
+      if (!error.retriable) return null
+      return refuse('CONNECTION_FORCED', `the password cannot be checked now: ${error.description}`)
     }
   }
   return async (user, password) => {
     // For `login`, an empty password is none, and it would create the user.
-    if (password === '') return false
+    if (password === '') return null
     const id = createHmac('sha256', secret)
       .update(JSON.stringify([user, password]))
       .digest('base64')
@@ -149,7 +164,8 @@ function createPasswordCheck(
     const isRight = ask(user, password)
     checks.set(id, { until: performance.now() + REMEMBERED.ms, isRight })
     const forget = (): boolean => checks.delete(id)
-    isRight.then((was) => was || forget(), forget)
+    // An operator may admit an outsider's account at any time.
+    isRight.then((was) => was === 'full' || (was !== null && !door.isClosed) || forget(), forget)
     return isRight
   }
 }

@@ -1,6 +1,7 @@
 /** The keys that may own forwardings (protocol/forwarding.ts), with the rights that they have now. */
 
 import { isDoneWithin } from '../../../platform/base/done-within.ts'
+import { Door } from '../../../platform/base/door.ts'
 import { type ClientKey, type Entry, isRemoved } from '../../../platform/keys/client-keys.ts'
 import { isRetired } from '../../../platform/keys/retired.ts'
 import type { SharedKeys } from '../../../platform/net/share-keys.ts'
@@ -24,9 +25,16 @@ export class Owners {
   /** With the removed keys. */
   readonly #known = new Map<string, Entry>()
   readonly #heard: Promise<void>
+  readonly #door: Door
 
-  constructor({ list, heard }: SharedKeys) {
+  /** @param door while it is open, keys do not count */
+  constructor({ list, heard }: SharedKeys, door = new Door('closed')) {
     this.#heard = heard
+    this.#door = door
+    door.onClose(() => {
+      this.changes++
+      this.onChange?.()
+    })
     for (const { entry } of list.after(0)) this.#note(entry)
     // A binding serves the whole cluster, and would drop messages if it stopped for a file that this host has lost.
     list.onEntry((entry) => {
@@ -53,12 +61,12 @@ export class Owners {
 
   /** This host's folder may lack a new key, whose bindings would then miss messages. So that wait has no limit. */
   async untilKnown(owners: readonly string[], ended: AbortSignal): Promise<void> {
-    while (!(await isDoneWithin(this.#heard, FIRST_LIST_MS)))
+    while (this.#door.isClosed && !(await isDoneWithin(this.#heard, FIRST_LIST_MS)))
       if (ended.aborted || owners.every((owner) => this.#known.has(owner))) return
   }
 
   allow(owned: Owned, needs: Needs): boolean {
-    return isAllowed(owned, needs, this.#keys)
+    return !this.#door.isClosed || isAllowed(owned, needs, this.#keys)
   }
 
   /** The owners after a repeated declaration; the same list if it changes nothing. Removed keys make room. */

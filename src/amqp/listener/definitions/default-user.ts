@@ -1,6 +1,5 @@
 /** With a definitions file, RabbitMQ makes no default user. Compasso does, so a forgotten password may work. */
 
-import { checksLogins } from '../../../platform/config/access.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
@@ -19,6 +18,6 @@ export function noteDefaultUser(
     return [
       `the user ${quote(name)} is an administrator, ${UNLIKE_RABBITMQ}; unset RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS, or add the user to the file`,
     ]
-  const admitsGuest = listed.length === 0 && !checksLogins({ access })
+  const admitsGuest = listed.length === 0 && access !== 'keys'
   return admitsGuest ? [`"guest" can log in with all rights, ${UNLIKE_RABBITMQ}; add a user to the file`] : []
 }

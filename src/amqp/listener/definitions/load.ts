@@ -19,6 +19,20 @@ export const settingsOf = ({ items }: Definitions, { amqpDefinitions, amqpDefaul
   withoutPassword: amqpDefaults.password === undefined ? amqpDefaults.user : undefined,
 })
 
+/** For a process that only checks logins, and so goes on if the definitions cannot be used. */
+export function readSettings(config: Config): { settings: Settings; file: Data } | { problem: string } {
+  let file: Data = {}
+  try {
+    if (config.amqpDefinitions !== null) file = readDefinitionsFile(config.amqpDefinitions)
+  } catch (error) {
+    if (error instanceof DefinitionsError) return { problem: error.message }
+    throw error
+  }
+  const definitions = parseDefinitions(file, config.amqpDefaults)
+  const [problem] = definitions.problems
+  return problem === undefined ? { settings: settingsOf(definitions, config), file } : { problem }
+}
+
 /** By `digest`, `doctor` sees whether all listeners have the same. It is missing if nothing is defined. */
 export function loadDefinitions(context: RoleContext): Definitions & { digest?: string } {
   const { config, logger, clusterKey, fatal } = context

@@ -1,19 +1,21 @@
 /** Who may scrape. Totals are open as on the health ports. The names of queues are as private as the queues. */
 import type { IncomingMessage } from 'node:http'
 import { commandName } from '../../../platform/base/installation.ts'
-import { checksLogins } from '../../../platform/config/access.ts'
 import { isSameSecret, monitoringToken } from '../../../platform/keys/tokens.ts'
+import { readBasic } from '../../../platform/net/basic.ts'
 import { isOwnHost } from '../../../platform/process/http-guard.ts'
 import { isLoopback } from '../../../platform/process/open-ports.ts'
 import type { RoleContext } from '../../../platform/process/role.ts'
-import { readBasic } from '../access/basic.ts'
 import type { Admit } from '../access/logins.ts'
 import { tagsOf } from '../management/viewer.ts'
 
 /** @param hasNames whether the answer would name queues, exchanges or virtual hosts  @returns why not, or null */
 export type Gate = (request: IncomingMessage, hasNames: boolean) => Promise<string | null>
 
-export function createGate({ config, clusterKey }: Pick<RoleContext, 'config' | 'clusterKey'>, admit: Admit): Gate {
+export function createGate(
+  { config, clusterKey, door }: Pick<RoleContext, 'config' | 'clusterKey' | 'door'>,
+  admit: Admit,
+): Gate {
   const { access } = config.prometheus
   const token = monitoringToken(clusterKey)
   // This port has no TLS, and a listener with a certificate takes no password without it.
@@ -32,8 +34,9 @@ export function createGate({ config, clusterKey }: Pick<RoleContext, 'config' | 
 
   return async ({ socket, headers }, hasNames) => {
     // A web page can reach loopback under its own host name, by DNS rebinding.
-    const isLocal = isLoopback(socket.remoteAddress ?? '') && isOwnHost(headers.host ?? '', [])
-    const isOpen = access === 'open' || (access === 'totals' && (!hasNames || !checksLogins(config) || isLocal))
+    const isLocal =
+      config.access === 'keys' && isLoopback(socket.remoteAddress ?? '') && isOwnHost(headers.host ?? '', [])
+    const isOpen = access === 'open' || (access === 'totals' && (!hasNames || !door.isClosed || isLocal))
     if (isOpen || (await isMonitor(headers.authorization))) return null
     if (access === 'login') return `a scrape needs ${needs}`
     return `the metrics of single queues need ${needs}; AMQP_PROMETHEUS_ACCESS=open shows them to everybody`

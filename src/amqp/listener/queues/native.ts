@@ -1,5 +1,4 @@
 /** Finds or makes the native queue of a replicated one. */
-import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
 import { hashed, keepsName } from '../../../platform/text/amqp-names.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
@@ -77,13 +76,8 @@ export async function findNative(term: Term, queue: string): Promise<NativeView 
  * @throws {CallError} if the cluster has no capacity for another queue
  * @throws {Refusal} if a queue on another channel has the hashed name
  */
-export async function openNative(
-  term: Term,
-  name: string,
-  warn: ThrottledWarn,
-  hasAnonymousClients: boolean,
-): Promise<Opened> {
-  const own = keepsName(name) ? await (hasAnonymousClients ? tryFreeName : tryName)(term, name, warn) : null
+export async function openNative(term: Term, name: string): Promise<Opened> {
+  const own = keepsName(name) ? await tryName(term, name) : null
   if (own !== null) return own
   const queue = hashed(name)
   const existing = await findNative(term, queue)
@@ -113,37 +107,5 @@ async function tryName(term: Term, queue: string): Promise<Opened | null> {
   } catch (error) {
     if (!isRefused(error, 'bad_request', 'already_exists')) throw error
   }
-  return null
-}
-
-const NOT_SHARED =
-  'an AMQP queue is apart from the native queue with its name, which a client without a login has set up; to share queues with other hosts, use ACCESS=keys'
-
-/**
- * A11 of server/accounts. The servers decide whether a native queue that is there first becomes a declared one.
- * @returns null unless the queue's channel is declared
- */
-async function tryFreeName(term: Term, queue: string, warn: ThrottledWarn): Promise<Opened | null> {
-  const write = (service: string, fields: Data): Promise<boolean> =>
-    term.write(service, { queue, ...fields }).then(
-      () => true,
-      (error) => !isRefused(error, 'bad_request', 'already_exists', 'too_large', 'not_found') && Promise.reject(error),
-    )
-  let view = await findNative(term, queue)
-  if (view === undefined) {
-    // It fails if a native program makes the queue at the same time.
-    const isMade = await write('queue.set', { ...SETTINGS, ...(await policyToAsk(term)) })
-    view = await findNative(term, queue)
-    if (view === undefined) return null
-    if (isMade) {
-      if (view.declared && view.channel === queue) return { view, isNew: true }
-      await write('queue.delete', { made: view.n, if_unused: true, if_empty: true })
-      return null
-    }
-  }
-  if (!view.declared && (await write('queue.set', { channel: view.channel, from: 'last' })))
-    view = await findNative(term, queue)
-  if (view?.declared) return { view, isNew: false }
-  warn(NOT_SHARED, { queue })
   return null
 }

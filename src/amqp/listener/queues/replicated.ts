@@ -41,15 +41,13 @@ export class ReplicatedQueues {
   readonly #term: Term
   readonly #saved: SavedRoutes
   readonly #warn: ThrottledWarn
-  readonly #hasAnonymousClients: boolean
   /** These three have full names as keys. */
   readonly #changes = new Map<string, Promise<unknown>>()
   readonly #deleted = new Map<string, Deleted>()
   readonly #routes = new Map<string, Route>()
   #sweepNow = (): void => {}
 
-  constructor(term: Term, saved: SavedRoutes, warn: ThrottledWarn, hasAnonymousClients = false) {
-    this.#hasAnonymousClients = hasAnonymousClients
+  constructor(term: Term, saved: SavedRoutes, warn: ThrottledWarn) {
     this.#term = term
     this.#saved = saved
     this.#warn = warn
@@ -75,7 +73,7 @@ export class ReplicatedQueues {
   create(named: Named, settings: QueueSettings, owned: Owned): Promise<Loaded> {
     const name = fullName(named)
     return this.#inTurn(name, async () => {
-      const { view, isNew } = await openNative(this.#term, name, this.#warn, this.#hasAnonymousClients)
+      const { view, isNew } = await openNative(this.#term, name)
       const { queue, channel } = view
       const route: Route = {
         kind: 'queue',

@@ -1,6 +1,7 @@
 /** The checks of `doctor` that concern the cluster: which processes can be reached, answers, versions, clocks. */
 
 import { type Client, connect } from '../../../client/client.ts'
+import { withCredentials } from '../../../client/credentials.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { StartError } from '../../../platform/base/start-error.ts'
 import { version } from '../../../platform/base/version.ts'
@@ -84,7 +85,7 @@ async function probeHttp(url: string): Promise<Presence> {
 export async function checkCluster(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   const { servers, clocks } = config.keyFile === null ? await askServers(config, present) : { servers: [], clocks: [] }
   if (!present.has('broker')) return servers
-  const client = connect({ broker: config.brokerUrls, key: clientCredentials(config) })
+  const client = connect({ broker: config.brokerUrls, ...withCredentials(clientCredentials(config)) })
   try {
     const answers = await checkAnswers(client, clocks)
     const isSilent = answers.every(({ state }) => state === 'wrong')

@@ -20,7 +20,6 @@ import { tryPort } from '../../../run/launcher/checks.ts'
 import { type FoundListener, findListeners } from '../../cluster/listeners.ts'
 import { hasNodes, starterOf } from '../../cluster/starting.ts'
 import { describeListener } from '../status/listeners.ts'
-import { checkAccounts } from './accounts.ts'
 import { checkConsumers } from './consumers.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 import { busyPort } from './machine.ts'
@@ -35,13 +34,7 @@ export async function checkListeners(config: Config, present: ReadonlySet<string
   if (config.keyFile !== null) return []
   const found = present.size === 0 ? [] : await findListeners(config)
   const findings = [...judgeListeners(found), ...(found.length === 0 ? [] : await checkConsumers(config))]
-  const missing = checkNodeWithout(await askOwnNode(config))
-  findings.push(...missing)
-  if (
-    found.some((one) => one.definitions ?? one.missingSettings ?? one.unprotected) ||
-    missing.some(({ state }) => state !== 'ok')
-  )
-    findings.push(...(await checkAccounts(found.some(({ unprotected }) => unprotected))))
+  findings.push(...checkNodeWithout(await askOwnNode(config)))
   const { amqpPort: port } = config
   const own = `${config.advertiseHost}:${port}`
   const isRunning = found.some(({ address, state }) => address === own && state !== 'unreachable')

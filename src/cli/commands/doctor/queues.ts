@@ -3,7 +3,7 @@
 import type { Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { DAMAGED_GROUP } from '../../../protocol/losses.ts'
-import { byNeed, NAMESAKE_REMEDY } from '../../../services/queues/troubles/list.ts'
+import { byNeed } from '../../../services/queues/troubles/list.ts'
 import type { Trouble } from '../../../services/queues/view.ts'
 import { shownName, typedName } from '../../terminal/queue-names.ts'
 import { describeTrouble, readTroubles } from '../queues/list.ts'
@@ -55,7 +55,6 @@ function remedyFor({ kind, job }: Trouble, name: string, workflow: true | undefi
   if (kind === 'untaken_job') return `start another worker for job ${job}`
   if (kind === 'deadlock')
     return `a step of job ${job} waits behind that job, so give such steps another key or queue, and run: ${command} drop ${typedJob(name, job!, workflow)}`
-  if (kind === 'hidden_namesake') return `an AMQP queue with this name is hidden from its workers; ${NAMESAKE_REMEDY}`
   if (kind === 'growing_backlog') return 'add workers, or slow the producers down'
   if (kind === 'old_lease') return `restart the worker or AMQP consumer of job ${job} if it hangs`
   if (kind === 'damaged_jobs')

@@ -56,7 +56,7 @@ export function defineAdd(command: Command): void {
 async function add(name: string, options: Options): Promise<void> {
   const { http, out = http ? '-' : `${name}.key`, json } = options
   const rights = rightsOf(options)
-  const { config, clusterKey, keys: listed, change } = await openList()
+  const { config, areInUse, clusterKey, keys: listed, change } = await openList()
   const keys = listed.filter((key) => !isRetired(key))
   if (keys.some((key) => key.name === name))
     throw new Failure(
@@ -72,7 +72,7 @@ async function add(name: string, options: Options): Promise<void> {
   const key = withRights({ name, publicKey, ...role, ...(http && { http }), version: nextVersion() }, rights)
   if (out !== '-') writeKey(out, text)
   await change([key])
-  if (config.access !== 'keys') say(NEEDS_ACCESS)
+  if (!areInUse) say(NEEDS_ACCESS)
   if (out === '-' && http && json) return printJson({ ...describeKey(key), token: text.trim() })
   if (out === '-' && http) say(tellRights(key))
   if (out === '-') return void process.stdout.write(text)

@@ -12,7 +12,7 @@ const may = (entry: Entry, right: Right, name: string): boolean =>
 
 /** The change is made already, so a cluster that does not answer is no failure. */
 export async function tellConsequences(shared: SharedList, changed: readonly Entry[]): Promise<void> {
-  if (shared.config.access !== 'keys') return
+  if (!shared.areInUse) return
   const cannotName = (why: string): void =>
     say(
       `any schedules and AMQP bindings for which ${changed[0]!.name} now lacks the rights stop; they cannot be listed (${why})`,

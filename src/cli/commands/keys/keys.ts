@@ -76,7 +76,7 @@ async function set(name: string, options: SetOptions): Promise<void> {
   const changed = keysOf(name).map(({ rights: _, ...key }) => withRights(nextChange(key, config), rights))
   warnOfTwins(keysOf(name))
   await change(changed)
-  if (config.access !== 'keys') say(NEEDS_ACCESS)
+  if (!shared.areInUse) say(NEEDS_ACCESS)
   if (options.json) printJson(describeKey(changed[0]!))
   else print(tellRights(changed[0]!))
   if (rights !== undefined) await tellConsequences(shared, changed)

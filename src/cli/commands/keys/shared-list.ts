@@ -28,11 +28,12 @@ import { showRights } from '../../../platform/keys/show-rights.ts'
 import type { AskError } from '../../../platform/net/ask.ts'
 import { isListening } from '../../../platform/net/listening.ts'
 import { ownerOf } from '../../../protocol/forwarding.ts'
+import { isClusterClosed } from '../../cluster/closed.ts'
 import { hostOf, isLocal } from '../../cluster/probe.ts'
 import { Failure } from '../../failure.ts'
 import { say } from '../../terminal/output.ts'
 
-export const NEEDS_ACCESS = 'ACCESS=keys is not set here; keys work only if the cluster runs with it'
+export const NEEDS_ACCESS = 'ACCESS=keys is not set here; keys work only with it, or once the cluster has users'
 
 const ONLY_HERE =
   "the change is stored only on this host, so the others still grant the old rights — start this host's broker first, or repeat the command on each of them"
@@ -44,6 +45,8 @@ const UNCONFIRMED = 'no broker has confirmed the change, and this host keeps no 
 
 export type SharedList = {
   config: Config
+  /** Whether the cluster is closed, so that its keys work. */
+  areInUse: boolean
   clusterKey: ClusterKey
   keys: ClientKey[]
   /** All keys by `ownerOf`, with the removed ones. */
@@ -68,7 +71,8 @@ export async function openList(): Promise<SharedList> {
   const clusterKey = readClusterKey(config.keysDir)
   const hasFiles = config.secret === null || existsSync(clusterKeyFile(config.keysDir))
   const list = hasFiles ? readList(config.keysDir) : new KeyList(null)
-  const urls = await brokersToAsk(config)
+  const areInUse = await isClusterClosed(config)
+  const urls = areInUse ? await brokersToAsk(config) : []
   const brokers = brokerExchanges(list, urls, { credentials: clusterKey.clientCredentials })
   const failures = new Map<string, AskError>()
   const exchange = async (): Promise<void> => {
@@ -85,6 +89,7 @@ export async function openList(): Promise<SharedList> {
   const restricts = (entry: Entry): boolean => isRemoved(entry) || (entry.rights !== undefined && !isNew(entry))
   return {
     config,
+    areInUse,
     clusterKey,
     keys,
     owners: new Set([...list.after(0)].map(({ entry }) => ownerOf(entry.publicKey))),
@@ -151,8 +156,7 @@ function isOnlyHost({ brokerUrls, advertiseHost }: Config): boolean {
 }
 
 /** A broker of this host that does not run reads the folder when it starts, so nobody needs to wait for it. */
-async function brokersToAsk({ access, brokerUrls }: Config): Promise<string[]> {
-  if (access !== 'keys') return []
+async function brokersToAsk({ brokerUrls }: Config): Promise<string[]> {
   const isAsked = await Promise.all(brokerUrls.map((url) => !isLocal(url) || isListening(url)))
   return brokerUrls.filter((_, index) => isAsked[index])
 }

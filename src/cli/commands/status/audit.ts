@@ -31,7 +31,7 @@ export type AuditCounts = Record<AuditEvent, number>
 
 /** @returns null if the console gives no counts */
 export async function readAudit(config: Config): Promise<AuditCounts | null> {
-  const token = config.access === 'keys' ? findMonitoringToken(config) : undefined
+  const token = findMonitoringToken(config)
   const counts = await getJson(`${gatewayUrl(config)}/audit`, LIMIT_MS, token).catch(() => null)
   return isMap(counts) && EVENTS.every((event) => typeof counts[event] === 'number') ? (counts as AuditCounts) : null
 }
@@ -43,7 +43,7 @@ const describeCount = (event: AuditEvent, times: number): string =>
 /** One line, or none if nothing has happened. */
 export function describeAudit(counts: AuditCounts | null): string[] {
   if (counts === null)
-    return ['security events: unknown; the console gave no counts in time, or needs ACCESS=keys here']
+    return ["security events: unknown; the console gave no counts in time, or needs the cluster's key here"]
   const parts = EVENTS.filter((event) => counts[event] > 0).map((event) => describeCount(event, counts[event]))
   return parts.length === 0 ? [] : [`security: ${parts.join(', ')}`]
 }

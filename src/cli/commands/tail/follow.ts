@@ -118,6 +118,8 @@ const WATCH_MS = 3000
 export async function watchProxy(signal: AbortSignal): Promise<void> {
   const config = loadConfig()
   const { proxyOutUrls } = config
+  // A user's subscriptions use no proxy.
+  if (config.login !== null) return
   let wasThere = true
   const report = (isThere: boolean): void => {
     if (isThere === wasThere || signal.aborted) return
@@ -127,7 +129,7 @@ export async function watchProxy(signal: AbortSignal): Promise<void> {
   // A connection notices a proxy that dies and is back at once. The probes notice one that hangs.
   const socket = createSocket('sub')
   const onProxies = (count: number): void => report(count > 0)
-  const credentials = config.access === 'passwords' ? undefined : clientCredentials(config)
+  const credentials = clientCredentials(config)
   keepConnected(socket, credentials, () => {}, onProxies, false)(proxyOutUrls)
   for (;;) {
     await pause(WATCH_MS, signal)

@@ -4,9 +4,10 @@
  */
 import type { MessagePort } from 'node:worker_threads'
 import type { Credentials } from '../../../platform/keys/pair.ts'
+import type { Login } from '../../../platform/net/credentials.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 
-export type Connection = { brokers: readonly string[]; credentials: Credentials | undefined }
+export type Connection = { brokers: readonly string[]; credentials: Credentials | Login | undefined }
 
 export type KeptLease = {
   queue: string

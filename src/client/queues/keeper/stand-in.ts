@@ -8,7 +8,6 @@
  *   class releases the jobs, so that they lose no attempt, and the worker does not begin them.
  */
 import { pause } from '../../../platform/base/waiting.ts'
-import type { Credentials } from '../../../platform/keys/pair.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { createClock } from '../../../protocol/lamport.ts'
 import { createRequests, type Requests } from '../../calls/requests.ts'
@@ -172,7 +171,7 @@ function connect({ brokers, credentials }: Connection): Requests {
     value instanceof Uint8Array ? Buffer.from(value) : value,
   ])
   const shared = {
-    credentials: credentials && (Object.fromEntries(fields) as Credentials),
+    credentials: credentials && (Object.fromEntries(fields) as Connection['credentials']),
     clock: createClock(),
     // The worker has the same troubles, and reports them.
     warn: () => {},

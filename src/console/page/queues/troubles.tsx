@@ -14,7 +14,6 @@ export function troubleNamed({ kind }: Trouble): string {
     old_lease: t('old lease', 'reserva antiga'),
     growing_backlog: t('growing backlog', 'acúmulo crescente'),
     dead_jobs: t('dead jobs', 'tarefas mortas'),
-    hidden_namesake: t('hidden namesake', 'homônima oculta'),
     damaged_jobs: t('damaged jobs', 'tarefas danificadas'),
     diverged: t('diverged workflows', 'workflows divergentes'),
     unconverted: t('unconverted', 'não convertida'),
@@ -65,10 +64,6 @@ function explain({ kind }: Trouble, { dead }: SeenQueue): string {
     growing_backlog: t(
       'Jobs arrive faster than they are done.',
       'As tarefas chegam mais rápido do que são concluídas.',
-    ),
-    hidden_namesake: t(
-      'An AMQP queue with this name is hidden from clients without a login, so this queue gets none of its messages. compasso doctor says what helps.',
-      'Uma fila AMQP com este nome está oculta para clientes sem login, por isso esta fila não recebe as mensagens dela. O compasso doctor diz o que fazer.',
     ),
     damaged_jobs: t(
       'Damage to a file has destroyed the messages of some dead jobs. They can only be dropped.',

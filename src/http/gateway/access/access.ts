@@ -1,28 +1,32 @@
 /**
- * Decides who may use the gateway. With ACCESS=keys the gateway holds a key on behalf of its callers. So it serves only
- * users with a password, and lets nobody set a first password: that takes a key. A key's own token has the
- * rights of that key (key-tokens.ts). With ACCESS=passwords it also serves anonymous clients, who like defined users
- * have only some routes (visitor.ts). Under every ACCESS, a request from a management port has the rights of its pass.
+ * Decides who may use the gateway. While the cluster is open, a caller without a login is its guest. In a closed
+ * cluster, the gateway holds a key on behalf of its callers. So it serves only users with a password, and lets nobody
+ * set a first password: that takes a key. A key's own token has the rights of that key (key-tokens.ts). A defined user
+ * has its permissions, and only some routes (visitor.ts). A request from a management port has the rights of its pass.
  */
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+
+import type { ServerResponse } from 'node:http'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { CallError, type Client, type Data } from '../../../client/client.ts'
-import { checksLogins, hasKeyOfCookie } from '../../../platform/config/access.ts'
+import { hasKeyOfCookie } from '../../../platform/config/access.ts'
 import type { Pass } from '../../../platform/keys/pass.ts'
 import { isSameSecret, monitoringToken, sessionOf } from '../../../platform/keys/tokens.ts'
+import { readBasic } from '../../../platform/net/basic.ts'
 import { isLoopback } from '../../../platform/process/open-ports.ts'
 import type { RoleContext } from '../../../platform/process/role.ts'
 import { quote } from '../../../protocol/errors.ts'
+import { LOGIN_STEP } from '../../../protocol/rights.ts'
 import type { Application } from '../../../protocol/service.ts'
 import { isPasswordLogin } from '../../rpc/calls.ts'
 import type { PartOptions } from '../../rpc/large/replies.ts'
 import { createLogouts } from '../../rpc/logouts.ts'
 import { HttpError } from '../http-error.ts'
-import { isFromThisMachine, keyTokenOf, passes, tokenOf } from './caller.ts'
+import { basicTokens, keyTokenOf, passes, tokenOf } from './caller.ts'
 import { createIdentify, type Identify, RECHECK_MS } from './identify.ts'
-import type { KeyTokens } from './key-tokens.ts'
+import { type KeyTokens, requireReading } from './key-tokens.ts'
 import { addSessionRoutes, type Credentials, throwAsHttp } from './session.ts'
 import { createThrottle, TOO_FAST } from './throttle.ts'
-import { type DefinedUser, type DefinedUsers, mayVisit, visitors } from './visitor.ts'
+import { type DefinedUser, type DefinedUsers, mayVisit, type Visitor, visitors } from './visitor.ts'
 
 const FILE_ROUTES = ['/', '/page/*']
 /** Every other route needs a token, also one that is added later. */
@@ -32,17 +36,21 @@ const NO_TOKEN =
   'this cluster has ACCESS=keys: send a valid token as "Authorization: Bearer"; POST /session returns one, and so does keys add --http'
 const NO_MONITORING_TOKEN =
   'this cluster has ACCESS=keys: send the token that compasso monitoring-token prints as "Authorization: Bearer", or one from POST /session'
-const NO_LOGIN =
-  'this cluster has ACCESS=passwords: send a token from POST /session, or for monitoring that of compasso monitoring-token, as "Authorization: Bearer"'
+const NO_LOGIN = `this cluster has users: send a name and a password by Basic authentication, or as "Authorization: Bearer" a token from POST /session, keys add --http or monitoring-token; ${LOGIN_STEP}`
+/** How often an open response is checked against the permissions of its defined user. */
+const PERMISSIONS_MS = 1000
 const ONLY_HERE =
   "the cluster's key is its Erlang cookie, so this port serves only its own host; open the console on the management port, or found the cluster with a CLUSTER_SECRET"
 const RATE_LIMITED = new CallError('unavailable', TOO_FAST, true, 'rate_limited')
 
-/** Each is undefined unless the cluster has such callers. `anonymousClient` makes the calls of anonymous clients. */
 type Callers = {
+  /** Undefined with ACCESS=open. */
   keyTokens: KeyTokens | undefined
-  anonymousClient: Client | undefined
+  /** Gives the client that makes the calls of guests. */
+  guest(): Client
   users: DefinedUsers | undefined
+  /** Until then, the console may not know that the cluster is closed. */
+  heard: Promise<void>
 }
 
 export type Access = {
@@ -65,53 +73,68 @@ async function requireThisHost(request: FastifyRequest): Promise<void> {
 }
 
 export function createAccess(
-  { config, clusterKey, audit }: Pick<RoleContext, 'config' | 'clusterKey' | 'audit'>,
+  { config, clusterKey, audit, door }: Pick<RoleContext, 'config' | 'clusterKey' | 'audit' | 'door'>,
   { services }: Pick<Application<never>, 'services'>,
   client: Client,
-  { keyTokens, anonymousClient, users: allDefined }: Callers,
+  { keyTokens, guest, users: allDefined, heard }: Callers,
 ): Access {
-  // On its own port, an open console knows only accounts.
-  const users = checksLogins(config) ? allDefined : undefined
-  const isClosed = config.access === 'keys'
+  // With ACCESS=open, the console knows only accounts on its own port.
+  const users = config.access === 'open' ? undefined : allDefined
   const monitoring = monitoringToken(clusterKey)
   const logouts = createLogouts(client)
-  const identifyAccount = createIdentify(client, !checksLogins(config), logouts)
+  const identifyAccount = createIdentify(client, door, logouts)
   const findDefined = async (token: string | undefined): Promise<DefinedUser | undefined> => {
     const user = await users?.ofToken(token)
     return user === undefined || (await logouts.hasEnded(sessionOf(token!))) ? undefined : user
   }
   const identify: Identify = async (token) => (await findDefined(token))?.name ?? identifyAccount(token)
-  // By default, nginx adds no header, but speaks HTTP/1.0.
-  const isRequired = (request: FastifyRequest): boolean =>
-    isClosed ||
-    passes.has(request) ||
-    (anonymousClient !== undefined && (!isFromThisMachine(request) || request.raw.httpVersion === '1.0'))
+  const isRequired = (request: FastifyRequest): boolean => door.isClosed || passes.has(request)
+  const guests = new WeakSet<FastifyRequest>()
   const throttle = createThrottle(config.httpRate, audit)
   const keyClients = new WeakMap<FastifyRequest, Client>()
 
-  const admitDefined = async (request: FastifyRequest, route: string, user: DefinedUser): Promise<void> => {
+  const admitDefined = async (request: FastifyRequest, response: ServerResponse, user: DefinedUser): Promise<void> => {
     if (user.isUnlimited) return
-    const refusal = new HttpError(
-      403,
-      `the permissions of user ${quote(user.name)} do not cover this request to ${route}`,
-      'no_right',
-    )
-    const hidesNativeQueues = anonymousClient === undefined
-    if (!mayVisit(user, route, hidesNativeQueues)) throw refusal
-    visitors.set(request, user)
-    if (route !== '/events' || (await user.mayRead((request.query as Data).channel).catch(throwAsHttp))) return
-    if (anonymousClient === undefined) throw refusal
-    visitors.set(request, { ...user, subscriber: anonymousClient })
+    const route = request.routeOptions.url!
+    const { channel, user: reader } = request.query as Data
+    if (!mayVisit(user, route) || (route === '/events' && reader !== undefined)) {
+      const why = `the permissions of user ${quote(user.name)} do not cover this request to ${route}`
+      throw new HttpError(403, why, 'no_right')
+    }
+    let client: Client | undefined
+    const visitor: Visitor = {
+      ...user,
+      get client() {
+        client ??= user.clientFor(response)
+        return client
+      },
+    }
+    visitors.set(request, visitor)
+    if (route === '/events' && typeof channel === 'string') await requireReading(visitor.client, channel)
   }
 
-  const admitAnonymous = (request: FastifyRequest, route: string): void => {
-    const visitor = anonymousClient && { client: anonymousClient, subscriber: anonymousClient, isAdministrator: false }
-    if (visitor !== undefined && mayVisit(visitor, route, false)) return void visitors.set(request, visitor)
-    if (tokenOf(request) !== undefined) audit('token_refused', 'refused a token over HTTP', { address: request.ip })
-    throw new HttpError(401, !isClosed ? NO_LOGIN : MONITORING_ROUTES.includes(route) ? NO_MONITORING_TOKEN : NO_TOKEN)
+  /** Ends a response as soon as a check fails. */
+  const recheck = (
+    request: FastifyRequest,
+    response: ServerResponse,
+    ms: number,
+    check: () => Promise<boolean>,
+  ): void => {
+    const timer = setInterval(async () => {
+      if (request.socket.destroyed) clearInterval(timer)
+      else if (!response.writableEnded && !(await check().catch(() => false))) response.destroy()
+    }, ms).unref()
+    response.once('close', () => clearInterval(timer))
   }
 
-  const admitPass = async (request: FastifyRequest, { user }: Pass): Promise<void> => {
+  /** The servers check each call of a visitor. What the console lends beyond that ends here. */
+  const endIfNarrowed = (request: FastifyRequest, response: ServerResponse, was: DefinedUser): void =>
+    recheck(request, response, PERMISSIONS_MS, async () => {
+      const now = await allDefined!.named(was.name)
+      return now !== undefined && now.isUnlimited >= was.isUnlimited && now.isAdministrator >= was.isAdministrator
+    })
+
+  const admitPass = async (request: FastifyRequest, response: ServerResponse, { user }: Pass): Promise<void> => {
     const route = request.routeOptions.url
     if (route === undefined || FILE_ROUTES.includes(route)) return
     if (user === null || route === '/session') throw new HttpError(401, 'log in with POST /session')
@@ -122,41 +145,64 @@ export function createAccess(
         403,
         `the console lacks the user ${quote(user.name)}; give it the listener's AMQP_DEFINITIONS`,
       )
-    await admitDefined(request, route, { ...defined, isUnlimited: false })
+    await admitDefined(request, response, { ...defined, isUnlimited: false })
     requireOpen(request)
+    endIfNarrowed(request, response, { ...defined, isUnlimited: false })
   }
 
-  const requireToken = async (request: FastifyRequest, { raw: response }: FastifyReply): Promise<void> => {
+  /** A reverse proxy in front of an open cluster may have passwords of its own, so only a defined user's name counts. */
+  const takeBasic = async (request: FastifyRequest): Promise<void> => {
+    const given = readBasic(request.headers.authorization)
+    if (given === null || !(await users?.has(given.user))) return
+    if (!throttle.hasRoom(request, 'logins')) throwAsHttp(RATE_LIMITED)
+    const session = await users!.logIn(given.user, given.password).catch(throwAsHttp)
+    if (session !== null) return void basicTokens.set(request, session.token)
+    throttle.take(request, 'logins')
+    audit('login_failed', 'refused a login over HTTP', { address: request.ip })
+    throw new HttpError(401, 'wrong name or password', 'wrong_password')
+  }
+
+  const requireToken = async (request: FastifyRequest, response: ServerResponse): Promise<void> => {
     const route = request.routeOptions.url
-    const token = tokenOf(request)
     if (route === undefined || OPEN_ROUTES.includes(route)) return
+    if (!door.isClosed) await heard
+    await takeBasic(request)
+    const token = tokenOf(request)
     if (MONITORING_ROUTES.includes(route) && isSameSecret(token ?? '', monitoring)) return
     const defined = await findDefined(token)
-    if (defined === undefined && !isRequired(request)) return
+    if (defined === undefined && !door.isClosed) {
+      guests.add(request)
+      requireOpen(request)
+      return void response.once(
+        'close',
+        door.onClose(() => response.destroy()),
+      )
+    }
     const keyToken = keyTokens && keyTokenOf(request)
     const isUser = defined !== undefined || (await identifyAccount(token)) !== null
     if (keyToken !== undefined) keyClients.set(request, await keyTokens!.admit(keyToken, request, response))
-    else if (defined !== undefined) await admitDefined(request, route, defined)
-    else if (!isUser) admitAnonymous(request, route)
+    else if (defined !== undefined) await admitDefined(request, response, defined)
+    else if (!isUser) {
+      if (token !== undefined) audit('token_refused', 'refused a token over HTTP', { address: request.ip })
+      if (config.access !== 'keys') throw new HttpError(401, NO_LOGIN)
+      throw new HttpError(401, MONITORING_ROUTES.includes(route) ? NO_MONITORING_TOKEN : NO_TOKEN)
+    }
     requireOpen(request)
-    if (!isUser) return
+    if (defined !== undefined) endIfNarrowed(request, response, defined)
     // A stream ends with its token. Other responses do not: the call may itself have changed the password.
-    const timer = setInterval(async () => {
-      const isStream = response.headersSent && !response.writableEnded
-      if (request.socket.destroyed) clearInterval(timer)
-      else if (isStream && (await identify(token).catch(() => null)) === null) response.destroy()
-    }, RECHECK_MS).unref()
-    response.once('close', () => clearInterval(timer))
+    if (isUser)
+      recheck(request, response, RECHECK_MS, async () => !response.headersSent || (await identify(token)) !== null)
   }
 
   const clientFor: Access['clientFor'] = (request) => {
     const token = tokenOf(request)
-    const caller = visitors.get(request)?.client ?? client
     const call = (service: string, data: Data, options?: PartOptions): Promise<Data> => {
+      const isGuest = guests.has(request) || (request.routeOptions.url === '/session' && !door.isClosed)
+      const caller = visitors.get(request)?.client ?? (isGuest ? guest() : client)
       const isLogin = isPasswordLogin(service, data)
       if (!options?.isPart && !throttle.take(request, isLogin ? 'logins' : 'calls')) return Promise.reject(RATE_LIMITED)
       if (keyClients.has(request)) return keyClients.get(request)!.call(service, data, options)
-      // The servers mark an account that an anonymous client makes. One that this client made would have all rights.
+      // The servers mark an account that a guest makes. With ACCESS=keys, one that this client made would have all rights.
       if (isLogin && caller === client && isRequired(request))
         return client.call(service, { ...data, claim: false }, options)
       // Other services may be answered by foreign workers, which must not get the token.
@@ -183,19 +229,20 @@ export function createAccess(
     if (!isRequired(request)) return reply
     if (reply.token === undefined) throw wrong
     if (reply.outsider !== true) return reply
-    const why = `${quote(user)} was made without a login; an operator can admit it with compasso password --operator`
+    const why = `${quote(user)} was not made by an operator, who can admit it with compasso password NAME --operator; ${LOGIN_STEP}`
     throw new CallError('unauthorised', why, false, 'no_right')
   }
 
   return {
     clientFor,
     addTo(http) {
-      if (checksLogins(config) && hasKeyOfCookie()) http.addHook('onRequest', requireThisHost)
+      if (hasKeyOfCookie())
+        http.addHook('onRequest', async (request) => void (door.isClosed && (await requireThisHost(request))))
       http.addHook('onRequest', async (request, reply) => throttle.admit(request, reply))
       http.addHook('onRequest', async (request, reply) => {
         const pass = passes.get(request)
-        if (pass !== undefined) await admitPass(request, pass)
-        else if (checksLogins(config)) await requireToken(request, reply)
+        if (pass !== undefined) await admitPass(request, reply.raw, pass)
+        else if (config.access !== 'open') await requireToken(request, reply.raw)
       })
       addSessionRoutes(http, { isRequired, identify, logIn, logouts })
     },

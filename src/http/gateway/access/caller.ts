@@ -22,11 +22,14 @@ export function keyTokenOf(request: Headed): string | undefined {
   return token !== undefined && isKeyToken(token) ? token : undefined
 }
 
+/** The tokens for which requests have logged in with HTTP's Basic authentication. */
+export const basicTokens = new WeakMap<Headed, string>()
+
 /** Any other bearer token, or else the cookie's. It has not been checked. */
 export const tokenOf = (request: Headed): string | undefined =>
   keyTokenOf(request) !== undefined
     ? undefined
-    : (bearerOf(request) ?? COOKIE_VALUE.exec(request.headers.cookie ?? '')?.[1])
+    : (basicTokens.get(request) ?? bearerOf(request) ?? COOKIE_VALUE.exec(request.headers.cookie ?? '')?.[1])
 
 /** Whether a reverse proxy says that it has passed the request on. */
 export const isProxied = ({ headers }: FastifyRequest): boolean =>

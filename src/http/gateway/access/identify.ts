@@ -1,5 +1,7 @@
 /** Finds the user of a token. Only the servers know the passwords, so they are asked. */
+
 import { CallError, type Client } from '../../../client/client.ts'
+import type { Door } from '../../../platform/base/door.ts'
 import { isWeak, readToken, sessionOf } from '../../../platform/keys/tokens.ts'
 import type { Logouts } from '../../rpc/logouts.ts'
 import { HttpError } from '../http-error.ts'
@@ -12,9 +14,10 @@ const MAX_REMEMBERED = 10_000
 /** @returns null unless the token is valid @throws {HttpError} if no server can tell */
 export type Identify = (token: string | undefined) => Promise<string | null>
 
-/** @param admitsAnonymousAccounts whether the accounts that anonymous clients have made count */
-export function createIdentify(client: Client, admitsAnonymousAccounts: boolean, logouts: Logouts): Identify {
+/** Once the door is closed, only the accounts that an operator has made count. */
+export function createIdentify(client: Client, door: Door, logouts: Logouts): Identify {
   const checkedAt = new Map<string, number>()
+  door.onClose(() => checkedAt.clear())
   return async (token = '') => {
     const claims = readToken(token)
     if (claims === null || claims.expires <= Date.now()) return null
@@ -25,7 +28,7 @@ export function createIdentify(client: Client, admitsAnonymousAccounts: boolean,
     const { user } = claims
     if (performance.now() - (checkedAt.get(token) ?? -RECHECK_MS) < RECHECK_MS) return user
     const isValid = await client.call('account', { user, token }, { deadlineMs: DEADLINE_MS }).then(
-      (reply) => reply.protected && (admitsAnonymousAccounts || reply.outsider !== true),
+      (reply) => reply.protected && (!door.isClosed || reply.outsider !== true),
       (error) => {
         if (!(error instanceof CallError && error.retriable)) return false
         // Those who are logged in need the console most while the servers are in trouble.

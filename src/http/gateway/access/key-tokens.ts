@@ -70,6 +70,15 @@ export function createKeyTokens(
   }
 }
 
+/** Only the servers know which channel a spelling stands for. @throws {HttpError} if they refuse the client */
+export async function requireReading(client: Client, channel: string): Promise<void> {
+  await client.call('history', { channel, limit: 1 }, { deadlineMs: DEADLINE_MS }).catch((error: unknown) => {
+    if (!(error instanceof CallError)) throw error
+    if (error.code === 'unauthorised') throw new HttpError(403, error.description, error.reason)
+    if (error.retriable) throw new HttpError(503, error.description, error.reason)
+  })
+}
+
 /** A wrong query passes, because the route refuses it. @throws {HttpError} if the servers refuse */
 async function checkStream(
   { name, rights }: ClientKey,
@@ -80,12 +89,7 @@ async function checkStream(
   const { channel, user } = query
   if (user !== undefined) return noRight(`key ${name} is limited, and direct messages need all rights`)
   if (typeof channel !== 'string') return null
-  // Only the servers know which channel a spelling stands for.
-  await client.call('history', { channel, limit: 1 }, { deadlineMs: DEADLINE_MS }).catch((error: unknown) => {
-    if (!(error instanceof CallError)) throw error
-    if (error.code === 'unauthorised') throw new HttpError(403, error.description, error.reason)
-    if (error.retriable) throw new HttpError(503, error.description, error.reason)
-  })
+  await requireReading(client, channel)
   // The gateway may have heard of a change before that broker has.
   return refuseLacking({ key: name, rights }, { read: [channel] })
 }

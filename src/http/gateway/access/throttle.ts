@@ -13,6 +13,8 @@ export type Throttle = {
   admit(request: FastifyRequest, reply: FastifyReply): void
   /** Counts a call, or a login with a password. @returns whether it is allowed */
   take(request: FastifyRequest, kind: 'calls' | 'logins'): boolean
+  /** Whether `take` would allow it. */
+  hasRoom(request: FastifyRequest, kind: 'logins'): boolean
 }
 
 /** @param perSecond of requests, and of calls; 0 for no limits */
@@ -32,6 +34,7 @@ export function createThrottle(perSecond: number, audit: Audit): Throttle {
   }
   return {
     take,
+    hasRoom: (request, kind) => !addresses.has(request) || rates[kind].allows(addresses.get(request)!),
     admit(request, reply) {
       if (perSecond === 0 || isFromThisMachine(request)) return
       const address = addressOf(request)

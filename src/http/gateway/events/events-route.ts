@@ -49,14 +49,15 @@ export function addEventsRoute(app: FastifyInstance, own: Client, logger: Logger
   const feeds = createFeeds()
   const semaphore = new Semaphore(HTTP_LIMITS.streamPages)
   const warn = createThrottledWarn(logger)
-  const largeSenders = new Map<Client, SendLarge>()
+  const largeSenders = new WeakMap<Client, SendLarge>()
   const share = shareReads<Page>()
   const stopping = new AbortController()
   const findRoom = shareStreams(HTTP_LIMITS.streams)
   let streams = 0
   app.get('/events', async (request, reply) => {
     const { of, from } = readQuestion(request)
-    const client = visitors.get(request)?.subscriber ?? own
+    const visitor = visitors.get(request)
+    const client = visitor?.client ?? own
     const readPage = createPages(client, warn)
     const sendLarge = largeSenders.get(client) ?? createSendLarge(client.call, largeMemory)
     largeSenders.set(client, sendLarge)
@@ -68,7 +69,7 @@ export function addEventsRoute(app: FastifyInstance, own: Client, logger: Logger
     reply.raw.once('close', () => left.abort())
     const { signal } = endedBy(left.signal, stopping.signal)
     // Readers of direct messages share nothing, so the servers check the token of each.
-    const key = typeof of === 'string' ? `${client === own ? 'channel' : 'for outsiders'} ${of}` : request.id
+    const key = typeof of === 'string' ? JSON.stringify([of, visitor?.name]) : request.id
     const feed = feeds.join(key, feedOptions(client, of, logger, reply.raw))
     try {
       const askedAt = performance.now()

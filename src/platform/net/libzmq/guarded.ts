@@ -15,6 +15,7 @@ import {
   type SocketKind,
   type SocketKinds,
   type SocketOptions,
+  ZAP_DOMAIN,
   zeromq,
 } from './sockets.ts'
 
@@ -22,7 +23,7 @@ export type BindOptions = SocketOptions & {
   url: string
   /** Undefined if the port is open to everybody. */
   gate: Gate | undefined
-  /** Hears of failed handshakes at a port without a gate, as far as the library reports them. */
+  /** Hears of failed handshakes at an open port, as far as the library reports them. */
   log?: PortLog
   /** Called with the number of peers after every change. */
   onPeers?(count: number): void
@@ -43,7 +44,8 @@ export type Bound<K extends SocketKind> = {
 
 const BIND_AGAIN_MS = 20
 const FAILURES: Record<string, string> = {
-  ERR_ZMTP_MECHANISM_MISMATCH: 'it has a key or a password, but this port takes keys only with ACCESS=keys',
+  ERR_ZMTP_MECHANISM_MISMATCH:
+    'it has a key or a password, but this port takes keys only with ACCESS=keys, or once the cluster has users',
   EAGAIN: 'it did not finish the handshake in time',
 }
 
@@ -73,20 +75,17 @@ export async function bindGuarded<K extends SocketKind>(
     isBound = true
     return endpoint
   }
+  const noteOpenFailure = ({ error }: { error: Error }): void => {
+    const code = 'code' in error ? String(error.code) : ''
+    // A look at the port, as the commands take, ends with one of these.
+    if (code !== 'EPIPE' && code !== 'ECONNRESET')
+      log?.onFailed(FAILURES[code] ?? `its handshake failed: ${code}`, null)
+  }
+  // An unknown peer that passes for a subscriber gets only what everybody may read.
+  const openOptions = { ...options, takesOldVersions: kind === 'xpub' }
   if (gate === undefined) {
-    // An unknown peer that passes for a subscriber gets only what everybody may read.
-    const socket = createSocket(kind, { ...options, takesOldVersions: kind === 'xpub' })
-    watchPeers(
-      socket,
-      onPeers,
-      ({ error }) => {
-        const code = 'code' in error ? String(error.code) : ''
-        // A look at the port, as the commands take, ends with one of these.
-        if (code !== 'EPIPE' && code !== 'ECONNRESET')
-          log?.onFailed(FAILURES[code] ?? `its handshake failed: ${code}`, null)
-      },
-      onAccept,
-    )
+    const socket = createSocket(kind, openOptions)
+    watchPeers(socket, onPeers, noteOpenFailure, onAccept)
     endpoint = await bindSocket(socket, url)
     return { socket, endpoint, handler: null, moveTo: (to) => move(socket, to), close: () => socket.close() }
   }
@@ -100,16 +99,23 @@ export async function bindGuarded<K extends SocketKind>(
   const entered = new Set<string>()
   void answerAll(handler, gate, entered)
 
-  const socket = createSocket(kind, { ...options, context })
-  socket.zapEnforceDomain = true
-  socket.curveServer = true
-  socket.curveSecretKey = keyOption(gate.pair.secretKey)
+  const isOpen = (): boolean => gate.door?.isClosed === false
+  const beginsOpen = isOpen()
+  const socket = createSocket(kind, { ...(beginsOpen ? openOptions : options), context })
+  const requireKeys = (): void => {
+    socket.zapDomain = ZAP_DOMAIN
+    socket.zapEnforceDomain = true
+    socket.curveServer = true
+    socket.curveSecretKey = keyOption(gate.pair.secretKey)
+  }
+  if (!beginsOpen) requireKeys()
   watchPeers(
     socket,
     onPeers,
-    ({ type }) => {
+    (failure) => {
+      if (isOpen()) return noteOpenFailure(failure)
       // The handler never hears of these: the mechanism or the server's key is wrong.
-      if (type === 'handshake:error:protocol') gate.onRefused('it has no key of this cluster', null)
+      if (failure.type === 'handshake:error:protocol') gate.onRefused('it has no key of this cluster', null)
     },
     onAccept,
   )
@@ -125,14 +131,21 @@ export async function bindGuarded<K extends SocketKind>(
       setTimeout(bindAgain, BIND_AGAIN_MS)
     }
   }
-  gate.onRemoved?.((publicKey) => {
-    if (socket.closed || !isBound || !entered.has(publicKey.toString('hex'))) return
+  const endConnections = (change?: () => void): void => {
     entered.clear()
     isBound = false
     // `disconnect` unbinds too. In zeromq 6.8.0, `unbindSync` fails, and `unbind` blocks sending meanwhile.
     socket.disconnect(endpoint)
+    change?.()
     bindAgain()
+  }
+  gate.onRemoved?.((publicKey) => {
+    if (!socket.closed && isBound && entered.has(publicKey.toString('hex'))) endConnections()
   })
+  // A socket has one mechanism, which can change only while it is not bound.
+  const closePort = (): void => void (socket.closed || endConnections(requireKeys))
+  if (beginsOpen && !isOpen()) closePort()
+  else gate.door?.onClose(closePort)
   const close = (): void => {
     socket.close()
     handler.close()

@@ -7,12 +7,12 @@ import { tryDecode } from '../../../protocol/msgpack/codec.ts'
 import { WHICH_CLUSTER_PREFIX } from '../../../protocol/welcome.ts'
 import { everySecond } from '../../base/every-second.ts'
 import { onAbort } from '../../base/waiting.ts'
-import type { Credentials } from '../../keys/pair.ts'
+import type { ClientCredentials } from '../credentials.ts'
 import { meet, ownCluster } from '../own-cluster.ts'
 import { keepConnected } from './retry.ts'
 import { createSocket, readLoop } from './sockets.ts'
 
-type Options = { credentials: Credentials | undefined; signal: AbortSignal; onRefused(address: string): void }
+type Options = { credentials: ClientCredentials | undefined; signal: AbortSignal; onRefused(address: string): void }
 
 /** Asks each proxy over a socket of its own, which repeats the question on every new connection. */
 export function followOwnProxies(urls: readonly string[], options: Options, use: (urls: string[]) => void): void {
@@ -44,7 +44,7 @@ export function followOwnProxies(urls: readonly string[], options: Options, use:
 }
 
 /** @returns the cluster that a proxy names; empty if it names none in time */
-export function askProxy(url: string, credentials: Credentials | undefined, limitMs: number): Promise<string> {
+export function askProxy(url: string, credentials: ClientCredentials | undefined, limitMs: number): Promise<string> {
   const socket = createSocket('sub')
   const use = keepConnected(socket, credentials, () => {}, undefined, false)
   use([url])

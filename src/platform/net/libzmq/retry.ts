@@ -1,5 +1,5 @@
 import type { Event, Socket } from 'zeromq'
-import type { Credentials } from '../../keys/pair.ts'
+import { type ClientCredentials, isSpare, keyOf } from '../credentials.ts'
 import { addressesOf } from '../names.ts'
 import { monitorSocket } from './monitor.ts'
 import { followName, type Named, type NamedOptions } from './named.ts'
@@ -43,7 +43,7 @@ function retryWhenRefused(
  */
 export function keepConnected(
   socket: Socket,
-  credentials: Credentials | undefined,
+  credentials: ClientCredentials | undefined,
   onRefused: (address: string) => void,
   onPeers?: (count: number) => void,
   followsMoves = true,
@@ -80,7 +80,16 @@ export function keepConnected(
     onChange,
   }
   retryWhenRefused(socket, () => targets, onRefused, onEvent)
-  connectSocket(socket, [], credentials)
+  connectSocket(socket, [], keyOf(credentials))
+  if (isSpare(credentials))
+    credentials.door.onClose(() => {
+      if (socket.closed) return
+      for (const url of targets) {
+        socket.disconnect(url)
+        noteEnd(url)
+      }
+      connectSocket(socket, targets, credentials.credentials)
+    })
   return (urls) => {
     if (socket.closed) return
     for (const [url, named] of wanted) {

@@ -107,11 +107,13 @@ const KEEP_ALIVE = { tcpKeepalive: 1, tcpKeepaliveIdle: 1, tcpKeepaliveInterval:
 const UNREAD_MS = 10_000
 const UNREAD = { tcpMaxRetransmitTimeout: UNREAD_MS }
 
+export const ZAP_DOMAIN = 'compasso'
+
 const common = (options: SocketOptions) => ({
   // With a ZAP domain, libzmq refuses peers that do not speak ZMTP 3. Without one, anything that opens a TCP connection
   // and writes some bytes, such as `GET /`, becomes a peer without a handshake, and a dealer sends it a share of the
   // requests.
-  ...(options.takesOldVersions !== true && { zapDomain: 'compasso' }),
+  ...(options.takesOldVersions !== true && { zapDomain: ZAP_DOMAIN }),
   ...(options.context && { context: options.context }),
   maxMessageSize: options.maxMessageSize ?? LIMITS.frameBytes,
   receiveHighWaterMark: options.receiveHighWaterMark ?? HIGH_WATER_MARK,

@@ -1,4 +1,5 @@
 import type { Credentials } from '../../keys/pair.ts'
+import type { ClientCredentials } from '../credentials.ts'
 import type { Port } from '../ports.ts'
 import { KeyRefusal } from './handshake.ts'
 import { type Connection, dial, type Frames } from './zmtp.ts'
@@ -7,7 +8,7 @@ import { type Connection, dial, type Frames } from './zmtp.ts'
 export type Destination = {
   url: string
   port?: Port | undefined
-  credentials?: Credentials | undefined
+  credentials?: ClientCredentials | undefined
   identity?: string
 }
 

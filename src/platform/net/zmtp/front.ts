@@ -18,12 +18,12 @@ export type FrontOptions = {
   aside?: Aside | undefined
   /** See `Reading`. */
   isOpen?(): boolean
-  /** Lets clients behind a gate choose identities. @returns the one that stands for the client's choice */
-  identityOf?: ((client: Peer) => Buffer) | undefined
   /** Called with `[identity, …]`. */
   onMessage(frames: Buffer[], hasKey: boolean, peer: Peer): void
   /** Called when a client's connection has closed, or a new one has taken its identity. */
   onClose?(identity: Buffer): void
+  /** Called when a connection has opened. */
+  onBegin?(peer: Peer): void
   /** Called once for each connection that has closed, also if a new one has its identity. */
   onEnd?(peer: Peer): void
   /** Called for every reply that is dropped. */
@@ -49,7 +49,7 @@ const FREE_BYTES = 16 * 1024
 const IDENTITY_BYTES = 5
 
 export async function createFront(options: FrontOptions): Promise<Front> {
-  const { url, gate, log, onMessage, onClose, onEnd, onDrop, identityOf, ...reading } = options
+  const { url, gate, log, onMessage, onClose, onBegin, onEnd, onDrop, ...reading } = options
   const clients = new Map<string, Peer>()
   let lastNumber = 0
   /** Assigned identities have ZeroMQ's own form: a zero byte and a number. */
@@ -71,12 +71,13 @@ export async function createFront(options: FrontOptions): Promise<Front> {
     ...reading,
     onMessage: (frames, peer) => onMessage([peer.identity, ...frames], peer.publicKey !== null, peer),
     onOpen(client) {
-      // A peer that chooses an identity gets its replies. Behind a gate, only the cluster's processes may do that.
-      const mayChoose = gate === undefined || identityOf !== undefined || client.publicKey?.equals(gate.pair.publicKey)
+      onBegin?.(client)
+      // A peer that chooses an identity gets its replies. Behind a closed gate, only the cluster's processes may do that.
+      const mayChoose =
+        gate === undefined || gate.door?.isClosed === false || client.publicKey?.equals(gate.pair.publicKey)
       // A chosen identity in the form of the assigned ones could be that of another client.
       const looksAssigned = client.identity.length === IDENTITY_BYTES && client.identity[0] === 0
       if (client.identity.length === 0 || looksAssigned || !mayChoose) client.identity = nextIdentity()
-      else client.identity = identityOf?.(client) ?? client.identity
       const key = keyOf(client.identity)
       // A client that returns under its own identity replaces its old, half-open connection.
       clients.get(key)?.fail('a new connection has the same identity')

@@ -1,7 +1,7 @@
 /**
- * The beginning of a connection: without security (NULL), or with keys (CURVE, rfc.zeromq.org/spec/26). Each handshake
- * is a generator that yields whenever it needs more bytes, and throws if the connection must be closed. The error's
- * message says why; it is one of a fixed set, unless it is a refusal of a key.
+ * The beginning of a connection: without security (NULL), with a login (PLAIN, rfc.zeromq.org/spec/24), or with keys
+ * (CURVE, rfc.zeromq.org/spec/26). Each handshake is a generator that yields whenever it needs more bytes, and throws
+ * if the connection must be closed. The error's message says why; it is one of a fixed set, unless it is a refusal.
  *
  * In CURVE, both sides make a short-term pair for this connection:
  *
@@ -15,14 +15,16 @@
  * Compasso speaks ZMTP 3.1 and 3.0; without keys also 2.0, and 1.0 to clients. It differs from the RFCs in this:
  * - The optional property `X-Port` names the kind of port: `clients`, `servers`, `workers`, `ref` or `peers`. If both
  *   sides send it, the values must match. Compasso's own processes also send `X-Cluster`, which clients ignore.
- * - ERROR has the reason `400` for a refused key or the wrong kind of port. Other errors get an explanation in words,
+ * - A broker of a closed cluster sends `X-Closed` to a client without a login. The console names a user in `X-User`.
+ * - ERROR has the reason `400` for a refused key or login, or the wrong kind of port. Other errors get an explanation in words,
  *   as do clients that send `X-Pack`.
  * - With NULL, READY is sent without waiting for the client's, so it precedes the ERROR for a wrong socket type.
  * - A PING is answered, but its time to live (RFC 37) is ignored, because an overloaded broker pauses its reading.
  */
 import { randomBytes } from 'node:crypto'
-import { type Credentials, KEY_BYTES, makePair } from '../../keys/pair.ts'
-import type { Gate } from '../gates.ts'
+import { KEY_BYTES, makePair } from '../../keys/pair.ts'
+import type { ActingKey, Login } from '../credentials.ts'
+import { admitsGuests, type Gate } from '../gates.ts'
 import { mismatchOf, type Port, portMeantBy } from '../ports.ts'
 import { seal, sharedKey, TAG_BYTES, unseal } from './box.ts'
 import { Direction, EncryptedFraming } from './encrypted.ts'
@@ -30,6 +32,7 @@ import { type Framing, PlainFraming } from './framing.ts'
 import type { Inlet } from './inlet.ts'
 import { beginsVersion1, Version1Framing } from './version-1.ts'
 import {
+  closedProperty,
   commandBody,
   commandFrame,
   GREETING_BYTES,
@@ -47,6 +50,7 @@ import {
   SIGNATURE_BYTES,
   SOCKET_TYPES,
   text,
+  userProperty,
   writeProperties,
 } from './wire.ts'
 
@@ -57,14 +61,16 @@ export type Side = {
   listens?: boolean
   identity?: string | undefined
   gate?: Gate | undefined
-  credentials?: Credentials | undefined
+  credentials?: ActingKey | undefined
+  login?: Login | undefined
   /** The kind of port that a side with credentials means to reach. */
   port?: Port | undefined
   /** The cluster that this side names. */
   cluster?: string
 }
 
-export type Transport = { inlet: Inlet; write(bytes: Buffer): void }
+/** `goOn` continues a handshake that has waited for something other than bytes. */
+export type Transport = { inlet: Inlet; write(bytes: Buffer): void; goOn?(): void }
 
 /** `identity`, `publicKey` and `cluster` are those of the other side. */
 type Agreement = {
@@ -72,6 +78,7 @@ type Agreement = {
   identity: Buffer
   publicKey: Buffer | null
   cluster?: string | undefined
+  isClosed?: true | undefined
 }
 export type Steps<T> = Generator<void, T>
 export type Handshake = Steps<Agreement & { knowsPing: boolean }>
@@ -89,18 +96,21 @@ const NONCE_BYTES = 24
 /** The status of ZAP for a key that may not enter. libzmq reports a refusal to its program only if this is the reason. */
 const DENIED = '400'
 const OTHER_CLUSTER = 'the key belongs to another cluster'
+const WRONG_LOGIN = 'wrong name or password'
+const NO_LOGINS = 'this port takes no login: its cluster has ACCESS=keys, or it is not the port for clients'
 const NOT_ZEROMQ = 'it does not speak the protocol of ZeroMQ'
 
 export function* shakeHands(transport: Transport, side: Side): Handshake {
-  const { gate, credentials } = side
+  const { gate, credentials, login } = side
   const { inlet } = transport
   const listens = side.listens === true || gate !== undefined
   // A side that listens greets in pieces, as libzmq does: what comes next depends on the other side's version.
-  transport.write(listens ? GREETING_START.subarray(0, SIGNATURE_BYTES) : greeting(credentials ? 'CURVE' : 'NULL'))
+  const own = credentials ? 'CURVE' : login ? 'PLAIN' : 'NULL'
+  transport.write(listens ? GREETING_START.subarray(0, SIGNATURE_BYTES) : greeting(own))
   const version = yield* versionOf(transport, listens)
   if (version < 3) {
     if (!listens) throw new Error('it speaks a version of ZMTP before 3')
-    if (gate && !gate.hasGuests) throw new KeyRefusal(`it speaks ZMTP ${version}.0, which has no keys`)
+    if (gate && !admitsGuests(gate)) throw new KeyRefusal(`it speaks ZMTP ${version}.0, which has no keys`)
     return {
       knowsPing: false,
       publicKey: null,
@@ -110,8 +120,16 @@ export function* shakeHands(transport: Transport, side: Side): Handshake {
   // A gate chooses its mechanism after it has seen the other side's.
   if (listens) transport.write(greeting('NULL').subarray(SIGNATURE_BYTES + 1, gate ? MECHANISM_AT : GREETING_BYTES))
   const theirs = yield* waitFor(() => inlet.take(GREETING_BYTES))
-  const hasKey = mechanismOf(theirs) === 'CURVE'
-  const needsKey = gate ? hasKey || !gate.hasGuests : credentials !== undefined
+  const mechanism = mechanismOf(theirs, login !== undefined || gate !== undefined)
+  const knowsPing = hasPing(theirs)
+  if (login && mechanism !== 'PLAIN') throw new KeyRefusal(NO_LOGINS)
+  if (login) return { knowsPing, ...(yield* withLogin(transport, side, login)) }
+  if (gate?.takesPasswords && mechanism === 'PLAIN') {
+    transport.write(greeting('PLAIN', true).subarray(MECHANISM_AT))
+    return { knowsPing, ...(yield* checkLogin(transport, side, gate)) }
+  }
+  const hasKey = mechanism === 'CURVE'
+  const needsKey = gate ? mechanism !== 'NULL' || !admitsGuests(gate) : credentials !== undefined
   if (gate) transport.write(greeting(needsKey ? 'CURVE' : 'NULL', needsKey).subarray(MECHANISM_AT))
 
   if (hasKey && !needsKey)
@@ -119,7 +137,6 @@ export function* shakeHands(transport: Transport, side: Side): Handshake {
       listens ? 'it has a key, but this port takes keys only with ACCESS=keys' : 'this port requires a key',
     )
   if (needsKey && !hasKey) throw new KeyRefusal(gate ? 'it has no key' : 'this port takes keys only with ACCESS=keys')
-  const knowsPing = hasPing(theirs)
   if (credentials) return { knowsPing, ...(yield* asClient(transport, side, credentials)) }
   if (gate && hasKey) return { knowsPing, ...(yield* asServer(transport, side, gate)) }
   return { knowsPing, ...(yield* withoutKeys(transport, side)) }
@@ -159,16 +176,56 @@ function* inVersion2({ inlet, write }: Transport, { kind }: Side): Steps<Omit<Ag
   return { framing: new PlainFraming(inlet), identity }
 }
 
-function* withoutKeys(transport: Transport, { kind, identity, cluster }: Side): Steps<Agreement> {
-  send(transport, 'READY', writeProperties(kind, identity, false, undefined, cluster))
+function* withoutKeys(transport: Transport, { kind, identity, cluster, gate }: Side): Steps<Agreement> {
+  const closed = gate?.door?.isClosed ? [closedProperty()] : []
+  send(transport, 'READY', writeProperties(kind, identity, false, undefined, cluster), ...closed)
   const theirs = readProperties(yield* receive(transport, 'READY'))
   requireFit(transport, theirs, kind)
   return {
     framing: new PlainFraming(transport.inlet),
     identity: theirs.identity,
     cluster: theirs.cluster,
+    isClosed: theirs.isClosed,
     publicKey: null,
   }
+}
+
+function* withLogin(transport: Transport, { kind, identity, cluster }: Side, login: Login): Steps<Agreement> {
+  const fields = [login.user, login.password].map((field) => text(Buffer.from(field).toString('latin1')))
+  send(transport, 'HELLO', ...fields)
+  yield* receive(transport, 'WELCOME', WRONG_LOGIN)
+  send(transport, 'INITIATE', writeProperties(kind, identity, false, undefined, cluster))
+  const theirs = readProperties(yield* receive(transport, 'READY'))
+  requireFit(transport, theirs, kind)
+  return { ...theirs, framing: new PlainFraming(transport.inlet), publicKey: null }
+}
+
+/** The connection gets the key that stands for its login. */
+function* checkLogin(transport: Transport, { kind, identity, cluster }: Side, gate: Gate): Steps<Agreement> {
+  const hello = yield* receive(transport, 'HELLO')
+  const [user, rest] = split(hello.subarray(1), hello[0] ?? 0)
+  const [password] = split(rest.subarray(1), rest[0] ?? 0)
+  const publicKey = yield* settled(transport, gate.logIn!(String(user), String(password)))
+  if (publicKey === null) {
+    send(transport, 'ERROR', text(DENIED))
+    throw new KeyRefusal(WRONG_LOGIN)
+  }
+  send(transport, 'WELCOME')
+  const theirs = readProperties(yield* receive(transport, 'INITIATE'))
+  requireFit(transport, theirs, kind)
+  send(transport, 'READY', writeProperties(kind, identity, false, undefined, cluster))
+  return { ...theirs, framing: new PlainFraming(transport.inlet), publicKey }
+}
+
+function* settled<T>(transport: Transport, promise: Promise<T>): Steps<T> {
+  let outcome: PromiseSettledResult<T> | undefined
+  void Promise.allSettled([promise]).then(([found]) => {
+    outcome = found
+    transport.goOn?.()
+  })
+  while (outcome === undefined) yield
+  if (outcome.status === 'rejected') throw outcome.reason
+  return outcome.value
 }
 
 /** Ends the handshake, and tells the other side why. */
@@ -185,21 +242,22 @@ function requireFit(transport: Transport, { type }: Properties, kind: Kind): voi
 function* asClient(
   transport: Transport,
   { kind, identity, port, cluster }: Side,
-  credentials: Credentials,
+  credentials: ActingKey,
 ): Steps<Agreement> {
   const { serverKey, publicKey, secretKey } = credentials
   const own = makePair()
   const firstKey = sharedKey(serverKey, own.secretKey)
   send(transport, 'HELLO', HELLO_START, own.publicKey, box('CurveZMQHELLO---', numbered(1), firstKey, Buffer.alloc(64)))
 
-  const welcome = open('WELCOME-', yield* receive(transport, 'WELCOME', true), firstKey)
+  const welcome = open('WELCOME-', yield* receive(transport, 'WELCOME', OTHER_CLUSTER), firstKey)
   const [theirKey, cookie] = split(welcome, KEY_BYTES)
   const key = sharedKey(theirKey, own.secretKey)
   const vouch = box('VOUCH---', randomBytes(16), sharedKey(theirKey, secretKey), own.publicKey, serverKey)
   const properties = writeProperties(kind, identity, true, port, cluster)
-  send(transport, 'INITIATE', cookie, box('CurveZMQINITIATE', numbered(2), key, publicKey, vouch, properties))
+  const user = credentials.user === undefined ? [] : [userProperty(credentials.user)]
+  send(transport, 'INITIATE', cookie, box('CurveZMQINITIATE', numbered(2), key, publicKey, vouch, properties, ...user))
 
-  const ready = yield* receive(transport, 'READY', true)
+  const ready = yield* receive(transport, 'READY', 'the key is unknown at this port, or was removed')
   const theirs = readProperties(open('CurveZMQREADY---', ready, key))
   const mismatch = mismatchOf(port ?? null, theirs.port)
   if (mismatch !== null) throw new KeyRefusal(mismatch)
@@ -243,12 +301,15 @@ function* asServer(transport: Transport, { kind, identity, cluster }: Side, gate
   const vouched = tryOpen('VOUCH---', vouch, sharedKey(publicKey, own.secretKey))
   if (!vouched?.equals(Buffer.concat([theirKey, gate.pair.publicKey])))
     refuse('the secret key does not fit the public key', theirs.packs)
-  const why = gate.check(publicKey)
+  const why = gate.check(publicKey, theirs.user)
   const mismatch = mismatchOf(portMeantBy(theirs), gate.port)
   // At the wrong port, a good key may be refused too. The other side learns the cause, and the audit log both reasons.
   if (mismatch !== null) refuse(why === null ? mismatch : `${mismatch}; ${why}`, theirs.packs, mismatch)
   if (why !== null) refuse(why, theirs.packs)
   requireFit(transport, theirs, kind)
+  const isForUser = theirs.user !== undefined && gate.logIn !== undefined
+  const actingKey = isForUser ? yield* settled(transport, gate.logIn!(theirs.user!, null)) : publicKey
+  if (actingKey === null) refuse('its user is unknown', theirs.packs)
   send(
     transport,
     'READY',
@@ -264,7 +325,7 @@ function* asServer(transport: Transport, { kind, identity, cluster }: Side, gate
     framing: new EncryptedFraming(transport.inlet, cipher),
     identity: theirs.identity,
     cluster: theirs.cluster,
-    publicKey,
+    publicKey: actingKey,
   }
 }
 
@@ -281,18 +342,18 @@ const send = (transport: Transport, name: string, ...parts: Buffer[]): void =>
 
 /**
  * Waits for a command.
- * @param hearsRefusal whether this side has presented a key, which the other side may refuse instead
+ * @param denial what it means if the other side refuses instead; missing unless this side has shown a key or a login
  * @returns what follows its name
  */
-function* receive({ inlet }: Transport, name: string, hearsRefusal = false): Steps<Buffer> {
+function* receive({ inlet }: Transport, name: string, denial?: string): Steps<Buffer> {
   const body = yield* waitFor(() => inlet.frame(COMMAND_BYTES))
   const rest = body.subarray(1 + nameOf(body).length)
   if (nameOf(body) === name) return rest
   // The reason of a refusal is not authenticated, so it is reduced to a short line.
-  if (nameOf(body) !== 'ERROR' || !hearsRefusal) throw new Error(`it sent something else where ${name} was expected`)
+  if (nameOf(body) !== 'ERROR' || denial === undefined)
+    throw new Error(`it sent something else where ${name} was expected`)
   const reason = rest.toString('latin1', 1, 80).replace(/[^ -~]/g, '?')
-  if (reason !== DENIED) throw new KeyRefusal(reason)
-  throw new KeyRefusal(name === 'WELCOME' ? OTHER_CLUSTER : 'the key is unknown at this port, or was removed')
+  throw new KeyRefusal(reason === DENIED ? denial : reason)
 }
 
 function split(bytes: Buffer, at: number): [Buffer, Buffer] {

@@ -103,6 +103,8 @@ export class Peer {
   identity: Buffer = Buffer.alloc(0)
   /** The key that the other side has proved to have; null on a connection without keys. */
   publicKey: Buffer | null = null
+  /** Whether the other side has said that it serves no client without a login. */
+  needsLogin = false
   isOpen = false
   /** Bytes that the kernel has not taken yet. */
   unsent = 0
@@ -171,8 +173,11 @@ export class Peer {
       socket.write(bytes)
       this.#handshakeTimer.refresh()
     }
+    const goOn = (): void => {
+      if (!this.isOpen && this.#hears() && this.#shakeHands()) this.#readAhead()
+    }
     this.#clusterCheck = new ClusterCheck(side, url ?? `a process on ${this.address}`)
-    this.#handshake = shakeHands({ inlet: this.#inlet, write }, { ...side, cluster: this.#clusterCheck.named })
+    this.#handshake = shakeHands({ inlet: this.#inlet, write, goOn }, { ...side, cluster: this.#clusterCheck.named })
     this.#handshake.next()
   }
 
@@ -276,6 +281,8 @@ export class Peer {
     if (!this.#hears()) return
     this.#inlet.add(chunk)
     if (this.isOpen || this.#shakeHands()) this.#readAhead()
+    // A handshake that waits for the check of a login reads nothing meanwhile.
+    else if (this.#inlet.length > 2 * READ_AHEAD) this.fail('it sends too much during the handshake')
   }
 
   /** Takes received bytes, whose memory the caller may use again afterwards. */
@@ -318,6 +325,7 @@ export class Peer {
       this.#knowsPing = value.knowsPing
       this.identity = value.identity
       this.publicKey = value.publicKey
+      this.needsLogin = value.isClosed === true
       const refusal = this.#clusterCheck.begin(value.cluster ?? '', () => this.close())
       this.#events.onNamed?.(value.cluster ?? '', refusal)
       if (refusal !== null) {

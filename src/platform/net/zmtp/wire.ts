@@ -25,8 +25,8 @@ const VERSION_AT = 10
 export const MECHANISM_AT = 12
 const AS_SERVER_AT = 32
 
-/** No security, or keys. */
-export type Mechanism = 'NULL' | 'CURVE'
+/** No security, a login, or keys. */
+export type Mechanism = 'NULL' | 'PLAIN' | 'CURVE'
 
 /** The part of a greeting that is the same for all mechanisms: the signature and version 3.1. */
 export const GREETING_START = Buffer.of(0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3, 1)
@@ -38,10 +38,10 @@ export function greeting(mechanism: Mechanism, asServer = false): Buffer {
   return bytes
 }
 
-/** @throws unless a greeting of version 3 or later has one of the two mechanisms */
-export function mechanismOf(greeting: Buffer): Mechanism {
+/** @throws unless a greeting of version 3 or later has a mechanism that this side takes */
+export function mechanismOf(greeting: Buffer, takesLogins: boolean): Mechanism {
   const [mechanism] = greeting.toString('latin1', MECHANISM_AT, AS_SERVER_AT).split('\0')
-  if (mechanism === 'NULL' || mechanism === 'CURVE') return mechanism
+  if (mechanism === 'NULL' || mechanism === 'CURVE' || (mechanism === 'PLAIN' && takesLogins)) return mechanism
   const name = mechanism === 'PLAIN' || mechanism === 'GSSAPI' ? mechanism : 'unknown'
   throw new Error(`its security mechanism is ${name}; only NULL and CURVE are supported`)
 }
@@ -65,6 +65,12 @@ export const writeProperties = (kind: Kind, identity = '', packs = false, port?:
     cluster === '' ? EMPTY : property('X-Cluster', cluster),
   ])
 
+/** A broker tells a client without a login that its requests will be refused. */
+export const closedProperty = (): Buffer => property('X-Closed', '1')
+
+/** See `ActingKey`. */
+export const userProperty = (user: string): Buffer => property('X-User', Buffer.from(user).toString('latin1'))
+
 const property = (name: string, value: string): Buffer => Buffer.concat([text(name), Buffer.of(0, 0, 0), text(value)])
 
 /** `type` and `port` are null if the other side does not name them. */
@@ -74,6 +80,8 @@ export type Properties = {
   packs: boolean
   port: string | null
   cluster?: string
+  isClosed?: true
+  user?: string
 }
 
 /** Reads the other side's properties. @throws if they are malformed */
@@ -87,6 +95,8 @@ export function readProperties(body: Buffer): Properties {
     const property = body.toString('latin1', name, value - 4).toLowerCase()
     if (property === 'socket-type') found.type = body.toString('latin1', value, at)
     else if (property === 'x-pack') found.packs = true
+    else if (property === 'x-closed') found.isClosed = true
+    else if (property === 'x-user') found.user = body.toString('utf8', value, at)
     else if (property === 'x-port') found.port = body.toString('latin1', value, at)
     else if (property === 'x-cluster') found.cluster = readClusterName(body.toString('latin1', value, at))
     // An identity that is too long counts as none, so that it does not travel with every request.

@@ -7,7 +7,7 @@
 import { once } from 'node:events'
 import { connect, createServer, Socket } from 'node:net'
 import { everySecond } from '../../base/every-second.ts'
-import type { Credentials } from '../../keys/pair.ts'
+import { type ClientCredentials, isLogin, isSpare, keyOf } from '../credentials.ts'
 import { admit } from '../descriptors.ts'
 import { isFormerAddress } from '../former-addresses.ts'
 import type { Gate } from '../gates.ts'
@@ -114,6 +114,10 @@ export async function listen(
   gate?.onRemoved?.((publicKey) => {
     for (const peer of peers) if (peer.publicKey?.equals(publicKey)) peer.close()
   })
+  // Those who connect again learn that the cluster is closed.
+  gate?.door?.onClose(() => {
+    for (const peer of peers) if (peer.publicKey === null) peer.close()
+  })
   const use = gate === undefined || gate.port === 'clients' || gate.port === 'workers' ? 'clients' : 'cluster'
   const server = createServer(KEEP_ALIVE, (socket) => {
     if (admit(socket, use)) peers.add(new Peer(socket, options, events))
@@ -145,12 +149,14 @@ export async function listen(
 export type DialOptions = Reading & {
   /** The identity of this side. */
   identity?: string
-  /** With credentials, the connection is encrypted, or does not open at all. */
-  credentials?: Credentials | undefined
+  /** With a key, the connection is encrypted, or does not open at all. A spare key is left out if it is refused. */
+  credentials?: ClientCredentials | undefined
+  /** The connection has no key or login, and the other side has said that it needs one. */
+  onLoginNeeded?: (() => void) | undefined
   /** The kind of port that `url` must lead to. Only a connection with credentials names it to the other side. */
   port?: Port | undefined
   /** An attempt to connect has failed because of keys or the kind of port. Further attempts follow. */
-  onRefused?(why: string): void
+  onRefused?(why: string, address: null): void
   /** The other side is not a socket that this one can talk to, or has broken the protocol. Further attempts follow. */
   onFailed?: OnFailed
   onNamed?: PeerEvents['onNamed']
@@ -205,11 +211,17 @@ export function dial(
     onRefused,
     onFailed,
     onNamed,
+    onLoginNeeded,
     ...reading
   }: DialOptions,
 ): Connection {
   const reader = new Reader(reading)
-  const options: PeerOptions = { kind: 'DEALER', identity, credentials, port, frameBytes, url }
+  const options: PeerOptions = { kind: 'DEALER', identity, port, frameBytes, url }
+  if (isLogin(credentials)) options.login = credentials
+  const spare = isSpare(credentials) ? credentials : undefined
+  let isSpareRefused = false
+  /** Whether this attempt has begun before the cluster was known to be closed. */
+  let isUnaware = false
   let timer: NodeJS.Timeout | null = null
   let pause = FIRST_PAUSE_MS
   let peer: Peer
@@ -219,6 +231,8 @@ export function dial(
   const events = {
     onOpen() {
       pause = FIRST_PAUSE_MS
+      if (peer.needsLogin && isUnaware) return takeSpare()
+      if (peer.needsLogin) onLoginNeeded?.()
       wasOpen = true
       abandoned = 0
       if (heartbeats) peer.beat()
@@ -227,7 +241,10 @@ export function dial(
     },
     onReadable: (readable: Peer) => reader.add(readable),
     onDrained: onRoom,
-    onRefused,
+    onRefused(why: string) {
+      if (spare !== undefined && options.credentials !== undefined) isSpareRefused = true
+      else (onRefused ?? onFailed)?.(why, null)
+    },
     onFailed,
     onNamed,
     onAbandoned() {
@@ -235,8 +252,8 @@ export function dial(
       if (port !== undefined && ++abandoned >= MAX_ABANDONED)
         onFailed?.(`meant for ${PORT_NAMES[port]}, but it hangs up in every handshake, as the proxy's ports do`, null)
     },
-    onClose() {
-      if (closed) return
+    onClose(ended: Peer) {
+      if (closed || ended === replaced) return
       if (wasOpen) onLost?.()
       wasOpen = false
       onRoom?.()
@@ -244,7 +261,17 @@ export function dial(
       pause = Math.min(2 * pause, LONGEST_PAUSE_MS)
     },
   }
+  let replaced: Peer | undefined
+  const takeSpare = (): void => {
+    replaced = peer
+    peer.isOpen = false
+    peer.close()
+    void spare!.take().then(() => closed || open())
+  }
   const open = (): void => {
+    options.credentials = isSpareRefused ? undefined : keyOf(credentials)
+    isSpareRefused = false
+    isUnaware = spare?.door.isClosed === false
     const isAvoided = port === 'peers' && isFormerAddress(url)
     const socket = isAvoided ? new Socket().destroy() : openSocket(url, (bytes) => made.copy(bytes))
     // A client needs no particular broker, and the name of a load balancer may change its addresses all the time.

@@ -1,6 +1,6 @@
 /** Carries sealed messages and calls to other servers through the proxies (protocol/route.ts). */
 import type { Subscriber } from 'zeromq'
-import type { Credentials } from '../../../platform/keys/pair.ts'
+import type { ClientCredentials } from '../../../platform/net/credentials.ts'
 import { keepConnected } from '../../../platform/net/libzmq/retry.ts'
 import { createSocket, readLoop } from '../../../platform/net/libzmq/sockets.ts'
 import { encode, tryDecode } from '../../../protocol/msgpack/codec.ts'
@@ -17,7 +17,7 @@ export type ProxyAccess = {
   rank: Rank
   publisher: Pick<Publisher, 'publish' | 'onSignal'>
   /** Undefined if the proxies' port for subscribers is open to everybody. */
-  credentials: Credentials | undefined
+  credentials: ClientCredentials | undefined
   /** Reports the addresses of that port, now and whenever they change. @returns a function that ends this */
   follow(onUrls: (urls: readonly string[]) => void): () => void
 }

@@ -7,7 +7,6 @@ import { createFiring } from '../../../services/queues/schedules/firing.ts'
 import type { ServerContext } from '../../context.ts'
 import { Refused } from '../../own-request.ts'
 import type { QueueHost } from '../loader.ts'
-import { judgeOwners } from './owners.ts'
 
 /** The shortest time between two checks, and the longest, which limits the delay after a step of the clock. In ms. */
 const SOONEST_MS = 20
@@ -22,7 +21,7 @@ export type FiringOptions = QueueHost & {
   ranks(): readonly number[]
   now(): number
   logger: ServerContext['logger']
-  keyList: ServerContext['keyList']
+  standingOf: ServerContext['standingOf']
 }
 
 export type Firing = {
@@ -33,7 +32,7 @@ export type Firing = {
 
 export function startFiring(options: FiringOptions): Firing {
   const { state, rank, ranks, now, canWrite, ask, onError, logger } = options
-  const standingOf = judgeOwners(options.keyList)
+  const standingOf = options.standingOf ?? (() => 'allowed')
   let timer: NodeJS.Timeout | undefined
   let timerAt = Number.POSITIVE_INFINITY
   let pauseMs = 0

@@ -14,9 +14,8 @@ import type { Owner, Schedules, Standing } from '../../../services/queues/schedu
 /** Looking for a key that the list lacks reads files, so it is repeated only after this time. */
 const LOOK_AGAIN_MS = 1000
 
-/** @param list gives undefined until a broker has confirmed it. It is missing if clients need no keys. */
-export function judgeOwners(list: (() => KeyList | undefined) | undefined): Schedules['standingOf'] {
-  if (list === undefined) return () => 'allowed'
+/** @param list gives undefined until a broker has confirmed it. */
+export function judgeOwners(list: () => KeyList | undefined): Schedules['standingOf'] {
   const missedAt = new Map<string, number>()
   const find = (keys: KeyList, { name, key }: Owner): ClientKey | null => {
     if (performance.now() - (missedAt.get(key ?? name) ?? -LOOK_AGAIN_MS) < LOOK_AGAIN_MS) return null

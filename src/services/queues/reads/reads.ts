@@ -8,7 +8,7 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { allows, noRight, type Rights } from '../../../protocol/rights.ts'
+import { allows, isOfUser, noRight, type Rights } from '../../../protocol/rights.ts'
 import type { Refused } from '../../../protocol/service.ts'
 import { isDeclaredChannel } from '../../declared.ts'
 import { NOTHING, readService } from '../../define.ts'
@@ -91,7 +91,10 @@ export const listQueues = readService({
   read({ limit, after, queue: only, details, listener }, state: QueueState, now, rights): { data: QueuePage } {
     const allQueues = state.queues
     const candidates = only == null ? sortedNames(allQueues) : [findQueue(state, only)?.name ?? []].flat()
-    const isShown = (queueName: string): boolean => rights === undefined || allows(rights, 'read', queueName)
+    const isShown = (queueName: string): boolean =>
+      rights === undefined ||
+      allows(rights, 'read', queueName) ||
+      (isOfUser(rights) && allows(rights, 'manage', queueName))
     const maxQueues = listener && limit != null ? Math.min(limit, LISTENER_PAGE.queues) : pageSize(limit)
     const names: string[] = []
     for (const queueName of candidates)

@@ -11,7 +11,7 @@
  * without that right may only repeat the current settings.
  */
 import { z } from 'zod'
-import { allows, type Caller, isAnonymous } from '../../../protocol/rights.ts'
+import { allows, type Caller } from '../../../protocol/rights.ts'
 import type { QueueState } from '../types.ts'
 import type { Owner, Schedule, Schedules, Standing } from './state.ts'
 
@@ -43,10 +43,7 @@ export function authorOf(state: QueueState, caller: Caller | undefined, channel:
   const standing = old && standingOf(state.queues.schedules, old)
   const replacesRetiredKey = standing === 'retired' && caller?.key === old!.owner!.name
   return {
-    by:
-      caller === undefined || isAnonymous(caller.rights)
-        ? null
-        : { name: caller.key, ...(caller.publicKey && { key: caller.publicKey }) },
+    by: caller === undefined ? null : { name: caller.key, ...(caller.publicKey && { key: caller.publicKey }) },
     ...(caller?.rights != null && !allows(caller.rights, 'manage', channel) && { sender: true }),
     ...((standing === 'denied' || standing === 'removed' || replacesRetiredKey) && { lapsed: old!.owner! }),
   }

@@ -9,10 +9,6 @@ export const UNTAKEN_MS = 5000
 /** Most conditions are troubles only after this time. Anything shorter may be a burst, or a slow job. */
 export const LASTING_MS = 60_000
 
-/** The advice for the trouble `hidden_namesake`: an AMQP queue with the same name gets the queue's messages. */
-export const NAMESAKE_REMEDY =
-  'to share the queue, consume the messages of that AMQP queue, delete it, and declare it again while the cluster runs with ACCESS=keys or ACCESS=open'
-
 export type JudgedQueue = QueueView & QueueDetails & { troubles: Trouble[] }
 
 /** How many jobs the troubles of a queue concern. */

@@ -12,7 +12,7 @@
  * - `no_progress`: workers are active, but for at least a minute no job has closed or reported progress.
  * - `old_lease`: one lease has shown no sign of life for at least a minute.
  * - `growing_backlog`: the number of waiting jobs has kept rising for a minute.
- * - `dead_jobs`, `deadlock` (deadlocks.ts), and `hidden_namesake`: an AMQP queue gets this queue's messages.
+ * - `dead_jobs`, and `deadlock` (deadlocks.ts).
  * - `damaged_jobs`: jobs are dead because their messages are lost (damage.ts).
  * - `diverged`: the replays of workflows have left their recorded paths (workflows/outcomes.ts).
  * - `unconverted`: a plain queue has jobs with steps, waits or signals (conversion/kept.ts).
@@ -91,13 +91,11 @@ export type Watch = {
 /**
  * @param isDelaying whether the jobs of a queue are meant to wait without a worker
  * @param onUntaken called once for each `untaken_job`
- * @param hasNamesake whether a hidden AMQP queue gets the messages for a queue's name
  * @param firstDamaged finds a queue's first job that has died of damage
  */
 export function createWatch(
   isDelaying: (queue: Queue) => boolean,
   onUntaken?: (queue: Queue, job: number) => void,
-  hasNamesake?: (queue: Queue) => boolean,
   firstDamaged?: (queue: Queue) => number | undefined,
 ): Watch {
   const queueObservations = new WeakMap<Queue, QueueObservation>()
@@ -211,8 +209,7 @@ export function createWatch(
       return watched.size > 0
     },
     troublesOf(queue, now) {
-      const lasting: Trouble[] = hasNamesake?.(queue) ? [{ kind: 'hidden_namesake' }] : []
-      if (queue.jobs.size + queue.unloaded === 0 && !watched.has(queue)) return lasting
+      if (queue.jobs.size + queue.unloaded === 0 && !watched.has(queue)) return []
       watched.add(queue)
       const { deadAt, untakenAt, stalledAt, passedOver, rise, silent, silences } = observeQueue(queue, now)
       // Jobs may be slow by design: allow the queue's time limit, or twice the shorter of the last two silences.
@@ -233,7 +230,7 @@ export function createWatch(
       const diverged = queue.waits?.records?.diverged.first?.[0]
       if (diverged !== undefined) troubles.push({ kind: 'diverged', job: diverged })
       if (deadAt < NEVER) troubles.push({ kind: 'dead_jobs', since: deadAt })
-      return [...troubles, ...lasting]
+      return troubles
     },
     leaseAgeOf(queue, now) {
       for (const lease of queue.leases.values())

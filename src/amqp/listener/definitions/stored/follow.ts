@@ -40,12 +40,17 @@ export type FollowedUsers = {
   note(known: KnownUsers): void
 }
 
+export function usersIn(stored: Stored, settings: Settings): Omit<KnownUsers, 'confirmedAt'> {
+  const { items, named } = merge(stored, settings)
+  for (const [id, { section }] of items) if (section === 'policies' || section === 'parameters') items.delete(id)
+  return { users: new InForce(undefined, items).users, named }
+}
+
 export function followUsers(client: Client, settings: Settings, seals: HashSeals): FollowedUsers {
-  const usersOf = (stored: Stored, confirmedAt = performance.now()): KnownUsers => {
-    const { items, named } = merge(stored, settings)
-    for (const [id, { section }] of items) if (section === 'policies' || section === 'parameters') items.delete(id)
-    return { users: new InForce(undefined, items).users, named, confirmedAt }
-  }
+  const usersOf = (stored: Stored, confirmedAt = performance.now()): KnownUsers => ({
+    ...usersIn(stored, settings),
+    confirmedAt,
+  })
   let known: KnownUsers | undefined
   let freshUntil = 0
   let reading: { done: Promise<void>; waitsUntil: number } | null = null

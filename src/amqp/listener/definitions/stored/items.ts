@@ -1,6 +1,7 @@
 /** An *item* is one user, virtual host, permission or policy: an entry of a definitions file, and where it comes from. */
 import { isDeepStrictEqual } from 'node:util'
 import { type Data, isMap } from '../../../../protocol/envelope.ts'
+import { EVERYTHING, readPattern } from '../../access/patterns.ts'
 import { hasPassword, type PasswordHash } from '../../access/users.ts'
 
 /** The fields that identify an entry. The sections are in the order in which they depend on each other. */
@@ -60,6 +61,16 @@ export const fullPermissions = (user: string, vhost: string): Item => ({
   section: 'permissions',
   entry: { user, vhost, configure: '.*', write: '.*', read: '.*' },
 })
+
+/** Whether an item gives `guest` less than all rights. */
+export function limitsGuest(item: Item): boolean {
+  const { section, entry } = item
+  if (userOf(item) !== GUEST) return false
+  if (section === 'users') return !(entry.tags as string[]).includes('administrator')
+  return [entry.configure ?? '.*', entry.write, entry.read].some(
+    (one) => one === '' || readPattern(`${one}`) !== EVERYTHING,
+  )
+}
 
 export const bareVhost = (name: string): Item => ({ section: 'vhosts', entry: { name, metadata: {} } })
 

@@ -12,6 +12,7 @@ import {
   type Items,
   idOf,
   isPasswordOf,
+  limitsGuest,
   userId,
   userOf,
   vhostId,
@@ -70,6 +71,7 @@ export function merge(stored: Stored, settings: Settings, routedVhosts: Iterable
   const marks = new Set<Mark>(stored.marks)
   if (hasUsers) marks.add(MARKS.hadUsers)
   if (lacksUsers || lacksPassword) marks.add(MARKS.provisioned)
+  if (items.get(userId(GUEST))?.isBuiltIn && [...items.values()].some(limitsGuest)) marks.add(MARKS.limitedGuest)
   dropOrphans(items)
   addImplied(items, marks, routedVhosts)
   const missing = lacksPassword

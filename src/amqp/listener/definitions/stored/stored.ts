@@ -39,6 +39,7 @@ import {
   haveSamePassword,
   type Item,
   idOf,
+  limitsGuest,
   STORED_SECTIONS,
   type StoredSection,
   saySame,
@@ -264,6 +265,8 @@ export class StoredDefinitions {
     })
     steps[0]!.routes.push(...this.#routesOfNew([MARKS.provisioned]))
     if (endsGuest) steps.find(({ change }) => change === guest)!.routes.push(...this.#routesOfNew([MARKS.lostGuest]))
+    const limiting = endsGuest ? undefined : steps.find(({ change }) => this.#limitsGuest(change, changes))
+    limiting?.routes.push(...this.#routesOfNew([MARKS.limitedGuest]))
     for (const batch of inBatches(steps)) {
       const part = batch.map(({ change }) => change)
       // The deletion of a virtual host must not need room.
@@ -277,6 +280,14 @@ export class StoredDefinitions {
         for (const name of coming.keys()) await this.#hosts.expect(name, [])
       }
     }
+  }
+
+  /** The permissions that go with a deleted virtual host take nothing from the built-in `guest`. */
+  #limitsGuest({ id, item }: Change, changes: readonly Change[]): boolean {
+    if (!this.users.get(GUEST)?.isBuiltIn) return false
+    if (item !== undefined) return limitsGuest(item)
+    const old = this.#inForce.items.get(id)
+    return old?.section === 'permissions' && old.entry.user === GUEST && !changes.some((one) => one.item?.isDeleted)
   }
 
   /** Call this before the changes are applied. */

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { loadConfig } from '../../../src/platform/config/config.ts'
-import { defaultAccess, definesUsers } from '../../../src/run/node/default-access.ts'
+import { startsClosed } from '../../../src/run/node/closed.ts'
 import { unpackData } from '../../support/fixtures/old-data.ts'
 import { RELEASES } from '../../support/fixtures/releases.ts'
 import { newDirectory, removeDirectories } from '../store/store-harness.ts'
@@ -13,18 +13,17 @@ after(removeDirectories)
 const USER = { RABBITMQ_DEFAULT_PASS: 'secret' }
 
 function accessWith(variables: Record<string, string>): string {
-  const config = loadConfig({ DATA_DIR: newDirectory(), ...variables })
-  return defaultAccess(config.dataDir, definesUsers(config))
+  return startsClosed(loadConfig({ DATA_DIR: newDirectory(), ...variables })) ? 'closed' : 'open'
 }
 
 test('users from the variables or from the definitions close a new folder', () => {
   assert.equal(accessWith({ RABBITMQ_DEFAULT_VHOST: 'shop' }), 'open')
-  assert.equal(accessWith(USER), 'passwords')
+  assert.equal(accessWith(USER), 'closed')
   const AMQP_DEFINITIONS = join(newDirectory(), 'definitions.json')
   for (const [text, access] of Object.entries({
     '{"users":[]}': 'open',
-    '{"users":[{"name":"a"}]}': 'passwords',
-    '{': 'passwords',
+    '{"users":[{"name":"a"}]}': 'closed',
+    '{': 'closed',
   })) {
     writeFileSync(AMQP_DEFINITIONS, text)
     assert.equal(accessWith({ AMQP_DEFINITIONS }), access, text)
@@ -35,6 +34,6 @@ test('users close the folder of every release', () => {
   for (const { name, data } of RELEASES) {
     const DATA_DIR = newDirectory()
     unpackData(data, DATA_DIR)
-    assert.equal(accessWith({ ...USER, DATA_DIR }), 'passwords', name)
+    assert.equal(accessWith({ ...USER, DATA_DIR }), 'closed', name)
   }
 })

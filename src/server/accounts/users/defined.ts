@@ -1,0 +1,66 @@
+/** The defined users as a server knows them. This file loads the listener's readers, so it is imported on demand. */
+import { hasPassword, type User } from '../../../amqp/listener/access/users.ts'
+import { readSettings } from '../../../amqp/listener/definitions/load.ts'
+import { usersIn } from '../../../amqp/listener/definitions/stored/follow.ts'
+import { createHashSeals, readStored } from '../../../amqp/listener/definitions/stored/format.ts'
+import { NO_SETTINGS } from '../../../amqp/listener/definitions/stored/merge.ts'
+import type { RoleContext } from '../../../platform/process/role.ts'
+import type { Rights } from '../../../protocol/rights.ts'
+import { DEFINITION_PREFIX, MARKS } from '../../../protocol/stored-definitions.ts'
+import type { State } from '../../../services/index.ts'
+import { countDefinitionChanges } from '../../../services/queues/listeners/state.ts'
+import { createRights } from './rights.ts'
+
+export type DefinedUser = {
+  /** For `guest` while its password is `guest`, or that of the account with this name. */
+  isBuiltIn: boolean
+  hasPassword(password: string): boolean
+  /** Null if it has all. */
+  rights: Rights | null
+}
+
+export type DefinedUsers = {
+  /** Whether the variables or the file name a user. */
+  areInSettings: boolean
+  /** The same object until a definition changes. */
+  find(state: State, name: string): DefinedUser | undefined
+}
+
+export function loadDefinedUsers(
+  { config, clusterKey, logger }: Pick<RoleContext, 'config' | 'clusterKey' | 'logger'>,
+  currentState: () => State | null,
+): DefinedUsers {
+  const read = readSettings(config)
+  if ('problem' in read) logger.warn(`only stored users can log in at the broker: ${read.problem}`)
+  const settings = 'problem' in read ? NO_SETTINGS : read.settings
+  const seals = createHashSeals(clusterKey)
+  const rightsOf = createRights(currentState)
+  const found = new WeakMap<User, DefinedUser>()
+  let known: { routes: State['routes']; changes: number; users: ReadonlyMap<string, User> } | undefined
+  const usersOf = (state: State): ReadonlyMap<string, User> => {
+    const [{ routes }, changes] = [state, countDefinitionChanges(state)]
+    if (known?.routes === routes && known.changes === changes) return known.users
+    const values = [...routes].flatMap(([name, { json }]) =>
+      name.startsWith(DEFINITION_PREFIX) ? JSON.parse(json) : [],
+    )
+    const stored = readStored(values, seals)
+    // A file that cannot be read may have users, so nobody has the password `guest` by default.
+    if ('problem' in read) stored.marks.add(MARKS.hadUsers)
+    known = { routes, changes, users: usersIn(stored, settings).users }
+    return known.users
+  }
+  return {
+    areInSettings: 'problem' in read || settings.items.some(({ section }) => section === 'users'),
+    find(state, name) {
+      const user = usersOf(state).get(name)
+      if (user === undefined) return undefined
+      if (!found.has(user))
+        found.set(user, {
+          isBuiltIn: user.isBuiltIn === true,
+          hasPassword: (password) => hasPassword(user, password),
+          rights: user.isUnlimited ? null : rightsOf(user),
+        })
+      return found.get(user)
+    },
+  }
+}
