@@ -78,8 +78,8 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'rebase that leaves a request without an outcome unanswered',
     file: 'core/restart/switch.js',
-    find: 'settle(replica, id, outcome);',
-    replace: 'if (outcome === NO_OUTCOME) replica.requests.writes.delete(id); else settle(replica, id, outcome);',
+    find: 'settle(replica, id, REFUSALS);',
+    replace: 'if (outcome === NO_OUTCOME) replica.requests.writes.delete(id); else settle(replica, id, REFUSALS);',
     profile: 'splits, cuts',
     seeds: 100,
   },
