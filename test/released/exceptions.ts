@@ -115,6 +115,18 @@ export const EXCEPTIONS: readonly Exception[] = [
     message: /Missing expected rejection.*list_connections/,
     reason: 'It expects `list_connections` to be missing.',
   },
+  {
+    file: 'e2e/queues/command-lives',
+    test: /its deletion warns of a replay$/,
+    message: /run again/,
+    step: 'queues-that-are-made-again',
+  },
+  {
+    file: 'e2e/security/erase-account',
+    test: /^what others have written stays/,
+    message: /2 !== 3/,
+    reason: "It expects a user's erasure to leave the user's own result in a line that it shares with another job.",
+  },
   { file: 'e2e/backup/old-copy', test: /without marks$/, message: /true !== false/, reason: HELD },
   { file: 'e2e/security/erase-account', test: /^a password of the first level/, message: null, reason: HELD },
   {

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Options } from 'amqplib'
 import { Owners } from '../../../src/amqp/listener/access/owners.ts'
 import { ClusterStore } from '../../../src/amqp/listener/queues/cluster-store.ts'
+import { LEVELS } from '../../../src/protocol/levels.ts'
 import { IN_MEMORY, range, type Scene, textsOf } from '../../support/virtual.ts'
 import { type Connected, type Keys, keysTest } from '../../support/virtual-keys.ts'
 
@@ -88,15 +89,21 @@ keysTest(
   FEW,
 )
 
-keysTest('the channel of the copies stays if a native program has written its last message', async (scene, keys) => {
-  await publish(await lose(scene, keys), range(1))
-  const { channel } = (await copyQueuesOf(scene))[0]!
-  await scene.client.call('enqueue', { channel, payload: 'native' })
-  await keys.decide('app', 'remove')
-  await sleep(LATER_MS)
-  assert.deepEqual(await copyQueuesOf(scene), [])
-  assert.equal((await scene.client.call('history', { channel })).items.at(-1)!.payload, 'native')
-})
+for (const level of [LEVELS.removals - 1, LEVELS.removals])
+  keysTest(
+    `at level ${level}, a native program's job among the copies ${level < LEVELS.removals ? 'keeps their channel' : 'goes with their queue'}`,
+    async (scene, keys) => {
+      await publish(await lose(scene, keys), range(1))
+      const { channel } = (await copyQueuesOf(scene))[0]!
+      await scene.client.call('enqueue', { channel, payload: 'native' })
+      await keys.decide('app', 'remove')
+      await sleep(LATER_MS)
+      assert.deepEqual(await copyQueuesOf(scene), [])
+      if (level >= LEVELS.removals) return assertErased(scene, channel)
+      assert.equal((await scene.client.call('history', { channel })).items.at(-1)!.payload, 'native')
+    },
+    { level },
+  )
 
 keysTest('each copy follows the route that it has matched', async (scene, keys) => {
   await scene.declare({ old: {} })

@@ -3,8 +3,8 @@
  * the other.
  *
  * The servers end the channel of a deleted queue (services/ends.ts). Only that of a lost key's copies is erased by the
- * listener, and soon, so that no copy outlives the erasure of its target. It stays if a native program has written its
- * last message.
+ * listener, and soon, so that no copy outlives the erasure of its target. It stays if a native program has written the
+ * last message that it still has.
  */
 import { pause } from '../../../platform/base/waiting.ts'
 import type { ThrottledWarn } from '../../../platform/logger/throttled-warnings.ts'
