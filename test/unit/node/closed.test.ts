@@ -4,6 +4,8 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import { startsClosed } from '../../../src/run/node/closed.ts'
+import { hasGuest } from '../../../src/server/accounts/closing.ts'
+import { GUESTS_HASH, OPERATORS_HASH } from '../../../src/services/accounts/account.ts'
 import { unpackData } from '../../support/fixtures/old-data.ts'
 import { RELEASES } from '../../support/fixtures/releases.ts'
 import { newDirectory, removeDirectories } from '../store/store-harness.ts'
@@ -36,4 +38,10 @@ test('users close the folder of every release', () => {
     unpackData(data, DATA_DIR)
     assert.equal(accessWith({ ...USER, DATA_DIR }), 'closed', name)
   }
+})
+
+test("a password for guest closes a cluster, also one that release 0.5.0 has stored, unless it is a guest's", () => {
+  const staysOpen = (maker: string): boolean =>
+    hasGuest({ routes: new Map(), passwords: new Map([['guest', `${maker}scrypt`]]) })
+  assert.deepEqual([OPERATORS_HASH, '', GUESTS_HASH].map(staysOpen), [false, false, true])
 })
