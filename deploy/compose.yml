@@ -17,6 +17,7 @@ x-node: &node
     PEERS: node-1,node-2,node-3
     CLUSTER_SECRET: ${CLUSTER_SECRET:?put the output of openssl rand -hex 32 into .env under this name}
     ACCESS: ${ACCESS:-keys}
+    KEEP_FALLBACK: ${KEEP_FALLBACK:-}
     AMQP_MANAGEMENT_PORT: 15672
     AMQP_OUTAGE_TIMEOUT_MS: ${AMQP_OUTAGE_TIMEOUT_MS:-}
     AMQP_RABBITMQ_VERSION: ${AMQP_RABBITMQ_VERSION:-}

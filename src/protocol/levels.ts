@@ -57,8 +57,11 @@ export const isLevel = (value: unknown): value is number =>
 
 const HOUR_MS = 3_600_000
 
+/** A cluster's identity can only state an age, so the longest one stands for KEEP_FALLBACK=forever. */
+export const FOREVER_HOURS = FROZEN.storage.mostMs / HOUR_MS
+
 export const isFallbackHours = (value: unknown): value is number =>
-  typeof value === 'number' && Number.isInteger(value) && value > 0 && value * HOUR_MS <= FROZEN.storage.mostMs
+  typeof value === 'number' && Number.isInteger(value) && value > 0 && value <= FOREVER_HOURS
 
 export const isOfferOrNone = (value: unknown): value is Offer | undefined =>
   value === undefined ||
@@ -132,8 +135,11 @@ export function inCluster<State>(state: State, cluster: string): State {
   if (level <= levelOf(state)) return state
   const [begun, hours] = [state as StorageState, firstFallbackOf(cluster)]
   begun.level = level
-  if (hours > 0) begun.storage.policies.fallback = { ms: hours * HOUR_MS, bytes: 0 }
-  if (hours > 0 && level >= LEVELS.defaultHistory) begun.storage.policies.fallbackShortens = true
+  if (hours === 0) return state
+  const { policies } = begun.storage
+  const hasDefaultHistory = level >= LEVELS.defaultHistory
+  policies.fallback = { ms: hasDefaultHistory && hours === FOREVER_HOURS ? 0 : hours * HOUR_MS, bytes: 0 }
+  if (hasDefaultHistory) policies.fallbackShortens = true
   return state
 }
 

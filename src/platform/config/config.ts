@@ -8,8 +8,7 @@ import { isIPv4 } from 'node:net'
 import { homedir, hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { quote } from '../../protocol/errors.ts'
-import { FROZEN } from '../../protocol/frozen.ts'
-import { isFallbackHours } from '../../protocol/levels.ts'
+import { FOREVER_HOURS, isFallbackHours } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { PORTS } from '../../protocol/ports.ts'
 import { isUnknownVersion, NEWEST_VERSION, readRabbitVersion } from '../../protocol/rabbitmq-version.ts'
@@ -453,8 +452,7 @@ const VARIABLES = {
       text === 'forever' || isFallbackHours(hours),
       'a whole number with h, d, w or y, from 1h to 100y, or forever',
     )
-    // The cluster's identity can only state an age, so this is the longest one.
-    return text === 'forever' ? FROZEN.storage.mostMs / 3_600_000 : hours
+    return text === 'forever' ? FOREVER_HOURS : hours
   }, 0),
 }
 

@@ -1,4 +1,4 @@
-/** Says once that KEEP_FALLBACK has had no effect (K20), because its operator expects old data to expire. */
+/** Says once that KEEP_FALLBACK has had no effect (K20), because its operator relies on that policy. */
 import { everySecond } from '../../platform/base/every-second.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import type { Engine } from '../engine.ts'

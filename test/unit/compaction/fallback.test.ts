@@ -3,9 +3,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeWindow } from '../../../src/core/writes/window.ts'
-import { commonFallback, firstFallbackOf, inCluster, makeCluster } from '../../../src/protocol/levels.ts'
+import { loadConfig } from '../../../src/platform/config/config.ts'
+import { commonFallback, firstFallbackOf, inCluster, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { isCluster } from '../../../src/protocol/replica.ts'
 import { foundOn, isFoundedOn, pastOf, restoredIdentity } from '../../../src/protocol/restored.ts'
+import { hasLimits } from '../../../src/protocol/storage.ts'
 import { stateFileName } from '../../../src/store/compaction/manifest.ts'
 import { readStateFile } from '../../../src/store/compaction/state-file.ts'
 import { OLDEST_LEVEL } from '../../../src/upgrade/levels.ts'
@@ -94,6 +96,14 @@ test('founders get the longest of their fallbacks, and none if one of them has n
     ])
   assert.deepEqual([{ fallback: 9 }, {}, { fallback: 5, holds: true }].map(withOther), [9, 0, 0])
   assert.equal(commonFallback([]), 0)
+})
+
+test('KEEP_FALLBACK=forever founds a cluster with the policy of keep --fallback forever', () => {
+  const chosen = new History()
+  chosen.event('keep', { fallback: true })
+  const founded = new History(NEWEST_LEVEL, loadConfig({ KEEP_FALLBACK: 'forever' }).keepFallbackHours)
+  assert.deepEqual(founded.state.storage.policies, chosen.state.storage.policies)
+  assert.equal(hasLimits(founded.state.storage.policies), false)
 })
 
 test('a restored cluster begins with the fallback of the old one, and a removed fallback does not return', () => {
