@@ -5,7 +5,6 @@ import { createTokens } from '../platform/keys/tokens.ts'
 import { type Data, extend } from '../protocol/envelope.ts'
 import { refuse } from '../protocol/errors.ts'
 import { scopeOfId, sentId } from '../protocol/id-scope.ts'
-import type { LevelState } from '../protocol/levels.ts'
 import { MESSAGES_LOG } from '../protocol/names.ts'
 import type { Origin } from '../protocol/replica.ts'
 import type { Query } from '../protocol/service.ts'
@@ -14,6 +13,8 @@ import type { AccountState } from '../services/accounts/state.ts'
 import { asMessages, isCourseQuery } from '../services/channels/course-query.ts'
 import type { State } from '../services/index.ts'
 import { PUBLICATIONS } from '../services/publication.ts'
+import { forReader } from '../services/queues/reads/only-open.ts'
+import type { QueueState } from '../services/queues/types.ts'
 import { asReadBy, withoutPrivateText } from './accounts/privacy.ts'
 import { createReaderCheck } from './accounts/reader.ts'
 import { createChat } from './clients/chat-log.ts'
@@ -91,7 +92,7 @@ export function connectOutcomes(
 export function createOutcomes(
   context: ServerContext,
   publisher: Publisher,
-  state: AccountState & LevelState,
+  state: AccountState & QueueState,
   kept: Pick<VisibleFiles, 'query' | 'isWithheld'> & Partial<VisibleFiles>,
   queueReplies: QueueReplies | null = null,
 ): Outcomes {
@@ -116,7 +117,7 @@ export function createOutcomes(
     if (!('query' in outcome)) return answer(replyTo, outcome)
     const { query, stale } = outcome
     if (!hasRoom(replyTo)) return answerFound(replyTo, null, stale)
-    const question = { query }
+    const question = { query: forReader(state, query, replyTo.batch.caller?.rights) }
     join(replyTo, async () => ({ found: await lookups.ask(question, position), stale })).then(
       ({ found, stale }) =>
         found === null ? answer(replyTo, { refusal: BUSY }) : answerFound(replyTo, found, stale || found.stale),

@@ -11,6 +11,7 @@ import { hasLink } from '../../services/queues/job-hooks.ts'
 import { QUEUES_LOG } from '../../services/queues/logs.ts'
 import type { EndedJobs } from '../../services/queues/reads/job-history.ts'
 import { isClosedIn, type JobHistory } from '../../services/queues/reads/job-history.ts'
+import { readsOnlyOpen } from '../../services/queues/reads/only-open.ts'
 import {
   checkReadsPayloads,
   groupDead,
@@ -83,8 +84,12 @@ export function createReadReplies(
   const parkJobs = (replyTo: ReplyTo, queue: Queue, jobs: readonly number[]): Park | undefined =>
     waitOf(replyTo) === 0 ? undefined : waking.parkJobs(queue, jobs, waitOf(replyTo), time.agreed())
 
+  const showsClosed = ({ batch }: ReplyTo, queue: Queue): boolean =>
+    !readsOnlyOpen(state, queue.channel.name, batch.caller?.rights)
+
   const showsItem = (replyTo: ReplyTo, queue: Queue, job: JobHistory): boolean => {
     const { item, content } = fieldsOf(replyTo)
+    if (isClosedIn(job) && !showsClosed(replyTo, queue)) return false
     if (content !== true) return item === true && !isClosedIn(job)
     // An expired message stays in the files for a while.
     const isKept = !isClosedIn(job) || job.n > floorOf(files, job.channel) || hasLink(state.queues, job.n)
@@ -155,6 +160,7 @@ export function createReadReplies(
     const shown = { previews: request.previews === true, bodies: request.bodies === true }
     if (request.finished === true) {
       const wanted = { older: (request.older as string | undefined) ?? null, limit: jobsInPage(request), ...shown }
+      wanted.previews &&= showsClosed(replyTo, queue)
       return replyFromFiles(replyTo, stale, (upTo) => completion.finished(queue, wanted, upTo))
     }
     const linesOf = ({ jobs }: JobPage) =>
@@ -184,7 +190,8 @@ export function createReadReplies(
     if (refused !== null) return answer(replyTo, refused)
     const { text, before } = fieldsOf(replyTo) as ServiceTypes['queue:search']['request']
     const see = (n: number): AskedJob => askedJob(queue, n, time.agreed())
-    replyFromScan(replyTo, false, () => search({ files, completion, queue, see, position }, text, before ?? null))
+    const searched = { files, completion, queue, see, position, onlyOpen: !showsClosed(replyTo, queue) }
+    replyFromScan(replyTo, false, () => search(searched, text, before ?? null))
   }
 
   const replyToDead = (replyTo: ReplyTo, queue: Queue, _: Data, stale: boolean): void =>

@@ -13,7 +13,9 @@ import type { Large } from '../../protocol/large.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { PUBLICATIONS } from '../../services/publication.ts'
+import { mayBeInBacklog } from '../../services/queues/backlog.ts'
 import { QUEUES_LOG } from '../../services/queues/logs.ts'
+import { isClosedIn } from '../../services/queues/reads/job-history.ts'
 import { contains, fold, mayContain, withBytesAsText } from '../../services/queues/reads/matching.ts'
 import type { Queue } from '../../services/queues/types.ts'
 import { type FoundJob, type FoundPage, LEASE_RAN_OUT } from '../../services/queues/view.ts'
@@ -34,6 +36,8 @@ export type Searched = {
   queue: Queue
   see(n: number): AskedJob
   position(): number
+  /** Q120: not even a cursor may tell the reader that a closed job matches. */
+  onlyOpen?: boolean
 }
 
 /** `at` is the position of the line that matches. One line may have the errors of 1,000 jobs. */
@@ -117,7 +121,8 @@ function sourcesOf(searched: Searched, folded: string, after: number): Source[] 
 }
 
 /** Expired lines stay in the files for a while. Those of an open job do not expire. */
-function isKept({ files, queue }: Searched, { at, n }: Match): boolean {
+function isKept({ files, queue, onlyOpen }: Searched, { at, n }: Match): boolean {
+  if (onlyOpen && !queue.jobs.has(n) && !mayBeInBacklog(queue, n)) return false
   const { name } = queue.channel
   return (
     queue.jobs.has(n) ||
@@ -155,10 +160,11 @@ function* itemsIn(chunk: Buffer, { log, fields, mark, mayMatch }: Source): Gener
 }
 
 /** @returns null if the message is erased, or has never been a job of this queue */
-async function describe({ completion, see, position, queue }: Searched, match: Match): Promise<FoundJob | null> {
+async function describe(searched: Searched, match: Match): Promise<FoundJob | null> {
+  const { completion, see, position, queue, onlyOpen } = searched
   const { seen, known } = see(match.n)
   const job = await completion.job(seen, known, null, position())
-  if (job === null || job === 'erased') return null
+  if (job === null || job === 'erased' || (onlyOpen && isClosedIn(job))) return null
   const message = await completion.messageAt(match.n, position())
   if (message === null || message === 'hidden') return null
   const { n, state, attempt, error } = { ...job, ...match }

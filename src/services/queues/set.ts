@@ -13,6 +13,7 @@ import { beginPolicy } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
+import { noRight } from '../../protocol/rights.ts'
 import type { Occasion, Prepared, Service } from '../../protocol/service.ts'
 import { ageOf, followsDefault, type Keeps, mayExpire, policyOf } from '../../protocol/storage.ts'
 import { closesErasedChannels, protectsCompactions } from '../../upgrade/stored-rules.ts'
@@ -26,6 +27,7 @@ import { findBeginning, missesDeletion, recordEarlierDeletion } from './deletion
 import { findQueue } from './fields.ts'
 import { addQueue } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
+import { readsOnlyOpen } from './reads/only-open.ts'
 import { upgradeStepFor } from './request-hooks.ts'
 import {
   checkPolicy,
@@ -48,6 +50,10 @@ import {
 } from './settings.ts'
 import { queueEvent } from './stored-events.ts'
 import type { Queue, QueueEvent, QueueState } from './types.ts'
+
+const NO_REPLAY = noRight(
+  'permissions do not cover the acked messages of an AMQP queue, so a new queue on its channel needs from: "last"; see "Queues that are made again" in the changelog of 0.6.0',
+)
 
 /** Explains a refusal. `applySet` gives only a code, so the text names each cause that fits the request. */
 function describe(code: ErrorCode, request: SetRequest): string {
@@ -123,7 +129,7 @@ export const setQueue = orderedService({
     ...(request.dead_to && { read: [request.queue], send: [state.channels.spelt(request.dead_to)] }),
   }),
   implied: (request, state: QueueState) => ({ channel: channelOf(request, state) }),
-  prepare(request, state: QueueState, { id, now, disk }) {
+  prepare(request, state: QueueState, { id, now, disk, caller }) {
     const invalid = checkFields(request, state)
     if (invalid !== null) return invalid
     const queue = request.queue.normalize()
@@ -159,6 +165,8 @@ export const setQueue = orderedService({
     // A new queue must not begin among messages that a compaction under way may remove.
     if (existing === undefined && typeof from === 'number' && from > 0 && mayExpire(state.storage, channel, from))
       return { refusal: refuse('unavailable', 'old messages of this channel are being removed just now; try again') }
+    const mayReplay = existing === undefined && (from == null ? queue !== channel : from !== 'last')
+    if (mayReplay && readsOnlyOpen(state, channel, caller?.rights)) return { refusal: NO_REPLAY }
     const needsBeginning = existing === undefined && from == null && state.channels.has(channel)
     const beginning = needsBeginning ? findBeginning(state, { id, queue, channel }) : { fields: {} }
     if ('data' in beginning) return beginning

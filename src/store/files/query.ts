@@ -42,8 +42,12 @@ const MAX_PAGE_BYTES = 512 * 1024
 /** Up to this size, searching the last lines in memory is cheaper than asking the index and the disk. */
 const UNINDEXED_BYTES = 256 * 1024
 
-/** With `endsWith`, the scan stops at the first item for which it returns true, and there is no next page. */
-export type FileQuery = (Query | JobQuery) & { endsWith?(item: Data): boolean }
+export type FileQuery = (Query | JobQuery) & {
+  /** The scan stops at the first item for which this holds, and there is no next page. */
+  endsWith?(item: Data): boolean
+  /** The page has only the items for which this holds. */
+  keeps?(item: Data): boolean
+}
 
 export type Page = {
   items: Data[]
@@ -70,7 +74,11 @@ export async function queryLines(log: WholeLog | null, query: FileQuery, upTo: n
   // For a job, a rough range saves the reads that exact bounds would cost. `isKept` drops the surplus lines.
   const range = await ('job' in query ? rangeAround : rangeBetween)(file, after, last)
   const isKept = ({ n, item }: Match): boolean =>
-    n > after && n <= last && n > lowWaterMarks.of(channelIn(file.declared, item)) && file.isErased?.(n, item) !== true
+    n > after &&
+    n <= last &&
+    n > lowWaterMarks.of(channelIn(file.declared, item)) &&
+    file.isErased?.(n, item) !== true &&
+    query.keeps?.(item) !== false
   const page = await scan(file, range, query, isKept)
   return highest === 0 ? page : { ...page, floor: highest }
 }

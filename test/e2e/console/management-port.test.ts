@@ -6,7 +6,9 @@ import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
+import { type Client, connect, type Data } from '../../../src/client/client.ts'
 import { hashedNameOf } from '../../../src/platform/text/amqp-names.ts'
+import type { Large } from '../../../src/protocol/large.ts'
 import { hasNoBrowser, NAME_OF_LOOPBACK, openConsole, shows, startBrowser } from '../../support/clients/browser.ts'
 import { compasso } from '../../support/clients/command.ts'
 import { startListener } from '../../support/cluster/listener.ts'
@@ -230,4 +232,49 @@ test("guest's stream outlasts the port's time limit, and ends with guest's login
   await waitFor(() => stream.destroyed, 'the end of the stream', 120_000)
   assert.match(await ask('/queues'), /^401/)
   assert.match(await logIn('guest', 'a-new-password'), /^200/)
+})
+
+test('the permission to read gives only the messages that are still in an AMQP queue', async (t) => {
+  const AMQP_DEFINITIONS = join(temporaryFolder(t), 'definitions.json')
+  const ofApp = { user: 'app', vhost: '/', configure: '^mail', write: '.*', read: '^mail' }
+  const permissions = [...DEFINITIONS.permissions, ofApp]
+  writeFileSync(AMQP_DEFINITIONS, JSON.stringify({ ...DEFINITIONS, permissions }))
+  const cluster = await planNodes(1, { AMQP_DEFINITIONS })
+  t.after(() => cluster.remove())
+  await cluster.start()
+  const node = cluster.nodes[0]!
+  const { channel, send } = await open(t, node.amqp.replace('//', '//app:app@'))
+  const [app, admin] = ['app', 'admin'].map((user) => connect({ broker: node.config.brokerUrls, user, password: user }))
+  t.after(() => Promise.all([app!.close(0), admin!.close(0)]))
+  const queue = 'mail'
+  await channel.assertQueue(queue)
+  await send(queue, 'acked-text', 'purged-text', `large-text${' '.repeat(300_000)}`)
+  const numbers = (await app!.call('queue.jobs', { queue })).jobs.map(({ n }) => n)
+  const { item } = await admin!.call('queue.job', { queue, n: numbers[2]!, item: true })
+  const { upload, pieces } = item!.large as Large
+  const readPiece = () => app!.call('upload:read', { channel: queue, n: numbers[2]!, upload, piece: pieces[0]! })
+  await readPiece()
+  await channel.get(queue, { noAck: true })
+  await channel.purgeQueue(queue)
+  await send(queue, 'open-text')
+
+  const reads: [string, Data][] = [
+    ['history', { channel: queue }],
+    ['get_history', { channel: queue }],
+    ['queue:search', { queue, text: 'text' }],
+    ['queue.jobs', { queue, finished: true, previews: true }],
+    ['queue.job', { queue, n: numbers[0], content: true }],
+  ]
+  for (const [index, [service, request]] of reads.entries()) {
+    const textsFor = async (client: Client): Promise<string[]> => [
+      ...new Set(JSON.stringify(await client.call(service, request)).match(/\w+-text/g)),
+    ]
+    assert.ok((await textsFor(admin!)).includes('acked-text'), service)
+    assert.deepEqual(await textsFor(app!), index < 3 ? ['open-text'] : [], service)
+  }
+  await assert.rejects(readPiece(), { code: 'not_found' })
+  const copy = { queue: 'mail copy', channel: queue }
+  for (const from of [0, undefined])
+    await assert.rejects(app!.call('queue.set', { ...copy, from }), { reason: 'no_right', message: /from: "last"/ })
+  await app!.call('queue.set', { ...copy, from: 'last' })
 })

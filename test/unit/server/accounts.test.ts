@@ -21,7 +21,7 @@ const clusterKey = new ClusterKey()
 const password = 'hush-hush one'
 
 test('account confirms a token only if it is valid when the answer is sent', () => {
-  const state = { ...createAccounts(), level: NEWEST_LEVEL }
+  const state = { ...createApplication().create(), level: NEWEST_LEVEL }
   const outcomes = createOutcomes({ clusterKey } as never, null as never, state, {
     query: () => assert.fail(),
     isWithheld: () => assert.fail(),

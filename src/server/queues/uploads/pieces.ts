@@ -9,8 +9,10 @@ import type { Data } from '../../../protocol/envelope.ts'
 import { refuse } from '../../../protocol/errors.ts'
 import { type Large, PIECES_LOG } from '../../../protocol/large.ts'
 import { pieceIn } from '../../../protocol/piece.ts'
+import type { Rights } from '../../../protocol/rights.ts'
 import { goneUpTo } from '../../../protocol/storage.ts'
 import { findQueue } from '../../../services/queues/fields.ts'
+import { isOpenFor, readsOnlyOpen } from '../../../services/queues/reads/only-open.ts'
 import type { QueueState } from '../../../services/queues/types.ts'
 import { archivedOf, type Manifest } from '../../../store/compaction/manifest.ts'
 import { lineAt } from '../../../store/files/lines.ts'
@@ -24,10 +26,10 @@ const GONE = refuse('not_found', 'there is no such piece: its message may have b
  * @param position the files have all lines up to it, unless the disk is full
  * @throws {Refused} or {MissingLines}
  */
-export type PieceReader = (request: Data, position: number) => Promise<{ data: Buffer }>
+export type PieceReader = (request: Data, position: number, rights?: Rights | null) => Promise<{ data: Buffer }>
 
 export function createPieceReader(files: Files, state: QueueState, completion: Completion): PieceReader {
-  return async (request, position) => {
+  return async (request, position, rights) => {
     const n = Number(request.n)
     const piece = Number(request.piece)
     const snapshot = snapshotOf(files)
@@ -42,6 +44,8 @@ export function createPieceReader(files: Files, state: QueueState, completion: C
     if (request.result !== true) {
       if (message === null) throw lacking(n)
       if (n <= goneUpTo(state.storage.policies, String(message.channel))) throw new Refused(GONE)
+      if (readsOnlyOpen(state, String(message.channel), rights) && !isOpenFor(state, rights!, message))
+        throw new Refused(GONE)
       if (!(message.large as Large | undefined)?.pieces.includes(piece)) throw new Refused(GONE)
     }
     const line = await readAgainIfMoved(async () => {
