@@ -206,8 +206,8 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   {
     name: 'K20: the fallback overrides the default',
     file: 'protocol/storage.js',
-    find: 'own ?? other ?? fallback',
-    replace: 'own ?? fallback ?? other',
+    find: 'return other ?? fallback ??',
+    replace: 'return fallback ?? other ??',
     profile: 'calm, cuts',
     seeds: 30,
   },

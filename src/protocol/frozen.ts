@@ -49,3 +49,6 @@ export const isStoredName = (name: unknown): boolean =>
 
 export const isStoredServiceName = (name: unknown): boolean =>
   typeof name === 'string' && /^(?!rpc\.)[a-z][a-z0-9_.-]{0,63}$/.test(name)
+
+/** The deadline of a wait without a time-out. It is the last second of the year 9999, so a job may be due then. */
+export const NEVER = 253_402_300_799_000

@@ -36,7 +36,7 @@ const ROUTINES: Readonly<Record<string, Routine>> = {
   'newest-history': (node) => call(node, 'history', { channel: 'rare' }),
   'oldest-history': (node) => call(node, 'history', { channel: 'rare', after: 0 }),
   async 'new-queue'(node) {
-    await call(node, 'queue.set', { queue: 'reader', channel: 'rare' })
+    await call(node, 'queue.set', { queue: 'reader', channel: 'rare', from: 0 })
     await finish(node, 'reader', {}, 2)
     await call(node, 'queue.delete', { queue: 'reader' })
   },
@@ -98,8 +98,8 @@ export const costs: Rule = {
   sharesNode: true,
   async judge(node, cases) {
     await declare(node, 'flaky')
-    const keeps = node.setup.name === 'defaults' ? {} : { keep_ms: 2 * YEAR_DAYS * DAY_MS }
-    for (const queue of ['orders', 'rare', 'slow']) await call(node, 'queue.set', { queue, ...keeps })
+    for (const queue of ['orders', 'rare', 'slow'])
+      await call(node, 'queue.set', { queue, keep_ms: 2 * YEAR_DAYS * DAY_MS })
     await run(node, 'rare', { dedupe: 'first' })
     await add(node, 'rare', { dedupe: 'purged' })
     await call(node, 'queue.purge', { queue: 'rare' })

@@ -28,9 +28,6 @@ export type JobState =
 /** The value of `failedAt` if a job's last lease ran out. */
 export const EXPIRED = -1
 
-/** The deadline of a wait without a time-out. It is the last second of the year 9999, so a job may be due then. */
-export const NEVER = 253_402_300_799_000
-
 /** To save memory, an idle job may be *packed* into a row of numbers. A copy of such a row has this `heapIndex`. */
 export const PACKED_COPY = -1
 

@@ -7,10 +7,10 @@
  * A key is *held* while a worker has postponed all its jobs.
  */
 
+import { NEVER } from '../../protocol/frozen.ts'
 import { type ExtensionsInReply, SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
 import { backoffOf, isDead } from './attempts.ts'
 import { openJobs } from './feed.ts'
-import { NEVER } from './job.ts'
 import { findDeadBlocker, firstOfKey, hasDiverged, keyHeldUntil, parkingAt, previousOfKey } from './job-hooks.ts'
 import { countDelayed, isWaiting, jobsLeasedBy } from './jobs.ts'
 import { hasRunOut } from './outages.ts'

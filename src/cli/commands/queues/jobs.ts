@@ -1,8 +1,8 @@
 /** `compasso queue jobs`: lists the open jobs of a queue. */
 import { type Command, Option } from 'commander'
 import type { Client } from '../../../client/client.ts'
+import { NEVER } from '../../../protocol/frozen.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { NEVER } from '../../../services/queues/job.ts'
 import type { OpenJob, OpenState } from '../../../services/queues/view.ts'
 import { wholeBetween } from '../../arguments/numbers.ts'
 import { withClient } from '../../cluster/session.ts'

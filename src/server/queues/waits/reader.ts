@@ -4,11 +4,11 @@
  */
 import { type Data, isMap } from '../../../protocol/envelope.ts'
 import { refuse } from '../../../protocol/errors.ts'
+import { NEVER } from '../../../protocol/frozen.ts'
 import { hashOf } from '../../../protocol/hash.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
 import { allows, type Rights } from '../../../protocol/rights.ts'
 import { type EndedWait, readStepDedupe } from '../../../protocol/steps.ts'
-import { NEVER } from '../../../services/queues/job.ts'
 import { sourceOfWait } from '../../../services/queues/steps/wait.ts'
 import type { Queue, Step } from '../../../services/queues/types.ts'
 import type { OpenJob, WaitedFor } from '../../../services/queues/view.ts'

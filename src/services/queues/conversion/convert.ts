@@ -1,12 +1,12 @@
 /** The service `queue:convert`, which turns a plain queue into one of workflows (invariants Q112 and Q113). */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
+import { NEVER } from '../../../protocol/frozen.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { isDeclaredChannel } from '../../declared.ts'
 import { orderedService } from '../../define.ts'
 import { findQueue, lacksQueue, noQueue, queueField } from '../fields.ts'
-import { NEVER } from '../job.ts'
 import { makeDue, unpack } from '../jobs.ts'
 import { endLeases } from '../leasing.ts'
 import { QUEUES_LOG } from '../logs.ts'

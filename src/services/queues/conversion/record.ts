@@ -3,7 +3,7 @@
  * No line says that a handler has gone on from an outcome. So this file compares positions: the handler may have gone
  * on if it has begun a step or wait after that outcome.
  */
-import { NEVER } from '../job.ts'
+import { NEVER } from '../../../protocol/frozen.ts'
 import { isDeadInLease } from '../steps/inheritance.ts'
 import { isInherited, keepFailure } from '../steps/links.ts'
 import type { Queue, QueueEvent, Queues, Step } from '../types.ts'

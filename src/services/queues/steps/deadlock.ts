@@ -12,9 +12,9 @@
  * its slot, but not its key or position. So a cycle that includes a slot is reported only to jobs that occupy one.
  */
 
+import { NEVER } from '../../../protocol/frozen.ts'
 import type { Deadlock } from '../../../protocol/steps.ts'
 import { isDead } from '../attempts.ts'
-import { NEVER } from '../job.ts'
 import { jobsLeasedBy } from '../jobs.ts'
 import { keyHeldUntil } from '../keys/held-keys.ts'
 import { firstOfKey } from '../keys/order.ts'

@@ -14,6 +14,7 @@
 
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
+import { NEVER } from '../../../protocol/frozen.ts'
 import { hashOf } from '../../../protocol/hash.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { type AddedWaits, WAIT_KINDS, type WaitKind } from '../../../protocol/steps.ts'
@@ -31,7 +32,6 @@ import {
   queueField,
   waitNameField,
 } from '../fields.ts'
-import { NEVER } from '../job.ts'
 import { deliverSignals, moveSignals } from '../job-hooks.ts'
 import { delayField } from '../job-request.ts'
 import { QUEUES_LOG } from '../logs.ts'

@@ -9,8 +9,8 @@
  */
 
 import type { Data } from '../../../protocol/envelope.ts'
+import { NEVER } from '../../../protocol/frozen.ts'
 import { noteChange } from '../activity.ts'
-import { NEVER } from '../job.ts'
 import { letWait, makeDue } from '../jobs.ts'
 import type { MemoryState } from '../memory-limits.ts'
 import { repack } from '../packing/policy.ts'

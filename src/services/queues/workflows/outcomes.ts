@@ -5,8 +5,8 @@
  */
 
 import { type Data, isMap } from '../../../protocol/envelope.ts'
+import { NEVER } from '../../../protocol/frozen.ts'
 import { isCount } from '../../../protocol/replica.ts'
-import { NEVER } from '../job.ts'
 import { letWait, unpack } from '../jobs.ts'
 import { DEAD, type Queue, type QueueEvent, type Queues, type Step } from '../types.ts'
 import { packSteps } from '../waits/step-packing.ts'

@@ -4,11 +4,11 @@
  */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
+import { NEVER } from '../../../protocol/frozen.ts'
 import { hashOf } from '../../../protocol/hash.ts'
 import { orderedService } from '../../define.ts'
 import { omissible } from '../../schema.ts'
 import { findQueue, jobField, lacksQueue, queueField, waitNameField } from '../fields.ts'
-import { NEVER } from '../job.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { skipEvent } from '../stored-events.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
