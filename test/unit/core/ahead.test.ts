@@ -76,7 +76,7 @@ test('a read on a server that has promised ahead sees a write that was answered 
 /** Whether a take on an empty queue is answered before any other server has heard of it. */
 function skipsBarrier({ stream = LONG_STREAM, wait_ms = 1000, mayPark = true, hasJobOn = 0 }): boolean {
   const { servers, ask, settle } = startStream(stream)
-  ask(1, requestOf('set', 'queue.set', { queue: 'samba' }))
+  ask(1, requestOf('set', 'queue.set', { queue: 'samba', from: 0 }))
   settle()
   if (hasJobOn > 0) ask(hasJobOn, requestOf('job', 'publish', { user: 'ana', channel: 'samba', message: 'olá' }))
   settle(2, 3)

@@ -149,7 +149,7 @@ test('Q99: at level 18, a new queue keeps the names of older messages, unless th
     if (isErased) forget(state, { kind: 'channel', channel: 'subs' }, bench.now)
     else call('queue.delete', { queue: 'subs' })
     state.channels.add('subs')
-    call('queue.set', { queue: 'subs' })
+    call('queue.set', { queue: 'subs', from: 0 })
     flood()
     assert.deepEqual(known(['old']), isErased ? [] : ['old'])
   }
