@@ -408,11 +408,11 @@ async function closing(): Promise<void> {
   await checkFullLogin(!packageIsMissing())
   await addUser('app:secret', 'ana', '', '^ana')
   await checkLimitedLogin()
-  assert.match(await command('queues'), /others/)
+  assert.match(await command('queues'), /posted/)
   const elsewhere = { BROKER_URL: `tcp://${FAR}:5555`, REF_URL: `tcp://${FAR}:5559`, DATA_DIR: join(home, 'none') }
   assert.match(await command('queues', elsewhere), /One login for every port/)
   const listed = await command('queues', { ...elsewhere, COMPASSO_USER: 'ana', COMPASSO_PASSWORD: 'secret' })
-  assert.deepEqual([listed.includes('ana-jobs'), listed.includes('others')], [true, false])
+  assert.deepEqual([listed.includes('ana-jobs'), listed.includes('posted')], [true, false])
   await checkNarrowing()
 
   const key = join(home, 'own.key')
