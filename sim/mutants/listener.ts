@@ -215,8 +215,8 @@ const ROWS: readonly Row[] = [
     'vhosts: two share a native queue',
     'virtualHosts',
     `${QUEUES}/replicated.js`,
-    'openNative(this.#term, name,',
-    'openNative(this.#term, named.name,',
+    'openNative(this.#term, name)',
+    'openNative(this.#term, named.name)',
   ],
   [
     'vhosts: two share a route',

@@ -32,7 +32,8 @@ const CONFIG = loadConfig({})
 export const KEY = new ClusterKey(Buffer.alloc(32))
 const FIRST_PORT = 5672
 export const MANAGEMENT_OFFSET = 10_000
-const BROKER_CONFIGS = [0, 100, 200].map((offset) => loadConfig({ PORT_OFFSET: String(offset) }))
+/** With ACCESS=open, a broker reads no keys from the real disk. */
+const BROKER_CONFIGS = [0, 100, 200].map((offset) => loadConfig({ ACCESS: 'open', PORT_OFFSET: String(offset) }))
 
 export type ClusterOptions = {
   servers?: number
@@ -161,7 +162,7 @@ export class Cluster {
     const setHealth: RoleContext['setHealth'] = (_, detail) => {
       this.serversAt[index] = detail?.workers
     }
-    return startBroker({ ...this.#role(), config: BROKER_CONFIGS[index]!, setHealth })
+    return startBroker({ ...this.#role(BROKER_CONFIGS[index]), setHealth })
   }
 
   /** Starts a listener, or starts it again after its death. */
@@ -180,8 +181,7 @@ export class Cluster {
       const link =
         this.#isLinked && linkTo(this.servers[index % this.servers.length]!, (request) => this.onDirect(request))
       const context: RoleContext = {
-        ...this.#role(),
-        config,
+        ...this.#role(config),
         addRoute: (_, path, route) => void started.routes.set(path, route),
         onStop: (one) => void stoppers.unshift(one),
       }
@@ -241,7 +241,7 @@ export class Cluster {
     }
   }
 
-  #role(): RoleContext {
-    return createRole(this.#config, KEY, (line) => this.note(line.trimEnd()))
+  #role(config: Config = this.#config): RoleContext {
+    return createRole(config, KEY, (line) => this.note(line.trimEnd()))
   }
 }

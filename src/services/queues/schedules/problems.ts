@@ -7,8 +7,10 @@
  * A schedule *fires* when it adds a job; `last` and `next` are its last and next time. A dead job blocks the later jobs
  * of its key or serial queue until somebody retries or drops it.
  */
+
 import { quote } from '../../../protocol/errors.ts'
 import { hashOf } from '../../../protocol/hash.ts'
+import { userOfCaller } from '../../../protocol/rights.ts'
 import { jobUsingName } from '../dedupe-names.ts'
 import { firstOfKey } from '../keys/order.ts'
 import { DEAD, type Job, type Queue, type QueueState } from '../types.ts'
@@ -45,16 +47,25 @@ const WHY_KEY_MAY_NOT_SEND = {
   unknown: "is not in a server's list of keys; see compasso keys lost",
 }
 
+const WHY_USER_MAY_NOT_SEND = {
+  denied: 'has lost the permission write for the channel',
+  removed: 'has been deleted',
+  unknown: 'has not been looked up yet',
+}
+
 /** @internal */
 export function problemOf(state: QueueState, schedule: Schedule, now: number): Problem | undefined {
   const { paused, owner, timing, next, last, setAt } = schedule
   if (paused) return undefined
   const standing = standingOf(state.queues.schedules, schedule)
-  if (!mayFire(standing))
-    return {
-      reason: 'no_right',
-      description: `it is stopped, because its key ${owner!.name} ${WHY_KEY_MAY_NOT_SEND[standing]}`,
-    }
+  if (!mayFire(standing)) {
+    const user = userOfCaller(owner!.name)
+    const why =
+      user === null
+        ? `key ${owner!.name} ${WHY_KEY_MAY_NOT_SEND[standing]}`
+        : `user ${JSON.stringify(user)} ${WHY_USER_MAY_NOT_SEND[standing]}`
+    return { reason: 'no_right', description: `it is stopped, because its ${why}` }
+  }
   const unreadable = whyUnreadable(timing)
   if (unreadable !== null)
     return {
