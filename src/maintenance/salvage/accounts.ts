@@ -1,6 +1,6 @@
 /** Keeps the names of users closed whose passwords may have been in lost lines (N6). */
 import type { Data } from '../../protocol/envelope.ts'
-import { GUESTS_HASH, makerOf } from '../../services/accounts/account.ts'
+import { GUEST, GUESTS_HASH, makerOf } from '../../services/accounts/account.ts'
 import type { State } from '../../services/index.ts'
 
 /** No password matches this hash, and no earlier token is valid with it. */
@@ -11,9 +11,12 @@ const isLocked = (hash: string): boolean => hash === makerOf(hash) + LOCKED
 export const lockedUsers = ({ passwords }: State): string[] =>
   [...passwords].flatMap(([user, hash]) => (isLocked(hash) ? user : [])).sort()
 
-/** An account whose hash is unknown counts as a guest's, which opens neither the console nor AMQP. */
+/**
+ * An account whose hash is unknown counts as a guest's, which opens neither the console nor AMQP. That of the built-in
+ * user does not, because its password may have closed the cluster.
+ */
 export function lock(state: State, user: string): void {
-  const maker = makerOf(state.passwords.get(user) ?? GUESTS_HASH)
+  const maker = makerOf(state.passwords.get(user) ?? (user === GUEST ? '' : GUESTS_HASH))
   state.users.add(user)
   state.passwords.set(user, maker + LOCKED)
   state.passwordChanges++

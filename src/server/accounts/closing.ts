@@ -6,12 +6,12 @@ import { replaceFileSync } from '../../platform/disk/atomic.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { CLOSING_MARKS } from '../../protocol/stored-definitions.ts'
-import { GUESTS_HASH } from '../../services/accounts/account.ts'
+import { GUEST, GUESTS_HASH } from '../../services/accounts/account.ts'
 import type { State } from '../../services/index.ts'
 
 /** The password of the account `guest` is also that of the built-in user. Only one that a guest has set closes nothing. */
 export const hasGuest = ({ routes, passwords }: Pick<State, 'routes' | 'passwords'>): boolean =>
-  !CLOSING_MARKS.some((mark) => routes.has(mark)) && passwords.get('guest')?.startsWith(GUESTS_HASH) !== false
+  !CLOSING_MARKS.some((mark) => routes.has(mark)) && passwords.get(GUEST)?.startsWith(GUESTS_HASH) !== false
 
 /** @returns a function to call whenever the state may have changed */
 export function watchGuest(door: Door, directory: string, warn: ThrottledWarn): (state: State | null) => void {

@@ -24,6 +24,9 @@ import type { AccountState } from './state.ts'
 export const GUESTS_HASH = 'outsider:'
 export const OPERATORS_HASH = 'operator:'
 
+/** The built-in user. The account with this name has its password. */
+export const GUEST = 'guest'
+
 export const makerOf = (hash: string): string => [GUESTS_HASH, OPERATORS_HASH].find((one) => hash.startsWith(one)) ?? ''
 
 /** Whether the cluster has ACCESS=keys, and whether it has HOLD_RULES. */

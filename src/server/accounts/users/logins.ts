@@ -3,7 +3,7 @@ import type { ClientRequest } from '../../../core/types.ts'
 import type { RoleContext } from '../../../platform/process/role.ts'
 import { type Refusal, refuse } from '../../../protocol/errors.ts'
 import { allows, type Caller, type Rights } from '../../../protocol/rights.ts'
-import { makerOf, opensCluster } from '../../../services/accounts/account.ts'
+import { GUEST, makerOf, opensCluster } from '../../../services/accounts/account.ts'
 import type { State } from '../../../services/index.ts'
 import type { Standing } from '../../../services/queues/schedules/state.ts'
 import { answer, type ReplyTo } from '../../clients/replies.ts'
@@ -12,7 +12,6 @@ import { catchUp, Refused, UNCERTAIN } from '../../own-request.ts'
 import type { Hashing } from '../hashing.ts'
 import type { DefinedUser, DefinedUsers } from './defined.ts'
 
-const GUEST = 'guest'
 const WRONG = refuse('unauthorised', 'wrong name or password', 'wrong_password')
 
 /** What a login depends on. While both stay the same, it need not be checked again. */
