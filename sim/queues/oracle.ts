@@ -65,7 +65,7 @@ export class Oracle {
       judge: this.#judge,
       capacity: this.queues.sizes.dedupe,
       ledgersOf: (channel) => this.#ledgersOf(channel),
-      isLasting: () => this.#witness.state.level >= LEVELS.conversions,
+      isLasting: () => this.#witness.state.level >= LEVELS.lastingNames,
       hasErased: () => hasErased(this.#witness.state.storage),
       hasExpired: (n) => this.hasExpired(n, this.position),
     })

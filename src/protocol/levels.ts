@@ -32,6 +32,14 @@ export const LEVELS = {
   removals: 19,
   /** New queues have a built-in retention policy, and the history that nobody has chosen shares one bound. */
   defaultHistory: 19,
+  /** A request id is refused with other content than its first request had. */
+  fingerprints: 19,
+  /** A job keeps its `dedupe` name for as long as its queue keeps the job. */
+  lastingNames: 19,
+  /** The cluster remembers logouts, and which accounts an operator has made. */
+  logins: 19,
+  /** A new cluster follows RabbitMQ 4, and exhausted jobs stay like other dead ones. */
+  rabbitmq4: 19,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

@@ -31,7 +31,7 @@ const FORMATS: readonly { isDue: (level: number) => boolean; last: keyof OwnStat
   { isDue: () => true, last: 'storage' },
   { isDue: storesClaims, last: 'claims' },
   { isDue: storesRoutes, last: 'routeBytes' },
-  { isDue: (level) => level >= LEVELS.conversions, last: 'endedSessions' },
+  { isDue: (level) => level >= LEVELS.logins, last: 'endedSessions' },
 ]
 
 export const SNAPSHOT_FORMAT = FORMATS.length

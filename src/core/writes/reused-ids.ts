@@ -25,7 +25,7 @@ export function fingerprintOfWrite(
   service: WriteService<unknown>,
   request: Data,
 ): number {
-  if (levelOf(state) < LEVELS.conversions || isStampId(id) || isInternal(service.name)) return 0
+  if (levelOf(state) < LEVELS.fingerprints || isStampId(id) || isInternal(service.name)) return 0
   // The schema of a plug-in may add values that differ for each copy, such as the time.
   const content = isOfPlugin(service) ? withoutFieldsOfCopy(data) : (service.identity?.(request) ?? asSent ?? request)
   return fingerprintOf(service.name, content) + Number(service.ack === 'durable')

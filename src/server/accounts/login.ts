@@ -82,7 +82,7 @@ export function createLogin(
     let hash = currentHash()
     if (hash === null && claim === false) throw wrong
     // A14: only the operator changes who counts as the maker. Older servers cannot read the operator's prefix.
-    const operators = state().level < LEVELS.conversions ? '' : OPERATORS_HASH
+    const operators = state().level < LEVELS.logins ? '' : OPERATORS_HASH
     const maker = isOperator ? operators : hash !== null ? makerOf(hash) : isOfGuest(request) ? GUESTS_HASH : ''
     // The current password comes first, so that the owner's change does not count as a wrong guess.
     const isOwnersChange = wanted !== password && hash !== null && (await matches(hash, password))

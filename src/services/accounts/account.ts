@@ -37,7 +37,7 @@ export type AccountRules = { usesKeys?: boolean; holdsRules?: boolean }
  * owner of a key. While the last release's rules are held, an operator cannot give it the prefix.
  */
 export function opensCluster(hash: string, { level }: LevelState, { usesKeys, holdsRules }: AccountRules): boolean {
-  const trustsUnmarked = usesKeys === true || (holdsRules === true && level < LEVELS.conversions)
+  const trustsUnmarked = usesKeys === true || (holdsRules === true && level < LEVELS.logins)
   return makerOf(hash) === OPERATORS_HASH || (makerOf(hash) === '' && trustsUnmarked)
 }
 

@@ -23,7 +23,7 @@ const schema = z.object({ session: name('session', "the hash of the session's to
 export const endSession = orderedService({
   name: 'session:end',
   summary: 'Ends a login before it expires.',
-  since: LEVELS.conversions,
+  since: LEVELS.logins,
   schema,
   log: SESSIONS_LOG,
   prepare({ session }, { endedSessions }: AccountState & LevelState, { now }) {

@@ -140,7 +140,7 @@ export const maxOtherNames = (allQueues: Queues): number => largestShareOf(budge
  * @param overdraft the multiple of the budget that the job may fill
  */
 function describeNameExcess({ queues: allQueues, level }: MemoryState, queue: Queue, overdraft = 1): string | null {
-  if (level < LEVELS.conversions) return null
+  if (level < LEVELS.lastingNames) return null
   const budget = overdraft * budgetOfNames(allQueues)
   const share = Math.max(GUARANTEED_FRACTION * budget, SHARE_OF_FREE * (budget - allQueues.naming.others))
   // Loaded jobs have limits of their own, so only a queue with a backlog is refused.

@@ -142,7 +142,7 @@ export function hasCapacityToUnpack(allQueues: Queues, queue: Queue, { priority 
 export const mayLoadMore = (state: MemoryState, queue: Queue, isBusy = queue.leased > 0): boolean =>
   countReady(queue) < maxReady(state, isBusy) &&
   freeCapacityFor(state, queue) > 0 &&
-  hasCapacityToPack(state.queues, queue, state.level < LEVELS.conversions ? countExhausted(queue) : 0)
+  hasCapacityToPack(state.queues, queue, state.level < LEVELS.rabbitmq4 ? countExhausted(queue) : 0)
 
 /** The maximum number of messages in one channel's tail. */
 export function maxTail(state: MemoryState): number {

@@ -30,7 +30,7 @@ const capacityOf = ({ closedNames }: Queue): number => closedNames?.capacity ?? 
 
 /** Call this when the level may have changed, and before a name is added. Closing a job does not know the level. */
 export function followLevel({ queues, level }: Pick<QueueState, 'queues' | 'level'>): void {
-  queues.naming.isLasting = level >= LEVELS.conversions
+  queues.naming.isLasting = level >= LEVELS.lastingNames
 }
 
 /** Call this for a queue that is created or restored. */

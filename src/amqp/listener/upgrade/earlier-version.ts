@@ -6,7 +6,7 @@ import type { Term } from '../term.ts'
 
 export async function beganWithVersion3(term: Term): Promise<boolean> {
   const { level } = await term.readFresh('listener', {})
-  if ((level as number) < LEVELS.conversions) return true
-  const { items } = await term.readFresh('listener:rise', { level: LEVELS.conversions })
+  if ((level as number) < LEVELS.rabbitmq4) return true
+  const { items } = await term.readFresh('listener:rise', { level: LEVELS.rabbitmq4 })
   return (items as unknown[]).length > 0
 }
