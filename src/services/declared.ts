@@ -47,8 +47,7 @@ export function noteDeclared(state: Pick<QueueState, 'channels'> & StorageState,
 /**
  * Call this when an event has set up a queue or a schedule on a channel.
  * - If an anonymous client did that, the channel goes into `ofOutsiders`, and so does the channel that gets the reports
- *   of its dead jobs (`dead_to`). AMQP never shares these, because the client's queue or schedule would go on reading
- *   or feeding them.
+ *   of its dead jobs (`dead_to`).
  * - If the listener did that (only its events have a `term`) and asked for no policy (`keep_ms`), no policy marks the
  *   channel. So it is recorded as declared, unless it is in `ofOutsiders`.
  */
