@@ -11,15 +11,16 @@ export type Ability = keyof typeof NEEDED
 /** Of each request, the method and the path, as the routes have it. The first row that matches counts. */
 const NEEDED = {
   users:
-    /^(PUT|DELETE) vhosts|^\w+ (users|permissions|topic-permissions|vhosts\/\*\/(?!connections|channels)|definitions$)/,
-  administration: /^\w+ (vhosts\/\*|definitions\/\*|operator-policies\/\*\/\*)$|^DELETE connections\/username/,
+    /^(PUT|DELETE) vhosts\/\*$|^\w+ (users|permissions|topic-permissions|vhosts\/\*\/(?!connections|channels|deletion)|definitions$)/,
+  administration:
+    /^\w+ (vhosts\/\*|definitions\/\*|operator-policies\/\*\/\*)$|^DELETE connections\/username|^(PUT|DELETE) \w+-limits|deletion/,
   policies: /^\w+ policies\/\*\/\*$/,
   nodes: /^GET (nodes|healthchecks\/node\/\*)/,
   messages: /^POST \S+\/(publish|get)$/,
   topology: /^(PUT|POST|DELETE) (queues|exchanges|bindings)\//,
   opening: /^GET aliveness-test/,
   looking:
-    /^DELETE connections|^GET (queues|exchanges|bindings|connections|channels|consumers|vhosts|policies|operator-policies|whoami|cluster-name|federation-links|shovels|feature-flags|deprecated-features|overview|health)/,
+    /^DELETE connections|^\w+ (global-)?parameters|^GET (\w+-limits|extensions|queues|exchanges|bindings|connections|channels|consumers|vhosts|policies|operator-policies|whoami|cluster-name|federation-links|shovels|feature-flags|deprecated-features|overview|health)/,
 }
 
 export const MANAGER: Ability[] = ['looking', 'opening', 'topology', 'messages']
