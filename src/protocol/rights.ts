@@ -74,11 +74,9 @@ export function refuseLacking({ key, rights }: Caller, needs: Needs): Refusal | 
     const name = needs[right]?.find((one) => !allows(rights, right, one))
     if (name === undefined) continue
     const user = userOfCaller(key)
-    const lack =
-      user === null
-        ? `key ${key} lacks the right --${right}`
-        : `user ${JSON.stringify(user)} lacks the permission ${PERMISSIONS[right]}`
-    return noRight(`${lack} for ${JSON.stringify(name)}`)
+    if (user === null) return noRight(`key ${key} lacks the right --${right} for ${JSON.stringify(name)}`)
+    const lack = `user ${JSON.stringify(user)} lacks the permission ${PERMISSIONS[right]} for ${JSON.stringify(name)}`
+    return noRight(`${lack}; native names belong to the virtual host /`)
   }
   return null
 }

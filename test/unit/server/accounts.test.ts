@@ -8,6 +8,7 @@ import { createTokens } from '../../../src/platform/keys/tokens.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { STORE_HASH } from '../../../src/protocol/names.ts'
+import { callerNameOf, NO_RIGHTS, refuseLacking } from '../../../src/protocol/rights.ts'
 import { createAuthoriser } from '../../../src/server/accounts/authorise.ts'
 import { createHashing } from '../../../src/server/accounts/hashing.ts'
 import { createLogin } from '../../../src/server/accounts/login.ts'
@@ -108,4 +109,9 @@ test('account.erase reaches the engine with a token only if that was checked, an
   assert.equal(await eraseAna(null, valid), null)
   assert.match(String(await eraseAna('later hash', valid)), /unauthorised/)
   assert.match(String(await eraseAna('hash', valid, true)), /bad_request.*RabbitMQ, which keeps everything/)
+})
+
+test('a user who has only the virtual host of RABBITMQ_DEFAULT_VHOST is told where native names belong', () => {
+  const refusal = refuseLacking({ key: callerNameOf('app'), rights: NO_RIGHTS }, { manage: ['mail'] })
+  assert.match(refusal!.description, /configure for "mail"; native names belong to the virtual host \/$/)
 })

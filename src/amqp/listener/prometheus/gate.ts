@@ -1,4 +1,4 @@
-/** Who may scrape. Totals are open as on the health ports. The names of queues are as private as the queues. */
+/** Who may scrape. Totals are open, as in RabbitMQ. The names of queues are as private as the queues. */
 import type { IncomingMessage } from 'node:http'
 import { commandName } from '../../../platform/base/installation.ts'
 import { isSameSecret, monitoringToken } from '../../../platform/keys/tokens.ts'
