@@ -1,7 +1,8 @@
 /**
  * The *fingerprint* of a request is a hash of its content, which is kept with its id. It tells a retry from another
- * request with the same id. It ignores how the request was encoded: the order of a map's keys, also in a payload, and
- * fields that are nil. Fingerprints are stored, so a request must have the same one in every release.
+ * request with the same id. It ignores how the request was encoded: the order of a map's keys, also in a payload, the
+ * `.0` of a whole float, and fields that are nil. Fingerprints are stored, so a request must have the same one in every
+ * release.
  */
 import { crc32 } from 'node:zlib'
 import type { Data } from './envelope.ts'
@@ -69,7 +70,10 @@ function hashValue(value: unknown): number {
 }
 
 const [QUOTE, COMMA, BACKSLASH] = [0x22, 0x2c, 0x5c]
+const [POINT, ZERO, NINE] = [0x2e, 0x30, 0x39]
 const [OPEN_LIST, CLOSE_LIST, OPEN_MAP, CLOSE_MAP] = [0x5b, 0x5d, 0x7b, 0x7d]
+
+const isDigit = (byte: number): boolean => byte >= ZERO && byte <= NINE
 
 /** Hashes compact JSON in one pass. The hashes of a map's entries are added up, so their order does not count. */
 function hashJson(json: Buffer): number {
@@ -106,7 +110,8 @@ function hashJson(json: Buffer): number {
     } else if (byte === COMMA && openLists === 0) {
       sum = (sum + mix(hash)) | 0
       hash = SEED
-    } else {
+    } else if (byte === POINT && json[at + 1] === ZERO && !isDigit(json[at + 2] ?? 0)) at++
+    else {
       if (byte === OPEN_LIST) openLists++
       else if (byte === CLOSE_LIST) openLists--
       hash = Math.imul(hash ^ byte, FNV_PRIME)

@@ -67,6 +67,14 @@ test('R11: a used id is refused with any other content, and its retry is answere
   assert.equal(stored().length, 1)
 })
 
+test('R11: a retry may write a whole number as a float, as Python does and JavaScript cannot', () => {
+  const of = (text: string): number => fingerprintOf('enqueue', { payload: json(text) })
+  assert.equal(of('{"cents":10.0,"all":[-1.0,0.0]}'), of('{"cents":10,"all":[-1,0]}'))
+  assert.equal(of('10.0'), of('10'))
+  const others = ['1', '10', '15', '1.5', '1.05', '1.005', '"1.0"', '"1"']
+  assert.equal(new Set(others.map(of)).size, others.length)
+})
+
 test('R11: an id whose request was refused keeps that refusal, and serves no other request', () => {
   const { call } = startWithQueues()
   assert.equal(call(1, 'enqueue', job('nowhere', '1')), 'unknown_queue')
