@@ -145,6 +145,9 @@ def _endpoints(given: Endpoints | None) -> list[str]:
     parts = given.split(",") if isinstance(given, str) else given or []
     parts = [one for part in parts for one in re.split(r"[\s,]+(?=\w+://)", part)]
     endpoints = list(dict.fromkeys(part.strip() for part in parts if part.strip()))
+    # Such a text has a password, so no error may quote it.
+    if any("@" in endpoint and not endpoint.startswith("ipc:") for endpoint in endpoints):
+        raise ValueError("an endpoint takes no login; write tcp://host:port, and pass user= and password=")
     for endpoint in endpoints:
         if not ENDPOINT.fullmatch(endpoint):
             raise ValueError(f"{endpoint!r} is not an endpoint such as tcp://127.0.0.1:5555")

@@ -79,6 +79,12 @@ class Calls(Case):
         with self.refused("key_refused"):
             self.connect(key=os.environ["REMOVED_KEY"]).call("users")
 
+    def test_an_address_with_a_login_is_refused_without_showing_the_password(self) -> None:
+        for broker in ("tcp://app:hush@127.0.0.1:5555", "amqp://app:hush@mq:5672/", "tcp://app:hush,x@mq:1"):
+            with self.assertRaisesRegex(ValueError, "user= and password=") as caught:
+                Client(broker)
+            self.assertNotIn("hush", str(caught.exception))
+
 
 class Subscriptions(Case):
     def test_from_a_position_gives_old_and_new_messages_once_through_a_lost_broker(self) -> None:

@@ -107,6 +107,15 @@ test('an invalid endpoint is refused with an example', () => {
   assert.throws(() => connect({ broker: 'tcp://127.0.0.1:9', proxy: 'http://x' }), /^TypeError: proxy must be/)
 })
 
+test('an address with a login is refused, and the error does not show the password', () => {
+  for (const broker of ['tcp://app:hush@127.0.0.1:5555', 'amqp://app:hush@mq:5672/', 'tcp://app:hush, x://y@mq:1'])
+    assert.throws(
+      () => connect({ broker }).close(),
+      ({ message }: Error) => /the options user and password/.test(message) && !message.includes('hush'),
+    )
+  return connect({ broker: 'ipc://sockets/app@2' }).close()
+})
+
 test('an invalid subscription is refused', async () => {
   const client = connect({ broker: 'tcp://127.0.0.1:9', proxy: 'tcp://127.0.0.1:9' })
   for (const from of [-1, 1.5, Number.NaN, 'first' as 'last', '3' as unknown as number])
