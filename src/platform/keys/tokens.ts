@@ -14,7 +14,8 @@ export const OPERATOR = 'operator'
 /** How long the token of a login lasts. */
 export const TOKEN_MS = 7 * 86_400_000
 
-const FORM = /^([\w-]{1,256})\.(\d{1,15})\.[\w-]{43}$/
+/** A defined user's name has up to 255 bytes, which are 340 characters here. */
+const FORM = /^([\w-]{1,340})\.(\d{1,15})\.[\w-]{43}$/
 const SIGNATURE_LENGTH = 43
 /** The signature of a weak token begins with this. That of a full one does so once in 2^66 times. */
 const WEAK = 'for-worker-'

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
+import { LOGIN_BYTES } from '../../../src/platform/net/credentials.ts'
 import { hashedNameOf } from '../../../src/platform/text/amqp-names.ts'
 import type { Large } from '../../../src/protocol/large.ts'
 import { hasNoBrowser, NAME_OF_LOOPBACK, openConsole, shows, startBrowser } from '../../support/clients/browser.ts'
@@ -216,6 +217,26 @@ test('a logout ends only its session, for every copy, in every process and after
     assert.equal(await statusOf(0, port, other), '200')
     for (const spelling of [copy, `${copy}=`]) assert.equal(await statusOf(0, port, spelling), '401')
   }
+})
+
+test('HTTP takes the longest name, and refuses an unknown name like a wrong password', async (t) => {
+  const user = 'u'.repeat(LOGIN_BYTES)
+  const { nodes, start, remove } = await planNodes(1, { RABBITMQ_DEFAULT_USER: user, RABBITMQ_DEFAULT_PASS: 'pw' })
+  t.after(remove)
+  await start()
+  const tryBoth = async (name: string, password: string): Promise<string[]> => {
+    const [page, program] = [0, 1].map(() => visit(nodes[0]!.config.httpPort, 'localhost'))
+    program!.headers.authorization = `Basic ${btoa(`${name}:${password}`)}`
+    const session = await page!.logIn(name, password)
+    return [session.startsWith('200') ? await page!.call('queues', {}) : session, await program!.call('queues', {})]
+  }
+  await t.test('the user', async () => {
+    for (const answer of await tryBoth(user, 'pw')) assert.match(answer, /^200.*"result"/)
+  })
+  for (const name of [user, 'guest', 'deleted'])
+    await t.test(`the password guest for ${name.slice(0, 7)}`, async () => {
+      for (const answer of await tryBoth(name, 'guest')) assert.match(answer, /^401.*"wrong_password"/)
+    })
 })
 
 test("guest's stream outlasts the port's time limit, and ends with guest's login", async (t) => {

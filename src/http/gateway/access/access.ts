@@ -37,6 +37,7 @@ const NO_TOKEN =
 const NO_MONITORING_TOKEN =
   'this cluster has ACCESS=keys: send the token that compasso monitoring-token prints as "Authorization: Bearer", or one from POST /session'
 const NO_LOGIN = `this cluster has users: send a name and a password by Basic authentication, or as "Authorization: Bearer" a token from POST /session, keys add --http or monitoring-token; ${LOGIN_STEP}`
+const WRONG_BASIC = 'wrong name or password; Basic authentication takes only defined users'
 /** How often an open response is checked against the permissions of its defined user. */
 const PERMISSIONS_MS = 1000
 const ONLY_HERE =
@@ -159,7 +160,7 @@ export function createAccess(
     if (session !== null) return void basicTokens.set(request, session.token)
     throttle.take(request, 'logins')
     audit('login_failed', 'refused a login over HTTP', { address: request.ip })
-    throw new HttpError(401, 'wrong name or password', 'wrong_password')
+    throw new HttpError(401, WRONG_BASIC, 'wrong_password')
   }
 
   const requireToken = async (request: FastifyRequest, response: ServerResponse): Promise<void> => {
@@ -183,6 +184,9 @@ export function createAccess(
     if (keyToken !== undefined) keyClients.set(request, await keyTokens!.admit(keyToken, request, response))
     else if (defined !== undefined) await admitDefined(request, response, defined)
     else if (!isUser) {
+      // This does not count as a failed login, because a reverse proxy's password comes with every request of a page.
+      if (token === undefined && readBasic(request.headers.authorization) !== null)
+        throw new HttpError(401, WRONG_BASIC, 'wrong_password')
       if (token !== undefined) audit('token_refused', 'refused a token over HTTP', { address: request.ip })
       if (config.access !== 'keys') throw new HttpError(401, NO_LOGIN)
       throw new HttpError(401, MONITORING_ROUTES.includes(route) ? NO_MONITORING_TOKEN : NO_TOKEN)
@@ -222,10 +226,12 @@ export function createAccess(
     if (isDefined && !throttle.take(request, 'logins')) throw RATE_LIMITED
     const session = await users?.logIn(user, password)
     if (session != null) return session
-    // An account may have the name of a defined user, whose password need not be a valid one for an account.
+    // An account may have the name of a defined user, whose password need not be a valid one for an account. Where
+    // nobody may claim a name, the rules for new passwords would only mislead.
+    const isWrong = (error: CallError): boolean => (isDefined || isRequired(request)) && !error.retriable
     const reply = await clientFor(request)
       .call('login', credentials)
-      .catch((error: CallError) => Promise.reject(isDefined && !error.retriable ? wrong : error))
+      .catch((error: CallError) => Promise.reject(isWrong(error) ? wrong : error))
     if (!isRequired(request)) return reply
     if (reply.token === undefined) throw wrong
     if (reply.outsider !== true) return reply
