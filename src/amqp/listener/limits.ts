@@ -1,6 +1,5 @@
 /** The limits of the listener. */
-import { usualBudget } from '../../platform/base/budgets.ts'
-import { fitMemory } from '../../platform/base/memory.ts'
+import { LARGEST_BYTES, usualBudget } from '../../platform/base/budgets.ts'
 
 const [KIB, MIB] = [1 << 10, 1 << 20]
 
@@ -151,6 +150,4 @@ export const LISTENER_LIMITS = {
 
 export const isLargeBody = (bytes: number): boolean => bytes > LISTENER_LIMITS.replicatedBytes
 
-/** A large body passes its budgets alone, and is copied several times on its way in and out. */
-export const fitBodyBytes = (most: number = LISTENER_LIMITS.bodyBytes): number =>
-  Math.min(most, fitMemory(LISTENER_LIMITS.bodyBytes, 4 * MIB))
+export const fitBodyBytes = (most: number = LISTENER_LIMITS.bodyBytes): number => Math.min(most, LARGEST_BYTES)

@@ -2,18 +2,18 @@
 import { CallError, type Client } from '../../client/client.ts'
 import { createInvoke, refusal } from '../../http/rpc/calls.ts'
 import { type Admit, answer, type Invoke, type RpcError, refused } from '../../http/rpc/json-rpc.ts'
-import { readAnyMessage } from '../../http/rpc/large/body.ts'
+import { LONGEST_BODY_BYTES, readAnyMessage } from '../../http/rpc/large/body.ts'
 import { reserveMemory } from '../../http/rpc/large/memory.ts'
 import type { Methods } from '../../http/rpc/methods.ts'
 import { openRpcOf } from '../../http/rpc/openrpc.ts'
 import { Semaphore } from '../../http/rpc/semaphore.ts'
 import { followServed } from '../../http/rpc/served.ts'
+import { fitBudget } from '../../platform/base/budgets.ts'
 import { perProcess } from '../../platform/base/per-process.ts'
 import { version } from '../../platform/base/version.ts'
 import { endedBy } from '../../platform/base/waiting.ts'
 import type { ThrottledWarn } from '../../platform/logger/throttled-warnings.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { LARGE_JSON_BYTES } from '../../protocol/payload/large-json.ts'
 import { type Handler, JSON_TYPE, MAX_LOGGED, type Reply, type Request } from './request.ts'
 
 export const RPC_QUEUE = 'compasso.rpc'
@@ -29,7 +29,7 @@ const NO_ROOM = new CallError(
   false,
 )
 /** For long bodies and for the large values of replies, of all users. */
-const shared = perProcess(() => ({ largeMemory: new Semaphore(64 << 20) }))
+const shared = perProcess(() => ({ largeMemory: new Semaphore(fitBudget('amqpLarge')) }))
 /** A reply waits for memory only this long, because its own body may be what takes it. */
 const MEMORY_WAIT_MS = 10_000
 
@@ -40,7 +40,7 @@ export function createRpcHandler(cluster: Client, methods: Methods, warn: Thrott
   const discover = async (): Promise<object> => openRpcOf(await allMethods(), version())
   const semaphore = new Semaphore(LARGE_CALLS)
   const handle = async ({ body, key, wantsReply, signal }: Request, reserveFor: ReserveFor): Promise<Reply | null> => {
-    if (body.length > LIMITS.frameBytes && body.length <= LARGE_JSON_BYTES) await reserveFor(body.length)
+    if (body.length > LIMITS.frameBytes && body.length <= LONGEST_BODY_BYTES) await reserveFor(body.length)
     const read = readAnyMessage(body, () => true)!
     const message = typeof read === 'string' ? refused(refusal('too_large', read)) : read
     const reserve = wantsReply ? (bytes: number) => reserveFor(bytes, MEMORY_WAIT_MS) : undefined

@@ -19,8 +19,11 @@ import { fromLarge, InvalidValue } from './value.ts'
 const MAX_MISSES = 6
 const FIRST_PAUSE_MS = 100
 
-/** A transfer, with the function that decodes the values that it fetches. */
-export type Reading = Transfer & { readPayload: ReadPayload }
+/**
+ * A transfer, with the function that decodes the values that it fetches. A page ends where its large values together
+ * would exceed `pageBytes`, which by default is the limit for one value.
+ */
+export type Reading = Transfer & { readPayload: ReadPayload; pageBytes?: number }
 
 /** Whether `large` is a real reference. A plug-in or another publisher may have its own field of this name. */
 export const hasLarge = (entry: Data): entry is Data & { large: Large } =>
@@ -104,7 +107,7 @@ export async function completeRead(reading: Reading, request: Envelope, firstRep
   for (;;) {
     try {
       if (inner === null) return await complete(reply)
-      if (isPage) truncatePage(reply, name, request.data.after != null)
+      if (isPage) truncatePage(reply, name, request.data.after != null, reading.pageBytes)
       const items: Data[] = []
       for (const item of reply[name] as Data[]) items.push(await complete(item))
       return { ...reply, [name]: items }
@@ -126,13 +129,13 @@ function withoutResult(service: string, entry: Data, { description: error }: Cal
     : { n, state: 'missing', code: 'bad_request', error }
 }
 
-/** Truncates a page so that its large values together do not exceed the limit for one value. The first item stays. */
-function truncatePage(page: Data, field: string, isForward: boolean): void {
+/** Truncates a page so that its large values together do not exceed `mostBytes`. The first item stays. */
+function truncatePage(page: Data, field: string, isForward: boolean, mostBytes: number = LIMITS.large.bytes): void {
   const items = page[field] as Data[]
   let bytes = 0
   const count = (isForward ? items : items.toReversed()).findIndex((item, index) => {
     bytes += hasLarge(item) ? item.large.bytes : 0
-    return index > 0 && bytes > LIMITS.large.bytes
+    return index > 0 && bytes > mostBytes
   })
   if (count === -1) return
   page[field] = isForward ? items.slice(0, count) : items.slice(-count)

@@ -2,9 +2,8 @@
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { LIMITS } from '../../protocol/limits.ts'
-import { LARGE_JSON_BYTES } from '../../protocol/payload/large-json.ts'
 import { firstOf } from '../rpc/json-scan.ts'
-import { ABOVE_FRAME, ABOVE_LARGE } from '../rpc/large/body.ts'
+import { ABOVE_FRAME, ABOVE_LARGE, LONGEST_BODY_BYTES } from '../rpc/large/body.ts'
 import { busy, HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import { watchPace } from './pace.ts'
@@ -26,7 +25,7 @@ export async function readBody(request: IncomingMessage, ticket: Ticket): Promis
     if (ticket.taken.bodyBytes + chunk.length > LIMITS.frameBytes) {
       if (!['{', '['].includes(firstOf(Buffer.concat(chunks)))) throw new HttpError(413, ABOVE_FRAME)
       ticket.giveBack('bodyBytes')
-      return await readLarge(request, ticket, chunks, LARGE_JSON_BYTES, arriving)
+      return await readLarge(request, ticket, chunks, LONGEST_BODY_BYTES, arriving)
     }
     if (!ticket.take('bodyBytes', chunk.length)) throw busy('bodies')
   }

@@ -5,10 +5,9 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CallError } from '../../client/client.ts'
 import { type ErrorCode, isRetriable, type Reason } from '../../protocol/errors.ts'
 import { checkId } from '../../protocol/names.ts'
-import { LARGE_JSON_BYTES } from '../../protocol/payload/large-json.ts'
 import { type BeginWait, refusal } from '../rpc/calls.ts'
 import { answer, type Invoke, type RpcError } from '../rpc/json-rpc.ts'
-import { ABOVE_LARGE, readAnyMessage } from '../rpc/large/body.ts'
+import { ABOVE_LARGE, LONGEST_BODY_BYTES, readAnyMessage } from '../rpc/large/body.ts'
 import { NO_MEMORY } from '../rpc/large/memory.ts'
 import type { Reserve } from '../rpc/large/replies.ts'
 import type { Semaphore } from '../rpc/semaphore.ts'
@@ -99,7 +98,7 @@ function checkBodyHeaders({ headers }: FastifyRequest): void {
     throw new HttpError(415, 'the content type must be application/json, in UTF-8')
   if ((headers['content-encoding'] || 'identity').toLowerCase() !== 'identity')
     throw new HttpError(415, 'the body must not be compressed')
-  if (Number(headers['content-length'] ?? 0) > LARGE_JSON_BYTES) throw new HttpError(413, ABOVE_LARGE)
+  if (Number(headers['content-length'] ?? 0) > LONGEST_BODY_BYTES) throw new HttpError(413, ABOVE_LARGE)
 }
 
 /** Reads the header Idempotency-Key. In the IETF's draft it is a string in quotes; without quotes it is accepted too. */

@@ -4,7 +4,7 @@
  */
 import { totalmem } from 'node:os'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
-import { CONTAINER_BYTES, USUAL_BYTES } from './memory.ts'
+import { CONTAINER_BYTES, fitMemory, USUAL_BYTES } from './memory.ts'
 
 const MIB = 1 << 20
 
@@ -22,6 +22,8 @@ export const BUDGETS = {
   amqpFetched: { role: 'listener', usualMib: 32, leastMib: 1 },
   amqpRecent: { role: 'listener', usualMib: 16, leastMib: 0.5 },
   amqpRequests: { role: 'listener', usualMib: 64, leastMib: 0.5 },
+  /** The large values of calls to `compasso.rpc`. */
+  amqpLarge: { role: 'listener', usualMib: 64, leastMib: 0.5 },
   /** The body counts in the buffers. Its text and its values come on top. */
   amqpImport: { role: 'listener', usualMib: 32, leastMib: 1, peak: 3 },
   unanswered: { role: 'broker', usualMib: 32, leastMib: 2 },
@@ -37,6 +39,12 @@ export const BUDGETS = {
 export type BudgetName = keyof typeof BUDGETS
 
 export const usualBudget = (name: BudgetName): number => BUDGETS[name].usualMib * MIB
+
+/** The largest AMQP message or HTTP value. It passes its budget alone, and is copied several times on its way. */
+export const LARGEST_BYTES: number = fitMemory(16 * MIB, 4 * MIB)
+
+/** How a refusal ends if only a small container causes it. */
+export const MORE_MEMORY = 'give the broker 512 MiB of memory (see CHANGELOG.md#little-memory)'
 
 /** What a busy process needs for its code, its garbage and the gaps that freed buffers leave. */
 export const baseBytesOf = (limitBytes: number): number => 160 * MIB + limitBytes / 8

@@ -103,6 +103,42 @@ test('unacked messages, an unread queue and large imports together stay within 2
   assert.ok(peak < LIMIT_MIB, `${peak} MiB`)
 })
 
+test('HTTP refuses values that 256 MiB cannot hold, and serves all others', async (t) => {
+  pretendContainer(LIMIT_MIB)
+  const planned = await planNodes(1, MALLOC_ENV, V8_FLAGS)
+  t.after(() => planned.remove())
+  await planned.start()
+  const node = planned.nodes[0]!
+  const client = connect({ broker: node.broker })
+  t.after(() => client.close(0))
+  const post = async (method: string, params: object): Promise<string> => {
+    const body = JSON.stringify({ jsonrpc: '2.0', id: 1, method, params })
+    const headers = { 'content-type': 'application/json' }
+    return (await fetch(`${node.http}/rpc`, { method: 'POST', headers, body })).text()
+  }
+  const [fitting, beyond] = ['x'.repeat(3 << 20), 'y'.repeat(5 << 20)]
+  const cause = /at most 4194304 bytes with this little memory; .*give the broker 512 MiB/
+  const queue = client.queue('large')
+  await queue.set()
+  assert.match(await post('enqueue', { channel: 'large', payload: beyond }), cause)
+  const { n } = await queue.add(beyond)
+  assert.match(await post('queue.take', { queue: 'large', worker: 'web' }), cause)
+  for (const _ of [1, 2]) assert.match(await post('enqueue', { channel: 'large', payload: fitting }), /"status":"OK"/)
+
+  const { items, next } = JSON.parse(await post('history', { channel: 'large', after: n })).result
+  assert.ok(items.length === 1 && items[0].payload === fitting && next === items[0].n, 'a page of one message')
+  const events = await fetch(`${node.http}/events?channel=large&from=${n - 1}`)
+  let text = ''
+  for await (const piece of events.body!.pipeThrough(new TextDecoderStream())) {
+    text += piece
+    if (piece.includes('xxxx')) break
+  }
+  assert.match(text.slice(0, 2000), cause)
+
+  client.work('large', {}, ({ payload }) => (payload as string).length)
+  assert.equal(await client.result('large', n), beyond.length)
+})
+
 for (const [given, accepted] of [
   [{}, 40_000],
   [{ JOBS_IN_MEMORY: '22000' }, 22_000],

@@ -1,4 +1,5 @@
 /** Puts a published message together from its frames. */
+import { MORE_MEMORY } from '../../../platform/base/budgets.ts'
 import { fitBodyBytes, LISTENER_LIMITS } from '../limits.ts'
 import { FRAME, type Frame, readContentHeader } from '../wire/frames.ts'
 import type { Methods } from '../wire/methods.ts'
@@ -28,7 +29,7 @@ export class Content {
       const { size, properties } = readContentHeader(payload)
       if (size > maxBytes) {
         const lacksMemory = size > fitBodyBytes() && size <= LISTENER_LIMITS.bodyBytes
-        const remedy = lacksMemory ? '; give the broker 512 MiB of memory (see CHANGELOG.md#little-memory)' : ''
+        const remedy = lacksMemory ? `; ${MORE_MEMORY}` : ''
         refuse('PRECONDITION_FAILED', `message size ${size} is larger than max size ${maxBytes}${remedy}`)
       }
       this.properties = properties

@@ -2,6 +2,8 @@
 import { closeSync, openSync, readSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import { type JSONVisitor, printParseErrorCode, visit } from 'jsonc-parser'
+import { MORE_MEMORY } from '../../../platform/base/budgets.ts'
+import { fitMemory } from '../../../platform/base/memory.ts'
 import { decodeText, TextError } from '../../../platform/text/decode.ts'
 import { type Data, isDeeper, isMap } from '../../../protocol/envelope.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
@@ -9,19 +11,21 @@ import { LISTENER_LIMITS } from '../limits.ts'
 /** The message names the file and the cause. */
 export class DefinitionsError extends Error {}
 
+/** A file is read before any buffer is full, so it may be larger than an import over HTTP. */
+const MOST_BYTES = fitMemory(LISTENER_LIMITS.definitionsBytes)
+
 const CAUSES: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file',
   EISDIR: 'it is a folder; Docker mounts one in place of a file that is missing',
 }
 
 /** @throws {DefinitionsError} */
-export const readDefinitionsFile = (path: string): Data =>
-  readDefinitions(path, () => readUpTo(path, LISTENER_LIMITS.definitionsBytes))
+export const readDefinitionsFile = (path: string): Data => readDefinitions(path, () => readUpTo(path, MOST_BYTES))
 
 /** For the tools, whose `-` is the standard input. That may be a socket, which has no path. @throws {DefinitionsError} */
 export async function readDefinitionsInput(path: string): Promise<Data> {
   if (path !== '-') return readDefinitionsFile(path)
-  const [name, pieces, most] = ['the standard input', [] as Buffer[], LISTENER_LIMITS.definitionsBytes]
+  const [name, pieces, most] = ['the standard input', [] as Buffer[], MOST_BYTES]
   let length = 0
   for await (const piece of process.stdin) {
     length += piece.length
@@ -31,7 +35,10 @@ export async function readDefinitionsInput(path: string): Promise<Data> {
   return readDefinitions(name, () => Buffer.concat(pieces))
 }
 
-const tooLarge = (most: number): string => `it is larger than the limit of ${most >> 20} MiB`
+const tooLarge = (most: number): string =>
+  most < LISTENER_LIMITS.definitionsBytes
+    ? `it may have at most ${most} bytes with this little memory; ${MORE_MEMORY}`
+    : `it is larger than the limit of ${most >> 20} MiB`
 
 /** @param path names the bytes in errors  @throws {DefinitionsError} */
 export function readDefinitions(path: string, readBytes: () => Buffer): Data {

@@ -1,11 +1,13 @@
 /** Sends the events with large payloads. Readers that are at the same event share its bytes and their memory. */
 import type { ServerResponse } from 'node:http'
 import type { Requests } from '../../../client/calls/requests.ts'
+import { withoutPayload } from '../../../client/large/replies.ts'
 import { wholeItem } from '../../../client/large/whole-item.ts'
+import { LARGEST_BYTES } from '../../../platform/base/budgets.ts'
 import { aborted, endedBy } from '../../../platform/base/waiting.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Large } from '../../../protocol/large.ts'
-import { memoryToSend, reserveMemory } from '../../rpc/large/memory.ts'
+import { memoryToSend, reserveMemory, TOO_LARGE_TO_SEND } from '../../rpc/large/memory.ts'
 import type { Semaphore } from '../../rpc/semaphore.ts'
 import { slicesOf, watchPace } from '../pace.ts'
 import { drained } from './event-stream.ts'
@@ -19,7 +21,9 @@ export function createSendLarge(call: Requests['call'], largeMemory: Semaphore):
   /** By position. Nobody joins once the bytes are there, because the message may have been erased since (H4). */
   const loading = new Map<unknown, Shared>()
   const load = async (map: Data, signal: AbortSignal): Promise<Buffer | null> => {
-    await reserveMemory(largeMemory, memoryToSend((map.large as Large).bytes), signal)
+    const { bytes } = map.large as Large
+    if (bytes > LARGEST_BYTES) return Buffer.from(itemOf(withoutPayload(map, TOO_LARGE_TO_SEND)).text)
+    await reserveMemory(largeMemory, memoryToSend(bytes), signal)
     const whole = await wholeItem(call, map, { signal })
     return whole && Buffer.from(itemOf(whole).text)
   }

@@ -4,6 +4,7 @@
  */
 import { CallError } from '../../../client/error.ts'
 import { toLarge } from '../../../client/large/value.ts'
+import { LARGEST_BYTES, MORE_MEMORY } from '../../../platform/base/budgets.ts'
 import { describeNotUtf8, whyNotUtf8 } from '../../../protocol/body-text.ts'
 import { closingQuote, isAt } from '../../../protocol/bytes.ts'
 import type { Data } from '../../../protocol/envelope.ts'
@@ -18,7 +19,11 @@ import { RPC_ERRORS } from '../../../protocol/rpc-errors.ts'
 import { described, type Message, readMessage, refused } from '../json-rpc.ts'
 
 export const ABOVE_FRAME = `the body must have at most ${LIMITS.frameBytes} bytes`
-export const ABOVE_LARGE = `${LARGE_LIMIT}, and a body with such values at most ${LARGE_JSON_BYTES} bytes`
+const LACKS_MEMORY = LARGEST_BYTES < LIMITS.large.bytes
+export const LONGEST_BODY_BYTES: number = LACKS_MEMORY ? LARGEST_BYTES : LARGE_JSON_BYTES
+export const ABOVE_LARGE: string = LACKS_MEMORY
+  ? `the body must have at most ${LONGEST_BODY_BYTES} bytes with this little memory; ${MORE_MEMORY}`
+  : `${LARGE_LIMIT}, and a body with such values at most ${LONGEST_BODY_BYTES} bytes`
 
 const KEYS = ['"payload"', '"result"'].map((key) => Buffer.from(key))
 
@@ -28,7 +33,7 @@ const KEYS = ['"payload"', '"result"'].map((key) => Buffer.from(key))
  */
 export function readAnyMessage(body: Buffer, hasRoom: (values: number) => boolean): Message | string | null {
   if (body.length <= LIMITS.frameBytes) return readMessage(body, hasRoom)
-  if (body.length > LARGE_JSON_BYTES) return ABOVE_LARGE
+  if (body.length > LONGEST_BODY_BYTES) return ABOVE_LARGE
   const cut = cutPayloads(body)
   if (cut === null) return refused(RPC_ERRORS.parse)
   const { rest, values } = cut

@@ -3,6 +3,7 @@
  * in a semaphore that all requests share. Small requests never wait here.
  */
 import { CallError } from '../../../client/error.ts'
+import { LARGEST_BYTES, MORE_MEMORY } from '../../../platform/base/budgets.ts'
 import { endedBy, onAbort } from '../../../platform/base/waiting.ts'
 import type { Semaphore } from '../semaphore.ts'
 
@@ -11,6 +12,13 @@ export const NO_MEMORY = new CallError(
   'too many large values are in progress, try again',
   true,
   'overloaded',
+)
+
+/** For a value that has been stored through a library, or with more memory. */
+export const TOO_LARGE_TO_SEND = new CallError(
+  'too_large',
+  `large values may have at most ${LARGEST_BYTES} bytes with this little memory; read them with a library, or ${MORE_MEMORY}`,
+  false,
 )
 
 /** The memory that a value takes on its way out: its bytes, and its JSON. */
