@@ -128,6 +128,13 @@ export const HOGS: Readonly<Record<string, Hog>> = {
   },
   delays: ofJobs('delayed_jobs', { delay_ms: 300 * DAY_MS }),
   priorities: ofJobs('jobs', { priority: 5 }),
+  'little-memory': {
+    ...ofJobs('job_bytes', { priority: 5 }),
+    async begin(node) {
+      // The server sets this after each step.
+      Object.defineProperty(node.state.queues, 'memoryBytes', { get: () => 100_000, set() {} })
+    },
+  },
   uploads: {
     cap: 'uploads',
     grow: (node, upload) => call(node, 'upload:begin', { upload, channel: HOG, as: 'text', bytes: 1 << 20 }),

@@ -13,6 +13,7 @@ import { CAPACITY } from './capacity.ts'
 import type { State } from './index.ts'
 import { nonEmptyQueues } from './queues/activity.ts'
 import { countBlocked, countUnparkedTimers, maxDelayed, maxIdle, maxOtherNames } from './queues/admission.ts'
+import { countJobBytes, countRecentNames, jobBytesOf, maxJobBytes, maxRecentNames } from './queues/job-bytes.ts'
 import { bytesOf } from './queues/listeners/state.ts'
 import { countReady, urgentFullAt } from './queues/memory-limits.ts'
 import { countIds, countOtherNames, maxIds } from './queues/name-keeping.ts'
@@ -110,6 +111,21 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     limit: ({ queues }) => maxOtherNames(queues),
     users: byQueue(countOtherNames),
     remedy: 'start workers, drop jobs with compasso queue, or raise JOBS_IN_MEMORY',
+  },
+  {
+    name: 'job_bytes',
+    what: 'bytes of all jobs in memory',
+    used: ({ queues }) => countJobBytes(queues),
+    limit: ({ queues }) => maxJobBytes(queues),
+    users: (state) => byQueue((queue) => jobBytesOf(state.queues, queue))(state),
+    remedy: 'start workers, drop jobs with compasso queue, or give the servers more memory',
+  },
+  {
+    name: 'recent_names',
+    what: 'dedupe names in a small container',
+    used: ({ queues }) => countRecentNames(queues),
+    limit: ({ queues }) => maxRecentNames(queues),
+    remedy: 'give the servers 512 MiB of memory',
   },
   {
     name: 'uploads',

@@ -1,10 +1,10 @@
 /**
- * Divides the memory of a process among the budgets for messages on their way, so that clients can fill all of them at
- * once. A single message that is larger than its budget passes alone. memory.ts fits the server's state.
+ * Divides the memory of a process among the server's jobs and the budgets for messages on their way, so that clients
+ * can fill all of them at once. A single message that is larger than its budget passes alone.
  */
 import { totalmem } from 'node:os'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
-import { CONTAINER_BYTES, fitMemory, USUAL_BYTES } from './memory.ts'
+import { CONTAINER_BYTES, fitMemory } from './memory.ts'
 
 const MIB = 1 << 20
 
@@ -46,30 +46,46 @@ export const LARGEST_BYTES: number = fitMemory(16 * MIB, 4 * MIB)
 /** How a refusal ends if only a small container causes it. */
 export const MORE_MEMORY = 'give the broker 512 MiB of memory (see CHANGELOG.md#little-memory)'
 
-/** What a busy process needs for its code, its garbage and the gaps that freed buffers leave. */
+/**
+ * What a busy process needs for its code, its garbage and the gaps that freed buffers leave. In a node, this includes
+ * LEAST_STATE_BYTES.
+ */
 export const baseBytesOf = (limitBytes: number): number => 160 * MIB + limitBytes / 8
 
-/**
- * A server with all the jobs that it accepts needs this much more. A node leaves it half of what it has beyond 512 MiB.
- */
-const STATE_BYTES = 288 * MIB
+/** For the jobs and names of the smallest node. A server alone has twice as much of its base left. */
+export const LEAST_STATE_BYTES = 32 * MIB
 
 const IS_NODE = 'compasso: all roles share the memory'
 
 /** A node calls this before it starts its roles and threads. */
 export const shareMemoryAmongRoles = (): void => setEnvironmentData(IS_NODE, true)
 
+const sumOf = (budgets: Budget[], size: 'leastMib' | 'usualMib'): number =>
+  MIB * budgets.reduce((sum, budget) => sum + budget[size] * (budget.peak ?? 1), 0)
+
+const spareOf = (limitBytes: number, budgets: Budget[]): number =>
+  Math.max(0, limitBytes - baseBytesOf(limitBytes) - sumOf(budgets, 'leastMib'))
+
 /** Each budget gets its least size, and all get the same part of the rest of their usual size. */
 export function divideMemory(name: BudgetName, limitBytes: number, isNode: boolean): number {
   const own: Budget = BUDGETS[name]
   const rivals = Object.values<Budget>(BUDGETS).filter(({ role }) => isNode || role === own.role)
-  const sumOf = (size: 'leastMib' | 'usualMib'): number =>
-    MIB * rivals.reduce((sum, budget) => sum + budget[size] * (budget.peak ?? 1), 0)
-  const forState = isNode ? Math.max(0, Math.min(STATE_BYTES, (limitBytes - USUAL_BYTES) / 2)) : 0
-  const spare = limitBytes - baseBytesOf(limitBytes) - forState - sumOf('leastMib')
-  const part = Math.max(0, Math.min(1, spare / (sumOf('usualMib') - sumOf('leastMib'))))
+  const spare = spareOf(limitBytes, rivals) / (isNode ? 2 : 1)
+  const part = Math.min(1, spare / (sumOf(rivals, 'usualMib') - sumOf(rivals, 'leastMib')))
   return Math.floor(MIB * (own.leastMib + part * (own.usualMib - own.leastMib)))
 }
+
+/** What a server's jobs and names may take. In a node, they get one half of the spare memory, and the budgets the other. */
+export const stateBytesOf = (limitBytes: number, isNode: boolean): number =>
+  isNode
+    ? LEAST_STATE_BYTES + spareOf(limitBytes, Object.values(BUDGETS)) / 2
+    : 2 * LEAST_STATE_BYTES + spareOf(limitBytes, [])
+
+const ownLimit = (): number => Math.min(CONTAINER_BYTES, totalmem())
+const isInNode = (): boolean => getEnvironmentData(IS_NODE) === true
+
+/** The same for this process. Do not call it while modules load. */
+export const fitState = (): number => stateBytesOf(ownLimit(), isInNode())
 
 const fitted = new Map<BudgetName, number>()
 
@@ -78,7 +94,6 @@ const fitted = new Map<BudgetName, number>()
  * @param most a lower limit of the caller's own
  */
 export function fitBudget(name: BudgetName, most: number = usualBudget(name)): number {
-  if (!fitted.has(name))
-    fitted.set(name, divideMemory(name, Math.min(CONTAINER_BYTES, totalmem()), getEnvironmentData(IS_NODE) === true))
+  if (!fitted.has(name)) fitted.set(name, divideMemory(name, ownLimit(), isInNode()))
   return Math.min(most, fitted.get(name)!)
 }

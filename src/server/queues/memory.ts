@@ -1,4 +1,5 @@
 /** Fits the queues to this server's memory. Only refusals and speed depend on that. */
+import { fitState } from '../../platform/base/budgets.ts'
 import { CONTAINER_BYTES, fitMemory, scaleMemory, USUAL_BYTES } from '../../platform/base/memory.ts'
 import { nonEmptyQueues } from '../../services/queues/activity.ts'
 import type { Queues } from '../../services/queues/types.ts'
@@ -15,15 +16,13 @@ export function createMemoryFitter(
   jobsInMemory: number,
   containerBytes = CONTAINER_BYTES,
   extraDelayedJobs = 0,
+  memoryBytes = fitState(),
 ): (all: Queues) => void {
   const share = fitMemory(100, 1, containerBytes) / 100
   const mostBytes = scaleMemory(PACKED_BYTES, containerBytes)
   let measured = { jobs: 0, bytes: 0 }
   return (all) => {
-    if (
-      Math.abs(all.packed - measured.jobs) > Math.max(LEAST_CHANGE, CHANGE * measured.jobs) &&
-      Number.isFinite(mostBytes)
-    ) {
+    if (Math.abs(all.packed - measured.jobs) > Math.max(LEAST_CHANGE, CHANGE * measured.jobs)) {
       measured = { jobs: all.packed, bytes: 0 }
       for (const { jobs } of nonEmptyQueues(all))
         for (const { bytes } of jobs.packed?.tables ?? []) measured.bytes += bytes
@@ -31,7 +30,9 @@ export function createMemoryFitter(
     all.accepted = jobsInMemory
     all.extraDelayed = extraDelayedJobs
     all.memoryShare = share
-    all.sharePerPackedJob = measured.bytes / Math.max(1, measured.jobs) / mostBytes
+    all.memoryBytes = memoryBytes
+    all.bytesPerPackedJob = measured.bytes / Math.max(1, measured.jobs)
+    all.sharePerPackedJob = all.bytesPerPackedJob / mostBytes
   }
 }
 

@@ -8,6 +8,7 @@
  * - The other kinds are *packed* into compact rows. All queues have one *budget* for them, usually 3,000,000 jobs.
  * - A queue's *share* of each kind is four times the free budget, up to a fixed limit. With 100,000 free, a queue that
  *   has 400,000 dead jobs is refused, while smaller queues go on. So the largest user is refused first.
+ * - All kinds together must fit the server's memory (job-bytes.ts).
  *
  * Only requests are checked, so servers may have different limits; `accepted` is this server's setting JOBS_IN_MEMORY.
  * A job's `line` is its stored message.
@@ -22,6 +23,7 @@ import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { isWithinShare, TOO_MANY_WAITS } from './feed-hooks.ts'
+import { describeByteExcess } from './job-bytes.ts'
 import { hasJobOfKey } from './job-hooks.ts'
 import type { LineFields } from './job-request.ts'
 import {
@@ -215,6 +217,8 @@ export function refuseForMemory(
     for (const queue of queues)
       shortage ??= describeExcess(state.queues, queue, keyOf(line.key), isDelayed ? earlier.delayed : null, isStep)
   if (line.dedupe !== undefined && !isStep) for (const queue of queues) shortage ??= describeNameExcess(state, queue)
+  // Open jobs may need their steps in order to finish.
+  if (!isStep) for (const queue of queues) shortage ??= describeByteExcess(state, queue, line.dedupe !== undefined)
   if (shortage !== null) return refuse('full', `the servers have no memory for ${shortage}`, 'no_memory')
   earlier.delayed += Number(isDelayed)
   earlier.urgent += Number(isUrgent)

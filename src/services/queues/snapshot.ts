@@ -84,6 +84,8 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     extraDelayed: 0,
     memoryShare: 1,
     sharePerPackedJob: 0,
+    memoryBytes: Number.MAX_SAFE_INTEGER,
+    bytesPerPackedJob: 0,
     activity: createActivity(),
     uptime: createUptime(),
   }

@@ -310,6 +310,10 @@ export type Queues = {
   memoryShare: number
   /** @internal The part of this server's bytes for packed jobs that one takes on average. */
   sharePerPackedJob: number
+  /** @internal What all jobs and names may take of this server's memory (job-bytes.ts). */
+  memoryBytes: number
+  /** @internal What a packed job takes on average. */
+  bytesPerPackedJob: number
   /** @internal See activity.ts. A queue stays in `nonEmpty` and `leasing` until a reader finds it out of place. */
   activity: Record<'changed' | 'nonEmpty' | 'leasing', Set<Queue>> & { names: string[] | null }
   uptime: Uptime

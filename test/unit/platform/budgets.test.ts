@@ -1,19 +1,31 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LISTENER_LIMITS } from '../../../src/amqp/listener/limits.ts'
-import { BUDGETS, type BudgetName, baseBytesOf, divideMemory, usualBudget } from '../../../src/platform/base/budgets.ts'
+import {
+  BUDGETS,
+  type BudgetName,
+  baseBytesOf,
+  divideMemory,
+  LEAST_STATE_BYTES,
+  stateBytesOf,
+  usualBudget,
+} from '../../../src/platform/base/budgets.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 
 const MIB = 1 << 20
 const NAMES = Object.keys(BUDGETS) as BudgetName[]
 const peakOf = (name: BudgetName): number => (BUDGETS[name] as { peak?: number }).peak ?? 1
 
-test('all budgets of a process, at their peaks, fit each limit from 256 MiB on', () => {
+test('the jobs and all budgets of a process, at their peaks, fit each limit from 256 MiB on', () => {
   for (const role of ['node', 'listener', 'broker', 'console'])
     for (let limit = 256 * MIB; limit <= 4096 * MIB; limit += 8 * MIB) {
       const own = NAMES.filter((name) => role === 'node' || BUDGETS[name].role === role)
       const sum = own.reduce((bytes, name) => bytes + peakOf(name) * divideMemory(name, limit, role === 'node'), 0)
-      assert.ok(baseBytesOf(limit) + sum <= limit, `a ${role} of ${limit / MIB} MiB has budgets of ${sum / MIB} MiB`)
+      const state = role === 'node' ? stateBytesOf(limit, true) - LEAST_STATE_BYTES : 0
+      assert.ok(
+        baseBytesOf(limit) + state + sum <= limit,
+        `a ${role} of ${limit / MIB} MiB has budgets of ${sum / MIB} MiB`,
+      )
     }
 })
 

@@ -1,6 +1,7 @@
 /** Q58: a limit refuses only the queue or key that has reached it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { stateBytesOf } from '../../../src/platform/base/budgets.ts'
 import { fillingCaps } from '../../../src/protocol/caps.ts'
 import {
   createMemoryFitter,
@@ -10,6 +11,8 @@ import {
 } from '../../../src/server/queues/memory.ts'
 import { STATE_CAPS } from '../../../src/services/caps.ts'
 import { maxDelayed, maxIdle } from '../../../src/services/queues/admission.ts'
+import { countJobBytes, maxJobBytes, maxRecentNames } from '../../../src/services/queues/job-bytes.ts'
+import { SIZES } from '../../../src/services/queues/snapshot.ts'
 import { LastLines } from '../../../src/store/files/last-lines.ts'
 import { createBench } from './harness.ts'
 
@@ -55,6 +58,46 @@ for (const [queue, more, most, text, cap] of HOGS)
     bench.call('queue.drop', { queue, jobs: [bench.call('queue.jobs', { queue }).jobs[1].n] })
     assert.equal(add(queue, more).status, 'OK')
   })
+
+test('ready jobs of many queues share the bytes of a small server, and a backlog takes none', () => {
+  const { bench, add, run, fill } = setUp()
+  const { queues } = bench.state
+  bench.call('queue.set', { queue: 'backlog' })
+  for (let i = 0; i < 30; i++) add('backlog')
+  queues.memoryBytes = 12_000
+  const [count, refusal] = fill('first')
+  assert.ok(count > 1 && count < 20, `${count} jobs`)
+  assert.match(refusal, /queue "first": it has \d+ in memory; run or drop some, or raise the servers' limit of memory/)
+  assert.ok(fill('second')[0] > 0)
+  assert.ok(countJobBytes(queues) <= queues.memoryBytes)
+  assert.ok(fillingCaps(STATE_CAPS, bench.state).some(({ name }) => name === 'job_bytes'))
+  assert.equal(add('backlog').status, 'OK')
+  run('first')
+  assert.equal(add('first').status, 'OK')
+})
+
+test('names that a small server cannot hold are refused, but no duplicate and no other job', () => {
+  const { bench, add, run } = setUp()
+  const { queues } = bench.state
+  bench.call('queue.set', { queue: 'named' })
+  queues.memoryBytes = 1320
+  for (let i = 0; i < 10; i++) {
+    assert.equal(add('named', { dedupe: `name ${i}` }).status, 'OK')
+    run('named')
+  }
+  assert.match(add('named', { dedupe: 'new' }).description, /dedupe name or an id: they remember 10; raise/)
+  assert.notEqual(add('named', { dedupe: 'name 0' }).reason, 'no_memory')
+  assert.equal(add('named').status, 'OK')
+  queues.memoryBytes *= 10
+  assert.equal(add('named', { dedupe: 'new' }).status, 'OK')
+})
+
+test('a node of 512 MiB holds all recent names, and all ready jobs', () => {
+  const { queues } = createBench().state
+  queues.memoryBytes = stateBytesOf(512 * 2 ** 20, true)
+  assert.ok(maxRecentNames(queues) >= SIZES.dedupe)
+  assert.ok(countJobBytes({ ...queues, entries: 240_000 }) < maxJobBytes(queues))
+})
 
 test('beside queues that have reached all limits, another one runs every kind of job', () => {
   const { bench, add, run, fill } = setUp()
