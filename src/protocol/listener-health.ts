@@ -10,6 +10,8 @@ export type ListenerHealth = UserRisks & {
   why?: string | undefined
   /** Only while it is active. */
   term?: number | undefined
+  /** The version of RabbitMQ that it follows, which may be stored in the cluster. Only while it is active. */
+  follows?: string | undefined
   /** Whether it blocks publishers for lack of memory. */
   lowOnMemory?: true | undefined
   /** A digest of its users and definitions; missing if it has none. */

@@ -134,6 +134,7 @@ function healthOf({ config }: RoleContext, given: Standing): ListenerHealth & { 
     address: `${config.advertiseHost}:${config.amqpPort}`,
     ...(standing.is === 'waiting' ? { why: standing.why } : { standing: standing.is }),
     term: standing.is === 'active' ? standing.term.n : undefined,
+    follows: standing.is === 'active' ? standing.vhosts.common.version : undefined,
     lowOnMemory: isLowOnMemory(standing) || undefined,
     certificate: config.listenerTls && inspectCertificate(config.listenerTls),
   }

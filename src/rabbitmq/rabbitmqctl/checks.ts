@@ -6,7 +6,7 @@ import { reachable } from '../../platform/config/peers.ts'
 import { isListening } from '../../platform/net/listening.ts'
 import { quote } from '../../protocol/errors.ts'
 import { type Call, misuse, type Result, type Subcommand, unavailable } from './call.ts'
-import { alarmsOf, readNodes } from './condition.ts'
+import { alarmsOf, followedVersion, readNodes } from './condition.ts'
 
 type Port = { interface: string; port: number; protocol: string }
 
@@ -120,7 +120,7 @@ async function showStatus(call: Call): Promise<Result> {
   const alarms = await alarmsOf(call, call.nodeName)
   const listeners = portsOf(call)
   // Ansible's modules choose their commands by this.
-  const rabbitVersion = fullVersionOf(call.config.amqpDefaults.version)
+  const rabbitVersion = fullVersionOf(await followedVersion(call.config))
   const runtime = [
     `OS PID: ${pid}`,
     `Uptime (seconds): ${uptime}`,

@@ -59,6 +59,14 @@ export async function alarmsOf({ config, token }: Asker, name: string, peer?: Pe
   ]
 }
 
+/** The version of RabbitMQ that the cluster follows. Unless the settings name it, only the active listener knows it. */
+export async function followedVersion(config: Config): Promise<string | undefined> {
+  const known = config.amqpDefaults.version ?? (await ask(config, 'listener', '/healthz')).follows
+  if (typeof known === 'string') return known
+  const peers = await Promise.all(othersOf(config).map((peer) => ask(config, 'listener', '/healthz', peer)))
+  return peers.map(({ follows }) => follows).find((follows) => typeof follows === 'string')
+}
+
 const isRunning = async (config: Config, peer?: Peer): Promise<boolean> =>
   (await ask(config, 'server', '/healthz', peer)).ready === true
 

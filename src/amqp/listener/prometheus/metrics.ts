@@ -257,16 +257,12 @@ const IDENTITY: readonly Metric[] = [
     name: 'build_info',
     help: 'The product, and the version of RabbitMQ that it follows.',
     type: 'untyped',
-    labelled: (scrape) => [
-      [
-        {
-          product_name: 'Compasso',
-          product_version: version(),
-          rabbitmq_version: fullVersionOf(scrape.common?.version ?? scrape.version),
-        },
-        1,
-      ],
-    ],
+    labelled(scrape) {
+      // A standby knows only the version that its settings name.
+      const followed = scrape.common?.version ?? scrape.version
+      const known = followed === undefined ? {} : { rabbitmq_version: fullVersionOf(followed) }
+      return [[{ product_name: 'Compasso', product_version: version(), ...known }, 1]]
+    },
   },
   {
     name: 'identity_info',
