@@ -178,6 +178,9 @@ test("Prometheus alerts on a queue's depth, and counts it once with a standby an
 }, async (t) => {
   const first = await startScraped(t, 'active')
   const second = await startScraped(t, 'standby')
+  const statesVersion = async ({ metricsPort }: typeof first): Promise<boolean> =>
+    /^rabbitmq_build_info.*rabbitmq_version=/m.test(await (await get(metricsPort, '/metrics')).text())
+  assert.deepEqual([await statesVersion(first), await statesVersion(second)], [true, false])
   const folder = temporaryFolder(t)
   const targets = [first, second].map(({ metricsPort }) => `127.0.0.1:${metricsPort}`)
   const settings = {
