@@ -2,6 +2,8 @@
 
 import { CallError } from '../client/error.ts'
 import { commandName } from '../platform/base/installation.ts'
+import { NEEDS_LOGIN } from '../protocol/rights.ts'
+import { hasLogin } from './cluster/rights.ts'
 
 /** The exit codes. docs/reference/commands.md and `--help` list them too. */
 export const EXIT = {
@@ -48,7 +50,7 @@ export function fileError({ code, path }: NodeJS.ErrnoException): string | null 
 /** What to do about an error code of the cluster, if the error's description does not say it. */
 const HINTS: Readonly<Record<string, string>> = {
   key_refused:
-    "KEY_FILE must be a current file from the operator's compasso keys add; a user needs the right COMPASSO_USER and COMPASSO_PASSWORD; on the cluster's host, set ACCESS=keys",
+    "KEY_FILE must be a current file from the operator's compasso keys add; on the cluster's host, set ACCESS=keys",
   unknown_channel: `${commandName()} channels lists all channels, ${commandName()} channel NAME creates one`,
   unknown_user: `${commandName()} users lists all users; ${commandName()} login NAME adds one`,
   unknown_service: `${commandName()} call lists all services`,
@@ -73,6 +75,12 @@ export function hintFor(error: CallError): string | undefined {
     return `${lists}; a queue in a virtual host needs --vhost`
   }
   if (error.reason === 'unknown_dead_to') return `${commandName()} queue set NAME makes one`
+  if (error.description === NEEDS_LOGIN.description)
+    return "set COMPASSO_USER and COMPASSO_PASSWORD, or run this as the cluster's user on its host"
+  if (error.code === 'key_refused' && hasLogin())
+    return 'check COMPASSO_USER and COMPASSO_PASSWORD; a cluster with ACCESS=keys needs KEY_FILE instead'
+  if (error.reason === 'no_right' && hasLogin())
+    return "the cluster's operator changes permissions with rabbitmqctl set_permissions"
   if (error.reason === 'no_right') return "the cluster's operator changes rights with compasso keys set"
   if (error.reason === 'operator_only') return undefined
   return HINTS[error.code]

@@ -14,6 +14,8 @@ async function findUrls(config: Config): Promise<string[]> {
   if (config.keyFile !== null)
     throw misuse("this command is for the cluster's operator — run it on a host of the cluster, without KEY_FILE")
   const urls = (await readListenerHealth(config)).map(({ url }) => url)
+  if (urls.length === 0 && config.login !== null)
+    throw misuse("this command is for the cluster's operator — run it on a host of the cluster")
   if (urls.length === 0) throw new Failure(WHY_ABSENT.none, EXIT.unreachable)
   return urls
 }

@@ -10,6 +10,7 @@ import { EXIT, Failure } from '../failure.ts'
 import { say } from '../terminal/output.ts'
 import { requireProcess } from './down.ts'
 import { clientCredentials } from './keys.ts'
+import { hasLogin } from './rights.ts'
 import { savedTokens } from './tokens.ts'
 import { callAndExplain } from './waiting.ts'
 
@@ -42,7 +43,8 @@ export async function withClient<T>(use: (client: Client) => Promise<T>, options
   const config = loadConfig()
   const { brokerUrls, proxyOutUrls } = config
   await requireProcess('broker', config)
-  if (options.proxy === true) await requireProcess('proxy', config)
+  // A user's subscriptions use no proxy.
+  if (options.proxy === true && !hasLogin()) await requireProcess('proxy', config)
   const { connect } = await import('../../client/client.ts')
   const { KEEPS_LARGE } = await import('../../client/payload-reader.ts')
   const client = connect({

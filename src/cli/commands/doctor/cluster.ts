@@ -2,6 +2,7 @@
 
 import { type Client, connect } from '../../../client/client.ts'
 import { withCredentials } from '../../../client/credentials.ts'
+import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { StartError } from '../../../platform/base/start-error.ts'
 import { version } from '../../../platform/base/version.ts'
@@ -16,7 +17,7 @@ import { portOwner } from '../../cluster/port-owner.ts'
 import { describeAbsence, gatewayUrl, isLocal, type Presence, probe } from '../../cluster/probe.ts'
 import { hasNodes, isSingleNode, starterOf } from '../../cluster/starting.ts'
 import { describeStandstill, isServing, lacksMajority, readStatus, type Status, stateOf } from '../../cluster/status.ts'
-import { Failure } from '../../failure.ts'
+import { Failure, hintFor } from '../../failure.ts'
 import { judgeCaps } from './caps.ts'
 import { checkOwnClock, checkServerClock, offsetOfCluster, type TimedReply } from './clocks.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
@@ -205,7 +206,9 @@ async function checkAnswers(client: Client, clocks: readonly ClockStatus[]): Pro
       versions.set(String(reply.version), servers.add(String(reply.server)))
     }
   } catch (error) {
-    return [wrong('answers', (error as Error).message, `see ${commandName()} status; the servers' log may say more`)]
+    const isRefused = error instanceof CallError && ['unauthorised', 'key_refused'].includes(error.code)
+    const next = (isRefused && hintFor(error)) || `see ${commandName()} status; the servers' log may say more`
+    return [wrong('answers', (error as Error).message, next)]
   }
   return [
     fine('answers', `in ${Math.min(...replies.map(({ tripMs }) => tripMs)).toFixed(1)} ms`),

@@ -2,13 +2,14 @@
 
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Client, Data } from '../../../client/client.ts'
+import { CallError } from '../../../client/error.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { showLarge } from '../../../protocol/display/payloads.ts'
 import { NEVER } from '../../../protocol/frozen.ts'
 import { showPayload } from '../../../protocol/payload/shown.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import type { JobHistory } from '../../../services/queues/reads/job-history.ts'
-import { mayRead, ownRights } from '../../cluster/rights.ts'
+import { hasLogin, mayRead, ownRights } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson, printTable } from '../../terminal/output.ts'
@@ -79,9 +80,14 @@ export function addJob(program: Command): void {
 
 /** The client fetches the pieces of a large payload for `history`, but not for `queue.job`. */
 async function readFromHistory(client: Client, { n, channel }: JobHistory): Promise<Data | undefined> {
-  if (!mayRead(await ownRights(client), channel)) return undefined
-  const { items } = await client.call('history', { channel, before: n + 1, limit: 1 })
-  return items.find((item) => item.n === n)
+  if (!hasLogin() && !mayRead(await ownRights(client), channel)) return undefined
+  try {
+    const { items } = await client.call('history', { channel, before: n + 1, limit: 1 })
+    return items.find((item) => item.n === n)
+  } catch (error) {
+    if (error instanceof CallError && error.reason === 'no_right') return undefined
+    throw error
+  }
 }
 
 function describeState(

@@ -5,11 +5,13 @@ import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { endedBy, pause } from '../../../platform/base/waiting.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
+import { isSpare } from '../../../platform/net/credentials.ts'
 import { keepConnected } from '../../../platform/net/libzmq/retry.ts'
 import { createSocket } from '../../../platform/net/libzmq/sockets.ts'
+import { isClusterClosed } from '../../cluster/closed.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { probeAny } from '../../cluster/probe.ts'
-import { mayRead, ownRights } from '../../cluster/rights.ts'
+import { hasLogin, mayRead, ownRights } from '../../cluster/rights.ts'
 import { Failure } from '../../failure.ts'
 import { namesAfter, storedName } from '../../names.ts'
 import { say } from '../../terminal/output.ts'
@@ -57,7 +59,7 @@ export async function followAll(follow: Follow): Promise<void> {
   return (await ownRights(follow.client)) === null ? followAllOrdered(follow, follow.from) : followEach(follow)
 }
 
-/** Follows each channel by a subscription of its own, for a limited key, which may not read `publications`. */
+/** Follows each channel by a subscription of its own, for a limited key or user, which may not read `publications`. */
 export async function followEach(follow: Follow): Promise<void> {
   const { client, signal } = follow
   const followed = new Set<string>()
@@ -119,7 +121,9 @@ export async function watchProxy(signal: AbortSignal): Promise<void> {
   const config = loadConfig()
   const { proxyOutUrls } = config
   // A user's subscriptions use no proxy.
-  if (config.login !== null) return
+  if (hasLogin()) return
+  const credentials = clientCredentials(config)
+  if (isSpare(credentials) && (await isClusterClosed(config))) await credentials.take()
   let wasThere = true
   const report = (isThere: boolean): void => {
     if (isThere === wasThere || signal.aborted) return
@@ -129,7 +133,6 @@ export async function watchProxy(signal: AbortSignal): Promise<void> {
   // A connection notices a proxy that dies and is back at once. The probes notice one that hangs.
   const socket = createSocket('sub')
   const onProxies = (count: number): void => report(count > 0)
-  const credentials = clientCredentials(config)
   keepConnected(socket, credentials, () => {}, onProxies, false)(proxyOutUrls)
   for (;;) {
     await pause(WATCH_MS, signal)

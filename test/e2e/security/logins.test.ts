@@ -1,0 +1,85 @@
+/** What the commands tell people in a cluster that has users. passwords.test.ts goes through all ports. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import { compasso, startCommand } from '../../support/clients/command.ts'
+import { type Nodes, planNodes } from '../../support/cluster/nodes.ts'
+import { freeOffset } from '../../support/cluster/ports.ts'
+
+const DEFINITIONS = {
+  vhosts: [{ name: '/' }],
+  users: [{ name: 'ana', password: 'secret', tags: '' }],
+  permissions: [{ user: 'ana', vhost: '/', configure: '^(ana|outbox)', write: '^(ana|outbox)', read: '^ana' }],
+}
+let planned: Nodes
+let unusedOffset: number
+
+before(async () => {
+  planned = await planNodes(1, { AMQP_DEFINITIONS: 'definitions.json' })
+  writeFileSync(join(planned.folder, 'definitions.json'), JSON.stringify(DEFINITIONS))
+  await planned.start()
+  unusedOffset = await freeOffset({})
+})
+after(() => planned.remove())
+
+/** The variables of a command that cannot read the cluster's key. */
+const fromAfar = (login: Record<string, string> = {}): Record<string, string> => ({
+  PORT_OFFSET: String(unusedOffset),
+  BROKER_URL: planned.nodes[0]!.broker,
+  DATA_DIR: join(planned.folder, 'none'),
+  ...login,
+})
+const ana = (password: string): Record<string, string> => ({ COMPASSO_USER: 'ana', COMPASSO_PASSWORD: password })
+
+test('a refused command names the remedy for its login, and none for keys', async () => {
+  const refusal = async (login?: Record<string, string>): Promise<string> =>
+    (await compasso(['enqueue', 'payroll', '1'], fromAfar(login))).errors
+  assert.match(await refusal(), /this cluster has users.* — set COMPASSO_USER and COMPASSO_PASSWORD, /)
+  assert.match(await refusal(ana('wrong')), /wrong name or password — check COMPASSO_USER and COMPASSO_PASSWORD/)
+  assert.match(await refusal(ana('secret')), /lacks the permission write .* — .* rabbitmqctl set_permissions/)
+  assert.match((await compasso(['doctor'], fromAfar())).out, /→ set COMPASSO_USER and COMPASSO_PASSWORD, /)
+  assert.match((await compasso(['amqp', 'queues'], fromAfar(ana('secret')))).errors, /for the cluster's operator/)
+})
+
+test("tail with the cluster's key is not refused by the proxy", async (t) => {
+  const node = planned.nodes[0]!
+  const { PORT_OFFSET, DATA_DIR } = node.env
+  const own = { PORT_OFFSET: PORT_OFFSET!, DATA_DIR: DATA_DIR! }
+  await compasso(['channel', 'news'], own)
+  const tail = startCommand(['tail', 'news'], own)
+  t.after(() => tail.child.kill())
+  await tail.printed('listening to')
+  await compasso(['publish', 'news', 'olá'], own)
+  await tail.printed('olá')
+  assert.equal(tail.errors(), 'compasso: listening to news; Ctrl-C ends\n')
+  assert.doesNotMatch(node.log(), /at the port for subscribers/)
+})
+
+test('a limited user follows its channels without the proxy, and is told why a list is empty', async (t) => {
+  const login = fromAfar(ana('secret'))
+  assert.match((await compasso(['queues'], login)).errors, /no queues that this user may list/)
+  await compasso(['channel', 'ana-news'], login)
+  const tail = startCommand(['tail'], login)
+  t.after(() => tail.child.kill())
+  await tail.printed('compasso: ')
+  assert.equal(tail.errors(), 'compasso: listening to all channels; Ctrl-C ends\n')
+  await compasso(['publish', 'ana-news', 'olá'], login)
+  await tail.printed('olá')
+})
+
+test('a limited user works on a queue, reads a large job, and empties the queue', async (t) => {
+  const login = fromAfar(ana('secret'))
+  for (const queue of ['ana-jobs', 'outbox']) await compasso(['queue', 'set', queue], login)
+  const large = 'x'.repeat(300_000)
+  const n = (await compasso(['enqueue', 'ana-jobs'], login, JSON.stringify(large))).out.trim()
+  assert.ok((await compasso(['job', 'ana-jobs', n, '--json'], login)).out.includes(large))
+  assert.equal((await compasso(['queue', 'empty', 'ana-jobs', '--yes'], login)).code, 0)
+
+  // The user may write to this channel, but not read it.
+  const worker = startCommand(['work', 'ana-jobs', '--send', 'outbox', '--', 'echo', '"sent"'], login)
+  t.after(() => worker.child.kill())
+  await worker.printed('compasso: ')
+  assert.doesNotMatch(worker.errors(), /unauthorised/)
+  assert.equal((await compasso(['enqueue', 'ana-jobs', '1', '--wait'], login)).code, 0)
+})
