@@ -78,8 +78,8 @@ export function createWindow(capacity: number = WINDOW_POSITIONS): Window {
 }
 
 /** The number of slots in an output of `encodeWindow`. It has a fraction if the length is impossible. */
-const countSlots = (encoded: Uint8Array): number =>
-  formatOfWindow(encoded) === 1 ? encoded.length / (4 + 4 + 1) : (encoded.length - 1) / (4 + 4 + 1 + 4)
+const slotsOf = (bytes: number, format: number): number =>
+  format === 1 ? bytes / (4 + 4 + 1) : (bytes - 1) / (4 + 4 + 1 + 4)
 
 /**
  * Everything that a window remembers, for `readWindow`: the slots up to the last one with an id. A window without
@@ -111,7 +111,7 @@ export function readWindow(capacity: number, encoded: Uint8Array): Window | null
 
 /** Like `readWindow`, without the costly hash table. The result can be encoded again, but not searched or advanced. */
 export function readRing(capacity: number, encoded: Uint8Array): Window | null {
-  const slots = countSlots(encoded)
+  const slots = slotsOf(encoded.length, formatOfWindow(encoded))
   if (!Number.isInteger(slots) || slots > capacity) return null
   const window = createWindow(capacity)
   let at = 0
@@ -122,19 +122,29 @@ export function readRing(capacity: number, encoded: Uint8Array): Window | null {
   return window
 }
 
+/** An output of `encodeWindow` that is read in parts, because a small container has no room for another copy. */
+export type EncodedWindow = { bytes: number; format: number; read(from: number, to: number): Uint8Array }
+
+const NO_WINDOW: EncodedWindow = { bytes: 0, format: 1, read: () => new Uint8Array() }
+const SLOTS_AT_ONCE = 1 << 17
+
 /**
  * A slot without an id keeps an old hash, which depends on the server's restarts, and which `encodeWindow` includes.
  * This gives each such slot the hash that it has in an earlier output of `encodeWindow`.
  */
-export function copyUnusedSlots({ capacity, hi, lo, outcome }: Window, encoded: Uint8Array): void {
-  const slots = countSlots(encoded)
-  const hashes = new Uint32Array(2 * slots)
-  new Uint8Array(hashes.buffer).set(encoded.subarray(0, hashes.byteLength))
-  for (let slot = 0; slot < capacity; slot++) {
-    if (outcome[slot] !== NO_OUTCOME) continue
-    hi[slot] = slot < slots ? hashes[slot]! : 0
-    lo[slot] = slot < slots ? hashes[slots + slot]! : 0
-  }
+export function copyUnusedSlots({ capacity, hi, lo, outcome }: Window, earlier: EncodedWindow = NO_WINDOW): void {
+  const slots = slotsOf(earlier.bytes, earlier.format)
+  const hashes = new Uint32Array(Math.min(capacity, SLOTS_AT_ONCE))
+  for (const [part, own] of [hi, lo].entries())
+    for (let first = 0; first < capacity; first += hashes.length) {
+      const last = Math.min(capacity, first + hashes.length)
+      hashes.fill(0)
+      if (first < slots)
+        new Uint8Array(hashes.buffer).set(
+          earlier.read(4 * (part * slots + first), 4 * (part * slots + Math.min(last, slots))),
+        )
+      for (let slot = first; slot < last; slot++) if (outcome[slot] === NO_OUTCOME) own[slot] = hashes[slot - first]!
+    }
 }
 
 /** The outcome of an id, NO_OUTCOME or OF_OTHER. Leaves the id's hash and the fingerprint in `scratch`. */

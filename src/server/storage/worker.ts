@@ -36,13 +36,18 @@ function paced(access: FileAccess, pace: Pace): FileAccess {
   }
 }
 
+/** A short part may share its buffer with another. */
+function discard({ buffer, length }: Uint8Array): void {
+  if (length > Buffer.poolSize && length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0)
+}
+
 async function runBuild({ plan, options }: BuildTask, pace: Pace, refused: RefusedLine[]): Promise<LocalSnapshot> {
   // A survey needs no services, and they take long to load.
   const [{ build }, { createApplication }] = await Promise.all([
     import('../../store/compaction/build.ts'),
     import('../../services/index.ts'),
   ])
-  const all = { ...options, previous: plan.previous, windowPositions: WINDOW_POSITIONS }
+  const all = { ...options, previous: plan.previous, windowPositions: WINDOW_POSITIONS, discard }
   const app = { ...createApplication(), onRefusedLine: firstOfEachKind((line) => refused.push(line)) }
   const manifest = withFileAccess(plan, (access) => build(app, paced(access, pace), all))
   return { manifest, sha256: sha256Of(encodeManifest(manifest)) }

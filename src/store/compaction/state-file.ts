@@ -14,6 +14,7 @@ import {
   advance,
   copyUnusedSlots,
   createWindow,
+  type EncodedWindow,
   encodeWindow,
   formatOfWindow,
   NO_OUTCOME,
@@ -26,7 +27,7 @@ import { encodeDigest, readDigest } from '../../protocol/hash.ts'
 import { inCluster } from '../../protocol/levels.ts'
 import { type Cluster, NO_CLUSTER, type Origin } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
-import { asBuffer, chunksUpTo, endOf, type FileAccess } from './file-access.ts'
+import { asBuffer, BORROWED, CHUNK_BYTES, chunksUpTo, endOf, type FileAccess } from './file-access.ts'
 import { hideGaps } from './gaps.ts'
 import { ARCHIVE, archivedOf, type Manifest, stateFileName } from './manifest.ts'
 
@@ -56,11 +57,36 @@ export function readWindowOf(bytes: Buffer, windowPositions: number): { window: 
   return { window, position: checkpoint.position }
 }
 
+function checkFormats(app: Application, formats: Head['formats']): void {
+  if (!(formats.state <= app.stateCodec.format && formats.window <= WINDOW_FORMAT))
+    throw new Error(`the snapshot has the formats ${JSON.stringify(formats)}, which this version does not know`)
+}
+
+const pathOf = ({ cut }: Manifest): string => `${ARCHIVE}/${stateFileName(cut)}`
+
+/** The checkpoint and the id window of a snapshot, without its whole state file in memory. */
+function openStateFile(
+  app: Application,
+  access: FileAccess,
+  manifest: Manifest,
+): { checkpoint: Head['checkpoint']; window: EncodedWindow } {
+  const read = (from: number, to: number): Buffer => asBuffer(access.read(pathOf(manifest), from, to, BORROWED))
+  const first = read(0, Math.min(CHUNK_BYTES, manifest.snapshot.bytes))
+  const {
+    formats,
+    checkpoint,
+    windowBytes: bytes,
+    start,
+  } = readHead(first.includes(NEWLINE) ? first : read(0, manifest.snapshot.bytes))
+  checkFormats(app, formats)
+  const format = bytes === 0 ? 1 : formatOfWindow(read(start + bytes - 1, start + bytes))
+  return { checkpoint, window: { bytes, format, read: (from, to) => read(start + from, start + to) } }
+}
+
 function splitStateFile(app: Application, shown: Uint8Array): CapturedState {
   const bytes = asBuffer(shown)
   const { formats, checkpoint, windowBytes, start } = readHead(bytes)
-  if (!(formats.state <= app.stateCodec.format && formats.window <= WINDOW_FORMAT))
-    throw new Error(`the snapshot has the formats ${JSON.stringify(formats)}, which this version does not know`)
+  checkFormats(app, formats)
   const end = start + windowBytes
   return { checkpoint, window: bytes.subarray(start, end), state: bytes.subarray(end) }
 }
@@ -87,23 +113,27 @@ export type FoldOptions = {
   windowPositions: number
   /** The server's live state. If it is that at `position`, it can replace the fold (K16). */
   captured?: CapturedState | null
+  /** Gets each part of `captured` that will not be read again, so that its memory can be freed at once. */
+  discard?(bytes: Uint8Array): void
 }
 
 function startOfFold(app: Application, access: FileAccess, options: FoldOptions): SnapshotState {
   const { cluster, previous, position, captured, windowPositions } = options
   if (captured?.replacesFold && captured.checkpoint.position === position)
     return withoutFold(app, access, options, captured)
-  const bytes = previous && access.read(`${ARCHIVE}/${stateFileName(previous.cut)}`, 0, previous.snapshot.bytes)
-  const stored = bytes && splitStateFile(app, bytes)
+  const stored = previous && openStateFile(app, access, previous)
   const isUsable = captured?.checkpoint.position === position && keepsUnusedSlots(access, options)
   const live = isUsable ? withPast(captured, stored?.checkpoint ?? EMPTY_CHECKPOINT) : null
   if (live !== null) {
     // No line is left to fold, so no id will be looked up.
     const start = restore(app, live, windowPositions, readRing)
-    copyUnusedSlots(start.window, stored?.window ?? new Uint8Array())
+    options.discard?.(live.window)
+    copyUnusedSlots(start.window, stored?.window)
     return start
   }
-  if (stored !== null) return restore(app, stored, windowPositions)
+  if (captured) for (const part of [captured.window, captured.state]) options.discard?.(part)
+  if (previous !== null)
+    return readStateFile(app, access.read(pathOf(previous), 0, previous.snapshot.bytes), windowPositions)
   return {
     checkpoint: EMPTY_CHECKPOINT,
     state: inCluster(app.create(), cluster),
@@ -195,7 +225,7 @@ export function foldUpTo(whole: Application, access: FileAccess, options: FoldOp
     }
   }
   // K30: the live state has other leftovers in the id window than a fold, and both must give the same state file.
-  if (app.compactable?.storage(state).pending?.lost !== undefined) copyUnusedSlots(window, new Uint8Array())
+  if (app.compactable?.storage(state).pending?.lost !== undefined) copyUnusedSlots(window)
   return ordering
 }
 

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import * as fc from 'fast-check'
 import {
   advance,
+  copyUnusedSlots,
   createWindow,
+  encodeWindow,
   findId,
   NO_OUTCOME,
   recorded,
@@ -62,4 +65,27 @@ test('an event overrides a recorded refusal of its id, in whichever order they a
 test('a million ids cost less than 40 MB', () => {
   const { hi, lo, outcome, table } = createWindow()
   assert.ok(hi.byteLength + lo.byteLength + outcome.byteLength + table.byteLength < 40e6)
+})
+
+test('unused slots get the hashes of an earlier window, which is read in small parts', () => {
+  const [capacity, earlierSlots] = [300_000, 200_001]
+  const [earlier, window] = [createWindow(capacity), createWindow(capacity)]
+  for (let slot = 0; slot < capacity; slot++) {
+    earlier.hi[slot] = slot + 1
+    earlier.lo[slot] = 2 * slot + 1
+    window.outcome[slot] = slot % 3 === 0 ? SUCCESS : NO_OUTCOME
+  }
+  earlier.outcome.fill(SUCCESS, 0, earlierSlots)
+  window.hi.fill(7)
+  window.lo.fill(7)
+  const encoded = Buffer.concat(encodeWindow(earlier))
+  const read = (from: number, to: number): Uint8Array => {
+    assert.ok(to - from <= 1 << 20)
+    return encoded.subarray(from, to)
+  }
+  copyUnusedSlots(window, { bytes: encoded.length, format: 1, read })
+  for (const part of ['hi', 'lo'] as const) {
+    const expected = earlier[part].map((hash, slot) => (slot % 3 === 0 ? 7 : slot < earlierSlots ? hash : 0))
+    assert.ok(isDeepStrictEqual(window[part], expected), part)
+  }
 })
