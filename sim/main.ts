@@ -179,7 +179,9 @@ async function casesOf(plan: Plan): Promise<readonly string[]> {
   const ofCuts = [
     ...CUT_CASES,
     ...PIECE_CASES,
-    ...(plan.queues || plan.priorities ? [] : ['story of a job erased', 'line trimmed', 'large step', ...END_CASES]),
+    ...(plan.queues || plan.priorities
+      ? []
+      : ['story of a job erased', 'line trimmed', 'result erased without its message', 'large step', ...END_CASES]),
   ]
   return [
     ...FAULT_KINDS,

@@ -53,6 +53,8 @@ export class Removals {
   readonly #erased = new Set<Entry>()
   /** K33: the lines that have lost jobs, as the files have them now. */
   readonly #trimmed = new Map<Entry, Entry>()
+  /** K37: for each missing message, the compaction that has removed it; 0 if it was erased, or that rule did not hold. */
+  readonly #leftAt = new Map<number, number>()
   readonly #cluster: Cluster
   readonly #pieces: PieceRemovals
   #previous: Manifest | null = null
@@ -76,7 +78,14 @@ export class Removals {
     for (const one of erasures.filter(({ erasure }) => isByUser(erasure) && !cut.trims))
       one.related = one.related.filter((entry) => jobsIn(entry).every((job) => mustGo.has(entries[job - 1]!)))
     const isGone = (job: number): boolean => this.missing.has(job) || (this.expired.has(job) && !cut.needed.has(job))
-    const past = { cut, previous: this.#previous, entries, isGone }
+    const wereExpired = new Set(this.expired.keys())
+    const isKnown: MayGo = ({ file, line: { n } }, job) =>
+      cut.trims &&
+      file !== SKIPPED &&
+      !wereExpired.has(n) &&
+      !this.lost.has(job) &&
+      n < (this.#leftAt.get(job) ?? cut.n)
+    const past = { cut, previous: this.#previous, entries, isGone, isKnown }
     this.#previous = manifest
     const doubts = erasures.flatMap(({ erasure }) => [
       doubtfulResults(erasure, past),
@@ -163,6 +172,7 @@ export class Removals {
           }
         }
         if (!isThere) this.missing.add(n)
+        if (!isThere && file === 'publications') this.#leftAt.set(n, cut.trims && !erased.has(entry) ? cut.n : 0)
       }
       // A reader of a quiet channel has missed nothing.
       for (const [owner, n] of file === 'publications' ? floors : [])
@@ -209,12 +219,15 @@ export class Removals {
       const isResult = (entry: Entry): boolean =>
         entry.line.n <= erasure.upTo && hasResults(entry) && jobsIn(entry).some((job) => jobs.has(job))
       const results = related.filter(isResult)
-      // A user cannot prove to own a job whose message is gone. The receipt counts its result.
+      // A user cannot prove to own a job whose message is gone unrecorded. The receipt counts its result.
       const isProven = (entry: Entry): boolean =>
-        !isByUser(erasure) || !jobsIn(entry).some((job) => wereMissing.has(job))
+        !isByUser(erasure) || jobsIn(entry).every((job) => !wereMissing.has(job) || isKnown(entry, job))
       const isLeft = (entry: Entry): boolean =>
         !this.missing.has(entry.line.n) &&
         (!this.#trimmed.has(entry) || this.#jobsLeftIn(entry).some((job) => named.includes(entries[job - 1]!)))
+      const outlivesMessage = (entry: Entry): boolean =>
+        jobsIn(entry).some((job) => wereMissing.has(job) && isKnown(entry, job))
+      if (results.some(outlivesMessage)) countFault(world, 'result erased without its message')
       if (kept === 0 && results.some(isLeft))
         check.fail(`K8: erasure ${erasure.n} has left a result, and its receipt does not say so`)
       for (const entry of [...named, ...[...telling, ...results].filter(isProven).filter(isLeft)])

@@ -8,13 +8,20 @@ import { hasResults, isByUser } from './subjects.ts'
 /** A manifest tells names apart only by so many bits. */
 const BITS = 1024
 
-export type Past = { cut: Proposed; previous: Manifest | null; entries: readonly Entry[]; isGone(job: number): boolean }
+export type Past = {
+  cut: Proposed
+  previous: Manifest | null
+  entries: readonly Entry[]
+  isGone(job: number): boolean
+  /** K37: whether the compactions have had the chance to record whose job a result belongs to. */
+  isKnown: MayGo
+}
 
 /** Whether what a line says of one of its jobs may go. */
 export type MayGo = (entry: Entry, job: number) => boolean
 
-/** The results of a job whose message is gone, and may have been the subject's. Users remove none (K13). */
-export function doubtfulResults(erasure: Erased, { previous, entries, isGone }: Past): MayGo {
+/** The results of a job whose message is gone unrecorded, and may have been the subject's. Users remove none (K13). */
+export function doubtfulResults(erasure: Erased, { previous, entries, isGone, isKnown }: Past): MayGo {
   const { subject, upTo } = erasure
   if (isByUser(erasure) || (subject.kind !== 'user' && subject.kind !== 'key')) return () => false
   const isAlike = (user: unknown): boolean =>
@@ -28,7 +35,10 @@ export function doubtfulResults(erasure: Erased, { previous, entries, isGone }: 
   // A user has erased these messages, though their lines may still await the room for a rewrite.
   const erased = new Set(subject.kind === 'key' ? previous?.shared?.map(([, job]) => job) : [])
   return (entry, job) =>
-    entry.line.n <= upTo && hasResults(entry) && (isGone(job) || erased.has(job)) && mayOwn(entry.channel, job)
+    entry.line.n <= upTo &&
+    hasResults(entry) &&
+    ((isGone(job) && !isKnown(entry, job)) || erased.has(job)) &&
+    mayOwn(entry.channel, job)
 }
 
 /**

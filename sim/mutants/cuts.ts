@@ -156,6 +156,22 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     seeds: 100,
   },
   {
+    name: "K37: an erasure takes others' results whose messages have expired",
+    file: 'store/compaction/filter.js',
+    find: '!this.lineages?.knows(channel, n)',
+    replace: 'true',
+    profile: 'calm, cuts',
+    seeds: 100,
+  },
+  {
+    name: "K37: an erasure leaves its subject's results whose messages have expired",
+    file: 'store/compaction/filter.js',
+    find: 'this.lineages?.named() ?? []',
+    replace: '[]',
+    profile: 'calm, cuts',
+    seeds: 100,
+  },
+  {
     name: 'K2: results go with a user who has never written to their channel',
     file: 'store/compaction/authors.js',
     find: 'n <= after ||',

@@ -16,6 +16,7 @@ import { archivePath } from '../../store/archive/paths.ts'
 import { ownLogs } from '../../store/compaction/build.ts'
 import { dependentLogs } from '../../store/compaction/erasing.ts'
 import { type FilteredLog, LineFilter } from '../../store/compaction/filter.ts'
+import { withUnknownAfter } from '../../store/compaction/lineages.ts'
 import {
   type ArchivedLog,
   archivedOf,
@@ -81,6 +82,7 @@ export function writeSnapshot(options: SnapshotOptions): SnapshotId {
     slack: old?.slack ?? PACES.piece,
   }
   delete manifest.ending
+  if (old?.lineages !== undefined) manifest.lineages = withUnknownAfter(old.lineages, old.position)
   const lostPieces = options.gaps.filter(({ log }) => log === app.catalog.pieces.log)
   if (lostPieces.length > 0) manifest.lostPieces = [...(old?.lostPieces ?? []), ...lostPieces]
   describeFiles(options, manifest)

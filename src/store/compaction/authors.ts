@@ -1,7 +1,7 @@
 /**
- * Remembers which users have written to each channel that has queues, for later erasures. A job's result can outlive
- * its message, and then no line says whose it is. So the manifest of each compaction has a bit filter for each such
- * channel, in which a user's name sets one of 1,024 bits. The filter can only rule a user out.
+ * Remembers which users have written to each channel that has queues, for later erasures. A job's message may be
+ * gone without a record in lineages.ts, and then nothing says whose its result is. So each manifest has a bit filter
+ * for each such channel, in which a user's name sets one of 1,024 bits. The filter can only rule a user out.
  */
 
 import { hashOf } from '../../protocol/hash.ts'

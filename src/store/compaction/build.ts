@@ -147,9 +147,10 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
   if (facts !== null) dropRemains(manifest, { access, filter, facts, previous, erased })
   if (ending.length > 0) manifest.ending = ending
   if (manifest.next === 'settled' && (ending.length > 0 || policies.ended !== undefined)) manifest.next = 'aging'
+  const queued = manifest.queues.map(([, channel]) => channel)
   if (manifest.format > 1) {
     const { shared = [], withheld = [] } = previous ?? {}
-    const authors = filter.authors.encode(manifest.queues.map(([, channel]) => channel))
+    const authors = filter.authors.encode(queued)
     Object.assign(manifest, { authors, kept: [], shared, withheld }, filter.leftovers?.encode(isErased))
   }
   if (manifest.format > 2)
@@ -162,6 +163,7 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
   )
   if (lostPieces.length > 0) manifest.lostPieces = lostPieces
   if (filter.horizon !== null) manifest.history = filter.horizon.bytes
+  if (filter.lineages !== null) manifest.lineages = filter.encodeLineages(queued, isErased)
   access.write(manifestName(cut), encodeManifest(manifest))
   return manifest
 }

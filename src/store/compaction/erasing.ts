@@ -6,8 +6,8 @@
  * 2. The repeats of an erased message in `skipped.jsonl`, and the line that began the erasure.
  * 3. The lines about jobs, if their queue reads an erased channel or their jobs are erased messages. A line that also
  *    tells of other jobs loses only the erased ones (K33). Below the level of that rule, an operator's erasure removes
- *    such a line, and a user's own leaves it.
- * 4. For an operator, results that may belong to the subject, because their messages have expired and cannot tell,
+ *    such a line, and a user's own leaves it. If a job's message has expired, its recorded lineage decides (K37).
+ * 4. For an operator, results that may belong to the subject, because their messages are gone without such a record,
  *    also if the line that named their queue's channel may be lost too (K32).
  * 5. All pieces that no line or open upload needs, because they do not say whose they are (H4). For an operator, also
  *    the previews of large values in `skipped.jsonl`. A program's `channel.delete` removes only those of its channel.
@@ -35,8 +35,10 @@ export const PERHAPS: Erasure = { n: 0, time: 0, kind: 'user', subject: null, up
 export type JobFacts = {
   /** Whether a channel may have lines about jobs. */
   hasQueues(channel: string): boolean
-  /** Whether the message of a job has expired and is not needed, so that its line may be gone. */
-  isGone(channel: string, n: number): boolean
+  /** The jobs that are recorded because their messages have expired (lineages.ts). It is read once. */
+  lineages: Iterable<[job: number, lineage: string]>
+  /** Whether the message of a job may be gone, and nothing else says whose it was. */
+  isUnknown(channel: string, n: number): boolean
   /** Whether such a message may have been a user's. */
   mayHaveWritten(user: string, channel: string, n: number): boolean
   /** Whether the channel of a line about jobs may be a guess, because lines that made or deleted queues are lost. */
@@ -63,7 +65,7 @@ export function withLosses(
   return {
     ...facts,
     uncertainUpTo: Math.max(0, ...ofJobs.map(({ n }) => n)),
-    isGone: (channel, n) => isLost(n) || facts.isGone(channel, n),
+    isUnknown: (channel, n) => isLost(n) || facts.isUnknown(channel, n),
     mayHaveWritten: (user, channel, n) => isLost(n) || facts.mayHaveWritten(user, channel, n),
     // The state knows the channels of its queues. A deleted queue's is a guess, from a gap up to its compaction.
     isChannelUncertain: ({ n, fields }) =>
@@ -92,6 +94,8 @@ export class Erasing {
   readonly #erasures: readonly Erasure[]
   readonly #queued: JobFacts
   readonly #jobs = new Map<unknown, Erasure>()
+  /** The recorded jobs that a user's erasure leaves, although an operator's would not, each with its number. */
+  readonly #spared = new Map<number, number>()
   readonly #ids = new Map<string, Erasure>()
   /** One bit for each position up to `uncertainUpTo`. It is set if the files have a message there that stays. */
   readonly #staying: Uint8Array
@@ -107,6 +111,12 @@ export class Erasing {
     this.#erasures = erasures
     this.#queued = jobs
     this.#staying = new Uint8Array(Math.ceil(jobs.uncertainUpTo / 8))
+    for (const [job, lineage] of jobs.lineages) {
+      const named = this.#matches(catalog.publications, job, { users: [], lineage })
+      const widely = this.#matchesWidely(catalog.publications, job, { users: [], lineage })
+      if (named !== undefined) this.#jobs.set(job, named)
+      else if (widely !== undefined) this.#spared.set(job, widely.n)
+    }
     // The line of a message may have expired since its erasure began.
     for (const erasure of erasures) {
       if (erasure.subject?.kind !== 'message') continue
@@ -183,7 +193,9 @@ export class Erasing {
     if (!this.#hasResults(line)) return []
     const users = this.sharedIn(line).flatMap((shared) => (this.staysIn(line, shared) ? shared[2] : []))
     const isOf = (erasure: Erasure): boolean =>
-      users.includes(userOf(erasure)) || this.#mayOwn(erasure, line, owner, this.#jobsOf(line))
+      users.includes(userOf(erasure)) ||
+      this.#jobsOf(line).some((job) => this.#spared.get(job) === erasure.n) ||
+      this.#mayOwn(erasure, line, owner, this.#jobsOf(line))
     return this.#erasures.filter((erasure) => erasure.byUser && isOf(erasure)).map((erasure) => erasure.n)
   }
 
@@ -247,14 +259,14 @@ export class Erasing {
     return ofUser ?? (ordered.some((erasure) => this.#mayOwn(erasure, line, channel, jobs)) ? PERHAPS : undefined)
   }
 
-  /** A result can outlive its message. Then it may be of any key of its channel, and of any user who wrote there. */
+  /** The result of an unknown job may be of any key of its channel, and of any user who wrote there. */
   #mayOwn(erasure: Erasure, line: Line, channel: string, jobs: readonly number[]): boolean {
     const { subject } = erasure
     if (!reaches(erasure, line.n)) return false
     const isOfManyJobs = subject?.kind === 'channel' || subject?.kind === 'key' || subject?.kind === 'user'
     // K32: without its queue's channel, only a job's own message can show that a result is somebody else's.
     if (isOfManyJobs && this.#queued.isChannelUncertain(line)) return !jobs.every((job) => this.#stays(job))
-    const gone = jobs.filter((job) => this.#queued.isGone(channel, job))
+    const gone = jobs.filter((job) => this.#queued.isUnknown(channel, job))
     const isLeftOver = this.#shared.get(line.n)?.some(([, job]) => !this.#trims || jobs.includes(job)) === true
     if (subject?.kind === 'key') return subject.channel === channel && (gone.length > 0 || isLeftOver)
     return subject?.kind === 'user' && gone.some((job) => this.#queued.mayHaveWritten(subject.user, channel, job))

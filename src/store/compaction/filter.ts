@@ -25,7 +25,15 @@ import { dependentLogs, Erasing, PERHAPS, withLosses } from './erasing.ts'
 import { ALL, bytesByOwner, DAY_MS, Expiry, NO_CHANNEL, REFUSED, type RetentionLimits } from './expiry.ts'
 import { BORROWED, chunksOf, chunksUpTo, type FileAccess, type Line, linesIn, offsetBefore } from './file-access.ts'
 import { Leftovers } from './leftovers.ts'
-import { ARCHIVE, archivedOf, type ChannelSummary, type LogPart, type Manifest } from './manifest.ts'
+import { Lineages, type ReadablePart } from './lineages.ts'
+import {
+  ARCHIVE,
+  archivedOf,
+  type ChannelLineages,
+  type ChannelSummary,
+  type LogPart,
+  type Manifest,
+} from './manifest.ts'
 import { sumOfPins, withoutPins } from './pins.ts'
 import { QueueSpans } from './queue-spans.ts'
 import { findOverflows, type SizedPart } from './sizes.ts'
@@ -87,6 +95,8 @@ export class LineFilter {
   /** Null without erasures. */
   leftovers: Leftovers | null = null
   readonly authors: Authors
+  /** Null below the level of K37. */
+  readonly lineages: Lineages | null
   readonly uploads: KeptUploads
   /** For each file and owner, the bytes and lines that have expired in this pass. */
   readonly expired = new Map<string, Tally>()
@@ -107,6 +117,7 @@ export class LineFilter {
     this.#options = options
     this.#damage = options.damage ?? NO_DAMAGE
     this.authors = new Authors(previous)
+    this.lineages = options.level >= LEVELS.removals ? new Lineages(catalog, previous) : null
     this.uploads = new KeptUploads(catalog, previous, options.holds)
     this.spans = new QueueSpans(catalog.jobs, previous?.queues ?? [], options.open ?? erasures)
     const { gaps, queues } = this.#damage
@@ -123,6 +134,34 @@ export class LineFilter {
     const overflows = this.#findOverflows(filtered)
     for (const file of filtered) this.#expire(file, overflows)
     this.#filterPieces()
+    this.#updateLineages()
+  }
+
+  /** The manifest's field. @param isErased whether the compaction removes the last erased lines */
+  encodeLineages(channels: readonly string[], isErased: boolean): ChannelLineages[] {
+    const lineages = this.lineages!
+    if (isErased) lineages.forget((job) => this.#erasing!.erasesJob(job))
+    // The next compaction must find the erased lines again, although no summary has them.
+    if (isErased || this.#erasing === null) lineages.expire(this.#readablePartsOf(this.catalog.jobs.log))
+    return lineages.encode(channels)
+  }
+
+  #updateLineages(): void {
+    const { publications, jobs } = this.catalog
+    this.lineages?.update({
+      messages: this.#readablePartsOf(publications),
+      jobs: this.#readablePartsOf(jobs.log),
+      floors: this.logs.get(publications)?.floors ?? new Map(),
+      channelOf: (line) => this.spans.channelOf(line),
+    })
+  }
+
+  #readablePartsOf(log: string): ReadablePart[] {
+    const file = this.logs.get(log)
+    return (file?.parts ?? []).map((filtered) => ({
+      part: filtered.part,
+      read: (first, last) => this.#linesBetween(file!, filtered, first, last),
+    }))
   }
 
   /** The channel or upload with which a line expires, or ALL. */
@@ -255,8 +294,10 @@ export class LineFilter {
         if (log === catalog.jobs.log && line.n > firstLost) this.spans.assume(line)
         if (log === catalog.jobs.log) this.spans.note(line)
         const owner = this.ownerOf(log, line)
-        if (log === catalog.publications)
+        if (log === catalog.publications) {
           this.authors.note(owner, authorIn(catalog.of(log), line.fields), line.fields.lineage)
+          this.lineages?.note(owner, line)
+        }
         this.uploads.note(log, line, owner)
         tally.add(line, owner, log === SKIPPED && line.log === catalog.pieces.log ? 'expired' : 'stays')
       }
@@ -282,9 +323,15 @@ export class LineFilter {
     const channels = new Set(this.spans.all.map(([, channel]) => channel))
     const losses = [...this.#damage.earlier, { n: position, gaps: this.#damage.gaps }]
     const madeAt = new Map<unknown, number>(this.#damage.queues.map(([queue, , since]) => [queue, since]))
+    // A job may have ended since the last compaction, long after its message had expired.
+    this.#updateLineages()
     const facts: Parameters<typeof withLosses>[0] = {
       hasQueues: (channel) => channels.has(channel),
-      isGone: (channel, n) => n <= (floors.get(channel) ?? 0) && !isPinned(holds, catalog.publications, n),
+      isUnknown: (channel, n) =>
+        n <= (floors.get(channel) ?? 0) &&
+        !isPinned(holds, catalog.publications, n) &&
+        !this.lineages?.knows(channel, n),
+      lineages: this.lineages?.named() ?? [],
       mayHaveWritten: (user, channel, n) => this.authors.mayHaveWritten(user, channel, n),
       shared: previous?.shared ?? [],
     }
@@ -299,7 +346,9 @@ export class LineFilter {
           if (erasure !== undefined && erasure !== PERHAPS && line.log !== CUTS_LOG)
             this.counts.set(erasure.n, this.counts.get(erasure.n)! + 1)
           const unclaimed = erasure === undefined ? [] : this.#erasing!.unclaimedIn(whole, owner)
-          for (const job of unclaimed) this.unclaimed.add(job)
+          // Nobody can read a result that has expired or had no effect.
+          if (file.log !== SKIPPED && this.#verdictOfMarks(file, line.n, owner) === 'stays')
+            for (const job of unclaimed) this.unclaimed.add(job)
           this.leftovers!.note(file.log, line, owner, typeof verdict !== 'string')
           // The result of an erased job also loses its pieces if its line stays for the sake of other jobs.
           for (const { began, job } of catalog.of(file.log).largeValues?.(whole.fields) ?? [])

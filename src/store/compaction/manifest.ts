@@ -73,6 +73,19 @@ export type Authored = [channel: string, after: number, filter: string]
  */
 export type Shared = [line: number, job: number, user: number]
 
+/** What erasures must know of the jobs of a channel whose messages have expired (lineages.ts). */
+export type ChannelLineages = {
+  channel: string
+  /** The messages between these positions have no key, user, schedule or ancestor. `before` is 0 if there is no end. */
+  plain: [after: number, before: number]
+  /** The last of the channel's lines about jobs that has been searched. */
+  read: number
+  /** Lines with results, and the oldest of their jobs whose message has not expired. */
+  spans: [first: number, last: number, oldest: number][]
+  /** Jobs whose results end at `until`. Commas separate them. Each is a position in base 36, and words of a lineage. */
+  jobs: [until: number, entries: string][]
+}
+
 /** An upload, by its first position, whose line stays. `bytes` is the size of the upload's own lines. */
 export type NamedUpload = [upload: number, log: string, line: number, channel: string, bytes: number]
 
@@ -120,6 +133,8 @@ export type Manifest = {
   lostPieces?: Gap[]
   /** The bytes of default history that stay, if the proposal had a bound for them (K36). */
   history?: number
+  /** For the channels of `queues`, from the level of K37 on. */
+  lineages?: ChannelLineages[]
 }
 
 /** Adds later lines of a channel to its earlier ones, if it has any. The result has no `last`. */

@@ -24,7 +24,7 @@ export type Survey = {
   files: Record<string, SurveyedLog>
   /** The number of lines of each erasure. */
   erasures: [n: number, lines: number][]
-  /** How many jobs would lose their results too, because their messages have expired and may have been a subject's. */
+  /** How many jobs would lose their results too, because their messages are gone and may have been a subject's. */
   unclaimed: number
   /** The bytes that would be freed, and those that must be written for that. */
   freed: number

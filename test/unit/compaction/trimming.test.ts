@@ -71,13 +71,14 @@ for (const room of [700, 1500, 1 << 30])
       assert.equal(bytes - dead, owners[0]!.bytes)
   })
 
-test('the preview counts the lines of the receipt, and the results whose owner is unknown', () => {
-  const { history, finish, erase, withResults } = begin()
+test('the preview counts the lines of the receipt, and the results that an older release has left without a message', () => {
+  const { history, finish, erase, withResults } = begin(LEVELS.removals - 1)
   const keys = ['expired', 'ana', 'rui']
   finish(keys)
   const sizes = history.all.flatMap(({ log, text }) => (log === 'publications' ? text.length : []))
   history.event('keep', { default: true, bytes: sizes[1]! + sizes[2]! })
   history.cut()
+  history.add('_rules', { level: LEVELS.removals })
   const { storage, level } = history.state
   const { erasures, unclaimed } = survey(history.access(), {
     catalog: CATALOG,

@@ -14,6 +14,7 @@ import { Authors } from '../../../store/compaction/authors.ts'
 import { ownLogs } from '../../../store/compaction/build.ts'
 import { Erasing, withLosses } from '../../../store/compaction/erasing.ts'
 import { ALL } from '../../../store/compaction/expiry.ts'
+import { Lineages } from '../../../store/compaction/lineages.ts'
 import { archivedOf, stateFileName } from '../../../store/compaction/manifest.ts'
 import { QueueSpans } from '../../../store/compaction/queue-spans.ts'
 import { readStateFile } from '../../../store/compaction/state-file.ts'
@@ -35,12 +36,15 @@ export async function findRemoved(longest: Longest): Promise<Remainder> {
   const erasures = await openErasures(app, longest)
   const floors = new Map(ownLogs(app).map((log) => [log, new Map(archivedOf(manifest, log).floors)]))
   const authors = new Authors(manifest)
+  const lineages = new Lineages(catalog, manifest)
   // A later line may make a queue of any channel.
   const jobs: Parameters<typeof withLosses>[0] = {
     hasQueues: () => true,
     mayHaveWritten: (user, channel, n) => authors.mayHaveWritten(user, channel, n),
     shared: manifest?.shared ?? [],
-    isGone: (channel, n) => n <= (floors.get(catalog.publications)!.get(channel) ?? 0),
+    lineages: lineages.named(),
+    isUnknown: (channel, n) =>
+      n <= (floors.get(catalog.publications)!.get(channel) ?? 0) && !lineages.knows(channel, n),
   }
   const erasing =
     erasures.length === 0
