@@ -8,8 +8,8 @@
  */
 
 import { hashOf } from '../../protocol/hash.ts'
-import { type Inherited, lineageBelow } from '../../protocol/lineage.ts'
-import { jobsIn, type LogCatalog } from '../../protocol/logs.ts'
+import { lineageBelow } from '../../protocol/lineage.ts'
+import { jobsIn, type LogCatalog, type LogDeclaration, type Named, namedIn } from '../../protocol/logs.ts'
 import { firstWhere } from '../../protocol/search.ts'
 import type { Line } from './file-access.ts'
 import { archivedOf, type ChannelLineages, type LogPart, type Manifest } from './manifest.ts'
@@ -45,8 +45,13 @@ const jobOf = (entry: string): number => Number.parseInt(entry, RADIX)
 /** The words with which the lineage begins if a job is no step. They are not stored. */
 const rootOf = (n: number, channel: string): string => lineageBelow({ n, channel, key: 0 })
 
-function entryOf({ n, fields }: Line, channel: string): string {
-  const { key, user, schedule, lineage } = fields as Inherited & { key?: string }
+function entryOf(n: number, channel: string, named: Named): string {
+  const {
+    key,
+    author: user,
+    schedule,
+    lineage,
+  } = named as Named & Partial<Record<'author' | 'schedule' | 'lineage', string>>
   const words = lineageBelow({ n, channel, key: typeof key === 'string' ? hashOf(key) : 0, user, schedule, lineage })
   return n.toString(RADIX) + (lineage ? ` ${words}` : words.slice(rootOf(n, channel).length))
 }
@@ -68,6 +73,7 @@ export const withUnknownAfter = (lineages: readonly ChannelLineages[], position:
 
 export class Lineages {
   readonly #catalog: LogCatalog
+  readonly #messages: LogDeclaration
   readonly #previous: Manifest | null
   readonly #channels: Map<string, ChannelLineages>
   #freeBytes = MAX_BYTES
@@ -78,6 +84,7 @@ export class Lineages {
 
   constructor(catalog: LogCatalog, previous: Manifest | null) {
     this.#catalog = catalog
+    this.#messages = catalog.of(catalog.publications)
     this.#previous = previous
     this.#channels = new Map(previous?.lineages?.map((one) => [one.channel, structuredClone(one)]))
     for (const { jobs } of this.#channels.values()) for (const [, text] of jobs) this.#freeBytes -= text.length
@@ -85,7 +92,8 @@ export class Lineages {
 
   /** Takes a message after the previous snapshot. */
   note(channel: string, { n, fields }: Line): void {
-    if (fields.key != null || fields.user || fields.schedule || fields.lineage) this.#of(channel).plain[1] ||= n
+    const { key, author, schedule, lineage } = namedIn(this.#messages, fields)
+    if (key != null || author || schedule || lineage) this.#of(channel).plain[1] ||= n
   }
 
   /** Records the jobs whose messages have expired, and whose results have not. */
@@ -223,7 +231,7 @@ export class Lineages {
       const here = jobs.subarray(indexOf(part.first), indexOf(part.last + 1))
       for (const line of here.length === 0 ? [] : read(here[0]!, here.at(-1)!)) {
         const search = wanted.get(line.n)
-        const entry = search && entryOf(line, search.of.channel)
+        const entry = search && entryOf(line.n, search.of.channel, namedIn(this.#messages, line.fields))
         if (entry === undefined || entry.length >= this.#freeBytes) continue
         search!.entries.push(entry)
         this.#freeBytes -= entry.length + 1
