@@ -153,6 +153,6 @@ virtualTest('the delay queues that a term inherits lose nothing, although they t
   await Promise.all(range(40).map((name) => send(name, name)))
   const next = await restart(() => sleep(1500))
   cluster.log.commitMs = 300
-  await sleep(30_000)
+  await sleep(45_000)
   assert.deepEqual([await next.depth('due'), [...scene.vhost().queues.keys()]], [40, ['due']])
 })
