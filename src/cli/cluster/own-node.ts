@@ -54,8 +54,14 @@ async function askNode({ bindHost, healthPort }: Config): Promise<Record<string,
   // Most commands find no node, and need not load HTTP.
   if (healthPort === 0 || port > 65_535 || !(await isListening(`tcp://${host}:${port}`))) return {}
   const { getJson } = await import('../../platform/net/http.ts')
-  const answer = await getJson(`http://${host}:${port}/variables`, LIMIT_MS).catch(() => null)
-  return isMap(answer) ? answer : {}
+  const ask = async (token?: string): Promise<Record<string, unknown>> => {
+    const answer = await getJson(`http://${host}:${port}/variables`, LIMIT_MS, token).catch(() => null)
+    return isMap(answer) ? answer : {}
+  }
+  const told = await ask()
+  if (told.needsToken !== true) return told
+  const token = (await import('./tokens.ts')).findMonitoringToken({ keysDir: String(told.KEYS_DIR) })
+  return token === undefined ? told : ask(token)
 }
 
 /** On a host without a node, the secret stands in for the key's file. */

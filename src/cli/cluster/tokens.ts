@@ -43,7 +43,7 @@ export function savedTokens(brokers: readonly string[]): TokenStore & { delete(u
 }
 
 /** Undefined if this user cannot read the cluster's key. */
-export function findMonitoringToken({ keysDir }: Config): string | undefined {
+export function findMonitoringToken({ keysDir }: Pick<Config, 'keysDir'>): string | undefined {
   try {
     return monitoringToken(readClusterKey(keysDir))
   } catch (error) {

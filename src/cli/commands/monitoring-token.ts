@@ -6,8 +6,8 @@ import { monitoringToken } from '../../platform/keys/tokens.ts'
 import { print, printJson } from '../terminal/output.ts'
 
 const HELP = `
-With ACCESS=keys, this bearer token opens /metrics, /summary, /audit, /logs and /amqp of the console, and /trace,
-/logs, /peer and /amqp of the health ports. It is derived from the cluster's key, and cannot call services.
+With users or keys, this bearer token opens /metrics, /summary, /audit, /logs and /amqp of the console, and the health
+ports. It is derived from the cluster's key, and cannot call services.
 
 Examples:
   ./compasso monitoring-token

@@ -66,7 +66,7 @@ export type HealthServer = Health & {
   /** Adds the route `/peer`. */
   setWhereabouts(whereabouts: Whereabouts): void
   /** Adds a route that only programs on this host may ask. */
-  tellThisHost(path: string, answer: object): void
+  tellThisHost(path: string, answer: (isOperator: boolean) => object): void
   /** The same for a text that depends on the request. */
   answerThisHost(path: string, route: TextRoute): void
   /** A route for POST must check the token itself. */
@@ -173,7 +173,8 @@ export async function startHealth(
       void routes.set('/metrics', async (response) => sendMetrics(response, await scrape(hidesAmqp(response.req)))),
     addRoute: (method, path, route) =>
       void (method === 'POST' ? posts : routes).set(path, (response) => sendAnswer(response, route)),
-    tellThisHost: (path, answer) => addForThisHost(path, (response) => sendJson(response, 200, answer)),
+    tellThisHost: (path, answer) =>
+      addForThisHost(path, (response) => sendJson(response, 200, answer(isOperator(response.req)))),
     answerThisHost: (path, route) =>
       addForThisHost(path, async (response) => {
         const text = await route(new URL(response.req.url!, 'http://localhost').searchParams, isOperator(response.req))

@@ -4,11 +4,12 @@
  * has those that do. None succeeds unless this node serves AMQP clients.
  */
 import { hostname } from 'node:os'
+import { followsGuest } from '../../platform/config/access.ts'
 import type { Config } from '../../platform/config/config.ts'
 import type { TextRoute } from '../../platform/process/health.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
 import { quote } from '../../protocol/errors.ts'
-import { type Call, CommandError, misuse, readWords, type Subcommand } from './call.ts'
+import { type Call, CommandError, misuse, needsKey, readWords, type Subcommand } from './call.ts'
 import { CHECKS } from './checks.ts'
 import { choose, isForPrograms } from './choose.ts'
 import { CLUSTER, requireServingOrWaiting } from './cluster.ts'
@@ -18,6 +19,9 @@ import { MAINTENANCE } from './maintenance.ts'
 export const SUBCOMMANDS: ReadonlyMap<string, Subcommand> = new Map(
   Object.entries({ ...CHECKS, ...CLUSTER, ...MAINTENANCE, list_queues: LIST_QUEUES }),
 )
+
+/** These tell more than that a check has passed. In a cluster with users, they need the cluster's key. */
+const REPORTS: readonly string[] = ['status', 'cluster_status', 'alarms', 'listeners', 'join_cluster']
 
 /**
  * The query has a `word` for each argument. The answer's first line is the exit code, and the rest is the output.
@@ -41,8 +45,10 @@ async function run(words: string[], context: Omit<Call, 'operands' | 'flags'>): 
   const { chosen: subcommand, operands } = choose(words, SUBCOMMANDS)
   const call = { ...context, operands, flags }
   requireOwnNode(call)
-  const { banner, lines, json } =
-    (await requireServingOrWaiting(positionals[0]!, call.config)) ?? (await subcommand.run(call))
+  const waiting = await requireServingOrWaiting(positionals[0]!, call.config)
+  if (waiting === null && REPORTS.includes(positionals[0]!) && !call.isOperator && followsGuest(call.config))
+    throw needsKey(positionals[0]!)
+  const { banner, lines, json } = waiting ?? (await subcommand.run(call))
   if (flags.formatter === 'json' && json) return [JSON.stringify({ result: 'ok', node: call.nodeName, ...json })]
   return banner === undefined || isForPrograms(flags) ? lines : [banner, ...lines]
 }

@@ -24,6 +24,8 @@ export class CommandError extends Error {
 }
 
 export const misuse = (message: string): CommandError => new CommandError(EXIT.usage, message)
+export const needsKey = (name: string): CommandError =>
+  new CommandError(EXIT.noPermission, `${name} needs the cluster's key; run it as root or as the node's user`)
 export const unavailable = (message: string): CommandError => new CommandError(EXIT.unavailable, message)
 
 const OPTIONS = {

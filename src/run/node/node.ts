@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs'
 import { shareMemoryAmongRoles } from '../../platform/base/budgets.ts'
 import { StartError } from '../../platform/base/start-error.ts'
-import { createDoor, mayDefineUsers } from '../../platform/config/access.ts'
+import { createDoor, followsGuest, mayDefineUsers } from '../../platform/config/access.ts'
 import { type Config, type Environment, envWarnings, loadConfig, STARTS_CLOSED } from '../../platform/config/config.ts'
 import { showPeer } from '../../platform/config/peers.ts'
 import { usedFolders } from '../../platform/disk/marks.ts'
@@ -102,7 +102,9 @@ export async function runNode(given: Environment): Promise<void> {
     KEYS_DIR: config.keysDir,
   }
   // Commands on this host learn the peers and the folders from this route.
-  health.tellThisHost('/variables', Object.fromEntries(NODE_VARIABLES.map((name) => [name, told[name]])))
+  const variables = Object.fromEntries(NODE_VARIABLES.map((name) => [name, told[name]]))
+  const forGuests = followsGuest(config) ? { KEYS_DIR: config.keysDir, needsToken: true } : variables
+  health.tellThisHost('/variables', (isOperator) => (isOperator ? variables : forGuests))
   health.answerThisHost('/rabbitmqctl', createRabbitmqctl(config, access.token, process.env.RABBITMQ_NODENAME))
   const identity: Identity = {
     server: config.name,

@@ -11,6 +11,7 @@ import { ROUTES as MANAGEMENT_ROUTES, PROBES } from '../../../src/amqp/listener/
 import { ENDPOINTS } from '../../../src/amqp/listener/prometheus/server.ts'
 import { connect, type Data } from '../../../src/client/client.ts'
 import { ask } from '../../../src/platform/net/ask.ts'
+import { SUBCOMMANDS } from '../../../src/rabbitmq/rabbitmqctl/answer.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { ROOT } from '../../runner/files.ts'
 import { readHttp } from '../surface/http.ts'
@@ -94,7 +95,10 @@ const CONSOLE: Readonly<Record<string, number>> = {
   '/openrpc.json': 200,
   '/session': 200,
 }
-/** The last two tell commands where the cluster's key is, and answer the health checks of RabbitMQ's tools. */
+/** The subcommands of `rabbitmqctl` that only pass or fail, or have nothing to do. */
+const VERDICTS =
+  /^(ping|is_running|node_health_check|check_\w+|await_\w+|wait|eval|drain|revive|rebalance|post_upgrade|enable_feature_flag|start_app)$/
+/** `checkNodeRoutes` says how little the last two tell. */
 const OPEN_HEALTH = ['/healthz', '/variables', '/rabbitmqctl']
 
 export async function checkConsole(port: number): Promise<void> {
@@ -124,6 +128,16 @@ export async function checkHealth(port: number, open = OPEN_HEALTH): Promise<voi
   }
   for (const path of ['/amqp/close?id=1-1-a&by=me', '/amqp/api'])
     assert.ok((await http(port, path, undefined, {})).status >= 401)
+}
+
+/** A command learns only where the cluster's key is, and a probe only whether its check passes. */
+export async function checkNodeRoutes(port: number): Promise<void> {
+  assert.deepEqual(Object.keys(JSON.parse((await http(port, '/variables')).text)), ['KEYS_DIR', 'needsToken'])
+  for (const [name, { operands }] of SUBCOMMANDS) {
+    const operand = '&word=1'.repeat(operands?.[0] ?? 0)
+    const { text } = await http(port, `/rabbitmqctl?word=${name}${operand}`)
+    assert.equal(text.startsWith('77\n'), !VERDICTS.test(name), `${name}: ${text}`)
+  }
 }
 
 /** With ACCESS=keys, the metrics of native queues are open too. */
@@ -198,5 +212,6 @@ export async function checkEveryPort(): Promise<void> {
     if (isLoopback) await requireNoHandshake(new Subscriber({ linger: 0 }), port)
   await fromEverywhere(async () => {
     for (const [port, check] of Object.entries(PORTS)) await check(Number(port))
+    await checkNodeRoutes(9110)
   })
 }
