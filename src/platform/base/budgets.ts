@@ -55,6 +55,9 @@ export const baseBytesOf = (limitBytes: number): number => 160 * MIB + limitByte
 /** For the jobs and names of the smallest node. A server alone has twice as much of its base left. */
 export const LEAST_STATE_BYTES = 32 * MIB
 
+/** A full id window, with its copy in a compaction. Below about 290 MiB, a node has no spare memory for it. */
+const WINDOW_BYTES = 32 * MIB
+
 const IS_NODE = 'compasso: all roles share the memory'
 
 /** A node calls this before it starts its roles and threads. */
@@ -66,20 +69,22 @@ const sumOf = (budgets: Budget[], size: 'leastMib' | 'usualMib'): number =>
 const spareOf = (limitBytes: number, budgets: Budget[]): number =>
   Math.max(0, limitBytes - baseBytesOf(limitBytes) - sumOf(budgets, 'leastMib'))
 
+/** A node gives one half of its spare memory to the server's jobs and names, and the other to the budgets. */
+const halfOfNode = (limitBytes: number): number =>
+  Math.max(0, spareOf(limitBytes, Object.values(BUDGETS)) - WINDOW_BYTES) / 2
+
 /** Each budget gets its least size, and all get the same part of the rest of their usual size. */
 export function divideMemory(name: BudgetName, limitBytes: number, isNode: boolean): number {
   const own: Budget = BUDGETS[name]
   const rivals = Object.values<Budget>(BUDGETS).filter(({ role }) => isNode || role === own.role)
-  const spare = spareOf(limitBytes, rivals) / (isNode ? 2 : 1)
+  const spare = isNode ? halfOfNode(limitBytes) : spareOf(limitBytes, rivals)
   const part = Math.min(1, spare / (sumOf(rivals, 'usualMib') - sumOf(rivals, 'leastMib')))
   return Math.floor(MIB * (own.leastMib + part * (own.usualMib - own.leastMib)))
 }
 
-/** What a server's jobs and names may take. In a node, they get one half of the spare memory, and the budgets the other. */
+/** What a server's jobs and names may take. */
 export const stateBytesOf = (limitBytes: number, isNode: boolean): number =>
-  isNode
-    ? LEAST_STATE_BYTES + spareOf(limitBytes, Object.values(BUDGETS)) / 2
-    : 2 * LEAST_STATE_BYTES + spareOf(limitBytes, [])
+  isNode ? LEAST_STATE_BYTES + halfOfNode(limitBytes) : 2 * LEAST_STATE_BYTES + spareOf(limitBytes, [])
 
 const ownLimit = (): number => Math.min(CONTAINER_BYTES, totalmem())
 const isInNode = (): boolean => getEnvironmentData(IS_NODE) === true
