@@ -56,6 +56,23 @@ function entryOf(n: number, channel: string, named: Named): string {
   return n.toString(RADIX) + (lineage ? ` ${words}` : words.slice(rootOf(n, channel).length))
 }
 
+function* entriesIn(channels: Iterable<ChannelLineages>): Generator<[channel: string, entry: string]> {
+  for (const { channel, jobs } of channels)
+    for (const [, text] of jobs) for (const entry of text.split(',')) yield [channel, entry]
+}
+
+/** The recorded jobs that have a key, user, schedule or ancestor. */
+export function* lineagesIn(
+  channels: Iterable<ChannelLineages>,
+  isWanted: (job: number) => boolean,
+): Generator<[job: number, lineage: string]> {
+  for (const [channel, entry] of entriesIn(channels)) {
+    const [n, start] = [jobOf(entry), entry.indexOf(' ') + 1]
+    if (start > 0 && isWanted(n))
+      yield [n, entry[start] === 'm' ? entry.slice(start) : `${rootOf(n, channel)} ${entry.slice(start)}`]
+  }
+}
+
 /** Leaves out the spans that have no further job, and joins those that end in the same part. */
 function joined(spans: readonly Span[], parts: readonly ReadablePart[]): Span[] {
   const byPart = new Map<number, Span>()
@@ -112,17 +129,13 @@ export class Lineages {
 
   /** Whether an erasure can tell without the message if a job is its subject's. */
   knows(channel: string, n: number): boolean {
-    this.#recorded ??= Float64Array.from(this.#entries(), ([, entry]) => jobOf(entry)).sort()
+    this.#recorded ??= Float64Array.from(entriesIn(this.#channels.values()), ([, entry]) => jobOf(entry)).sort()
     const jobs = this.#recorded
     return isPlain(this.#of(channel), n) || jobs[firstWhere(jobs.length, (index) => jobs[index]! >= n)] === n
   }
 
-  /** The recorded jobs that have a key, user, schedule or ancestor. */
-  *named(): Generator<[job: number, lineage: string]> {
-    for (const [channel, entry] of this.#entries()) {
-      const [n, words] = [jobOf(entry), entry.slice(entry.indexOf(' ') + 1)]
-      if (entry.includes(' ')) yield [n, words.startsWith('m') ? words : `${rootOf(n, channel)} ${words}`]
-    }
+  named(): Iterable<[job: number, lineage: string]> {
+    return lineagesIn(this.#channels.values(), () => true)
   }
 
   /** Removes the records of erased jobs. */
@@ -147,11 +160,6 @@ export class Lineages {
 
   encode(channels: Iterable<string>): ChannelLineages[] {
     return [...new Set(channels)].map((name) => this.#of(name))
-  }
-
-  *#entries(): Generator<[channel: string, entry: string]> {
-    for (const { channel, jobs } of this.#channels.values())
-      for (const [, text] of jobs) for (const entry of text.split(',')) yield [channel, entry]
   }
 
   #of(channel: string): ChannelLineages {

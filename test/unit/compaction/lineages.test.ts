@@ -7,6 +7,7 @@ import type { Data } from '../../../src/protocol/envelope.ts'
 import { hashOf } from '../../../src/protocol/hash.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { lineageBelow } from '../../../src/protocol/lineage.ts'
+import { createCompletion } from '../../../src/server/queues/completion.ts'
 import { encodeManifest, readManifest } from '../../../src/store/compaction/manifest.ts'
 import { ROOT } from '../../runner/files.ts'
 import { History, HOUR } from './history.ts'
@@ -73,6 +74,28 @@ for (const [name, subject] of Object.entries({
     erase(subject)
     assert.deepEqual([lacking(), recorded()], [[name], before - 1])
   })
+
+test('while an erasure is open, reads hide only the results of its own jobs', async () => {
+  const { history } = outlive(JOBS)
+  const jobs = history.all.filter(({ log }) => log === 'publications')
+  const withoutMessages = {
+    manifest: () => history.base,
+    readable: () => null,
+    isBehind: () => false,
+    query: async () => ({ items: [], next: null, stale: false }),
+  }
+  const { hiddenAmong } = createCompletion(withoutMessages, history.state)
+  const hidden = (): Promise<number[]> =>
+    hiddenAmong(
+      jobs.map(({ n }) => n),
+      history.all.length,
+    )
+  history.event('erase', { kind: 'key', channel: 'jobs', key: 'customer-1' })
+  assert.deepEqual(await hidden(), [jobs[1]!.n])
+  history.event('erase', { kind: 'message', message: jobs[0]!.n })
+  history.event('erase', { kind: 'user', user: 'ana' })
+  assert.deepEqual(await hidden(), [jobs[0]!.n, jobs[1]!.n, jobs[3]!.n])
+})
 
 test('a job whose message expires while it is open is known from the moment of its end', () => {
   const { history, add, erase, lacking } = begin()
