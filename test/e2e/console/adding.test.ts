@@ -63,4 +63,8 @@ test('a queue, an exchange and a binding from the console carry a message', { sk
   await channel.assertQueue(QUEUE, { arguments: { 'x-max-length': 5, 'x-queue-type': 'quorum' } })
   channel.publish('ana.events', 'order.new', Buffer.from('routed'))
   assert.deepEqual(textsOf(await (await collect(QUEUE))(1)), ['routed'])
+
+  // This user may not list the accounts, which must not hide its channels.
+  await page.evaluate(`location.hash = '#messages'`)
+  await shows(page, '.messages nav', `${QUEUE} (shop)`)
 })

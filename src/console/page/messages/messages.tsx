@@ -25,6 +25,8 @@ const askFor =
       const reply = await call<Reply>(service, { after, limit: PAGE })
       return { names: reply[service], next: reply.next, stale: reply.stale === true }
     } catch (error) {
+      // A limited user may list its channels, but no accounts.
+      if ((error as ApiError).reason === 'no_right') return { names: [], next: null, stale: false }
       if (after !== null && (error as ApiError).code.startsWith('unknown_')) return null
       throw error
     }

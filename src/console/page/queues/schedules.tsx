@@ -19,7 +19,7 @@ const LONGEST_SEARCH = 64
 const PREVIEW_LENGTH = 200
 
 const IN_PORTUGUESE: Record<Problem['reason'], string> = {
-  no_right: 'está parado, porque a sua chave foi removida ou perdeu o direito --send',
+  no_right: 'está parado, porque a sua chave ou o seu usuário não existe mais ou perdeu o direito de enviar',
   unreadable: 'um servidor não consegue calcular os seus horários, e o deixa para os que conseguem',
   clock: 'os relógios voltaram, e ele já usou horários que ainda estão por vir',
   no_queue: 'o seu canal não tem fila, então nenhuma tarefa é executada',
