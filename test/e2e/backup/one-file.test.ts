@@ -132,6 +132,7 @@ test('a backup as one file', async (t) => {
     await say('ana', 'the last one')
     const DATA_DIR = join(cwd, 'restored')
     const { code, out, errors } = await shell(`compasso backup --tar - | DATA_DIR=restored compasso restore -`)
+    assert.match(out, /Repeat later changes of users, passwords, permissions/)
     assert.equal(code, 0, out + errors)
     assert.equal(readClusterKey(join(DATA_DIR, 'keys')).reveal(), readClusterKey(node.config.keysDir).reveal())
     await node.end()

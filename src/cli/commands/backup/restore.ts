@@ -98,6 +98,6 @@ function describe(
           `- These keys are retired, and admit nobody: ${retired.join(', ')}.`,
           `  Their schedules and AMQP bindings go on, unless you run ${commandAfterStart()} keys remove NAME.`,
         ]),
-    '- Repeat later changes of passwords and of retention policies.',
+    '- Repeat later changes of users, passwords, permissions and retention policies.',
   ]
 }
