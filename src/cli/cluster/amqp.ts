@@ -7,17 +7,16 @@ import { acceptChoices, closeAmqp, ListenerError, readAmqp, WHY_ABSENT } from '.
 import type { AmqpClient, AmqpOpenChoices, AmqpReport, AmqpScope } from '../../protocol/console/amqp.ts'
 import { quote } from '../../protocol/errors.ts'
 import { EXIT, Failure, misuse } from '../failure.ts'
-import { findClusterKey, findClusterKeyIfAny } from './keys.ts'
+import { findClusterKey, findClusterKeyIfAny, refuseMereLogin } from './keys.ts'
 import { readListenerHealth } from './listeners.ts'
 
 async function findUrls(config: Config): Promise<string[]> {
   if (config.keyFile !== null)
     throw misuse("this command is for the cluster's operator — run it on a host of the cluster, without KEY_FILE")
   const urls = (await readListenerHealth(config)).map(({ url }) => url)
-  if (urls.length === 0 && config.login !== null)
-    throw misuse("this command is for the cluster's operator — run it on a host of the cluster")
-  if (urls.length === 0) throw new Failure(WHY_ABSENT.none, EXIT.unreachable)
-  return urls
+  if (urls.length > 0) return urls
+  await refuseMereLogin(config)
+  throw new Failure(WHY_ABSENT.none, EXIT.unreachable)
 }
 
 function asFailure(error: unknown): never {

@@ -10,6 +10,7 @@ import type { Credentials } from '../../platform/keys/pair.ts'
 import { AskError, ask } from '../../platform/net/ask.ts'
 import { type ClientCredentials, fitsLogin, LOGIN_BYTES, type SpareKey } from '../../platform/net/credentials.ts'
 import type { Whereabouts } from '../../protocol/status.ts'
+import { Failure } from '../failure.ts'
 import { isLocal, probe } from './probe.ts'
 
 /** For the broker and the proxy. */
@@ -52,6 +53,15 @@ export const findClusterKeyIfAny = (config: Config): Promise<ClusterKey | undefi
   findClusterKey(config).catch((error: unknown) =>
     error instanceof StartError || error instanceof AskError ? undefined : Promise.reject(error),
   )
+
+/**
+ * Call this before you report a missing process. From another machine, only the broker may be in reach.
+ * @throws {Failure} if the command has a login, and cannot read the cluster's key
+ */
+export async function refuseMereLogin(config: Config): Promise<void> {
+  if (config.login !== null && (await findClusterKeyIfAny(config)) === undefined)
+    throw new Failure("this needs the cluster's own key, and a login is not enough — run it on the cluster's machine")
+}
 
 /**
  * The key of the cluster that the commands talk to. A ref on this machine says where its key is, and so do the servers.

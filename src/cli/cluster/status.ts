@@ -11,7 +11,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { everyServer, type ListedServer, type RefStatus, type ServerReply } from '../../protocol/status.ts'
 import { EXIT, Failure } from '../failure.ts'
 import { presenceOf, whyAbsent } from './down.ts'
-import { keyOfRef, keyOfServers } from './keys.ts'
+import { keyOfRef, keyOfServers, refuseMereLogin } from './keys.ts'
 import { inOneLine } from './probe.ts'
 
 /** A server as ref describes it, and its own status; null if it does not answer. */
@@ -66,6 +66,7 @@ export async function readRoster(
     if (ref !== null) return { ref, credentials, isRefAway: true }
   }
   if (presence === 'there') throw foreignRefError
+  await refuseMereLogin(config)
   throw new Failure(inOneLine(await whyAbsent('ref', presence, config)), EXIT.unreachable)
 }
 
