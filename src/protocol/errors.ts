@@ -97,7 +97,7 @@ export const REASONS = [
   'wrong_password',
   /** With `unauthorised`: Only an operator may do this. No password would help. */
   'operator_only',
-  /** With `unauthorised`: The client's key lacks a right. No password would help. */
+  /** With `unauthorised`: The client lacks a login, or its key or user a right. */
   'no_right',
   /** With `unauthorised`: The gateway does not know the name in the header `Host`. Add it to `HTTP_HOSTS`. */
   'unknown_host',
