@@ -47,6 +47,27 @@ const ROWS: readonly Row[] = [
     'queue.dead >= maxIdle(allQueues)',
     '[...allQueues.byName.values()].some(({ dead }) => dead >= maxIdle(allQueues))',
   ],
+  [
+    'a small server keeps all recent names',
+    'defaults history names',
+    'services/queues/name-keeping.js',
+    'Math.min(least, recent)',
+    'least',
+  ],
+  [
+    'closed names stay when the memory falls',
+    'defaults history names',
+    'services/queues/name-limits.js',
+    'maxClosedNames(queues) < before',
+    'false',
+  ],
+  [
+    'more memory brings no more names',
+    'defaults history names',
+    'services/queues/name-limits.js',
+    'other !== rank && ',
+    '',
+  ],
   ['names of closed jobs never end', 'checklist ends job', 'services/queues/name-keeping.js', '!policy?.ms', 'true'],
   [
     'the names of a backlog have no limit',

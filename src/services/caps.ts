@@ -13,7 +13,7 @@ import { CAPACITY } from './capacity.ts'
 import type { State } from './index.ts'
 import { nonEmptyQueues } from './queues/activity.ts'
 import { countBlocked, countUnparkedTimers, maxDelayed, maxIdle, maxOtherNames } from './queues/admission.ts'
-import { countJobBytes, countRecentNames, jobBytesOf, maxJobBytes, maxRecentNames } from './queues/job-bytes.ts'
+import { countJobBytes, jobBytesOf, maxJobBytes } from './queues/job-bytes.ts'
 import { bytesOf } from './queues/listeners/state.ts'
 import { countReady, urgentFullAt } from './queues/memory-limits.ts'
 import { countIds, countOtherNames, maxIds } from './queues/name-keeping.ts'
@@ -119,13 +119,6 @@ export const STATE_CAPS: readonly Cap<State>[] = [
     limit: ({ queues }) => maxJobBytes(queues),
     users: (state) => byQueue((queue) => jobBytesOf(state.queues, queue))(state),
     remedy: 'start workers, drop jobs with compasso queue, or give the servers more memory',
-  },
-  {
-    name: 'recent_names',
-    what: 'dedupe names in a small container',
-    used: ({ queues }) => countRecentNames(queues),
-    limit: ({ queues }) => maxRecentNames(queues),
-    remedy: 'give the servers 512 MiB of memory',
   },
   {
     name: 'uploads',

@@ -26,8 +26,9 @@ import { removeRoute } from './queues/listeners/state.ts'
 import type { QueueState, RouteState } from './queues/types.ts'
 import { visitLinks } from './queues/waits/step-packing.ts'
 
-/** The names of closed jobs end with a compaction too. */
+/** The names of closed jobs end with a compaction too, or with a server's event about its memory. */
 export { expireClosedNames } from './queues/name-keeping.ts'
+export { applyNames } from './queues/name-limits.ts'
 
 /**
  * Tells a compaction which channels exist and which are in use, and the oldest step that each must keep. A step is a

@@ -11,11 +11,8 @@ import { practise } from './ends.ts'
 
 /** These write a line only for an upgrade, or for jobs that a damaged disk has lost. No client can cause either. */
 const WITHOUT_HABIT: readonly string[] = [raiseLevel.name, damage.name]
-/**
- * Only an operator adds keys, and the simulated node needs none. Recent names fill only a small container, and the way
- * out is a larger one.
- */
-const WITHOUT_HOG: readonly string[] = ['keys', 'recent_names']
+/** Only an operator adds keys, and the simulated node needs none. */
+const WITHOUT_HOG: readonly string[] = ['keys']
 
 export const coverage: Rule = {
   cases: [],

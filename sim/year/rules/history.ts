@@ -101,9 +101,45 @@ async function waitForWeek(node: AgeingNode): Promise<void> {
   await checkWitnesses()
 }
 
+/** Q121. With this memory, the ring has 8 names, and the tables 15. */
+const LITTLE_MEMORY = { memoryBytes: 5400, memoryShare: 0.99 }
+
+async function fillSmallMemory(node: AgeingNode): Promise<void> {
+  for (const queue of ['quiet', 'open', 'busy']) await set(node, queue)
+  const runNamed = async (prefix: string): Promise<string[]> => {
+    const names = times(60, (index) => `${prefix} ${index}`)
+    for (const dedupe of names) await node.expect(`the job ${dedupe}`, () => run(node, 'busy', { dedupe }))
+    return names
+  }
+  const expectHeld = async (queue: string, names: string[], least: number, most = least): Promise<void> => {
+    const held: string[] = []
+    for (const dedupe of names)
+      if ((await node.refusalOf(() => call(node, 'queue.job', { queue, dedupe }))) === null) held.push(dedupe)
+    if (held.length < least || held.length > most || `${held}` !== `${names.slice(-held.length)}`)
+      node.failures.push(`Q121: ${queue} must hold its newest ${least} to ${most} names, and holds [${held}]`)
+  }
+  await run(node, 'quiet', { dedupe: 'only' })
+  await add(node, 'open', { dedupe: 'only' })
+  const early = await runNamed('early')
+  // The server sets these after each step.
+  for (const [field, value] of Object.entries(LITTLE_MEMORY))
+    Object.defineProperty(node.state.queues, field, { get: () => value, set() {} })
+  await node.settle()
+  await expectHeld('busy', [...early, ...(await runNamed('small'))], 8, 13)
+  await node.pass(DAY_MS)
+  await node.restart()
+  await expectHeld('busy', await runNamed('large'), 60)
+  for (const queue of ['quiet', 'open']) await expectHeld(queue, ['only'], 1)
+}
+
+const OTHERS: Readonly<Record<string, (node: AgeingNode) => Promise<void>>> = {
+  week: waitForWeek,
+  names: fillSmallMemory,
+}
+
 export const history: Rule = {
-  cases: ['week', ...Object.keys(USES)],
+  cases: [...Object.keys(OTHERS), ...Object.keys(USES)],
   withChecklist: ['over-amqp'],
   sharesNode: false,
-  judge: (node, [name]) => (name === 'week' ? waitForWeek(node) : fillSmallDisk(node, USES[name!]!)),
+  judge: (node, [name]) => OTHERS[name!]?.(node) ?? fillSmallDisk(node, USES[name!]!),
 }

@@ -1,4 +1,4 @@
-/** Fits the queues to this server's memory. Only refusals and speed depend on that. */
+/** Fits the queues to this server's memory. Only refusals, speed and its event about names depend on that. */
 import { fitState } from '../../platform/base/budgets.ts'
 import { CONTAINER_BYTES, fitMemory, scaleMemory, USUAL_BYTES } from '../../platform/base/memory.ts'
 import { nonEmptyQueues } from '../../services/queues/activity.ts'

@@ -44,6 +44,14 @@ export class ClosedNames {
     this.table.deleteWhere(ENTRY, (entry) => entry <= newest)
   }
 
+  /** Lowers the capacity, and forgets the oldest names beyond it. */
+  shrinkTo(capacity: number): void {
+    this.capacity = Math.min(this.capacity, capacity)
+    if (this.table.size <= capacity) return
+    const newest = this.table.values(ENTRY).sort()[this.table.size - capacity - 1]!
+    this.table.deleteWhere(ENTRY, (entry) => entry <= newest)
+  }
+
   /** Forgets the names of the jobs that were closed up to a position, and gives up the capacity that is then unused. */
   expire(upTo: number): void {
     if (this.table.upTo(CLOSED_BY, upTo).next().done) return

@@ -1,36 +1,44 @@
 /**
- * Adds up what all kinds of jobs and names take of a server's memory, and says which new jobs that sum refuses
- * (invariant Q58 in README.md). Each kind has a limit of its own in admission.ts, but a small container cannot hold all
- * of them at once. Only requests are checked, so servers may differ, and a server opens whatever is stored.
+ * Divides a server's memory between open jobs and the names of finished ones, and says which new jobs it refuses
+ * (invariant Q58 in README.md). Each kind of job has a limit of its own in admission.ts, but a small container cannot
+ * hold all of them at once. Only requests are checked, so servers may differ, and a server opens whatever is stored.
+ * The part of the jobs does not depend on how many names there are, so finished work never refuses a job.
  */
 import { quote } from '../../protocol/errors.ts'
 import { backlogSize } from './backlog.ts'
 import { type MemoryState, mayLoadMore, SHARE_OF_FREE } from './memory-limits.ts'
+import { type NameLimits, usualNames } from './name-keeping.ts'
 import type { Queue, Queues } from './types.ts'
 
 /** A compaction holds two more copies of each table. */
 const COPIES = 3
 /** What each takes during a compaction. An object is an unpacked job or a link, and a row that of a wait or a name. */
 const BYTES = { object: 340, row: 30 * COPIES, closedName: 15 * COPIES, recentName: 88 }
-/** The names of finished jobs count for at most this part of the memory, because no command frees them. */
-const NAMES_PART = 2 / 3
+/** The ring of recent names gets this part of the memory, and so do the tables of closed jobs' names. */
+const NAMES_PART = 1 / 8
+/** Enough for all jobs that the queues may load. The names of a usual container do not push the jobs below it. */
+const USUAL_JOB_BYTES = 96 << 20
 /** All queues have equal shares of this part, however much the others take. */
 const RESERVE = 1 / 16
 
 const RAISE = "raise the servers' limit of memory (see CHANGELOG.md#little-memory)"
 
-/** How many names the ring of dedupe.ts may have. Its capacity is replicated, and it never shrinks. */
-export const maxRecentNames = ({ memoryBytes }: Queues): number =>
-  Math.floor((NAMES_PART * memoryBytes) / BYTES.recentName)
+/** How many names of finished jobs this server can hold. A usual container has the whole ring. */
+export function fitNames(allQueues: Queues): NameLimits {
+  const { memoryBytes, memoryShare } = allQueues
+  const usual = usualNames(allQueues)
+  const fit = (most: number, bytes: number): number => Math.min(most, Math.ceil((NAMES_PART * memoryBytes) / bytes))
+  return {
+    recent: memoryShare < 1 ? fit(usual.recent, BYTES.recentName) : usual.recent,
+    closed: fit(usual.closed, BYTES.closedName),
+  }
+}
 
-/** The names that count against that limit: none if a full ring fits. */
-export const countRecentNames = (allQueues: Queues): number =>
-  maxRecentNames(allQueues) < allQueues.sizes.dedupe ? (allQueues.dedupe?.size ?? 0) : 0
-
-/** The memory that the names of finished jobs leave. */
-export function maxJobBytes({ memoryBytes, dedupe, naming: { granted } }: Queues): number {
-  const names = BYTES.recentName * (dedupe?.size ?? 0) + BYTES.closedName * (granted.ids + granted.others)
-  return Math.floor((1 - RESERVE) * memoryBytes - Math.min(names, NAMES_PART * memoryBytes))
+export function maxJobBytes(allQueues: Queues): number {
+  const { memoryBytes } = allQueues
+  const { recent, closed } = fitNames(allQueues)
+  const left = memoryBytes - BYTES.recentName * recent - BYTES.closedName * closed
+  return Math.floor((1 - RESERVE) * Math.max(left, Math.min(USUAL_JOB_BYTES, (1 - 2 * NAMES_PART) * memoryBytes)))
 }
 
 const bytesOf = ({ bytesPerPackedJob }: Queues, objects: number, packed: number, rows: number): number =>
@@ -45,12 +53,8 @@ export const jobBytesOf = (allQueues: Queues, { jobs, steps, waits, names }: Que
   bytesOf(allQueues, jobs.sizeInMemory + steps.size, jobs.packed?.size ?? 0, (waits?.size ?? 0) + (names?.size ?? 0))
 
 /** Says why the memory has no room for another job of a queue, or returns null. The largest queue is refused first. */
-export function describeByteExcess(state: MemoryState, queue: Queue, isNamed: boolean): string | null {
+export function describeByteExcess(state: MemoryState, queue: Queue): string | null {
   const allQueues = state.queues
-  // A full ring takes no more memory for a new name.
-  const names = countRecentNames(allQueues)
-  if (isNamed && names >= maxRecentNames(allQueues) && names < allQueues.sizes.dedupe)
-    return `another job with a dedupe name or an id: they remember ${names}; ${RAISE}`
   const free = maxJobBytes(allQueues) - countJobBytes(allQueues)
   const share = Math.max(SHARE_OF_FREE * free, (RESERVE * allQueues.memoryBytes) / allQueues.byName.size)
   const bytes = jobBytesOf(allQueues, queue)

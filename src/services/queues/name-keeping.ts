@@ -6,7 +6,7 @@
  *
  * A *backlog*, the jobs that are only on disk, has no limit, and its names take memory. So admission.ts refuses further
  * named jobs in time. Closed jobs must stop no producer, so a queue that has used its share for those forgets its own
- * oldest ones. Stored events depend on that share.
+ * oldest ones. Stored events depend on that share, and on the ring's size. name-limits.ts lowers both for small servers.
  */
 import { hashOf } from '../../protocol/hash.ts'
 import { LEVELS } from '../../protocol/levels.ts'
@@ -22,11 +22,36 @@ import type { Queue, QueueState, Queues } from './types.ts'
 /** It has 32 bits, and is never 0. If two channels have one tag, a queue merely keeps some names in vain. */
 export const tagOf = (channel: string): number => (hashOf(channel) % (2 ** 32 - 1)) + 1
 
-const kindOf = ({ isWorkflow }: Queue): 'ids' | 'others' => (isWorkflow ? 'ids' : 'others')
+type Kind = 'ids' | 'others'
+
+const kindOf = ({ isWorkflow }: Queue): Kind => (isWorkflow ? 'ids' : 'others')
 
 const countNames = ({ names }: Queue): number => names?.size ?? 0
 
 const capacityOf = ({ closedNames }: Queue): number => closedNames?.capacity ?? 0
+
+/** How many names the ring may have, and how many all `closedNames` together. */
+export type NameLimits = { recent: number; closed: number }
+
+export const usualNames = (allQueues: Queues): NameLimits => ({
+  recent: allQueues.sizes.dedupe,
+  closed: Math.ceil(packedBudget(allQueues) / 2),
+})
+
+const maxRecentNames = ({ sizes: { dedupe, names } }: Queues): number =>
+  names?.reduce((least, [, recent]) => Math.min(least, recent), dedupe) ?? dedupe
+
+export function maxClosedNames(allQueues: Queues): number {
+  const usual = packedBudget(allQueues) / 2
+  return allQueues.sizes.names?.reduce((least, [, , closed]) => Math.min(least, closed), usual) ?? usual
+}
+
+/** Usually 1,000,000 for all queues of workflows, and 500,000 for all others. */
+const closedBudgetOf = (allQueues: Queues, kind: Kind): number =>
+  (maxClosedNames(allQueues) * (kind === 'ids' ? 2 : 1)) / 3
+
+/** A queue may always have one part in so many of that budget. */
+const GUARANTEES = 5000
 
 /** Call this when the level may have changed, and before a name is added. Closing a job does not know the level. */
 export function followLevel({ queues, level }: Pick<QueueState, 'queues' | 'level'>): void {
@@ -73,9 +98,8 @@ function keepName({ naming }: Queues, queue: Queue, name: JobName): void {
 /** Keeps the name of a closed job. A queue is granted up to as many as stay free, or a small guarantee. */
 function keepClosedName(allQueues: Queues, queue: Queue, name: JobName): void {
   const { granted } = allQueues.naming
-  // Usually 1,000,000 for all queues of workflows, and 500,000 for all others.
-  const budget = packedBudget(allQueues) / (queue.isWorkflow ? 3 : 6)
-  const share = Math.max(budget / 5000, budget - granted[kindOf(queue)])
+  const budget = closedBudgetOf(allQueues, kindOf(queue))
+  const share = Math.max(budget / GUARANTEES, budget - granted[kindOf(queue)])
   queue.closedNames ??= new ClosedNames()
   const { closedNames } = queue
   if (closedNames.table.size >= closedNames.capacity && closedNames.capacity < share) {
@@ -83,6 +107,21 @@ function keepClosedName(allQueues: Queues, queue: Queue, name: JobName): void {
     granted[kindOf(queue)]++
   }
   closedNames.add(name, queue.lastEventAt)
+}
+
+/** Call this when the budgets have fallen. The largest shares shrink, until as much is free as one of them has. */
+export function shrinkClosedNames(allQueues: Queues): void {
+  for (const kind of ['ids', 'others'] as const) {
+    const budget = closedBudgetOf(allQueues, kind)
+    if (allQueues.naming.granted[kind] <= budget) continue
+    const queues = [...allQueues.byName.values()].filter((queue) => kindOf(queue) === kind)
+    const grantedWith = (most: number): number =>
+      queues.reduce((sum, queue) => sum + Math.min(most, capacityOf(queue)), 0)
+    let most = Math.ceil(budget / 2)
+    while (most > Math.ceil(budget / GUARANTEES) && grantedWith(most) + most > budget) most -= Math.ceil(most / 16)
+    allQueues.naming.granted[kind] = grantedWith(most)
+    for (const { closedNames } of queues) closedNames?.shrinkTo(most)
+  }
 }
 
 /** Ends the names of the closed jobs that are older than their channels' policies. Call this after a compaction. */
@@ -140,11 +179,28 @@ function keepForgotten(allQueues: Queues, name: JobName & { tag: number }): void
   }
 }
 
+/** Whether the ring's oldest name may be that of an open job which could not keep it, for lack of a tag. */
+function mayLoseOpenName(allQueues: Queues, { entry, tag }: JobName & { tag: number }): boolean {
+  if (tag === 0) for (const queue of nonEmptyQueues(allQueues)) if (isInBacklog(queue, entry)) return true
+  return false
+}
+
+/** A ring that is too large forgets this many names for each new one. So a start forgets none, and no event is slow. */
+const FORGOTTEN_AT_ONCE = 8
+
 /** @param tag that of the name's channel; 0 if open jobs do not keep their names */
 export function addToRing(allQueues: Queues, { hash, entry }: JobName, tag: number): void {
-  allQueues.dedupe ??= new Dedupe(allQueues.sizes.dedupe)
-  const forgotten = tag === 0 ? undefined : allQueues.dedupe.nextForgotten
-  if (forgotten !== undefined) keepForgotten(allQueues, forgotten)
+  const most = maxRecentNames(allQueues)
+  allQueues.dedupe ??= new Dedupe(most)
+  const { dedupe: ring, sizes } = allQueues
+  for (let left = FORGOTTEN_AT_ONCE; left > 0 && ring.size >= most; left--) {
+    const { oldest } = ring
+    if (ring.size < sizes.dedupe && mayLoseOpenName(allQueues, oldest)) break
+    if (tag !== 0 && ring.find(oldest.hash) === oldest.entry) keepForgotten(allQueues, oldest)
+    ring.forgetOldest()
+  }
+  const capacity = ring.size < most ? most : ring.size < ring.capacity ? ring.capacity : sizes.dedupe
+  if (capacity !== ring.capacity) allQueues.dedupe = ring.resized(capacity)
   allQueues.dedupe.add(hash, entry, tag)
 }
 

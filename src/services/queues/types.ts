@@ -243,8 +243,10 @@ export type Sizes = {
   load: number
   /** The limit for the unpacked jobs of all queues together. memory-limits.ts changes it. */
   entries: number
-  /** How many `dedupe` names are remembered. */
+  /** How many `dedupe` names the ring may have at most. */
   dedupe: number
+  /** What the servers with little memory have stated, by rank (name-limits.ts). */
+  names?: [rank: number, recent: number, closed: number][]
   /** The budget for the packed jobs of all queues, if it differs from the usual one. */
   packed?: number
 }

@@ -127,7 +127,7 @@ function startOfFold(app: Application, access: FileAccess, options: FoldOptions)
   if (live !== null) {
     // No line is left to fold, so no id will be looked up.
     const start = restore(app, live, windowPositions, readRing)
-    options.discard?.(live.window)
+    for (const part of [live.window, live.state]) options.discard?.(part)
     copyUnusedSlots(start.window, stored?.window)
     return start
   }

@@ -11,7 +11,7 @@ import {
 } from '../../../src/server/queues/memory.ts'
 import { STATE_CAPS } from '../../../src/services/caps.ts'
 import { maxDelayed, maxIdle } from '../../../src/services/queues/admission.ts'
-import { countJobBytes, maxJobBytes, maxRecentNames } from '../../../src/services/queues/job-bytes.ts'
+import { countJobBytes, fitNames, maxJobBytes } from '../../../src/services/queues/job-bytes.ts'
 import { SIZES } from '../../../src/services/queues/snapshot.ts'
 import { LastLines } from '../../../src/store/files/last-lines.ts'
 import { createBench } from './harness.ts'
@@ -76,26 +76,23 @@ test('ready jobs of many queues share the bytes of a small server, and a backlog
   assert.equal(add('first').status, 'OK')
 })
 
-test('names that a small server cannot hold are refused, but no duplicate and no other job', () => {
+test('the names of finished jobs refuse no job, and take none of the bytes for jobs', () => {
   const { bench, add, run } = setUp()
   const { queues } = bench.state
   bench.call('queue.set', { queue: 'named' })
-  queues.memoryBytes = 1320
-  for (let i = 0; i < 10; i++) {
+  Object.assign(queues, { memoryBytes: 1320, memoryShare: 1 / 9 })
+  const before = maxJobBytes(queues)
+  for (let i = 0; i < 50; i++) {
     assert.equal(add('named', { dedupe: `name ${i}` }).status, 'OK')
     run('named')
   }
-  assert.match(add('named', { dedupe: 'new' }).description, /dedupe name or an id: they remember 10; raise/)
-  assert.notEqual(add('named', { dedupe: 'name 0' }).reason, 'no_memory')
-  assert.equal(add('named').status, 'OK')
-  queues.memoryBytes *= 10
-  assert.equal(add('named', { dedupe: 'new' }).status, 'OK')
+  assert.equal(maxJobBytes(queues), before)
 })
 
-test('a node of 512 MiB holds all recent names, and all ready jobs', () => {
+test('a node of 512 MiB holds all recent names, and all ready jobs beside them', () => {
   const { queues } = createBench().state
   queues.memoryBytes = stateBytesOf(512 * 2 ** 20, true)
-  assert.ok(maxRecentNames(queues) >= SIZES.dedupe)
+  assert.equal(fitNames(queues).recent, SIZES.dedupe)
   assert.ok(countJobBytes({ ...queues, entries: 240_000 }) < maxJobBytes(queues))
 })
 
