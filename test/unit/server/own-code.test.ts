@@ -50,7 +50,7 @@ async function startCopy(t: TestContext) {
 
 test('a server refuses to run changed code in its thread, and runs it again when it is restored', async (t) => {
   const { source, survey } = await startCopy(t)
-  const changed = join('compaction', 'filter.js')
+  const changed = join('store', 'compaction', 'filter.js')
   appendFileSync(join(source, changed), '// another version\n')
   await assert.rejects(survey(), { message: OTHER_CODE })
   cpSync(join(SOURCE, changed), join(source, changed))
