@@ -234,9 +234,11 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
     const copy = Buffer.alloc(length)
     for (let filled = 0; filled < length;) {
       skipFinishedPiece()
-      const copied = pieces[index]!.copy(copy, filled, at)
-      filled += copied
-      at += copied
+      // V8 can abort in an optimized `Buffer.copy` whose target is so small that it lives on the heap.
+      const part = pieces[index]!.subarray(at, at + length - filled)
+      copy.set(part, filled)
+      filled += part.length
+      at += part.length
     }
     return copy
   }
