@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { existsSync, lstatSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { CLAIM_ENDING } from '../../src/platform/disk/lock-claim.ts'
 
 /** For each server folder (`server-1` …) and each public file (`publications.jsonl` …), its bytes. */
 export type PublicFiles = Record<string, Record<string, Buffer>>
@@ -70,7 +71,8 @@ const fileNames = (files: PublicFiles): string[] => [...new Set(Object.values(fi
 export function modesIn(folder: string): string[] {
   const modes = ['', ...readdirSync(folder, { recursive: true, encoding: 'utf8' })].flatMap((name) => {
     const found = lstatSync(join(folder, name), { throwIfNoEntry: false })
-    if (!found?.isFile() && !found?.isDirectory()) return []
+    // Every user must be able to read a lock's claim, which has only its holder's name.
+    if ((!found?.isFile() && !found?.isDirectory()) || name.endsWith(CLAIM_ENDING)) return []
     return `${found.isFile() ? 'file' : 'folder'} ${(found.mode & 0o777).toString(8)}`
   })
   return [...new Set(modes)].sort()

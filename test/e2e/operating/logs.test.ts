@@ -42,7 +42,7 @@ const shows = (name: string, pattern: RegExp): Promise<unknown> =>
 
 before(async () => {
   const base = { REPLICAS: '1', BOTS: '1', BOT_RATE: '20', DATA_DIR: dataDir, BROKER_ROUTES: 'mean=5566' }
-  const env = { ...base, PORT_OFFSET: String(await freeOffset(base)) }
+  const env = { ...base, LOG_TEXTS: '1', PORT_OFFSET: String(await freeOffset(base)) }
   config = loadConfig(env)
   plantKey(config.keysDir)
   plans = planCluster(config, env)

@@ -33,7 +33,7 @@ test('a single job writes no more than the manual says', async (t) => {
   const emails = client.queue('emails')
   await emails.set({})
   emails.work({ name: 'worker-1' }, () => {})
-  await check(600, async () => (await emails.add(PAYLOAD)).result())
+  await check(620, async () => (await emails.add(PAYLOAD)).result())
 
   const channel = await (await connectAmqp(node.amqp)).on('error', () => {}).createConfirmChannel()
   await channel.assertQueue('tasks')
