@@ -202,6 +202,12 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason: 'They expect a warning or a refusal for a container without a volume, which the image now declares.',
   },
   {
+    file: 'e2e/clients/subscriber-from',
+    test: /^subscribers get every/,
+    message: /_fp/,
+    step: 'request-ids-and-names',
+  },
+  {
     file: 'e2e/clients/served',
     test: /^the Python client stays with the broker/,
     message: /No module named 'compasso\._released'/,

@@ -19,7 +19,7 @@ const CATCH_UP_MS = 60_000
 /** Lines of a public file in the order of positions, as a subscriber should get them. */
 function published(cluster: Cluster, log: 'publications' | 'messages', matches: (line: Data) => boolean): Item[] {
   const lines = linesOf(cluster.publicFiles(), 'server-1', `${log}.jsonl`).filter(matches)
-  return lines.map(({ time, ...line }) => {
+  return lines.map(({ time, _fp, ...line }) => {
     const common = { ...line, timestamp: time } as Data as Item
     if (log === 'publications') return { type: 'publication', ...common }
     return { type: 'message', ...common, from: common.src, to: common.dst, user: common.src }
