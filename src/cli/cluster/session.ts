@@ -6,8 +6,10 @@ import type { CallOptions, Client, Data, ReplyOf, RequestOf, ServiceName } from 
 import { withCredentials } from '../../client/credentials.ts'
 import { commandName } from '../../platform/base/installation.ts'
 import { type Config, loadConfig } from '../../platform/config/config.ts'
+import { isSpare } from '../../platform/net/credentials.ts'
 import { EXIT, Failure } from '../failure.ts'
 import { say } from '../terminal/output.ts'
+import { isClusterClosed } from './closed.ts'
 import { requireProcess } from './down.ts'
 import { clientCredentials } from './keys.ts'
 import { hasLogin } from './rights.ts'
@@ -45,12 +47,15 @@ export async function withClient<T>(use: (client: Client) => Promise<T>, options
   await requireProcess('broker', config)
   // A user's subscriptions use no proxy.
   if (options.proxy === true && !hasLogin()) await requireProcess('proxy', config)
+  const credentials = clientCredentials(config)
+  // The client connects to the proxy at once, which would log a connection without the key as a refusal.
+  if (options.proxy === true && isSpare(credentials) && (await isClusterClosed(config))) await credentials.take()
   const { connect } = await import('../../client/client.ts')
   const { KEEPS_LARGE } = await import('../../client/payload-reader.ts')
   const client = connect({
     broker: brokerUrls,
     tokens: options.anonymous === true ? undefined : savedTokens(brokerUrls),
-    ...withCredentials(clientCredentials(config)),
+    ...withCredentials(credentials),
     exactPayloads: true,
     ...(options.proxy === true && {
       proxy: proxyOutUrls,

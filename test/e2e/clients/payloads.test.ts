@@ -70,9 +70,8 @@ test('every way in stores the same text, and a subscriber gets it', async (t) =>
     ['call', 'publish', '--data', DATA],
   ]
   for (const args of commands) assert.deepEqual(await compasso(args, env), { code: 0, out: 'OK\n', errors: '' })
-  // PUBLICATION_ENVELOPE repeats each field in `data`.
-  await waitFor(() => timesIn(tail.out()) === 2 * WAYS, tail.out)
-  assert.match(tail.out(), /^\{"type":"publication","user":"","channel":"exact","message":"","payload":/)
+  await waitFor(() => timesIn(tail.out()) === WAYS, tail.out)
+  assert.match(tail.out(), /^\{"type":"publication","n":\d+,.*,"user":"","channel":"exact","message":"","payload":/)
 
   const read = (): string => textIn(cluster.dataDir, 'server-1', 'publications.jsonl')
   await waitFor(() => areEqual(cluster.publicFiles()) && timesIn(read()) === WAYS, read)

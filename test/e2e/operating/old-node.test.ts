@@ -28,7 +28,7 @@ for (const source of ['killed', 'salvaged', 'half-salvaged', 'backup.tar'])
     await connection.close()
     assert.deepEqual(letter && [`${letter.content}`, letter.fields.redelivered], ['unacked', true])
 
-    const client = connect({ broker: node.broker })
+    const client = connect({ broker: node.broker, user: 'clerk', password: 'only-for-this-fixture' })
     t.after(() => client.close(0))
     const orders = client.workflow('orders')
     orders.work(async (job) => [

@@ -121,7 +121,7 @@ test('whatever names a workflow gives its id, and the remedy for a refused retry
   assert.match(await run('job plans nobody'), /^1: .*knows no job with the id "nobody"/)
   assert.match(await run('queue retry plans trip'), /^1: .*can only be dropped — .* queue drop plans trip\n/)
   for (const words of [`queue retry mails ${step}`, 'queue retry mails --dead'])
-    assert.match(await run(words), /so retry that — .* queue retry plans -- '-ana b'\n/)
+    assert.match(await run(words), /so retry that — .* queue retry -- plans '-ana b'\n/)
   isDown = false
   assert.match(await run(['queue', 'retry', 'plans', '--', '-ana b']), /^0: workflow "-ana b" will run again/)
   await flows.result('-ana b')

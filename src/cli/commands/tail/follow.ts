@@ -5,10 +5,8 @@ import { CallError } from '../../../client/error.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { endedBy, pause } from '../../../platform/base/waiting.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
-import { isSpare } from '../../../platform/net/credentials.ts'
 import { keepConnected } from '../../../platform/net/libzmq/retry.ts'
 import { createSocket } from '../../../platform/net/libzmq/sockets.ts'
-import { isClusterClosed } from '../../cluster/closed.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { probeAny } from '../../cluster/probe.ts'
 import { hasLogin, mayRead, ownRights } from '../../cluster/rights.ts'
@@ -123,7 +121,6 @@ export async function watchProxy(signal: AbortSignal): Promise<void> {
   // A user's subscriptions use no proxy.
   if (hasLogin()) return
   const credentials = clientCredentials(config)
-  if (isSpare(credentials) && (await isClusterClosed(config))) await credentials.take()
   let wasThere = true
   const report = (isThere: boolean): void => {
     if (isThere === wasThere || signal.aborted) return
