@@ -18,6 +18,8 @@ import type { Connection, KeptLease, Message } from './messages.ts'
 type Lease = KeptLease & {
   /** Infinity while an extension is under way. */
   dueAt: number
+  /** When the extension that is under way was sent. */
+  askedAt: number | null
   /** Set once this class has extended the lease. Aborted when the worker attends to the lease again. */
   extending: AbortController | null
 }
@@ -71,7 +73,7 @@ export class StandIn {
         // The machine's clock may have been set, and a test may have replaced it.
         const endsAt = Math.max(since, now - Math.max(0, Date.now() - sentAt)) + lease.leftMs
         this.#forget(lease.lease)
-        this.#leases.set(lease.lease, { ...lease, dueAt: endsAt - lease.leaseMs / 2, extending: null })
+        this.#leases.set(lease.lease, { ...lease, dueAt: endsAt - lease.leaseMs / 2, askedAt: null, extending: null })
         return
       }
       case 'forget':
@@ -108,10 +110,15 @@ export class StandIn {
     return next
   }
 
+  /** After an outage, a take that overtakes an extension would make the servers end that lease. So takes wait for it. */
   followTakes(isBlocked: boolean, now: number): void {
-    for (const [id, take] of this.#takes)
-      if (!isBlocked) take.repeating?.abort()
-      else if (take.repeating === null && (!take.wasRepeated || now < take.waitsUntil)) void this.#repeat(id, take, now)
+    const extended = [...this.#leases.values()].filter(({ askedAt }) => askedAt !== null)
+    const isOverdue = extended.some(({ askedAt, leaseMs }) => now - askedAt! > leaseMs / 4)
+    for (const [id, take] of this.#takes) {
+      const isDue = take.repeating === null && (!take.wasRepeated || now < take.waitsUntil)
+      if (!isBlocked || isOverdue) take.repeating?.abort()
+      else if (isDue && extended.length === 0) void this.#repeat(id, take, now)
+    }
   }
 
   #forget(number: number): void {
@@ -122,6 +129,7 @@ export class StandIn {
   async #extend(kept: Lease, now: number): Promise<void> {
     const { queue, lease, deadline } = kept
     kept.dueAt = Number.POSITIVE_INFINITY
+    kept.askedAt = now
     kept.extending ??= new AbortController()
     try {
       const reply = await this.#call('queue.extend', { queue, lease }, { signal: kept.extending.signal })
@@ -130,6 +138,8 @@ export class StandIn {
     } catch (refusal) {
       // The worker learns of a refusal from its own next extension. An internal error does not end the lease.
       if ((refusal as { code?: unknown }).code !== 'internal') return
+    } finally {
+      kept.askedAt = null
     }
     kept.dueAt = now + kept.leaseMs / 3
   }
