@@ -45,6 +45,8 @@ export const eraseAccount = orderedService({
   schema: z.object({ user: name('user', "the user's name"), token }),
   actor: ['user'],
   log: CUTS_LOG,
+  // The server removes the token of a retry, because the erasure has taken the password.
+  identity: ({ user }) => ({ user }),
   prepare({ user, token }, state: StorageState & ClaimState & { passwords: Map<string, string> }, { now }) {
     if (token == null || !state.passwords.has(user))
       return { refusal: refuse('unauthorised', describe('unauthorised', { user }), 'operator_only') }

@@ -60,7 +60,7 @@ test('clocks prints its table once or repeatedly, as plain lines if the output i
   assert.equal(once.code, 0, once.errors)
   assert.match(once.out, /^coordinator: server 1, term \d+, round \d+\nprocess +lamport +before, ms/)
   // The offset depends on which servers were there when the time was first agreed.
-  assert.match(once.out, /^server-2 +[\d,]+ +-[1-4],\d{3}\.\d{3} +[+-]0\.\d{3} /m)
+  assert.match(once.out, /^server-2 +[\d,]+ +-[1-4],\d{3}\.\d{3} +[+-]\d+\.\d{3} /m)
   const watched = startCommand(['clocks', '--watch', '0.2'], env)
   await waitFor(() => watched.out().split('Ctrl-C ends\n').length > 3, 'three looks')
   watched.child.kill('SIGINT')

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { rememberLines } from '../../../src/core/restart/remember.ts'
 import type { ClientRequest } from '../../../src/core/types.ts'
+import { fingerprintOfWrite } from '../../../src/core/writes/reused-ids.ts'
 import {
   createWindow,
   encodeWindow,
@@ -13,7 +14,9 @@ import {
 } from '../../../src/core/writes/window.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { fingerprintOf } from '../../../src/protocol/fingerprint.ts'
+import { LEVELS } from '../../../src/protocol/levels.ts'
 import { Payload, PayloadBytes } from '../../../src/protocol/payload/payload.ts'
+import { eraseAccount } from '../../../src/services/storage/account.ts'
 import { readFixture } from '../queues/stored.ts'
 import { requestOf, startReplicas } from './replicas.ts'
 
@@ -137,6 +140,15 @@ test('the fixtures of lines with fingerprints and of their window keep their mea
       [findId(window, 'old', 7), ...[5, 7, 9].map((fingerprint) => findId(window, 'order', fingerprint))],
       [SUCCESS, SUCCESS, SUCCESS, OF_OTHER],
     )
+})
+
+test('the erasure of an account may be repeated without its token, which the erasure has ended', () => {
+  const request = requestOf('erase', 'account.erase', {})
+  const [first, retry] = [{ user: 'ana', token: 'valid' }, { user: 'ana' }].map((data) =>
+    fingerprintOfWrite({ level: LEVELS.fingerprints }, request, eraseAccount as never, data),
+  )
+  assert.notEqual(first, 0)
+  assert.equal(retry, first)
 })
 
 test('a take may be repeated without its wait, but not for another queue', () => {
