@@ -88,7 +88,10 @@ class Calls(Case):
     @in_event_loop
     async def test_subscriptions_lose_nothing_when_their_reads_are_cancelled(self, client: aio.Client) -> None:
         self.fill("old")
-        async with await client.subscribe(self.name, from_=0) as ordered, await client.subscribe(self.name, live=True) as live:
+        async with (
+            await client.subscribe(self.name, from_=0) as ordered,
+            await client.subscribe(self.name, live=True) as live,
+        ):
             adding = asyncio.ensure_future(client.queue(self.name).add_many(map(NewJob, range(5))))
             for messages, wanted in ((ordered, ["old", *range(5)]), (live, [*range(5)])):
                 heard: list[Any] = []
