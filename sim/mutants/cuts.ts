@@ -22,7 +22,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     name: 'K5: snapshot without the id window',
     file: 'store/compaction/state-file.js',
     find: 'const window = encodeWindow(r.window);',
-    replace: 'const window = [];',
+    replace: 'const window = encodeWindow(createWindow(r.window.capacity));',
     profile: 'calm, cuts',
     seeds: 3,
   },

@@ -50,7 +50,8 @@ describe('in place of RabbitMQ', () => {
     assert.doesNotMatch(await team('logs', 'rabbitmq'), /are not read/)
     assert.match(await team('exec', '-T', 'rabbitmq', 'compasso', 'queues'), /celery \(myvhost\)/)
     const list = ['rabbitmqctl', '-s', 'list_queues', '-p', 'myvhost']
-    assert.match(await team('exec', '-T', '--user=4567', 'rabbitmq', ...list), /^celery\t7$/m)
+    assert.match(await team('exec', '-T', 'rabbitmq', ...list), /^celery\t7$/m)
+    await assert.rejects(team('exec', '-T', '--user=4567', 'rabbitmq', ...list), { code: 77 })
     await team('down')
     await team('up', '--detach', 'flower')
     await flowerShows('7 0 7 0')

@@ -220,6 +220,12 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason: "It takes the claim of a folder's lock for data. That file has only the name of its holder.",
   },
   {
+    file: 'docker/rabbitmq-image',
+    test: /^Celery works, Flower shows depths/,
+    message: /list_queues needs the cluster's key/,
+    step: 'one-login-for-every-port',
+  },
+  {
     file: 'e2e/clients/served',
     test: /^the Python client stays with the broker/,
     message: /No module named 'compasso\._released'/,

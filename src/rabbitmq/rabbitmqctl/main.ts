@@ -8,6 +8,7 @@ import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { StartError } from '../../platform/base/start-error.ts'
 import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
+import { monitoringToken } from '../../platform/keys/tokens.ts'
 import { ListenerError, manageAmqp } from '../../platform/net/ask-listener.ts'
 import { getJson, httpGet } from '../../platform/net/http.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
@@ -30,6 +31,7 @@ const [host, port, ...typed] = process.argv.slice(2) as [string, string, ...stri
 const words = typed.join() === '--version' ? ['version'] : typed
 const nodeUrl = `http://${host}:${port}`
 const listenerUrl = `http://${host}:${Number(port) - HEALTH_OFFSETS.node + HEALTH_OFFSETS.listener}`
+const NO_NODE = `no node answers at ${host}:${port}; it may be starting, or this container runs none`
 /** A reader such as `head` may end first. The stream is opened only here, because the script needs a blocking one. */
 const print = (lines: readonly string[]): void =>
   void process.stdout.on('error', () => {}).write(lines.map((line) => `${line}\n`).join(''))
@@ -59,8 +61,9 @@ function helpFor(name: string): string[] {
 async function runVerb(): Promise<void> {
   const { chosen: verb, operands, flags } = choose(words, VERBS)
   keepTime(flags)
-  const { node, pid } = await awaitNode(flags)
-  const call = { operands, flags, vhost: flags.vhost ?? '/', node, pid, api: apiWith(await readKey()) }
+  const key = await readKey()
+  const { node, pid } = await awaitNode(flags, key)
+  const call = { operands, flags, vhost: flags.vhost ?? '/', node, pid, api: apiWith(key) }
   const banner = isForPrograms(flags) ? null : verb.banner(call)
   if (banner !== null) print([escapeControls(banner)])
   const lines = await verb.run(call)
@@ -78,21 +81,20 @@ function keepTime({ timeout = '60' }: Flags): void {
   setTimeout(end, 1000 * Math.min(Number(timeout), LONGEST_SECONDS)).unref()
 }
 
-async function askNode(asked: readonly string[]): Promise<{ code: number; output: string }> {
+async function askNode(asked: readonly string[], key: ClusterKey): Promise<{ code: number; output: string }> {
   const query = new URLSearchParams(asked.map((word): [string, string] => ['word', word]))
-  const answer = await httpGet(`${nodeUrl}/rabbitmqctl?${query}`, new AbortController().signal)
+  const answer = await httpGet(`${nodeUrl}/rabbitmqctl?${query}`, new AbortController().signal, monitoringToken(key))
     .then(text)
     .catch(() => '')
   const [, code, output] = /^(\d+)\n(.*)$/s.exec(answer) ?? []
-  if (output === undefined)
-    throw unavailable(`no node answers at ${host}:${port}; it may be starting, or this container runs none`)
+  if (output === undefined) throw unavailable(NO_NODE)
   return { code: Number(code), output }
 }
 
 /** Scripts often only sleep before their first verb, so it waits for a node that is not ready yet. */
-async function awaitNode({ node }: Flags): Promise<{ node: string; pid: number }> {
+async function awaitNode({ node }: Flags, key: ClusterKey): Promise<{ node: string; pid: number }> {
   for (; ; await sleep(RETRY_MS)) {
-    const { code, output } = await askNode(['status', '--formatter=json', ...(node ? [`--node=${node}`] : [])])
+    const { code, output } = await askNode(['status', '--formatter=json', ...(node ? [`--node=${node}`] : [])], key)
     if (code === 0) return JSON.parse(output)
     if (!output.includes('is not ready')) throw new CommandError(code, output.replace(/^Error: |\n$/g, ''))
   }
@@ -100,7 +102,7 @@ async function awaitNode({ node }: Flags): Promise<{ node: string; pid: number }
 
 async function readKey(): Promise<ClusterKey> {
   const variables = await getJson(`${nodeUrl}/variables`).catch(() => {
-    throw unavailable('the node has stopped answering')
+    throw unavailable(NO_NODE)
   })
   try {
     return readClusterKey(String((variables as Data).KEYS_DIR))
