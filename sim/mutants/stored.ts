@@ -35,7 +35,13 @@ const ROWS: readonly Row[] = [
     'this.#hasOthers || standing.vhosts.stored.isProvisioned',
     'false',
   ],
-  ['D43: a deleted user keeps its connections', `${STORED}/in-force.js`, 'this.#endings.get(name).abort();', ''],
+  // The loss of its permissions would close them too.
+  [
+    'D43: a deleted user keeps its connections',
+    `${STORED}/in-force.js`,
+    'this.#endings.get(name).abort();',
+    'this.#narrowings.clear();',
+  ],
   ['D43: a narrowed permission leaves its connections open', `${STORED}/in-force.js`, 'narrowed.push(subject);', ';'],
   ['D43: a running queue keeps its policy', `${LISTENER}/vhost.js`, 'queue.changeArguments(settings);', ''],
   [

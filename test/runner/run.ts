@@ -21,7 +21,7 @@ export type RunOptions = {
   /** Options for Node's test runner. */
   options?: readonly string[]
   onPassed?(name: string): void
-  /** These of the files begin after the others, and only if they should end within so many seconds of this process. */
+  /** These of the files begin after the others, and run only within so many seconds of this process. */
   extras?: { names: readonly string[]; seconds: number }
 }
 
@@ -51,11 +51,16 @@ export async function runTests(
     const hasForeground = jobs.some(({ needs }) => needs.processor !== undefined)
     await schedule(jobs, async (job) => {
       if (stop.signal.aborted) return
-      if (isExtra(job) && process.uptime() + SLOWDOWN * job.cost > extras!.seconds)
-        return console.log(`- ${job.name}: no time is left for it; it runs with its shard`)
+      const giveWay = (): void => console.log(`- ${job.name}: no time is left for it; it runs with its shard`)
+      const secondsLeft = isExtra(job) ? extras!.seconds - process.uptime() : Number.POSITIVE_INFINITY
+      if (SLOWDOWN * job.cost > secondsLeft) return giveWay()
+      // A mutant whose seed is out of date searches for far longer than its cost says.
+      const late = Number.isFinite(secondsLeft) ? [AbortSignal.timeout(Math.ceil(1000 * secondsLeft))] : []
+      const signal = AbortSignal.any([stop.signal, ...late])
       const isBackground = hasForeground && job.needs.idleTime !== undefined
-      const result = await runJob(job, { options, isBackground, isShown, signal: stop.signal })
+      const result = await runJob(job, { options, isBackground, isShown, signal })
       if (stop.signal.aborted) return
+      if (late[0]?.aborted && !result.passed) return giveWay()
       results.push(result)
       if (!result.passed && !isShown) console.log(result.output)
       console.log(describe(result))
