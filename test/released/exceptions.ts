@@ -26,6 +26,7 @@ const PLAIN_STEPS: readonly ({ file: string } & Excused)[] = [
   { file: 'e2e/clients/unknown-runtimes', test: /^a job keeps its slot/, message: null },
   { file: 'e2e/hosts/javascript', test: /^a bundle as|^Bun runs jobs/, message: /queue convert/ },
   { file: 'e2e/operating/metrics', test: /^every process serves its metrics/, message: null },
+  { file: 'e2e/queues/commands', test: /\bstep\b/, message: null },
   { file: 'e2e/queues/handle', test: /\bsteps\b/, message: null },
   { file: 'e2e/queues/signals', test: /signal|^values from|has waited/, message: null },
   { file: 'e2e/queues/workflow-ids', test: /^retry --dead skips a step/, message: null },

@@ -101,9 +101,6 @@ test('--dead spares a job that has come to life since it was listed, and one tha
   assert.deepEqual(part.jobs, jobs.slice(1, 3))
   await client.queue(queue).retry(jobs[1]!)
   await assert.rejects(client.call('queue.drop', { queue, ...part }), /has not stayed dead/)
-
-  const older = { call: () => Promise.reject({ code: 'unknown_service' }) } as unknown as Client
-  assert.deepEqual((await stillDead(older, queue, listed).next()).value, listed[0])
 })
 
 test('a command does not run again because its output cannot be stored', async (t) => {
@@ -155,9 +152,9 @@ test('--together adds all jobs or none', async () => {
   assert.match(listed, /"payload": ?21\.0/)
 })
 
-test("a command gets its job's meta, reports progress, and does not repeat a step in its next attempt", async (t) => {
+test("a command gets its job's meta, reports progress, and does not add a job again in its next attempt", async (t) => {
   for (const queue of ['parents', 'children']) await done(`queue set ${queue} --backoff 0`)
-  const script = `got=$("$@" step first children -) || exit 65
+  const script = `got=$("$@" enqueue children 21.0 --id "first-$COMPASSO_ID" --wait) || exit 65
     [ $COMPASSO_ATTEMPT != 1 ] || exit 1
     "$@" progress '{"of": 2}' || exit 65
     for look in 1 2 3 4 5; do "$@" job parents $COMPASSO_JOB | grep progress: >&2 && break; done
@@ -170,26 +167,6 @@ test("a command gets its job's meta, reports progress, and does not repeat a ste
   assert.match(parent.errors(), /attempt 2/)
   const [step, ...others] = JSON.parse(await done('history children --json')).items
   assert.deepEqual([JSON.parse(await done(`job children ${step.n} --json`)).payload, others], [21, []])
-})
-
-test('a done script drops the dead step that it has waited for, and keeps one that has died in the background', async (t) => {
-  for (const queue of ['purchases', 'cards', 'receipts']) await done(`queue set ${queue}`)
-  const script = `"$@" step receipt receipts 1 &
-    "$@" step card cards 1 || echo '"paid in cash"'
-    wait`
-  const workers = [
-    startCommand(['work', 'purchases', '--', 'sh', '-c', script, 'sh', process.execPath, PROGRAM], env),
-    ...['cards', 'receipts'].map((queue) => startCommand(['work', queue, '--', 'sh', '-c', 'exit 65'], env)),
-  ]
-  for (const worker of workers) t.after(() => worker.child.kill('SIGKILL'))
-  assert.equal(await done('enqueue purchases 1 --wait'), '"paid in cash"')
-  const countsOf = async (queue: string) => {
-    const { queues } = JSON.parse(await done('queues --json'))
-    const { dead, dropped } = queues.find((one: { queue: string }) => one.queue === queue)
-    return { dead, dropped }
-  }
-  assert.deepEqual(await countsOf('cards'), { dead: 0, dropped: 1 })
-  assert.deepEqual(await countsOf('receipts'), { dead: 1, dropped: 0 })
 })
 
 test('a mistake is explained', async () => {
