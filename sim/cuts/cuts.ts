@@ -37,7 +37,7 @@ export function startCuts(cluster: Cluster): CutRun {
   const callers = withUploads(cluster, createCallers(cluster), 'guests')
   const guests: Guest[] = []
   for (let i = 0; i < GUESTS; i++) guests.push(startGuest(world, callers, guests, history))
-  const stranger = startStranger(world, callers, guests)
+  const stranger = startStranger(cluster, callers, guests)
   const lodger = startLodger(world, callers, judge)
   const operator = startOperator(cluster, judge, guests)
   const wanted = (): SimServer[] => servers.filter((server) => server.wanted)

@@ -6,8 +6,9 @@
 import type { Data } from '../../src/protocol/envelope.ts'
 import { STORE_HASH } from '../../src/protocol/names.ts'
 import { STORAGE_LIMITS } from '../../src/protocol/storage.ts'
+import { recordsClaims } from '../../src/upgrade/stored-rules.ts'
+import type { Cluster } from '../cluster/types.ts'
 import type { Callers } from '../queues/callers.ts'
-import type { World } from '../world.ts'
 import { type Guest, LOBBY } from './guests.ts'
 
 const REST_MS = 1200
@@ -16,13 +17,18 @@ const THINK_MS = 150
 
 type Request = [service: string, data: Data]
 
-export function startStranger(world: World, callers: Callers, guests: readonly Guest[]): { isDone: boolean } {
+export function startStranger(
+  { world, check }: Cluster,
+  callers: Callers,
+  guests: readonly Guest[],
+): { isDone: boolean } {
   const { random, weather } = world
   const caller = callers.open('guest')
   const stranger = { isDone: false }
   let count = 0
   const claimAndErase = (user: string, hash: string): Request[] => [
-    ['login', { user, claim: true }],
+    // The release with the first level has stored no such field.
+    ['login', recordsClaims(check.level()) ? { user, claim: true } : { user }],
     [STORE_HASH, { user, hash, replaces: null }],
     [STORE_HASH, { user, hash, replaces: hash }],
     ['publish', { user, channel: LOBBY, message: `text-0-${count}x` }],
