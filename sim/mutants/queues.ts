@@ -10,8 +10,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a job in a backlog loses its name',
     file: 'services/queues/name-keeping.js',
-    find: '&& !wasLoadedAtOnce',
-    replace: '&& false',
+    find: 'if (!isOpen && (tag === 0',
+    replace: 'if (isOpen ? !queue.jobs.has(Math.floor(entry)) : (tag === 0',
     ...URGENT,
   },
   {

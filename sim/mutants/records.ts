@@ -15,7 +15,12 @@ export const RECORD_MUTANTS: readonly Mutant[] = [
   server('Q98: a plain worker is not told why', 'take', 'queue.isWorkflow !== (request.workflow === true)', 'false'),
   server('Q119: a closed job loses its name', 'dedupe-names', 'closedNames?.find(hash) ?? 0', '0'),
   server('Q99: an open job loses its name', 'dedupe-names', 'names?.find(hash) ?? 0', '0'),
-  server('Q99: a plain job loses its name', 'name-keeping', 'queue.jobs.has(Math.floor(entry))', 'false'),
+  server(
+    'Q99: a plain job loses its name',
+    'name-keeping',
+    'if (!isOpen && (tag === 0',
+    'if (isOpen ? queue.jobs.has(Math.floor(entry)) : (tag === 0',
+  ),
   server('Q100: a retry forgets finished runs', 'workflows/reopening', "run.state === 'failed' && run.end", 'run.end'),
   server('Q100: a workflow with a record is fresh', 'workflows/running', '!queue.waits?.hasWaited(n) &&', ''),
   server('Q101: a retry reopens a final run', 'workflows/reopening', "'failed' && run.end > final", "'failed'"),

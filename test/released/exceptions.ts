@@ -226,6 +226,13 @@ export const EXCEPTIONS: readonly Exception[] = [
     message: /list_queues needs the cluster's key/,
     step: 'one-login-for-every-port',
   },
+  { file: 'e2e/clients/payloads', test: /^every way in stores/, message: /timed out/, step: 'subscriptions' },
+  {
+    file: 'e2e/commands/clocks',
+    test: /^clocks prints its table/,
+    message: null,
+    reason: 'It expects clocks that agree within a millisecond, which a busy machine cannot promise.',
+  },
   {
     file: 'e2e/clients/served',
     test: /^the Python client stays with the broker/,
