@@ -105,6 +105,14 @@ test('only a user with a password, or a key with its own token, can log in', asy
   assert.ok(![active.log(), standby.log()].some((log) => log.includes(PASSWORD) || log.includes('compasso_key_')))
 })
 
+test('a changed password opens no further connection', async (t) => {
+  await client.call('login', { user: 'bia', password: PASSWORD })
+  await logIn(t, 'bia', PASSWORD)
+  await client.call('login', { user: 'bia', password: PASSWORD, new_password: `new ${PASSWORD}` })
+  await assert.rejects(logIn(t, 'bia', PASSWORD), /403/)
+  await logIn(t, 'bia', `new ${PASSWORD}`)
+})
+
 test('a client without TLS is refused, and the log says why', async (t) => {
   await assert.rejects(open(t, active.url))
   await waitFor(() => active.log().includes('it must use amqps://'), 'the reason in the log')

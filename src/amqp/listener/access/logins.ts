@@ -132,22 +132,21 @@ function withoutClaims(client: Client, door: Door): Client {
 /** `outsider` is an account that opens no closed cluster, and null a wrong password. */
 type Account = 'full' | 'outsider' | null
 
+/** The token ends with the password (A3), so it tells without a hash whether that is still right. */
+type Checked = { account: Account; token?: string | undefined }
+
 function createPasswordCheck(client: Client, door: Door): (user: string, password: string) => Promise<Account> {
   const secret = randomBytes(32)
-  const checks = new Map<string, { until: number; isRight: Promise<Account> }>()
+  const checks = new Map<string, { until: number; checked: Promise<Checked> }>()
   // The password of `guest` may have changed.
   door.onClose(() => checks.clear())
-  const ask = async (user: string, password: string): Promise<Account> => {
+  const ask = async (service: string, data: Data): Promise<Checked> => {
     try {
-      const options = { deadlineMs: LISTENER_LIMITS.loginMs }
-      // `account` refuses a name that has a password. Without `claim`, `login` would give a name its first one.
-      const { outsider } = isGuest(user, password)
-        ? await client.call('account', { user }, options)
-        : await client.call('login', { user, password, claim: false }, options)
-      return outsider ? 'outsider' : 'full'
+      const { outsider, token } = await client.call(service, data, { deadlineMs: LISTENER_LIMITS.loginMs })
+      return { account: outsider ? 'outsider' : 'full', token: token as string | undefined }
     } catch (error) {
       if (!(error instanceof CallError)) throw error
-      if (!error.retriable) return null
+      if (!error.retriable) return { account: null }
       return refuse('CONNECTION_FORCED', `the password cannot be checked now: ${error.description}`)
     }
   }
@@ -158,15 +157,20 @@ function createPasswordCheck(client: Client, door: Door): (user: string, passwor
       .update(JSON.stringify([user, password]))
       .digest('base64')
     const known = checks.get(id)
-    if (known !== undefined && performance.now() < known.until) return known.isRight
+    if (known !== undefined && performance.now() < known.until) {
+      const { account, token } = await known.checked
+      const current = token === undefined ? account : (await ask('account', { user, token })).account
+      // A password that is set again has another token.
+      if (current !== null || token === undefined) return current
+    }
     checks.delete(id)
     if (checks.size >= REMEMBERED.count) checks.delete(checks.keys().next().value!)
-    const isRight = ask(user, password)
-    checks.set(id, { until: performance.now() + REMEMBERED.ms, isRight })
+    // `account` refuses a name that has a password. Without `claim`, `login` would give a name its first one.
+    const checked = isGuest(user, password) ? ask('account', { user }) : ask('login', { user, password, claim: false })
+    checks.set(id, { until: performance.now() + REMEMBERED.ms, checked })
     const forget = (): boolean => checks.delete(id)
-    // An operator may admit an outsider's account at any time.
-    isRight.then((was) => was === 'full' || (was !== null && !door.isClosed) || forget(), forget)
-    return isRight
+    checked.then(({ account }) => account === null && forget(), forget)
+    return (await checked).account
   }
 }
 
