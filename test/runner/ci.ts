@@ -14,7 +14,7 @@ type Flags = { shard?: string; changed?: true; all?: true; resume?: true; list?:
 type Stage = { title: string; names: string[]; extras?: string[]; note?: string }
 
 /** On a slow machine, the tests of a change must not take .ci/run beyond 30 minutes, of which `npm test` has five. */
-const EXTRAS_SECONDS = 22 * 60
+const EXTRAS_SECONDS = 17 * 60
 
 function readShard(table: Table, text: string, where: string): number {
   const shards = shardsOf(table)
