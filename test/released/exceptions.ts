@@ -208,6 +208,8 @@ export const EXCEPTIONS: readonly Exception[] = [
     message: /_fp/,
     step: 'request-ids-and-names',
   },
+  // Each line has the fingerprint of its request.
+  { file: 'e2e/storage/sizing', test: /^a single job writes/, message: /6[01]\d bytes/, step: 'request-ids-and-names' },
   {
     file: 'e2e/queues/workflow-ids',
     test: /^whatever names a workflow gives its id/,
