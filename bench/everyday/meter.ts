@@ -13,7 +13,7 @@ const MEMORY_LOOK_MS = 100
 const cpuOf = (pids: Record<string, number>): number => sum(Object.values(cpuSeconds(pids)))
 
 /** A process that has ended gives 0. Its connections fail the round. */
-function fieldOf(pid: number, file: string, name: string): number {
+export function fieldOf(pid: number, file: string, name: string): number {
   try {
     return Number(new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(readFileSync(`/proc/${pid}/${file}`, 'utf8'))![1])
   } catch {
