@@ -7,6 +7,7 @@ import type { Application, Query } from '../protocol/service.ts'
 import { goneUpTo, type Storage, type StorageState } from '../protocol/storage.ts'
 import type { Manifest } from '../store/compaction/manifest.ts'
 import type { PublicFiles } from '../store/files/files.ts'
+import { MovedError } from '../store/files/moved.ts'
 import type { WholeLog } from '../store/files/whole.ts'
 
 /** For a line that is not found while its file is behind. */
@@ -21,6 +22,8 @@ export type VisibleFiles = {
   manifest(): Manifest | null
   /** Its reads may throw a `MovedError`. */
   readable(log: string): WholeLog | null
+  /** A whole file of the snapshot. @throws {MovedError} if a switch has removed it */
+  readArchived(name: string): Promise<Buffer>
   /** Whether `readable` lacks lines that are waiting for room on the disk. */
   isBehind(log: string): boolean
   query(query: Query, upTo: number): ReturnType<PublicFiles['query']>
@@ -51,6 +54,11 @@ export function createVisibleFiles(
   let withheld = { cut: 0, positions: new Set<number>() }
   return {
     readable,
+    async readArchived(name) {
+      const file = files.archive.readable(name)
+      if (file === null) throw new MovedError(`archive/${name} was replaced by a compaction`)
+      return file.read(0, file.length)
+    },
     isWithheld(n, dst) {
       const [{ manifest }, { open, lingering }] = [files.archive, state.storage]
       if (manifest !== null && manifest.cut !== withheld.cut)

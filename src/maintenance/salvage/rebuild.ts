@@ -142,6 +142,7 @@ export async function rebuild(
     output,
     end,
     ...old,
+    lineageFiles: survey.lineageFiles,
     spans: spans.all,
     gaps: replay.gaps,
   })

@@ -66,7 +66,7 @@ function describeDamage({ dataDir, survey, keys, refFile }: Findings): string[] 
   ]
 }
 
-function describeLosses({ stored, manifest, cut }: Survey, rebuilt: Rebuilt): string[] {
+function describeLosses({ stored, manifest, cut, lineageFiles }: Survey, rebuilt: Rebuilt): string[] {
   const { gaps, position, discarded, mayLackEnd, stateLostAt, queues } = rebuilt
   const byLog = new Map(gaps.map(({ log }) => [log, new Ranges()]))
   for (const { log, first, last } of gaps) byLog.get(log)!.add(first, last)
@@ -85,6 +85,10 @@ function describeLosses({ stored, manifest, cut }: Survey, rebuilt: Rebuilt): st
     ...onlyIf(
       cut > 0 && manifest === null,
       'the checksums of archive/. Its lines can be read, but are not proven whole.',
+    ),
+    ...onlyIf(
+      [...lineageFiles.values()].some(({ wrong }) => wrong.size > 0),
+      'the keys and users of some finished jobs whose payloads have expired. An erasure may take their results too.',
     ),
     ...onlyIf(
       mayLackEnd,

@@ -33,6 +33,7 @@ import {
 import { writeStateFile } from '../../store/compaction/state-file.ts'
 import { Tally } from '../../store/compaction/tally.ts'
 import { PACES } from '../../store/compaction/timing.ts'
+import { type CheckedFile, readCorrected } from './blocks.ts'
 import { type NewPart, type Output, PLAIN_ACCESS } from './output.ts'
 
 export type SnapshotOptions = {
@@ -45,6 +46,7 @@ export type SnapshotOptions = {
   /** The old manifest, if it is whole, and the number of its compaction. */
   old: Manifest | null
   oldCut: number
+  lineageFiles: ReadonlyMap<string, CheckedFile>
   /** Whether the low-water marks still hold. Without the state, nothing says which expired lines are open jobs. */
   keepsMarks: boolean
   spans: readonly QueueSpan[]
@@ -83,6 +85,7 @@ export function writeSnapshot(options: SnapshotOptions): SnapshotId {
   }
   delete manifest.ending
   if (old?.lineages !== undefined) manifest.lineages = withUnknownAfter(old.lineages, old.position)
+  copyLineages(options, manifest)
   const lostPieces = options.gaps.filter(({ log }) => log === app.catalog.pieces.log)
   if (lostPieces.length > 0) manifest.lostPieces = [...(old?.lostPieces ?? []), ...lostPieces]
   describeFiles(options, manifest)
@@ -91,6 +94,15 @@ export function writeSnapshot(options: SnapshotOptions): SnapshotId {
   writeFileSync(path, bytes)
   for (const written of [path, statePath]) syncPathSync(written)
   return { cut, sha256: sha256Of(bytes) }
+}
+
+/** K32: a file that stays damaged is left out. Nothing says whose its jobs are then. */
+function copyLineages({ directory, lineageFiles }: SnapshotOptions, manifest: Manifest): void {
+  const whole = manifest.lineageFiles?.filter(({ name }) => lineageFiles.get(name)!.wrong.size === 0) ?? []
+  for (const { name, bytes } of whole)
+    writeFileSync(archivePath(directory, name), readCorrected(lineageFiles.get(name)!, 0, bytes), { flush: true })
+  if (whole.length > 0) manifest.lineageFiles = whole
+  else delete manifest.lineageFiles
 }
 
 /** Makes the state agree with the files: the old snapshot's erasures are done, and all later ones are open (N5). */

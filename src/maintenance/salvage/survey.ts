@@ -1,6 +1,7 @@
 /** Finds all damage in a server's directory, and what is left to trust. */
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { NEWLINE } from '../../core/records/lines.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { clusterOfFolder } from '../../platform/disk/marks.ts'
 import { areDifferentClusters } from '../../protocol/belonging.ts'
@@ -36,6 +37,8 @@ export type Survey = {
   /** The number of the snapshot's compaction; 0 without a snapshot. */
   cut: number
   stateFile: CheckedFile | null
+  /** By their names (K37). */
+  lineageFiles: Map<string, CheckedFile>
   /** By log: the segments in order, and then the live file. */
   parts: Map<string, Part[]>
   /** The files that are damaged or missing, apart from the journal. */
@@ -61,12 +64,16 @@ export async function surveyDirectory(directory: string, app: Application): Prom
   // The state file is no text, so any bytes are plausible.
   const stateFile =
     cut === 0 ? null : checkBlocks(archivePath(directory, stateFileName(cut)), manifest?.snapshot, () => true)
+  const lineageFiles = new Map(
+    manifest?.lineageFiles?.map((file) => [file.name, checkBlocks(archivePath(directory, file.name), file, isText)]),
+  )
   const parts = findParts(directory, stored, manifest, cut)
   const files = [
     checkpoint,
     stored && checkMark(directory, inner, stored),
     manifestFile,
     stateFile,
+    ...lineageFiles.values(),
     ...[...parts.values()].flat(),
   ]
   const damaged = files.filter((file) => file !== null).filter(isDamaged)
@@ -76,8 +83,10 @@ export async function surveyDirectory(directory: string, app: Application): Prom
     await closeFiles(loaded.files)
     otherDamage = loaded.damages[0]?.text ?? null
   }
-  return { directory, inner, stored, manifest, cut, stateFile, parts, damaged, otherDamage }
+  return { directory, inner, stored, manifest, cut, stateFile, lineageFiles, parts, damaged, otherDamage }
 }
+
+const isText = (block: Uint8Array): boolean => block.every((byte) => byte === NEWLINE || (byte >= 0x20 && byte < 0x7f))
 
 const newestCompaction = (directory: string): number =>
   Math.max(0, ...namesIn(archiveFolder(directory)).map((name) => Number(/^\w+-(\d+)(\.json)?$/.exec(name)?.[1] ?? 0)))

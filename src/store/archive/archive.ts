@@ -1,8 +1,9 @@
 /**
  * Reads the folder `archive/`, which contains the server's snapshot, the result of the last compaction. A snapshot
- * consists of segments (unchanging files with the older lines of each log), a state file, and a manifest with their
- * checksums. Newer lines are in the live files `<log>.jsonl`; a reader that takes both in the same tick gets each line
- * once. When the server switches to a newer snapshot (switch.ts), a read of a removed file throws a `MovedError`.
+ * consists of segments (unchanging files with the older lines of each log), a state file, files of lineages, and
+ * a manifest with their checksums. Newer lines are in the live files `<log>.jsonl`; a reader that takes both in the
+ * same tick gets each line once. When the server switches to a newer snapshot (switch.ts), a read of a removed file
+ * throws a `MovedError`.
  *
  * Opening reads only the manifest. Every read of another file is compared with the manifest's checksums, and opens the
  * file for itself, so that deleting a segment frees its disk space at once.
@@ -114,7 +115,7 @@ export class Archive implements ArchivedSegments {
     return this.manifest?.position ?? 0
   }
 
-  /** Lengths and checksums of the state file and the segments, by name. */
+  /** Lengths and checksums of all files but the manifest, by name. */
   get checksums(): ReadonlyMap<string, Checksummed> {
     return this.#checksums
   }
@@ -132,7 +133,7 @@ export class Archive implements ArchivedSegments {
     return this.#segments.get(log)!
   }
 
-  /** A segment, the state file or the manifest, by its name in the folder. Null for any other name. */
+  /** A file of the snapshot, by its name in the folder. Null for any other name. */
   readable(name: string): Readable | null {
     const checksums = this.#checksums.get(name)
     if (checksums !== undefined) return this.#checkedReader(name, checksums)

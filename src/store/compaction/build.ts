@@ -75,6 +75,7 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
   const damage: Damage = {
     paths: damaged,
     gaps,
+    lost: pending.lost?.map(({ path }) => path) ?? [],
     earlier: storage.losses ?? [],
     queues: gaps.length > 0 || storage.losses !== undefined ? app.compactable!.queues(folded.state) : [],
   }
@@ -106,6 +107,7 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
     erasures,
     open: storage.open,
     damage,
+    room,
   })
   const erased = channelsOf(storage.open)
   const ending = facts === null ? [] : reviewChannels(filter, facts, erased, { ...limits, level })
@@ -125,7 +127,10 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
   }
   const files = new Map(filtered.map((file): [string, ArchivedLog] => [file.log, rewriteFile(rewriting, file)]))
 
-  const isErased = erasures.length > 0 && !rewriting.hasErased
+  const lineages = filter.writeLineages({ cut, segmentBytes, room: plan.freeBytes, keepsErased: rewriting.hasErased })
+  const hasMore = filter.allowance.isExceeded || !lineages.isWhole
+
+  const isErased = erasures.length > 0 && !rewriting.hasErased && lineages.isWhole
   const gone = isErased ? channelsOf(erasures) : new Map<string, number>()
   for (const file of files.values()) file.floors = file.floors.filter(([name, n]) => n > (gone.get(name) ?? 0))
   if (isErased) for (const erasure of erasures) erasure.subject = null
@@ -144,6 +149,7 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
     next: plan.isWhole ? (isAging(limits, changed) ? 'aging' : 'settled') : rewriting.hasChanged ? 'more' : 'stuck',
     slack: growthAllowanceOf(limits, files, filter.uploads.named, segmentBytes),
   }
+  if (plan.isWhole && hasMore) manifest.next = 'more'
   if (facts !== null) dropRemains(manifest, { access, filter, facts, previous, erased })
   if (ending.length > 0) manifest.ending = ending
   if (manifest.next === 'settled' && (ending.length > 0 || policies.ended !== undefined)) manifest.next = 'aging'
@@ -163,7 +169,8 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
   )
   if (lostPieces.length > 0) manifest.lostPieces = lostPieces
   if (filter.horizon !== null) manifest.history = filter.horizon.bytes
-  if (filter.lineages !== null) manifest.lineages = filter.encodeLineages(queued, isErased)
+  if (filter.lineages !== null) manifest.lineages = filter.lineages.encode(queued)
+  if (lineages.files.length > 0) manifest.lineageFiles = lineages.files
   access.write(manifestName(cut), encodeManifest(manifest))
   return manifest
 }

@@ -21,7 +21,9 @@ import { channelIn, jobsIn, type LogCatalog, namedIn } from '../../protocol/logs
 import { type Gap, isInGap } from '../../protocol/losses.ts'
 import { CUTS_LOG, type Erasure } from '../../protocol/storage.ts'
 import type { Line } from './file-access.ts'
+import { type LineageRecord, lineageOf } from './lineage-files.ts'
 import type { Shared } from './manifest.ts'
+import { PositionSet } from './positions.ts'
 import { withoutJobs } from './trimming.ts'
 
 /** Lines of these files may go because of a line in another file. So they are filtered last, and are removed first. */
@@ -35,9 +37,7 @@ export const PERHAPS: Erasure = { n: 0, time: 0, kind: 'user', subject: null, up
 export type JobFacts = {
   /** Whether a channel may have lines about jobs. */
   hasQueues(channel: string): boolean
-  /** The jobs that are recorded because their messages have expired (lineages.ts). It is read once. */
-  lineages: Iterable<[job: number, lineage: string]>
-  /** Whether the message of a job may be gone, and nothing else says whose it was. */
+  /** Whether the message of a job may be gone, so that only a record can say whose it was. */
   isUnknown(channel: string, n: number): boolean
   /** Whether such a message may have been a user's. */
   mayHaveWritten(user: string, channel: string, n: number): boolean
@@ -97,8 +97,10 @@ export class Erasing {
   /** The recorded jobs that a user's erasure leaves, although an operator's would not, each with its number. */
   readonly #spared = new Map<number, number>()
   readonly #ids = new Map<string, Erasure>()
-  /** One bit for each position up to `uncertainUpTo`. It is set if the files have a message there that stays. */
-  readonly #staying: Uint8Array
+  /** The messages up to `uncertainUpTo` that the files have, and that stay. */
+  readonly #staying = new PositionSet()
+  /** K37: the jobs that have a record, or an expired message which is still in the files. */
+  readonly #known = new PositionSet()
   readonly #trims: boolean
 
   /** @param trims whether K33 is in force */
@@ -110,19 +112,24 @@ export class Erasing {
     for (const entry of jobs.shared) this.#shared.set(entry[0], [...(this.#shared.get(entry[0]) ?? []), entry])
     this.#erasures = erasures
     this.#queued = jobs
-    this.#staying = new Uint8Array(Math.ceil(jobs.uncertainUpTo / 8))
-    for (const [job, lineage] of jobs.lineages) {
-      const named = this.#matches(catalog.publications, job, { users: [], lineage })
-      const widely = this.#matchesWidely(catalog.publications, job, { users: [], lineage })
-      if (named !== undefined) this.#jobs.set(job, named)
-      else if (widely !== undefined) this.#spared.set(job, widely.n)
-    }
     // The line of a message may have expired since its erasure began.
     for (const erasure of erasures) {
       if (erasure.subject?.kind !== 'message') continue
       this.#jobs.set(erasure.subject.message, erasure)
       if (erasure.subject.request !== undefined) this.#ids.set(erasure.subject.request, erasure)
     }
+  }
+
+  /** Takes the record of a job whose message has expired. Call this for all records before any line is judged. */
+  note(record: LineageRecord): void {
+    const { job } = record
+    const names = { users: [], lineage: lineageOf(record) }
+    const named = this.#matches(this.#catalog.publications, job, names)
+    const widely = named === undefined ? this.#matchesWidely(this.#catalog.publications, job, names) : undefined
+    const goesWithChannel = named?.kind === 'channel' && names.lineage.startsWith(`m${job} `)
+    if (named !== undefined && !goesWithChannel) this.#jobs.set(job, named)
+    if (widely !== undefined) this.#spared.set(job, widely.n)
+    this.#known.add(job)
   }
 
   /** @param owner the line's channel, if it has one */
@@ -132,14 +139,15 @@ export class Erasing {
     const declared = namedIn(this.#catalog.of(log), fields)
     const names = isOfJobs ? { users: [], channel: owner, key: declared.key, schedule: declared.schedule } : declared
     const named = this.#matches(file, n, names)
+    const isMessage = file === this.#catalog.publications
     if (named !== undefined) {
       if (named.kind === 'message') this.#ids.set(idOf(file, line), named)
       const goesWithChannel = named.kind === 'channel' && declared.lineage === undefined
       if (!goesWithChannel && this.#queued.hasQueues(owner)) this.#jobs.set(n, named)
       return named
     }
-    if (file === this.#catalog.publications && n < this.#queued.uncertainUpTo)
-      this.#staying[Math.floor(n / 8)]! |= 1 << (n % 8)
+    if (isMessage && n < this.#queued.uncertainUpTo) this.#staying.add(n)
+    if (isMessage && this.#trims && this.#queued.isUnknown(owner, n)) this.#known.add(n)
     if (log === CUTS_LOG) return this.#erasures.find((erasure) => erasure.n === n)
     const repeated = file === SKIPPED && this.#ids.size > 0 ? this.#ids.get(idOf(file, line)) : undefined
     if (repeated !== undefined || !isOfJobs) return repeated
@@ -225,10 +233,6 @@ export class Erasing {
     return this.#erasures.find((erasure) => !erasure.byUser && user === userOf(erasure) && reaches(erasure, n))
   }
 
-  #stays(message: number): boolean {
-    return ((this.#staying[Math.floor(message / 8)] ?? 0) & (1 << (message % 8))) !== 0
-  }
-
   #hasResults({ log, fields }: Line): boolean {
     return log === this.#catalog.jobs.log && this.#catalog.jobs.hasResults(fields)
   }
@@ -265,8 +269,8 @@ export class Erasing {
     if (!reaches(erasure, line.n)) return false
     const isOfManyJobs = subject?.kind === 'channel' || subject?.kind === 'key' || subject?.kind === 'user'
     // K32: without its queue's channel, only a job's own message can show that a result is somebody else's.
-    if (isOfManyJobs && this.#queued.isChannelUncertain(line)) return !jobs.every((job) => this.#stays(job))
-    const gone = jobs.filter((job) => this.#queued.isUnknown(channel, job))
+    if (isOfManyJobs && this.#queued.isChannelUncertain(line)) return !jobs.every((job) => this.#staying.has(job))
+    const gone = jobs.filter((job) => this.#queued.isUnknown(channel, job) && !this.#known.has(job))
     const isLeftOver = this.#shared.get(line.n)?.some(([, job]) => !this.#trims || jobs.includes(job)) === true
     if (subject?.kind === 'key') return subject.channel === channel && (gone.length > 0 || isLeftOver)
     return subject?.kind === 'user' && gone.some((job) => this.#queued.mayHaveWritten(subject.user, channel, job))

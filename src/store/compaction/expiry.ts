@@ -55,6 +55,9 @@ export const TOLERANCE = 1 / 8
 /** A compaction is due when lines may take this multiple of their limit by size. */
 export const OVERSHOOT = 1.25
 
+/** K37: how many more lines of some owners may expire in this compaction, and whether one has had to stay for that. */
+export type Allowance = { lines: number; isExceeded: boolean; counts(owner: string): boolean }
+
 type Cursor = {
   /** Lines go up to this position; and up to `undated`, if their own time is at most `time`. */
   upTo: number
@@ -65,6 +68,8 @@ type Cursor = {
   tolerated: number
   /** No line after this position goes, because a queue has not loaded it (K6), or a program has asked to keep it. */
   maxPosition: number
+  /** Whether its lines count against the allowance. */
+  isCounted: boolean
 }
 
 /** The policy for an owner's lines in a file. For the size of a channel's lines about jobs, see sizes.ts. */
@@ -110,6 +115,7 @@ export function bytesByOwner(parts: readonly LogPart[]): Map<string, number> {
 
 export class Expiry {
   readonly #lowWaterMarks: Map<string, number>
+  readonly #allowance: Allowance | null
   readonly #cursors = new Map<string, Cursor>()
   readonly #mayBePinned: (first: number, last: number) => boolean
 
@@ -127,8 +133,10 @@ export class Expiry {
     published: ReadonlyMap<string, number>,
     overflows: ReadonlyMap<string, number>,
     horizonOf: (owner: string) => number,
+    allowance: Allowance | null,
   ) {
     this.#lowWaterMarks = lowWaterMarks
+    this.#allowance = allowance
     const { catalog, calendar, holds, now, undatedNow, eager } = limits
     const lastAsOldAs = (age: number): number => calendar.findLast(([, dated]) => dated <= now - age)?.[0] ?? 0
     this.#mayBePinned = (first, last) =>
@@ -148,6 +156,7 @@ export class Expiry {
         excess: policy?.bytes ? bytes - policy.bytes : 0,
         tolerated: eager ? 0 : (policy?.bytes ?? 0) * TOLERANCE,
         maxPosition: policy?.leastMs ? Math.min(loaded, lastAsOldAs(policy.leastMs)) : loaded,
+        isCounted: allowance?.counts(owner) === true,
       })
     }
   }
@@ -161,6 +170,9 @@ export class Expiry {
     if (owners.length > 1 && owners.some((owner) => this.#begins(ALL, owner))) return null
     const gone = owners.filter((owner) => this.#begins(owner.name, owner) || this.#begins(ALL, owner))
     if (!gone.every((owner) => this.#covers(owner))) return null
+    const counted = gone.filter(({ name }) => this.#cursors.get(name)!.isCounted)
+    const lines = counted.reduce((sum, owner) => sum + owner.lines, 0)
+    if (lines > 0 && !this.#spend(lines)) return null
     for (const { name, bytes, last } of gone) {
       this.#lowWaterMarks.set(name, last!)
       for (const key of new Set([name, ALL])) this.#shrink(key, bytes)
@@ -205,8 +217,19 @@ export class Expiry {
     if (cursor !== undefined) cursor.excess -= bytes
   }
 
+  #spend(lines: number): boolean {
+    const allowance = this.#allowance!
+    if (lines > allowance.lines) return false
+    allowance.lines -= lines
+    return true
+  }
+
   #raise(key: string, n: number, time: number): boolean {
-    const passes = this.#passes(key, n, time)
+    let passes = this.#passes(key, n, time)
+    if (passes && this.#cursors.get(key)!.isCounted && !this.#spend(1)) {
+      this.#allowance!.isExceeded = true
+      passes = false
+    }
     if (passes) this.#lowWaterMarks.set(key, n)
     else this.#cursors.delete(key)
     return passes

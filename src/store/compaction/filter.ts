@@ -22,18 +22,20 @@ import {
 import { Authors } from './authors.ts'
 import { findHorizon, type Horizon, isOfDefaultHistory } from './default-history.ts'
 import { dependentLogs, Erasing, PERHAPS, withLosses } from './erasing.ts'
-import { ALL, bytesByOwner, DAY_MS, Expiry, NO_CHANNEL, REFUSED, type RetentionLimits } from './expiry.ts'
+import {
+  ALL,
+  type Allowance,
+  bytesByOwner,
+  DAY_MS,
+  Expiry,
+  NO_CHANNEL,
+  REFUSED,
+  type RetentionLimits,
+} from './expiry.ts'
 import { BORROWED, chunksOf, chunksUpTo, type FileAccess, type Line, linesIn, offsetBefore } from './file-access.ts'
 import { Leftovers } from './leftovers.ts'
-import { Lineages, type ReadablePart } from './lineages.ts'
-import {
-  ARCHIVE,
-  archivedOf,
-  type ChannelLineages,
-  type ChannelSummary,
-  type LogPart,
-  type Manifest,
-} from './manifest.ts'
+import { Lineages, messagesWithin, type ReadablePart, type WriteOptions } from './lineages.ts'
+import { ARCHIVE, archivedOf, type ChannelSummary, type LogPart, type Manifest } from './manifest.ts'
 import { sumOfPins, withoutPins } from './pins.ts'
 import { QueueSpans } from './queue-spans.ts'
 import { findOverflows, type SizedPart } from './sizes.ts'
@@ -48,13 +50,15 @@ export type Damage = {
   /** The files that lose lines in this compaction, and those lines. */
   paths: ReadonlySet<string>
   gaps: readonly Gap[]
+  /** All files of which it gives up bytes, also those without lines. */
+  lost: readonly string[]
   /** The losses of earlier compactions. */
   earlier: readonly Loss[]
   /** The queues of the state. The lines that have made them may be among the lost ones. */
   queues: readonly [queue: string, channel: string, since: number][]
 }
 
-const NO_DAMAGE: Damage = { paths: new Set(), gaps: [], earlier: [], queues: [] }
+const NO_DAMAGE: Damage = { paths: new Set(), gaps: [], lost: [], earlier: [], queues: [] }
 
 export type FilteredLog = {
   log: string
@@ -74,6 +78,8 @@ export type FilterOptions = RetentionLimits & {
   /** With those that no compaction has taken up yet. By default these are `erasures`. */
   open?: readonly Erasure[]
   damage?: Damage
+  /** The bytes that the compaction may write. Without them, any number of messages may expire. */
+  room?: number
 }
 
 type Judge = (line: Line, owner: string, before: Verdict) => Verdict
@@ -97,6 +103,8 @@ export class LineFilter {
   readonly authors: Authors
   /** Null below the level of K37. */
   readonly lineages: Lineages | null
+  /** For the messages that may need a record. */
+  readonly allowance: Allowance
   readonly uploads: KeptUploads
   /** For each file and owner, the bytes and lines that have expired in this pass. */
   readonly expired = new Map<string, Tally>()
@@ -118,6 +126,7 @@ export class LineFilter {
     this.#damage = options.damage ?? NO_DAMAGE
     this.authors = new Authors(previous)
     this.lineages = options.level >= LEVELS.removals ? new Lineages(catalog, previous) : null
+    this.lineages?.giveUp((name) => this.#damage.lost.includes(`${ARCHIVE}/${name}`))
     this.uploads = new KeptUploads(catalog, previous, options.holds)
     this.spans = new QueueSpans(catalog.jobs, previous?.queues ?? [], options.open ?? erasures)
     const { gaps, queues } = this.#damage
@@ -127,33 +136,31 @@ export class LineFilter {
     const logs = [...new Set([...access.logs, ...Object.keys(previous?.files ?? {})])].sort()
     for (const log of logs.sort((a, b) => order(a) - order(b))) this.#extend(log)
     this.spans.reach(options.position)
+    const queued = new Set(this.spans.all.map(([, channel]) => channel))
+    const counts = (channel: string): boolean => queued.has(channel) && this.lineages?.mayNeedRecords(channel) === true
+    const lines = options.room === undefined ? Number.POSITIVE_INFINITY : messagesWithin(options.room)
+    this.allowance = { lines, isExceeded: false, counts }
     if (gaps.length > 0) this.#takeLoss()
     const filtered = [...this.logs.values()].filter(({ log }) => own.includes(log) && log !== catalog.pieces.log)
-    if (erasures.length > 0) this.#erase(filtered)
+    if (erasures.length > 0) this.#erase(filtered, queued)
     else if (splitsSkippedLines(options.level)) this.#renewOwners()
     const overflows = this.#findOverflows(filtered)
     for (const file of filtered) this.#expire(file, overflows)
     this.#filterPieces()
-    this.#updateLineages()
   }
 
-  /** The manifest's field. @param isErased whether the compaction removes the last erased lines */
-  encodeLineages(channels: readonly string[], isErased: boolean): ChannelLineages[] {
-    const lineages = this.lineages!
-    if (isErased) lineages.forget((job) => this.#erasing!.erasesJob(job))
-    // The next compaction must find the erased lines again, although no summary has them.
-    if (isErased || this.#erasing === null) lineages.expire(this.#readablePartsOf(this.catalog.jobs.log))
-    return lineages.encode(channels)
-  }
-
-  #updateLineages(): void {
+  /** Writes the files of lineages. Call it last, because it has to know whether erased lines stay. */
+  writeLineages(options: Omit<WriteOptions, 'access' | 'isErased'>): ReturnType<Lineages['write']> {
     const { publications, jobs } = this.catalog
-    this.lineages?.update({
+    const erasing = this.#erasing
+    const sources = {
       messages: this.#readablePartsOf(publications),
       jobs: this.#readablePartsOf(jobs.log),
       floors: this.logs.get(publications)?.floors ?? new Map(),
-      channelOf: (line) => this.spans.channelOf(line),
-    })
+      channelOf: (line: Line) => this.spans.channelOf(line),
+    }
+    const isErased: WriteOptions['isErased'] = erasing && (({ job }) => erasing.erasesJob(job))
+    return this.lineages?.write(sources, { ...options, access: this.#access, isErased }) ?? { files: [], isWhole: true }
   }
 
   #readablePartsOf(log: string): ReadablePart[] {
@@ -317,25 +324,22 @@ export class LineFilter {
   }
 
   /** An erasure trusts no summary: it reads every line, except those of uploads. */
-  #erase(files: readonly FilteredLog[]): void {
+  #erase(files: readonly FilteredLog[], queued: ReadonlySet<string>): void {
     const { catalog, erasures, holds, previous, position, level } = this.#options
     const floors = new Map(archivedOf(previous, catalog.publications).floors)
-    const channels = new Set(this.spans.all.map(([, channel]) => channel))
     const losses = [...this.#damage.earlier, { n: position, gaps: this.#damage.gaps }]
     const madeAt = new Map<unknown, number>(this.#damage.queues.map(([queue, , since]) => [queue, since]))
-    // A job may have ended since the last compaction, long after its message had expired.
-    this.#updateLineages()
     const facts: Parameters<typeof withLosses>[0] = {
-      hasQueues: (channel) => channels.has(channel),
+      hasQueues: (channel) => queued.has(channel),
       isUnknown: (channel, n) =>
         n <= (floors.get(channel) ?? 0) &&
         !isPinned(holds, catalog.publications, n) &&
-        !this.lineages?.knows(channel, n),
-      lineages: this.lineages?.named() ?? [],
+        !this.lineages?.isPlain(channel, n),
       mayHaveWritten: (user, channel, n) => this.authors.mayHaveWritten(user, channel, n),
       shared: previous?.shared ?? [],
     }
     this.#erasing = new Erasing(catalog, erasures, withLosses(facts, catalog, losses, madeAt), level >= LEVELS.removals)
+    for (const record of this.lineages?.records(this.#access) ?? []) this.#erasing.note(record)
     for (const { n } of erasures) this.counts.set(n, 0)
     this.leftovers = new Leftovers(catalog, this.#erasing, erasures, previous)
     for (const file of files)
@@ -393,7 +397,8 @@ export class LineFilter {
     const all = parts.map(({ part }) => part)
     const upTo = this.horizon?.upTo ?? 0
     const horizonOf = (owner: string): number => (upTo > 0 && isOfDefaultHistory(this.#options, owner) ? upTo : 0)
-    const expiry = new Expiry(this.#options, log, all, floors, published, overflows, horizonOf)
+    const allowance = log === this.catalog.publications ? this.allowance : null
+    const expiry = new Expiry(this.#options, log, all, floors, published, overflows, horizonOf, allowance)
     const expired = this.expired.set(log, new Tally(this.uploads.bytesOf)).get(log)!
     for (const filtered of parts) {
       const { part } = filtered

@@ -50,7 +50,7 @@ export function hideGaps(
   return { access: whole, previous: previous && shortened(previous, hidden), gaps, damaged: new Set(hidden.keys()) }
 }
 
-/** @returns null for the state file, which has no lines */
+/** @returns null for the state file and a file of lineages, which have no lines of a log */
 function logFileAt(path: string, previous: Manifest | null, position: number): LogFile | null {
   if (!path.startsWith(`${ARCHIVE}/`)) {
     const log = path.slice(0, -'.jsonl'.length)

@@ -1,25 +1,38 @@
 /**
  * K37: remembers whose a job is while its result outlives its message, because only the message names a key, user or
- * schedule. The manifest has the lineage of each such job, which consists of hashes (protocol/lineage.ts).
+ * schedule. The snapshot has the lineage of each such job (lineage-files.ts), which consists of hashes.
  *
  * A build looks for these jobs among the lines about jobs that stay. It reads each line once, and again only if a
  * message of its span has expired. It reads none for a channel whose messages are *plain*: no erasure can name them
  * but by their positions or their channel.
  */
 
-import { hashOf } from '../../protocol/hash.ts'
-import { lineageBelow } from '../../protocol/lineage.ts'
-import { jobsIn, type LogCatalog, type LogDeclaration, type Named, namedIn } from '../../protocol/logs.ts'
-import { firstWhere } from '../../protocol/search.ts'
-import type { Line } from './file-access.ts'
-import { archivedOf, type ChannelLineages, type LogPart, type Manifest } from './manifest.ts'
+import { jobsIn, type LogCatalog, type LogDeclaration, namedIn } from '../../protocol/logs.ts'
+import type { FileAccess, Line } from './file-access.ts'
+import {
+  dropRecords,
+  type LineageRecord,
+  LineageWriter,
+  readRecords,
+  recordOf,
+  wordOfChannel,
+} from './lineage-files.ts'
+import { archivedOf, type ChannelLineages, type LineageFile, type LogPart, type Manifest } from './manifest.ts'
+import { PositionSet } from './positions.ts'
 
-/** A server has several copies of the manifest in memory. This is enough for about 400,000 jobs with keys. */
-const MAX_BYTES = 8 << 20
-/** What a job with a key takes. */
-const USUAL_BYTES = 20
+/** A job with a key takes about 20 bytes, and a step about 80. A compaction's room is a third of the free space. */
+const RECORD_BYTES = 64
+/** Their records fit into the reserve of any disk. */
+const LEAST_MESSAGES = 1 << 14
+/** A build has a bit for each in memory. */
+const MOST_MESSAGES = 1 << 24
 
-const RADIX = 36
+/** How many messages that may need a record expire in one compaction. It writes those records before it frees a byte. */
+export const messagesWithin = (room: number): number =>
+  Math.min(Math.max(Math.floor(room / RECORD_BYTES), LEAST_MESSAGES), MOST_MESSAGES)
+
+/** The records of a channel's jobs among so many positions end together. */
+const BATCH = 1 << 13
 
 /** A part of a log. `read` gives its lines between two positions, with both. */
 export type ReadablePart = { part: LogPart; read(first: number, last: number): Iterable<Line> }
@@ -34,43 +47,37 @@ export type LineageSources = {
 
 type Span = ChannelLineages['spans'][number]
 
-/** The reading of a span. It finds the jobs up to `floor`, whose last result is at `until`, and the `next` job. */
-type Search = { of: ChannelLineages; span: Span; floor: number; next: number; until: number; entries: string[] }
+/** The reading of a span. It finds the jobs up to `floor`, and the `next` job. */
+type Search = { of: ChannelLineages; span: Span; floor: number; next: number }
+
+/** The positions of some jobs to record, and by their channels the position of their last result. */
+type Batch = { first: number; last: number; untils: Map<string, number> }
+
+/** The jobs to record. */
+type Wanted = { jobs: PositionSet; batches: Map<number, Batch> }
+
+export type WriteOptions = {
+  access: FileAccess
+  cut: number
+  segmentBytes: number
+  /** The bytes of earlier records that may be copied. */
+  room: number
+  /** Null without erasures. */
+  isErased: ((record: LineageRecord) => boolean) | null
+  /** Whether the files keep erased lines. The next compaction must find them again, although no summary has them. */
+  keepsErased: boolean
+}
 
 const isPlain = ({ plain: [after, before] }: ChannelLineages, n: number): boolean =>
   n > after && (before === 0 || n < before)
 
-const jobOf = (entry: string): number => Number.parseInt(entry, RADIX)
-
-/** The words with which the lineage begins if a job is no step. They are not stored. */
-const rootOf = (n: number, channel: string): string => lineageBelow({ n, channel, key: 0 })
-
-function entryOf(n: number, channel: string, named: Named): string {
-  const {
-    key,
-    author: user,
-    schedule,
-    lineage,
-  } = named as Named & Partial<Record<'author' | 'schedule' | 'lineage', string>>
-  const words = lineageBelow({ n, channel, key: typeof key === 'string' ? hashOf(key) : 0, user, schedule, lineage })
-  return n.toString(RADIX) + (lineage ? ` ${words}` : words.slice(rootOf(n, channel).length))
-}
-
-function* entriesIn(channels: Iterable<ChannelLineages>): Generator<[channel: string, entry: string]> {
-  for (const { channel, jobs } of channels)
-    for (const [, text] of jobs) for (const entry of text.split(',')) yield [channel, entry]
-}
-
-/** The recorded jobs that have a key, user, schedule or ancestor. */
-export function* lineagesIn(
-  channels: Iterable<ChannelLineages>,
-  isWanted: (job: number) => boolean,
-): Generator<[job: number, lineage: string]> {
-  for (const [channel, entry] of entriesIn(channels)) {
-    const [n, start] = [jobOf(entry), entry.indexOf(' ') + 1]
-    if (start > 0 && isWanted(n))
-      yield [n, entry[start] === 'm' ? entry.slice(start) : `${rootOf(n, channel)} ${entry.slice(start)}`]
-  }
+function want({ jobs, batches }: Wanted, job: number, channel: string, result: number): void {
+  jobs.add(job)
+  const index = Math.floor(job / BATCH)
+  const batch = batches.get(index) ?? batches.set(index, { first: job, last: job, untils: new Map() }).get(index)!
+  batch.first = Math.min(batch.first, job)
+  batch.last = Math.max(batch.last, job)
+  batch.untils.set(channel, result)
 }
 
 /** Leaves out the spans that have no further job, and joins those that end in the same part. */
@@ -92,19 +99,18 @@ export class Lineages {
   readonly #catalog: LogCatalog
   readonly #messages: LogDeclaration
   readonly #previous: Manifest | null
-  readonly #channels: Map<string, ChannelLineages>
-  #freeBytes = MAX_BYTES
+  readonly #channels = new Map<string, ChannelLineages>()
+  #files: readonly LineageFile[]
   /** The channels that have had messages up to the previous snapshot. */
   #earlier: Set<string> | null = null
-  /** The recorded jobs in rising order. */
-  #recorded: Float64Array | null = null
 
   constructor(catalog: LogCatalog, previous: Manifest | null) {
     this.#catalog = catalog
     this.#messages = catalog.of(catalog.publications)
     this.#previous = previous
-    this.#channels = new Map(previous?.lineages?.map((one) => [one.channel, structuredClone(one)]))
-    for (const { jobs } of this.#channels.values()) for (const [, text] of jobs) this.#freeBytes -= text.length
+    this.#files = previous?.lineageFiles ?? []
+    for (const { channel, plain, read, spans } of structuredClone(previous?.lineages ?? []))
+      this.#channels.set(channel, { channel, plain, read, spans })
   }
 
   /** Takes a message after the previous snapshot. */
@@ -113,49 +119,47 @@ export class Lineages {
     if (key != null || author || schedule || lineage) this.#of(channel).plain[1] ||= n
   }
 
-  /** Records the jobs whose messages have expired, and whose results have not. */
-  update(sources: LineageSources): void {
-    const due = this.#findDue(sources)
-    const wanted = new Map<number, Search>()
-    for (const part of sources.jobs) this.#search(part, due, sources.channelOf, wanted)
-    this.#readMessages(wanted, sources.messages)
-    for (const { of, span, next, until, entries } of [...due.values()].flat()) {
-      span[2] = next
-      if (entries.length > 0) of.jobs.push([until, entries.join(',')])
-    }
-    for (const one of [...due.keys()].map((name) => this.#of(name))) one.spans = joined(one.spans, sources.jobs)
-    this.#recorded = null
+  /** Whether an erasure can name the message only by its position or its channel. */
+  isPlain(channel: string, n: number): boolean {
+    return isPlain(this.#of(channel), n)
   }
 
-  /** Whether an erasure can tell without the message if a job is its subject's. */
-  knows(channel: string, n: number): boolean {
-    this.#recorded ??= Float64Array.from(entriesIn(this.#channels.values()), ([, entry]) => jobOf(entry)).sort()
-    const jobs = this.#recorded
-    return isPlain(this.#of(channel), n) || jobs[firstWhere(jobs.length, (index) => jobs[index]! >= n)] === n
+  mayNeedRecords(channel: string): boolean {
+    return this.#of(channel).plain.some((n) => n > 0)
   }
 
-  named(): Iterable<[job: number, lineage: string]> {
-    return lineagesIn(this.#channels.values(), () => true)
+  /** Those of the previous snapshot. */
+  *records(access: FileAccess): Generator<LineageRecord> {
+    for (const file of this.#files) yield* readRecords(access, file)
   }
 
-  /** Removes the records of erased jobs. */
-  forget(isErased: (job: number) => boolean): void {
-    for (const one of this.#channels.values())
-      one.jobs = one.jobs.flatMap(([until, text]): ChannelLineages['jobs'] => {
-        const left = text.split(',').filter((entry) => !isErased(jobOf(entry)))
-        return left.length === 0 ? [] : [[until, left.join(',')]]
-      })
+  /** K32: leaves out the files that a compaction gives up. Nothing says whose their jobs are then. */
+  giveUp(isLost: (name: string) => boolean): void {
+    this.#files = this.#files.filter(({ name }) => !isLost(name))
   }
 
-  /** Removes the records whose results have all expired. */
-  expire(jobs: readonly ReadablePart[]): void {
+  /**
+   * Records the jobs whose messages have expired, and whose results have not. Removes the records of erased jobs, and
+   * those whose results have all expired.
+   * @returns the files of the new snapshot, and whether the room has sufficed
+   */
+  write(sources: LineageSources, options: WriteOptions): { files: LineageFile[]; isWhole: boolean } {
+    const { access, isErased, keepsErased } = options
+    const writer = new LineageWriter(access, options.cut, options.segmentBytes)
+    // An erased message stays in the files for as long as its results do.
+    for (const record of this.#newRecords(sources)) if (!isErased?.(record)) writer.add(record)
+    if (keepsErased) return { files: [...this.#files, ...writer.end()], isWhole: true }
+
     const firsts = new Map<string, number>()
-    for (const { part } of jobs.toReversed()) for (const { name, first } of part.owners) firsts.set(name, first)
-    for (const one of this.#channels.values()) {
-      const first = firsts.get(one.channel) ?? Number.POSITIVE_INFINITY
-      one.jobs = one.jobs.filter(([until]) => until >= first)
-      one.spans = one.spans.filter(([, last]) => last >= first)
-    }
+    for (const { part } of sources.jobs.toReversed())
+      for (const { name, first } of part.owners) firsts.set(wordOfChannel(name), first)
+    const hasEnded = (word: string, until: number): boolean => until < (firsts.get(word) ?? Number.POSITIVE_INFINITY)
+    for (const one of this.#channels.values())
+      one.spans = one.spans.filter(([, last]) => !hasEnded(wordOfChannel(one.channel), last))
+    const mayLose = ({ ends }: LineageFile): boolean => isErased !== null || ends.some((end) => hasEnded(...end))
+    const goes = (record: LineageRecord): boolean => hasEnded(record.channel, record.until) || !!isErased?.(record)
+    const { unchanged, isWhole } = dropRecords(access, this.#files, writer, { mayLose, goes }, options.room)
+    return { files: [...unchanged, ...writer.end()], isWhole }
   }
 
   encode(channels: Iterable<string>): ChannelLineages[] {
@@ -166,7 +170,7 @@ export class Lineages {
     const known = this.#channels.get(channel)
     if (known !== undefined) return known
     const after = this.#hadMessages(channel) ? this.#previous!.position : 0
-    return this.#channels.set(channel, { channel, plain: [after, 0], read: 0, spans: [], jobs: [] }).get(channel)!
+    return this.#channels.set(channel, { channel, plain: [after, 0], read: 0, spans: [] }).get(channel)!
   }
 
   #hadMessages(channel: string): boolean {
@@ -178,13 +182,30 @@ export class Lineages {
     return this.#earlier.has(channel)
   }
 
+  /** The records of those jobs whose messages the files still have. */
+  *#newRecords(sources: LineageSources): Generator<LineageRecord> {
+    const due = this.#findDue(sources)
+    const wanted: Wanted = { jobs: new PositionSet(), batches: new Map() }
+    for (const part of sources.jobs) this.#search(part, due, sources.channelOf, wanted)
+    for (const { span, next } of [...due.values()].flat()) span[2] = next
+    for (const one of [...due.keys()].map((name) => this.#of(name))) one.spans = joined(one.spans, sources.jobs)
+    for (const { first, last, untils } of [...wanted.batches.values()].sort((a, b) => a.first - b.first))
+      for (const { read } of sources.messages.filter(({ part }) => first <= part.last && part.first <= last))
+        for (const { n, fields } of read(first, last)) {
+          if (!wanted.jobs.has(n)) continue
+          const named = namedIn(this.#messages, fields)
+          const until = untils.get(named.channel as string)
+          if (until !== undefined) yield recordOf(n, named.channel as string, named, until)
+        }
+  }
+
   /** Gives new lines their spans. @returns for each channel, a search of each span whose oldest job has expired */
   #findDue({ jobs, floors }: LineageSources): Map<string, Search[]> {
     for (const { part } of jobs)
       for (const { name, first, last = part.last } of part.owners) {
         const one = floors.has(name) ? this.#of(name) : null
         if (one === null || last <= one.read) continue
-        if (one.plain.some((n) => n > 0)) one.spans.push([Math.max(first, one.read + 1), last, 0])
+        if (this.mayNeedRecords(name)) one.spans.push([Math.max(first, one.read + 1), last, 0])
         one.read = last
       }
     const due = new Map<string, Search[]>()
@@ -192,18 +213,17 @@ export class Lineages {
       const floor = floors.get(name) ?? 0
       const searches = of.spans
         .filter(([, , oldest]) => oldest <= floor)
-        .map((span): Search => ({ of, span, floor, next: Number.POSITIVE_INFINITY, until: 0, entries: [] }))
+        .map((span): Search => ({ of, span, floor, next: Number.POSITIVE_INFINITY }))
       if (searches.length > 0) due.set(name, searches)
     }
     return due
   }
 
-  /** @param wanted gets the jobs to record, each with the search that has found its last result */
   #search(
     { part, read }: ReadablePart,
     due: ReadonlyMap<string, Search[]>,
     channelOf: LineageSources['channelOf'],
-    wanted: Map<number, Search>,
+    wanted: Wanted,
   ): void {
     const { jobs } = this.#catalog
     const here = new Map<string, { first: number; searches: Search[] }>()
@@ -223,26 +243,7 @@ export class Lineages {
       for (const job of jobsIn(jobs, fields) as number[]) {
         if (job < search.span[2] || isPlain(search.of, job)) continue
         if (job > search.floor) search.next = Math.min(search.next, job)
-        else if (wanted.has(job) || wanted.size * USUAL_BYTES < this.#freeBytes) {
-          wanted.set(job, search)
-          search.until = n
-        }
-      }
-    }
-  }
-
-  /** Adds the entry of each job to its search, if the files have its message. */
-  #readMessages(wanted: ReadonlyMap<number, Search>, messages: readonly ReadablePart[]): void {
-    const jobs = Float64Array.from(wanted.keys()).sort()
-    const indexOf = (n: number): number => firstWhere(jobs.length, (index) => jobs[index]! >= n)
-    for (const { part, read } of messages) {
-      const here = jobs.subarray(indexOf(part.first), indexOf(part.last + 1))
-      for (const line of here.length === 0 ? [] : read(here[0]!, here.at(-1)!)) {
-        const search = wanted.get(line.n)
-        const entry = search && entryOf(line.n, search.of.channel, namedIn(this.#messages, line.fields))
-        if (entry === undefined || entry.length >= this.#freeBytes) continue
-        search!.entries.push(entry)
-        this.#freeBytes -= entry.length + 1
+        else want(wanted, job, search.of.channel, n)
       }
     }
   }

@@ -73,7 +73,7 @@ export type Authored = [channel: string, after: number, filter: string]
  */
 export type Shared = [line: number, job: number, user: number]
 
-/** What erasures must know of the jobs of a channel whose messages have expired (lineages.ts). */
+/** Where a build looks for those jobs of a channel whose results outlive their messages (lineages.ts). */
 export type ChannelLineages = {
   channel: string
   /** The messages between these positions have no key, user, schedule or ancestor. `before` is 0 if there is no end. */
@@ -82,8 +82,15 @@ export type ChannelLineages = {
   read: number
   /** Lines with results, and the oldest of their jobs whose message has not expired. */
   spans: [first: number, last: number, oldest: number][]
-  /** Jobs whose results end at `until`. Commas separate them. Each is a position in base 36, and words of a lineage. */
-  jobs: [until: number, entries: string][]
+}
+
+/** A file with the lineages of such jobs (lineage-files.ts), from the position `first` to `last`. */
+export type LineageFile = Checksummed & {
+  name: string
+  first: number
+  last: number
+  /** For the hash of each channel, the position of the first result with whose expiry records end. */
+  ends: [channel: string, until: number][]
 }
 
 /** An upload, by its first position, whose line stays. `bytes` is the size of the upload's own lines. */
@@ -135,6 +142,8 @@ export type Manifest = {
   history?: number
   /** For the channels of `queues`, from the level of K37 on. */
   lineages?: ChannelLineages[]
+  /** Left out if empty. */
+  lineageFiles?: LineageFile[]
 }
 
 /** Adds later lines of a channel to its earlier ones, if it has any. The result has no `last`. */
@@ -166,6 +175,7 @@ export const lowWaterMarkIn = (manifest: Manifest | null, log: string, channel: 
 
 export const manifestName = (compaction: number): string => `manifest-${compaction}.json`
 export const stateFileName = (compaction: number): string => `snapshot-${compaction}`
+export const lineageFileName = (compaction: number, index: number): string => `lineages-${compaction}-${index}`
 
 const POSITION_DIGITS = 15
 const padded = (n: number): string => String(n).padStart(POSITION_DIGITS, '0')
@@ -174,9 +184,11 @@ const padded = (n: number): string => String(n).padStart(POSITION_DIGITS, '0')
 export const segmentName = (log: string, { first, last }: LogPart, compaction: number): string =>
   `${log}.${padded(first)}-${padded(last)}.c${compaction}.jsonl`
 
+const SEGMENT_NAME = /^[a-z_]{1,64}\.\d{15}-\d{15}\.c\d{1,15}\.jsonl$/
+
 /** Whether a name can be that of a file in `archive/`. */
 export const isArchiveName = (name: string): boolean =>
-  /^(?:[a-z_]{1,64}\.\d{15}-\d{15}\.c\d{1,15}\.jsonl|manifest-\d{1,15}\.json|snapshot-\d{1,15})$/.test(name)
+  SEGMENT_NAME.test(name) || /^(?:manifest-\d{1,15}\.json|snapshot-\d{1,15}|lineages-\d{1,15}-\d{1,15})$/.test(name)
 
 /** The files of `archive/` apart from the manifest itself. */
 export const filesOf = (manifest: Manifest): Map<string, Checksummed> =>
@@ -185,6 +197,7 @@ export const filesOf = (manifest: Manifest): Map<string, Checksummed> =>
     ...Object.values(manifest.files).flatMap(({ pieces: segments }) =>
       segments.map((segment): [string, Checksummed] => [segment.name, segment]),
     ),
+    ...(manifest.lineageFiles ?? []).map((file): [string, Checksummed] => [file.name, file]),
   ])
 
 const storeSummary = ({ name, bytes, lines, first, time, last }: ChannelSummary): StoredSummary =>

@@ -49,6 +49,7 @@ export type ArchivedSegments = {
   readonly remnants?: ReadonlyMap<string, { ranges: readonly unknown[] }>
   readonly manifest: Manifest | null
   segments(log: string): readonly ReadableSegment[]
+  readable(name: string): Readable | null
 }
 
 type PublicFile = {
@@ -116,7 +117,10 @@ export class PublicFiles {
   #retryTimer: NodeJS.Timeout | null = null
   #writeWaiters: (() => void)[] = []
 
-  constructor(options: PublicFilesOptions, archive: ArchivedSegments = { manifest: null, segments: () => [] }) {
+  constructor(
+    options: PublicFilesOptions,
+    archive: ArchivedSegments = { manifest: null, segments: () => [], readable: () => null },
+  ) {
     this.archive = archive
     this.#options = options
     this.#archiveIndex = new ArchiveIndex(options)

@@ -20,6 +20,7 @@ function begin(level?: number) {
     declared: CATALOG.of(log),
   })
   const files: Files = {
+    readArchived: assert.fail,
     manifest: () => history.base,
     readable,
     isBehind: () => false,

@@ -53,6 +53,20 @@ export class History {
     return n
   }
 
+  /** Much faster than `add`, which copies the file for each line. */
+  addMany(log: string, body: Data, count: number): number[] {
+    const path = `${log}.jsonl`
+    const lines = [this.files.get(path) ?? Buffer.alloc(0)]
+    const positions = Array.from({ length: count }, () => {
+      this.files.delete(path)
+      const n = this.add(log, body)
+      lines.push(this.files.get(path)!)
+      return n
+    })
+    this.files.set(path, Buffer.concat(lines))
+    return positions
+  }
+
   publish(channel: string, count: number, user = 'ana'): number[] {
     return Array.from({ length: count }, () => this.add('publications', { user, channel, message: 'x'.repeat(30) }))
   }

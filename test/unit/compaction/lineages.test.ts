@@ -1,6 +1,6 @@
 /** K37: an erasure knows whose a result is after the job's message has expired. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
@@ -8,8 +8,11 @@ import { hashOf } from '../../../src/protocol/hash.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { lineageBelow } from '../../../src/protocol/lineage.ts'
 import { createCompletion } from '../../../src/server/queues/completion.ts'
-import { encodeManifest, readManifest } from '../../../src/store/compaction/manifest.ts'
+import { lineageOf, readRecords, recordsIn } from '../../../src/store/compaction/lineage-files.ts'
+import { encodeManifest, lowWaterMarkIn, readManifest } from '../../../src/store/compaction/manifest.ts'
 import { ROOT } from '../../runner/files.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 import { History, HOUR } from './history.ts'
 
 const JOBS: Record<string, Data> = {
@@ -46,7 +49,8 @@ function begin(level?: number) {
     for (let cuts = 0; !history.cut(terms).isErased; cuts++) assert.ok(cuts < 100)
   }
   const lacking = (): string[] => names.filter((name) => history.traces(`result of ${name}.`).length === 0)
-  const recorded = (): number => history.base!.lineages![0]!.jobs.flatMap(([, text]) => text.split(',')).length
+  const recorded = (): number =>
+    (history.base!.lineageFiles ?? []).flatMap((file) => [...readRecords(history.access(), file)]).length
   return { history, add, erase, lacking, recorded }
 }
 
@@ -81,6 +85,7 @@ test('while an erasure is open, reads hide only the results of its own jobs', as
   const withoutMessages = {
     manifest: () => history.base,
     readable: () => null,
+    readArchived: async (name: string) => history.files.get(`archive/${name}`)!,
     isBehind: () => false,
     query: async () => ({ items: [], next: null, stale: false }),
   }
@@ -95,6 +100,22 @@ test('while an erasure is open, reads hide only the results of its own jobs', as
   history.event('erase', { kind: 'message', message: jobs[0]!.n })
   history.event('erase', { kind: 'user', user: 'ana' })
   assert.deepEqual(await hidden(), [jobs[0]!.n, jobs[1]!.n, jobs[3]!.n])
+})
+
+test('while an erasure is open, an export leaves out only the results of its own jobs', async (t) => {
+  const { history, add } = begin()
+  const finishEarly = add({ 'ana, recorded': { key: 'ana' }, 'rui, recorded': { key: 'rui' } })
+  const finishLate = add({ 'ana, open': { key: 'ana' }, 'rui, open': { key: 'rui' } })
+  history.age(6 * HOUR)
+  finishEarly()
+  history.age(6 * HOUR)
+  finishLate()
+  history.event('erase', { kind: 'key', channel: 'jobs', key: 'ana' })
+  const data = temporaryFolder(t)
+  mkdirSync(join(data, 'server-1/archive'), { recursive: true })
+  for (const [path, bytes] of history.files) writeFileSync(join(data, 'server-1', path), bytes)
+  const { out, errors } = await compasso(['logs', 'export', '--data', data])
+  assert.deepEqual(out.match(/(?<=result of )[^.]+/g), ['rui, recorded', 'rui, open'], errors)
 })
 
 test('a job whose message expires while it is open is known from the moment of its end', () => {
@@ -155,24 +176,111 @@ test('the records end with their results', () => {
   assert.equal(recorded(), 0)
 })
 
-test('a manifest without room records no further job, whose result then goes with any key', () => {
+test('any number of jobs is recorded, and the manifest does not grow with their records', () => {
+  // Long lineages stand for many jobs: together they have 9 MB.
+  const lineage = `m1 ${'k'.repeat(200_000)}`
   const { history, add, erase, lacking } = begin()
-  const finish = add({ keyed: { key: 'ana' }, other: { key: 'rui' } })
+  const finishes = Array.from({ length: 45 }, (_, index) => add({ [`step ${index}`]: { lineage } }))
+  finishes.push(add({ keyed: { key: 'ana' } }))
   history.age(6 * HOUR)
-  const until = finish()
-  history.cut().lineages![0]!.jobs.push([until, `1 ${'k'.repeat(8 << 20)}`])
+  for (const finish of finishes) finish()
   history.age(6 * HOUR)
+  const manifestBytes = encodeManifest(history.base!).length
   erase({ kind: 'key', channel: 'jobs', key: 'ana' })
-  assert.deepEqual(lacking(), ['keyed', 'other'])
+  assert.deepEqual(lacking(), ['keyed'])
+  assert.ok(manifestBytes < 50_000)
 })
 
-test('the same history gives the lineages of the stored manifest', () => {
+/** So many jobs have records in several files. Every tenth is Ana's. */
+function outliveMany() {
+  const scene = begin()
+  const { history, add } = scene
+  const finishes = Array.from({ length: 8 }, (_, batch) => {
+    const names = Array.from({ length: 50 }, (_, index) => 50 * batch + index)
+    return add(Object.fromEntries(names.map((index) => [index, { user: index % 10 === 0 ? 'ana' : 'rui' }])))
+  })
+  history.age(6 * HOUR)
+  for (const finish of finishes) finish()
+  history.age(6 * HOUR)
+  assert.ok(history.base!.lineageFiles!.length > 2)
+  return { ...scene, ofAna: Array.from({ length: 40 }, (_, index) => String(10 * index)) }
+}
+
+test('an erasure with little room is complete only when its records are gone too', () => {
+  const { history, lacking, recorded, ofAna } = outliveMany()
+  history.event('erase', { kind: 'user', user: 'ana' })
+  while (lacking().length < ofAna.length) history.cut({ room: 2500 })
+  assert.deepEqual([history.base!.isErased, history.base!.next], [false, 'more'])
+  for (let cuts = 0; !history.cut({ room: 0 }).isErased; cuts++) assert.ok(cuts < 10)
+  assert.deepEqual([lacking(), recorded()], [ofAna, 360])
+})
+
+test('the erasure of a channel takes its records', () => {
+  const { history, erase } = outliveMany()
+  erase({ kind: 'channel', channel: 'jobs' })
+  assert.equal(history.base!.lineageFiles, undefined)
+})
+
+test('a routine compaction reads no file of records, and few new records join a small file', () => {
+  const { history, add, recorded } = begin()
+  const finishes = Array.from({ length: 4 }, (_, hour) => {
+    const finish = add({ [hour]: { key: 'ana' } })
+    history.age(HOUR)
+    return finish
+  })
+  history.age(4 * HOUR)
+  for (const finish of finishes) finish()
+  for (let hour = 0; hour < 7; hour++) history.age(HOUR)
+  assert.deepEqual([recorded(), history.base!.lineageFiles!.length], [4, 1])
+  history.cut()
+  assert.ok(![...history.opened].some((path) => path.includes('lineages')))
+})
+
+test('K32: if a file of records is given up, an erasure leaves none of its subject, and the other files count', () => {
+  const { history, erase, lacking, ofAna } = outliveMany()
+  const [file] = history.base!.lineageFiles!
+  const [path, count] = [`archive/${file!.name}`, [...readRecords(history.access(), file!)].length]
+  history.files.get(path)!.fill(0)
+  history.cut({ lost: [{ path, ranges: [[0, file!.bytes]] }] })
+  assert.ok(!history.files.has(path))
+  erase({ kind: 'user', user: 'ana' })
+  const unknown = Array.from({ length: count }, (_, index) => String(index))
+  assert.deepEqual(lacking(), [...new Set([...unknown, ...ofAna])])
+})
+
+for (const piece of [2000, 1 << 20])
+  test(`with little room and segments of ${piece} bytes, messages expire only as fast as their records fit`, () => {
+    const { history, add } = begin()
+    const keyed = { channel: 'jobs', key: 'rui', payload: 'payload.' }
+    add({ first: { key: 'ana' }, second: { key: 'rui' } })()
+    history.add('queues', { op: 'delete', queue: 'jobs', now: history.time })
+    const messages = history.addMany('publications', keyed, 17_000)
+    history.add('channels', { channel: 'chat' })
+    const chat = history.publish('chat', 1)
+    history.cut({ piece })
+    history.time += 11 * HOUR
+    const { next } = history.cut({ piece, room: 0 })
+    const floors = (): number[] => ['jobs', 'chat'].map((name) => lowWaterMarkIn(history.base, 'publications', name))
+    assert.deepEqual([next, floors()], ['more', [messages[16_384 - 3], chat[0]]])
+    history.cut({ piece })
+    assert.deepEqual([floors(), history.traces('payload.')], [[messages.at(-1), chat[0]], []])
+  })
+
+const fixture = (name: string): string => join(ROOT, 'test/vectors', name)
+
+test('the same history gives the stored manifest and file of lineages', () => {
   const { history, add } = outlive(JOBS)
   add({ recent: { key: 'ana' } })()
   const manifest = history.cut()
-  const fixture = join(ROOT, 'test/vectors/manifest-level-19.bin')
-  if (process.env.UPDATE === '1') writeFileSync(fixture, encodeManifest(manifest))
-  const { lineages } = readManifest(readFileSync(fixture))
-  assert.ok(lineages!.some(({ spans, jobs }) => spans.length > 0 && jobs.length > 0))
-  assert.deepEqual(manifest.lineages, lineages)
+  const file = history.files.get(`archive/${manifest.lineageFiles![0]!.name}`)!
+  const [ofManifest, ofFile] = [fixture('manifest-level-19.bin'), fixture('lineages-level-19.bin')]
+  if (process.env.UPDATE === '1') {
+    writeFileSync(ofManifest, encodeManifest(manifest))
+    writeFileSync(ofFile, file)
+  }
+  const { lineages, lineageFiles } = readManifest(readFileSync(ofManifest))
+  assert.ok(lineages!.some(({ spans }) => spans.length > 0))
+  assert.deepEqual([manifest.lineages, manifest.lineageFiles, file], [lineages, lineageFiles, readFileSync(ofFile)])
+  const [keyed] = recordsIn(readFileSync(ofFile))
+  assert.equal(lineageOf(keyed!), lineageBelow({ n: keyed!.job, channel: 'jobs', key: hashOf('customer-1') }))
 })

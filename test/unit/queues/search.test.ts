@@ -28,6 +28,7 @@ function setUp(...options: Parameters<typeof createBench>) {
     const readable = (log: string) => ({ ...inMemory(log, bytes[log as 'queues']), declared: CATALOG.of(log) })
     const manifest = { cut: 0, position: 0, files: { publications: { floors: [['q', floor]] } } }
     const files: Files = {
+      readArchived: assert.fail,
       manifest: () => manifest as unknown as Manifest,
       readable,
       isBehind: () => false,

@@ -15,6 +15,7 @@ function setUp() {
   call('queue.set', { queue: 'q' })
   const disk = { has: new Set<number>(), base: { cut: 0, position: 0 } }
   const files: Files = {
+    readArchived: assert.fail,
     manifest: () => ({ ...disk.base, files: {} }) as Manifest,
     readable(log) {
       const bytes = Buffer.from([...disk.has].map((n) => `{"n":${n},${lines[n - 1]!.slice(1)}`).join(''))

@@ -25,6 +25,7 @@ function setUp() {
   }
   const isBehind = (log: string) => log === 'publications' && disk.written < lines.length
   const files: Files = {
+    readArchived: assert.fail,
     manifest: () => null,
     readable,
     isBehind,

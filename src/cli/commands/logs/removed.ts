@@ -4,7 +4,7 @@
  */
 
 import { textOf } from '../../../core/records/lines.ts'
-import { BlockSums } from '../../../core/records/sums.ts'
+import { BlockSums, type Checksummed } from '../../../core/records/sums.ts'
 import { WINDOW_POSITIONS } from '../../../core/writes/window.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Loss } from '../../../protocol/losses.ts'
@@ -14,6 +14,7 @@ import { Authors } from '../../../store/compaction/authors.ts'
 import { ownLogs } from '../../../store/compaction/build.ts'
 import { Erasing, withLosses } from '../../../store/compaction/erasing.ts'
 import { ALL } from '../../../store/compaction/expiry.ts'
+import { recordsIn } from '../../../store/compaction/lineage-files.ts'
 import { Lineages } from '../../../store/compaction/lineages.ts'
 import { archivedOf, stateFileName } from '../../../store/compaction/manifest.ts'
 import { QueueSpans } from '../../../store/compaction/queue-spans.ts'
@@ -42,14 +43,18 @@ export async function findRemoved(longest: Longest): Promise<Remainder> {
     hasQueues: () => true,
     mayHaveWritten: (user, channel, n) => authors.mayHaveWritten(user, channel, n),
     shared: manifest?.shared ?? [],
-    lineages: lineages.named(),
     isUnknown: (channel, n) =>
-      n <= (floors.get(catalog.publications)!.get(channel) ?? 0) && !lineages.knows(channel, n),
+      n <= (floors.get(catalog.publications)!.get(channel) ?? 0) && !lineages.isPlain(channel, n),
   }
   const erasing =
     erasures.length === 0
       ? null
       : new Erasing(catalog, erasures, withLosses(jobs, catalog, ...(await lossesOf(app, longest))), true)
+  for (const file of erasing === null ? [] : (manifest?.lineageFiles ?? [])) {
+    const bytes = await readWhole(longest, file.name, file)
+    if (bytes === null) throw new Damage(`archive/${file.name} is missing or damaged on every server`)
+    for (const record of recordsIn(bytes)) erasing!.note(record)
+  }
   const spans = new QueueSpans(catalog.jobs, manifest?.queues ?? [])
   return (log, fields, text) => {
     const own = floors.get(log)
@@ -124,9 +129,14 @@ async function lossesOf(
 }
 
 /** The state of the snapshot; null if no server has its file whole. */
-async function stateOf(app: Application, { manifest, folders }: Longest): Promise<unknown> {
-  const { snapshot, cut } = manifest!
-  const copies = copiesOf(folders, stateFileName(cut))
-  const read = await readFromGoodCopies(copies, BlockSums.from(snapshot).snapshot(), 0, snapshot.bytes)
-  return read && readStateFile(app, read.bytes, WINDOW_POSITIONS).state
+async function stateOf(app: Application, longest: Longest): Promise<unknown> {
+  const { snapshot, cut } = longest.manifest!
+  const bytes = await readWhole(longest, stateFileName(cut), snapshot)
+  return bytes && readStateFile(app, bytes, WINDOW_POSITIONS).state
+}
+
+/** A file of the archive; null if no server has it whole. */
+async function readWhole({ folders }: Longest, name: string, stated: Checksummed): Promise<Buffer | null> {
+  const read = await readFromGoodCopies(copiesOf(folders, name), BlockSums.from(stated).snapshot(), 0, stated.bytes)
+  return read?.bytes ?? null
 }
