@@ -7,6 +7,7 @@
 import { parseLine, REFUSALS, SKIPPED, spans } from '../../src/core/records/lines.ts'
 import type { RetentionPolicy } from '../../src/protocol/storage.ts'
 import { NO_CHANNEL, REFUSED } from '../../src/store/compaction/expiry.ts'
+import { recordsIn } from '../../src/store/compaction/lineage-files.ts'
 import { archivedOf, type Manifest } from '../../src/store/compaction/manifest.ts'
 import { EPOCH_MS } from '../cluster/machine.ts'
 import type { Cluster } from '../cluster/types.ts'
@@ -234,6 +235,11 @@ export class Removals {
         if (!this.missing.has(entry.line.n)) fail('K8', entry, 'is left of an erasure')
     }
     if (manifest.isErased) for (const entry of erased) this.#erased.add(entry)
+    for (const { name } of manifest.lineageFiles ?? [])
+      for (const { job } of recordsIn(pieces.get(name)!)) {
+        const message = entries[job - 1]!
+        if (manifest.isErased && mustGo.has(message)) fail('K37', message, `is erased, and has a record in ${name}`)
+      }
   }
 
   /** K1: the positions of the lines in a file's segments, which must be those of the history, in their order. */

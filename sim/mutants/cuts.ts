@@ -172,6 +172,14 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     seeds: 100,
   },
   {
+    name: 'K37: the record of an erased job stays',
+    file: 'store/compaction/lineages.js',
+    find: '|| !!isErased?.(record)',
+    replace: '',
+    profile: 'calm, cuts',
+    seeds: 100,
+  },
+  {
     name: 'K2: results go with a user who has never written to their channel',
     file: 'store/compaction/authors.js',
     find: 'n <= after ||',

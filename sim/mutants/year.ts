@@ -105,6 +105,27 @@ const ROWS: readonly Row[] = [
     'part.held === 0',
   ],
   [
+    'the lineages of jobs outlive their results',
+    'defaults history erasure',
+    'store/compaction/lineages.js',
+    'ends.some((end) => hasEnded(...end))',
+    'false',
+  ],
+  [
+    'an erasure takes the lineages of other jobs',
+    'defaults history erasure',
+    'store/compaction/lineage-files.js',
+    'const record of kept',
+    'const record of []',
+  ],
+  [
+    'an open erasure shows a result whose message is gone',
+    'defaults history erasure',
+    'server/queues/completion.js',
+    'wanted.has(record.job)',
+    'false',
+  ],
+  [
     'segments have no index',
     'checklist costs long-lived-job',
     'store/files/files.js',

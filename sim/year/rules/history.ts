@@ -2,7 +2,10 @@
  * Rule 6: history that nobody has asked for never stops producers. Several times the disk's size passes through queues
  * whose workers keep up. No write may be refused, and all that is not default history must stay.
  */
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { askStorage } from '../../../src/platform/net/ask-storage.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { bytesIn, disk } from '../../virtual/disk.ts'
 import { type AgeingNode, DAY_MS, type Rule } from '../node.ts'
@@ -19,6 +22,12 @@ const set = (node: AgeingNode, queue: string, settings: Data = {}): Promise<Data
 const USES: Readonly<Record<string, (node: AgeingNode, round: number) => Promise<unknown>>> = {
   payloads: (node, round) =>
     set(node, `q${round % 4}`).then(() => run(node, `q${round % 4}`, { payload: TEXT }, {}, JOBS)),
+  // K37: the bound parts payloads from their results, whose jobs then get records.
+  async keys(node, round) {
+    await set(node, 'q')
+    for (const index of times(JOBS, (index) => index)) await add(node, 'q', { payload: TEXT, key: `${round}-${index}` })
+    await finish(node, 'q', {}, JOBS)
+  },
   results: (node) => set(node, 'q').then(() => run(node, 'q', {}, { result: TEXT }, JOBS)),
   'over-amqp': (node, round) =>
     overAmqp(node, async (channel) => {
@@ -101,6 +110,31 @@ async function waitForWeek(node: AgeingNode): Promise<void> {
   await checkWitnesses()
 }
 
+/** K37: the jobs wait for three days, so their results outlive their payloads by as much. */
+async function eraseLateResult(node: AgeingNode): Promise<void> {
+  await set(node, 'q')
+  const jobs: number[] = []
+  for (const index of times(40, (index) => index)) jobs.push(...(await add(node, 'q', { key: `customer-${index}` })))
+  await node.pass(3 * DAY_MS, 3)
+  await finish(node, 'q', { result: 'paid' }, jobs.length)
+  await node.pass(5.5 * DAY_MS, 11)
+  await node.restart()
+  const hasRecords = (): boolean => readdirSync(join(node.folder, 'archive')).some((name) => name.includes('lineages'))
+  if (!hasRecords()) node.failures.push('K37: no file has the lineages of the jobs')
+  for (const index of [20, 10]) {
+    const [erased] = jobs.splice(index, 1)
+    await askStorage(node.tools, 'erase', { kind: 'key', channel: 'q', key: `customer-${index}` })
+    // The erasure may still be open, and hide the job.
+    const state = await stateOf(node, 'q', erased!)
+    if (state !== 'not_found' && state !== 'expired') node.failures.push(`K8: an erased job is ${state}`)
+    await node.until('the end of the erasure', () => node.state.storage.open.length === 0)
+    await expectState(node, 'q', erased!, 'expired')
+    for (const n of jobs) await expectState(node, 'q', n, 'done')
+  }
+  await node.pass(5 * DAY_MS, 10)
+  if (hasRecords()) node.failures.push('K37: the lineages of jobs outlive their results')
+}
+
 /** Q121. With this memory, the ring has 8 names, and the tables 15. */
 const LITTLE_MEMORY = { memoryBytes: 5400, memoryShare: 0.99 }
 
@@ -134,6 +168,7 @@ async function fillSmallMemory(node: AgeingNode): Promise<void> {
 
 const OTHERS: Readonly<Record<string, (node: AgeingNode) => Promise<void>>> = {
   week: waitForWeek,
+  erasure: eraseLateResult,
   names: fillSmallMemory,
 }
 

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
+import { Folder } from '../../../sim/salvage/folder.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { hashOf } from '../../../src/protocol/hash.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
@@ -65,6 +66,14 @@ function outlive(jobs: Record<string, Data>) {
   return scene
 }
 
+/** The files on a disk, without a checkpoint. */
+function folderOf(t: TestContext, { files }: History): Folder {
+  const folder = new Folder(temporaryFolder(t))
+  mkdirSync(folder.path('archive'), { recursive: true })
+  for (const [path, bytes] of files) writeFileSync(folder.path(path), bytes)
+  return folder
+}
+
 for (const [name, subject] of Object.entries({
   keyed: { kind: 'key', channel: 'jobs', key: 'customer-1' },
   written: { kind: 'user', user: 'ana' },
@@ -111,10 +120,7 @@ test('while an erasure is open, an export leaves out only the results of its own
   history.age(6 * HOUR)
   finishLate()
   history.event('erase', { kind: 'key', channel: 'jobs', key: 'ana' })
-  const data = temporaryFolder(t)
-  mkdirSync(join(data, 'server-1/archive'), { recursive: true })
-  for (const [path, bytes] of history.files) writeFileSync(join(data, 'server-1', path), bytes)
-  const { out, errors } = await compasso(['logs', 'export', '--data', data])
+  const { out, errors } = await compasso(['logs', 'export', '--data', folderOf(t, history).dataDir])
   assert.deepEqual(out.match(/(?<=result of )[^.]+/g), ['rui, recorded', 'rui, open'], errors)
 })
 
@@ -246,6 +252,19 @@ test('K32: if a file of records is given up, an erasure leaves none of its subje
   erase({ kind: 'user', user: 'ana' })
   const unknown = Array.from({ length: count }, (_, index) => String(index))
   assert.deepEqual(lacking(), [...new Set([...unknown, ...ofAna])])
+})
+
+test('K32: a salvage keeps the files of records that are whole or have a flipped bit, and names a lost one', async (t) => {
+  const { history } = outliveMany()
+  const folder = folderOf(t, history)
+  const [lost, ...kept] = history.base!.lineageFiles!.map(({ name }) => `archive/${name}`)
+  folder.edit(lost!, (bytes) => bytes.fill(0))
+  folder.edit(kept[0]!, (bytes) => bytes.writeUInt8(bytes[9]! ^ 1, 9))
+  await folder.salvage()
+  assert.match(folder.report, /An erasure may take their results too/)
+  const { lineageFiles } = readManifest(readFileSync(folder.path(`archive/manifest-${history.base!.cut + 1}.json`)))
+  assert.deepEqual(lineageFiles, history.base!.lineageFiles!.slice(1))
+  for (const path of kept) assert.deepEqual(readFileSync(folder.path(path)), history.files.get(path))
 })
 
 for (const piece of [2000, 1 << 20])
