@@ -19,6 +19,8 @@ from ._calls import Brokers, Call, Pace
 from ._codec import Data, encode, encode_fields
 from ._errors import CallError
 from ._job import MakeJob
+from ._keeper.board import release_after
+from ._keeper.keeper import Keeping
 from ._lease.lease import Holder, Lease
 from ._lease.prefetch import plan_prefetch
 from ._loop import Loop, Timer
@@ -72,6 +74,7 @@ class Taker:
         self._pass_on_warning = cache(partial(brokers.loop.warn, "queue %r: %s", self._queue))
         sequential = {"sequential": True} if self._batch > 1 else {}
         self._fields = encode_fields({**request, **sequential, "large": True})
+        self.keeping = Keeping(brokers, self._fields)
         self._concurrency = concurrency
         self._on_lease = on_lease
         self._holder = Holder(
@@ -79,6 +82,7 @@ class Taker:
             queue=self._queue,
             batch=self._batch,
             make_job=make_job,
+            keeping=self.keeping,
             on_overdue=self._end_polls,
             on_hold=self._hold_key,
             on_settled=on_settled,
@@ -102,6 +106,10 @@ class Taker:
         self._suspect_since = math.inf
         self._suspect_seen_at = -math.inf
         self._last_seconds: float | None = None
+
+    def start(self) -> None:
+        self.keeping.open()
+        self.go_on()
 
     def go_on(self) -> None:
         self._timer.cancel()
@@ -179,9 +187,10 @@ class Taker:
         says_busy = is_busy and not self._has_waited_enough()
         if not says_busy:
             self._width = 1
-        fields = {**self._fields, "busy": encode(True)} if says_busy else self._fields
+        more = {"busy": encode(True)} if says_busy else {}
         if self._prefetches and (prefetch := plan_prefetch(self.job_seconds, self._batch)):
-            fields = {**fields, "ahead": encode(prefetch)}
+            more["ahead"] = encode(prefetch)
+        fields = self._fields | more
         is_early = len(self.leases) + len(self._takes) >= self._concurrency
         followed = next(reversed(self._followed)) if is_early else None
 
@@ -193,13 +202,15 @@ class Taker:
             self._brokers, "queue.take", fields, until_answered=True, is_held=is_held, final_reason="needs_waits"
         )
         self._takes.add(take)
-        take.start(partial(self._hear, take, time.monotonic()))
+        take.start(partial(self._hear, take, self.keeping.add_take(take.id, more), time.monotonic()))
 
     def _has_waited_enough(self) -> bool:
         return self._suspect_seen_at - self._suspect_since >= SUSPECT_WAIT_SECONDS
 
-    def _hear(self, take: Call, sent_at: float, reply: Data | CallError) -> None:
+    def _hear(self, take: Call, slot: int, sent_at: float, reply: Data | CallError) -> None:
         self._takes.discard(take)
+        if isinstance(reply, CallError) or not reply["jobs"]:
+            self.keeping.remove_take(slot)
         if not isinstance(reply, CallError):
             if "warning" in reply:
                 self._pass_on_warning(reply["warning"])
@@ -211,7 +222,7 @@ class Taker:
                 # An answer without jobs is not recorded, so a late copy of that take may lease some.
                 take.hear_late(take.release_jobs)
             if reply["jobs"]:
-                self._begin(reply)
+                self._begin(reply, slot)
             elif reply.get("alone"):
                 self._make_room()
             else:
@@ -240,12 +251,13 @@ class Taker:
         self._width = 1
         self._paused_until = time.monotonic() + REFUSAL_PAUSE_SECONDS
 
-    def _begin(self, taken: Data) -> None:
+    def _begin(self, taken: Data, slot: int) -> None:
         if taken.get("alone"):
             may_run = not self._runs_jobs() or self._has_waited_enough()
         else:
             may_run = self._suspects.isdisjoint(self.leases)
         lease = Lease(self._holder, taken, self._linger_seconds)
+        may_be_released = self.keeping.remove_take(slot) >= release_after(taken)
         for key, delay_ms in self._holds.values():
             lease.postpone_key(key, delay_ms)
         self.leases.add(lease)
@@ -253,6 +265,8 @@ class Taker:
             self._fetching.add(lease)
         if self._last_seconds is not None:
             lease.outbox.limit(self._last_seconds)
+            lease.settle()
+        elif may_be_released:
             lease.settle()
         elif not may_run:
             self._make_room()

@@ -53,13 +53,13 @@ class Wire:
         self.clock = clock
         self.has_login = zmq.PLAIN_USERNAME in credentials
         self.has_key = zmq.CURVE_SECRETKEY in credentials
-        self._credentials = credentials
+        self.credentials = credentials
         self._lock = threading.Lock()
 
     def socket(self, kind: int) -> "zmq.Socket[bytes]":
         socket = self.loop.context.socket(kind)
         socket.linger = 0
-        for option, value in self._credentials.items():
+        for option, value in self.credentials.items():
             socket.set(option, value)
         return socket
 

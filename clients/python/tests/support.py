@@ -1,5 +1,6 @@
 """What the tests share. test/e2e/clients/python-package.test.ts starts their cluster, and sets the variables."""
 
+import importlib.util
 import json
 import logging
 import os
@@ -24,6 +25,7 @@ BROKER: str = json.loads(Path(KEY).read_text())["broker"][0]
 PROXY: str = json.loads(Path(KEY).read_text())["proxy"][0]
 LIMIT_SECONDS = 60
 LIMIT_MS = LIMIT_SECONDS * 1000
+GEVENT = "from gevent import monkey; monkey.patch_all()"
 
 PRELUDE = """
 import os, signal, sys, threading, time
@@ -35,6 +37,11 @@ def serve(handler, **options):
 def result(payload):
     return client.result(NAME, client.call("enqueue", {"channel": NAME, "payload": payload})["n"])
 """
+
+
+def has(module: str) -> bool:
+    """.ci/run installs these modules, and sets the variable."""
+    return "COMPASSO_PYTHON" in os.environ or importlib.util.find_spec(module) is not None
 
 
 def worker_key(name: str) -> str:

@@ -1,7 +1,5 @@
 """The package in whole programs: forks, signals, many threads, gunicorn and gevent."""
 
-import importlib.util
-import os
 import signal
 import socket
 import subprocess
@@ -12,15 +10,9 @@ from contextlib import closing
 from http.client import HTTPConnection
 from pathlib import Path
 
-from support import LIMIT_SECONDS, PRELUDE, Case
+from support import GEVENT, LIMIT_SECONDS, PRELUDE, Case, has
 
 FEW_FILES = "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))"
-GEVENT = "from gevent import monkey; monkey.patch_all()"
-
-
-def has(module: str) -> bool:
-    """.ci/run installs these modules, and sets the variable."""
-    return "COMPASSO_PYTHON" in os.environ or importlib.util.find_spec(module) is not None
 
 
 class Forks(Case):

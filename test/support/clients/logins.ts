@@ -32,6 +32,13 @@ client = compasso.Client("${BROKER}", user="app", password="secret")
 with client.subscribe("news", live=True) as messages:
     client.call("publish", {"channel": "news", "payload": "from Python"})
     print(next(messages)["payload"])
+import ctypes
+client.queue("obituaries").set()
+slow = client.queue("slow")
+slow.set(lease_ms=2000, attempts=1, dead_to="obituaries")
+slow.work(lambda _: ctypes.PyDLL(None).sleep(4))
+slow.add(None).result()
+print(client.call("history", {"channel": "obituaries"})["items"])
 client.close()
 `
 
@@ -60,7 +67,7 @@ export async function checkFullLogin(hasPython: boolean): Promise<void> {
   if (hasPython) {
     const python = startProcess([PYTHON, '-c', PYTHON_CLIENT], PYTHON_ENV)
     const [out, errors] = await Promise.all([text(python.stdout!), text(python.stderr!)])
-    assert.equal(out, 'key_refused\nfrom Python\n', errors)
+    assert.equal(out, 'key_refused\nfrom Python\n[]\n', errors)
   }
   await Promise.all([app.close(), wrong.close()])
 }

@@ -90,7 +90,7 @@ class WholeCall(Call):
         # A call may stay until the garbage collector finds it, so only the script keeps the values.
         fields, self._fields = self._fields, {}
         self._write = LargeWrite(self._brokers, self._service)
-        self._follow(self._write.run(fields, self._id, refusal), on_end)
+        self._follow(self._write.run(fields, self.id, refusal), on_end)
 
     def _end_fetch(self, on_end: OnReply, reply: Data | CallError) -> None:
         # A take releases its job. One that is not valid has to use up its attempts instead.

@@ -1,9 +1,10 @@
-"""Extends one lease. Only the loop uses it."""
+"""Extends one lease, in the worker's loop, and in the keeper's while that one is blocked."""
 
 import math
 import time
 from collections.abc import Callable
 from functools import partial
+from typing import NamedTuple
 
 from .._calls import Brokers, Call
 from .._codec import Data, Fields
@@ -17,12 +18,32 @@ EXTEND_AFTER = 1 / 3
 OVERDUE_AFTER = 1 / 6
 
 
+class Term(NamedTuple):
+    """The time of a lease since its take, or its last extension."""
+
+    begun_at: float
+    seconds: float
+    until: float | None
+    """By the servers' clock, like `deadline`."""
+    deadline: float
+
+
+def first_term(taken: Data) -> Term:
+    seconds = taken["lease_ms"] / 1000
+    # The reply to a repeated take tells of a lease that has begun earlier.
+    age = max(0, seconds - (taken["until"] - taken["timestamp"]) / 1000)
+    return Term(time.monotonic() - age, seconds, taken["until"], taken.get("deadline", math.inf))
+
+
 class Extender:
+    """`on_term` gets each term, and None at the stop."""
+
     def __init__(
         self,
         brokers: Brokers,
         names: Fields,
-        taken: Data,
+        term: Term,
+        on_term: Callable[[Term | None], None],
         on_overdue: Task,
         on_reply: Callable[[Data], None],
         on_refusal: Callable[[CallError], None],
@@ -31,31 +52,31 @@ class Extender:
         self._brokers = brokers
         self._loop = brokers.loop
         self._names = names
+        self._on_term = on_term
         self._on_reply = on_reply
         self._on_refusal = on_refusal
         self._on_overdue = on_overdue
         self._is_stopped = False
         self._extension: Call | None = None
-        self._seconds: float = taken["lease_ms"] / 1000
-        # The reply to a repeated take tells of a lease that has begun earlier.
-        age = max(0, self._seconds - (taken["until"] - taken["timestamp"]) / 1000)
-        self._deadline: float = taken.get("deadline", math.inf)
         self._timer = Timer()
-        self._plan_extension(time.monotonic() - age, taken["until"])
+        self._plan_extension(term)
 
     def stop(self) -> None:
         self._is_stopped = True
+        self._on_term(None)
         self.overdue_at = math.inf
         self._timer.cancel()
         if self._extension is not None:
             self._extension.give_up()
 
-    def _plan_extension(self, begun_at: float, until: float | None) -> None:
-        if until is not None and until >= self._deadline:
+    def _plan_extension(self, term: Term) -> None:
+        self._term = term
+        self._on_term(term)
+        if term.until is not None and term.until >= term.deadline:
             self.overdue_at = math.inf
             return
-        due_at = begun_at + self._seconds * EXTEND_AFTER
-        self._resend_after = min(1, self._seconds * OVERDUE_AFTER)
+        due_at = term.begun_at + term.seconds * EXTEND_AFTER
+        self._resend_after = min(1, term.seconds * OVERDUE_AFTER)
         self.overdue_at = due_at + self._resend_after
         self._timer = self._loop.after(due_at - time.monotonic(), self._extend)
 
@@ -71,8 +92,8 @@ class Extender:
         if self._is_stopped:
             return
         if not isinstance(reply, CallError):
-            self._seconds = (reply["lease_ms"] or 0) / 1000 or self._seconds
-            self._plan_extension(sent_at, reply.get("until"))
+            seconds = (reply["lease_ms"] or 0) / 1000 or self._term.seconds
+            self._plan_extension(Term(sent_at, seconds, reply.get("until"), self._term.deadline))
             self._on_reply(reply)
         elif reply.code == "internal":
             self._timer = self._loop.after(self._resend_after, self._extend)
