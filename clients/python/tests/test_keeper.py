@@ -26,14 +26,22 @@ def block(*_):
 WORK = "client.work(NAME, block).wait()"
 
 
-def children(pid: int) -> list[int]:
-    listed = subprocess.run(["pgrep", "-P", str(pid)], capture_output=True, text=True).stdout
-    return [child for child in map(int, listed.split()) if is_alive(child)]
+def status(pid: int) -> tuple[str, int]:
+    """The state and the parent of a process. One that has been waited for has neither."""
+    try:
+        state, parent, *_ = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    except OSError:
+        return "", 0
+    return state, int(parent)
 
 
 def is_alive(pid: int) -> bool:
-    state = subprocess.run(["ps", "-o", "stat=", "-p", str(pid)], capture_output=True, text=True).stdout
-    return state.strip()[:1] not in ("", "Z")
+    return status(pid)[0] not in ("", "Z")
+
+
+def children(pid: int) -> list[int]:
+    everyone = map(int, filter(str.isdigit, os.listdir("/proc")))
+    return [one for one in everyone if status(one)[1] == pid and is_alive(one)]
 
 
 class Blocked(Case):
@@ -234,7 +242,7 @@ class Process(Blocked):
         [keeper] = children(child.pid)
         assert child.stdin is not None
         child.stdin.close()
-        self.until(lambda: not subprocess.run(["ps", "-o", "pid=", "-p", str(keeper)], capture_output=True).stdout)
+        self.until(lambda: status(keeper) == ("", 0))
 
     def test_a_worker_that_cannot_have_one_says_why_and_works(self) -> None:
         self.fill()
