@@ -22,6 +22,7 @@ import { type ConsoleApplication, loadApplication } from './application.ts'
 import { addPastRoute } from './course/past/route.ts'
 import { addLabRoutes } from './course/routes.ts'
 import { addAmqpRoutes } from './operate/amqp.ts'
+import { addCommandRoute } from './operate/command.ts'
 import { addOperatorRoutes } from './operate/routes.ts'
 import { addStorageRoute } from './operate/storage.ts'
 import { pageFiles } from './page-files.ts'
@@ -96,6 +97,7 @@ export async function createServing(context: RoleContext, parts: ConsoleParts): 
       (http) => addLineRoute(http, watched),
       (http) => addOperatorRoutes(http, processes),
       (http) => addAmqpRoutes(http, processes, context),
+      (http) => addCommandRoute(http, watched, context),
       (http) => addStorageRoute(http, roster),
       (http) => addQueueRoutes(http, client, recording),
       (http) => addPastRoute(http, app, roster),

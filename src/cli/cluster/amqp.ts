@@ -4,10 +4,11 @@ import { commandName } from '../../platform/base/installation.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { monitoringToken } from '../../platform/keys/tokens.ts'
 import { acceptChoices, closeAmqp, ListenerError, readAmqp, WHY_ABSENT } from '../../platform/net/ask-listener.ts'
-import type { AmqpClient, AmqpOpenChoices, AmqpReport, AmqpScope } from '../../protocol/console/amqp.ts'
+import type { AmqpAbsence, AmqpClient, AmqpOpenChoices, AmqpReport, AmqpScope } from '../../protocol/console/amqp.ts'
 import { quote } from '../../protocol/errors.ts'
 import { EXIT, Failure, misuse } from '../failure.ts'
-import { findClusterKey, findClusterKeyIfAny, refuseMereLogin } from './keys.ts'
+import { callConsole } from './console.ts'
+import { findClusterKey, findClusterKeyIfAny, usesLogin } from './keys.ts'
 import { readListenerHealth } from './listeners.ts'
 
 async function findUrls(config: Config): Promise<string[]> {
@@ -15,7 +16,6 @@ async function findUrls(config: Config): Promise<string[]> {
     throw misuse("this command is for the cluster's operator — run it on a host of the cluster, without KEY_FILE")
   const urls = (await readListenerHealth(config)).map(({ url }) => url)
   if (urls.length > 0) return urls
-  await refuseMereLogin(config)
   throw new Failure(WHY_ABSENT.none, EXIT.unreachable)
 }
 
@@ -25,11 +25,15 @@ function asFailure(error: unknown): never {
   throw new Failure(error.message, error.status === 503 ? EXIT.unreachable : EXIT.failed)
 }
 
-export async function readReport(config: Config, query: Record<string, string>): Promise<AmqpReport> {
+async function askForReport(config: Config, query: Record<string, string>): Promise<AmqpReport | AmqpAbsence> {
+  if (usesLogin(config)) return callConsole(config, 'amqp', { query })
   const urls = await findUrls(config)
   const key = await (config.access === 'keys' ? findClusterKey : findClusterKeyIfAny)(config)
-  const token = key && monitoringToken(key)
-  const report = await readAmqp(urls, query, token).catch(asFailure)
+  return readAmqp(urls, query, key && monitoringToken(key)).catch(asFailure)
+}
+
+export async function readReport(config: Config, query: Record<string, string>): Promise<AmqpReport> {
+  const report = await askForReport(config, query)
   if (report.state === 'active') return report
   throw new Failure(WHY_ABSENT[report.state], EXIT.unreachable)
 }
@@ -37,6 +41,7 @@ export async function readReport(config: Config, query: Record<string, string>):
 export async function closeConnection(config: Config, id: string): Promise<{ closed: AmqpClient }> {
   if (!/^\d{1,16}-\d{1,16}-\w{1,4}$/.test(id))
     throw misuse(`${quote(id)} is not the id of a connection — ${commandName()} amqp connections lists them`)
+  if (usesLogin(config)) return callConsole(config, 'amqp close', { id })
   return closeAmqp(await findUrls(config), await findClusterKey(config), id, `a command on ${hostname()}`).catch(
     asFailure,
   )
@@ -44,5 +49,6 @@ export async function closeConnection(config: Config, id: string): Promise<{ clo
 
 /** @returns the choices that were open */
 export async function acceptPolicies(config: Config, scope: AmqpScope): Promise<AmqpOpenChoices> {
+  if (usesLogin(config)) return callConsole(config, 'amqp accept', scope)
   return acceptChoices(await findUrls(config), await findClusterKey(config), scope).catch(asFailure)
 }

@@ -10,6 +10,7 @@ import { handOver } from '../terminal/hand-over.ts'
 import { say } from '../terminal/output.ts'
 import { isWatching } from '../terminal/watch.ts'
 import { findContainers, findNodeContainer, isRunning } from './containers.ts'
+import { usesLogin } from './keys.ts'
 import { adviceForContainer, hasFilesHere, USING_FILES } from './node-files.ts'
 import { isLocal, probe } from './probe.ts'
 
@@ -47,7 +48,7 @@ export async function runInDocker(words: readonly string[]): Promise<boolean> {
 /** A running container of one of these services; null if there is none, or the cluster is not in Docker. */
 export async function findContainer(services: readonly string[]): Promise<string | null> {
   const config = loadConfig()
-  if (!(await hasOnlyClientPorts(config))) return null
+  if (usesLogin(config) || !(await hasOnlyClientPorts(config))) return null
   const running = (await findContainers(config))?.filter(isRunning) ?? []
   const [best] = services.flatMap((service) => running.filter((one) => one.service === service))
   return best?.name ?? findNodeContainer(config)
@@ -57,6 +58,7 @@ export async function findContainer(services: readonly string[]): Promise<string
 async function findHolderOfFiles(words: readonly string[]): Promise<string | null> {
   if (!USING_FILES.includes(words[0] ?? '')) return null
   const config = loadConfig()
+  if (usesLogin(config) && (words[0] === 'backup' || words[0] === 'keys')) return null
   return !hasFilesHere(words, config) && (await hasOnlyClientPorts(config)) ? findNodeContainer(config) : null
 }
 

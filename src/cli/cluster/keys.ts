@@ -5,12 +5,12 @@ import { StartError } from '../../platform/base/start-error.ts'
 import { readCompose } from '../../platform/config/compose.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
+import type { Derived } from '../../platform/keys/derived.ts'
 import { readKeyFile } from '../../platform/keys/key-file.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { AskError, ask } from '../../platform/net/ask.ts'
 import { type ClientCredentials, fitsLogin, LOGIN_BYTES, type SpareKey } from '../../platform/net/credentials.ts'
 import type { Whereabouts } from '../../protocol/status.ts'
-import { Failure } from '../failure.ts'
 import { isLocal, probe } from './probe.ts'
 
 /** For the broker and the proxy. */
@@ -54,13 +54,19 @@ export const findClusterKeyIfAny = (config: Config): Promise<ClusterKey | undefi
     error instanceof StartError || error instanceof AskError ? undefined : Promise.reject(error),
   )
 
+/** Whether the command acts as a user, and so leaves the cluster's key to the console. A key file takes precedence. */
+export const usesLogin = ({ keyFile, login }: Config): boolean => keyFile === null && login !== null
+
 /**
- * Call this before you report a missing process. From another machine, only the broker may be in reach.
- * @throws {Failure} if the command has a login, and cannot read the cluster's key
+ * Something that follows from the cluster's key.
+ * @param key undefined to find it
+ * @throws {StartError | AskError} if this user cannot read the key, or the login lacks the right
  */
-export async function refuseMereLogin(config: Config): Promise<void> {
-  if (config.login !== null && (await findClusterKeyIfAny(config)) === undefined)
-    throw new Failure("this needs the cluster's own key, and a login is not enough — run it on the cluster's machine")
+export async function derive(config: Config, name: Derived, of = '', key?: ClusterKey): Promise<string> {
+  if (!usesLogin(config))
+    return (await import('../../platform/keys/derived.ts')).DERIVED[name](key ?? (await findClusterKey(config)), of)
+  const { callConsole } = await import('./console.ts')
+  return (await callConsole<{ value: string }>(config, 'derive', { name, of })).value
 }
 
 /**

@@ -6,7 +6,7 @@ import { ask } from '../../platform/net/ask.ts'
 import { getJson } from '../../platform/net/http.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import type { ListenerHealth, UserRisks } from '../../protocol/listener-health.ts'
-import { clientCredentials } from './keys.ts'
+import { clientCredentials, usesLogin } from './keys.ts'
 import { probe } from './probe.ts'
 import { findHealthUrls } from './servers.ts'
 
@@ -52,15 +52,17 @@ async function askForHolder(config: Config): Promise<{ name: string; address: st
 export async function readListenerHealth(config: Config): Promise<(ListenerHealth & { url: string })[]> {
   const urls = await findHealthUrls(config, 'listener')
   const answers = await Promise.all(urls.map((url) => getJson(`${url}/healthz`, LIMIT_MS).catch(() => null)))
-  return answers.flatMap((answer, at) =>
-    isMap(answer) && answer.role === 'listener' && typeof answer.listener === 'string'
-      ? { ...(answer as ListenerHealth), url: urls[at]! }
-      : [],
-  )
+  return answers.flatMap((answer, at) => (isOfListener(answer) ? { ...answer, url: urls[at]! } : []))
 }
 
+const isOfListener = (answer: unknown): answer is ListenerHealth =>
+  isMap(answer) && answer.role === 'listener' && typeof answer.listener === 'string'
+
 async function askHealthPorts(config: Config): Promise<FoundListener[]> {
-  return (await readListenerHealth(config)).map((health) => {
+  const answers = usesLogin(config)
+    ? await (await import('./console.ts')).callConsole<unknown[]>(config, 'listeners')
+    : await readListenerHealth(config)
+  return answers.filter(isOfListener).map((health) => {
     const { listener: name, address, standing: state = 'waiting', term, why, certificate, definitions } = health
     return {
       name,

@@ -2,6 +2,7 @@
 import type { Client } from '../../client/client.ts'
 import { loadConfig } from '../../platform/config/config.ts'
 import { allows, KEY_RIGHTS, type Rights } from '../../protocol/rights.ts'
+import { usesLogin } from './keys.ts'
 
 /** @returns null if the command has all rights. A limited user's lists are empty: only the servers know its patterns. */
 export async function ownRights(client: Client): Promise<Rights | null> {
@@ -9,11 +10,7 @@ export async function ownRights(client: Client): Promise<Rights | null> {
   return keyFile === null && login === null ? null : ((await client.call(KEY_RIGHTS, {})).rights as Rights | null)
 }
 
-/** Whether the command logs in as a user. A key file takes precedence. */
-export function hasLogin(): boolean {
-  const { keyFile, login } = loadConfig()
-  return keyFile === null && login !== null
-}
+export const hasLogin = (): boolean => usesLogin(loadConfig())
 
 export const mayRead = (rights: Rights | null, name: string): boolean => rights === null || allows(rights, 'read', name)
 

@@ -3,30 +3,32 @@
  * is away, the servers do both.
  */
 import type { Config } from '../../platform/config/config.ts'
-import type { Credentials } from '../../platform/keys/pair.ts'
 import { servers as serversNamed } from '../../platform/logger/phrases.ts'
+import type { Authority } from '../../platform/net/ask.ts'
 import { type AskError, type AskTarget, askRefStatus, askServerStatus, OTHER_CLUSTER } from '../../platform/net/ask.ts'
 import { askRoster } from '../../platform/net/roster.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { everyServer, type ListedServer, type RefStatus, type ServerReply } from '../../protocol/status.ts'
 import { EXIT, Failure } from '../failure.ts'
 import { presenceOf, whyAbsent } from './down.ts'
-import { keyOfRef, keyOfServers, refuseMereLogin } from './keys.ts'
+import { keyOfRef, keyOfServers, usesLogin } from './keys.ts'
 import { inOneLine } from './probe.ts'
 
 /** A server as ref describes it, and its own status; null if it does not answer. */
 export type Row = ListedServer & { status: ServerReply | null }
 
-/** With `isRefAway`, `ref` is what the servers say in its place. */
-export type Status = { ref: RefStatus & Data; rows: Row[]; isRefAway?: boolean }
+/** With `isRefAway`, `ref` is what the servers say in its place. A login is told `refUrl`. */
+export type Status = { ref: RefStatus & Data; rows: Row[]; isRefAway?: boolean; refUrl?: string | undefined }
+
+type Roster = { ref: RefStatus; credentials: Authority; isRefAway: boolean; refUrl?: string }
 
 /**
  * Asks ref, then all servers.
  * @param data goes with each request to a server
  * @throws {Failure | AskError} if neither ref nor a server answers
  */
-export async function readStatus(config: Config, data?: Data): Promise<Status & { credentials: Credentials }> {
-  const { ref, credentials, isRefAway } = await readRoster(config)
+export async function readStatus(config: Config, data?: Data): Promise<Status & { credentials: Authority }> {
+  const { ref, credentials, isRefAway, refUrl } = await readRoster(config)
   const read = async (listed: ListedServer): Promise<Row> => {
     const url = listed.alive ? listed.endpoint?.peer : undefined
     return {
@@ -35,15 +37,17 @@ export async function readStatus(config: Config, data?: Data): Promise<Status & 
     }
   }
   const rows = await Promise.all(everyServer(ref).map(read))
-  return { ...(isRefAway ? asFound(ref, rows) : { ref, rows, isRefAway }), credentials }
+  return { ...(isRefAway ? asFound(ref, rows) : { ref, rows, isRefAway }), credentials, refUrl }
 }
 
 /** Which servers there are, without their own states. @throws like `readStatus` */
-export async function readRoster(
-  config: Config,
-): Promise<{ ref: RefStatus; credentials: Credentials; isRefAway: boolean }> {
+export async function readRoster(config: Config): Promise<Roster> {
   if (config.keyFile !== null)
     throw new Failure("this needs the cluster's own key — run it on the cluster's machine, without KEY_FILE")
+  if (usesLogin(config)) {
+    const { callConsole, relayOf } = await import('./console.ts')
+    return { ...(await callConsole<Roster>(config, 'roster')), credentials: relayOf(config) }
+  }
   const presence = await presenceOf('ref', config)
   let foreignRefError: unknown
   if (presence === 'there') {
@@ -66,7 +70,6 @@ export async function readRoster(
     if (ref !== null) return { ref, credentials, isRefAway: true }
   }
   if (presence === 'there') throw foreignRefError
-  await refuseMereLogin(config)
   throw new Failure(inOneLine(await whyAbsent('ref', presence, config)), EXIT.unreachable)
 }
 
@@ -102,7 +105,7 @@ export const isHealthySingleNode = ({ peers }: Config, { rows, isRefAway }: Stat
   peers.length === 1 && rows.length === 1 && isRefAway !== true && isServing(rows[0]!) && !isStalled(rows[0]!)
 
 /** The peer ports of the servers that have answered. Those that serve come first, and of them the furthest. */
-export const peerPortsOf = ({ rows, credentials }: Status & { credentials: Credentials }): AskTarget[] =>
+export const peerPortsOf = ({ rows, credentials }: Status & { credentials: Authority }): AskTarget[] =>
   rows
     .filter(({ status }) => status !== null)
     .sort((a, b) => Number(isServing(b)) - Number(isServing(a)) || b.status!.position - a.status!.position)

@@ -2,12 +2,13 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Command, InvalidArgumentError } from 'commander'
 import { type Config, loadConfig } from '../../platform/config/config.ts'
-import { ask, askRefStatus } from '../../platform/net/ask.ts'
+import { type AskTarget, ask, askRefStatus } from '../../platform/net/ask.ts'
 import type { Rank } from '../../protocol/replica.ts'
 import { readRefStatus } from '../../protocol/status.ts'
 import { presenceOf, whyAbsent, whyDown } from '../cluster/down.ts'
-import { keyOfRef } from '../cluster/keys.ts'
+import { keyOfRef, usesLogin } from '../cluster/keys.ts'
 import { inOneLine } from '../cluster/probe.ts'
+import { readRoster } from '../cluster/status.ts'
 import { EXIT, Failure } from '../failure.ts'
 import { print, printJson } from '../terminal/output.ts'
 
@@ -32,12 +33,20 @@ export function addForget(program: Command): void {
     .addHelpText('after', HELP)
     .action(async (rank: number, { json }: { json?: true }) => {
       const config = loadConfig()
-      await requireRef(config)
-      const { credentials } = await keyOfRef(config)
-      const ranks = await forget({ url: config.refUrl, port: 'ref', credentials }, rank)
+      const ranks = await forget(await reachRef(config), rank)
       if (json === true) printJson({ rank, ranks })
       else print(`server ${rank} has been removed`)
     })
+}
+
+async function reachRef(config: Config): Promise<AskTarget> {
+  if (usesLogin(config)) {
+    const { refUrl, credentials, isRefAway } = await readRoster(config)
+    if (isRefAway) throw new Failure('forget needs ref, which is down', EXIT.unreachable)
+    return { url: refUrl!, port: 'ref', credentials }
+  }
+  await requireRef(config)
+  return { url: config.refUrl, port: 'ref', credentials: (await keyOfRef(config)).credentials }
 }
 
 /** The servers can leave one of them out without ref, but cannot change which of them count. */
@@ -55,7 +64,7 @@ async function requireRef(config: Config): Promise<void> {
  * counts again (V7), and ref is asked once more.
  * @returns the ranks that still count
  */
-async function forget(ref: Parameters<typeof ask>[0], rank: number): Promise<Rank[]> {
+async function forget(ref: AskTarget, rank: number): Promise<Rank[]> {
   // This refuses the ref of another cluster.
   await askRefStatus(ref)
   await ask(ref, 'forget', { rank })

@@ -1,20 +1,22 @@
 /** The commands `login`, `logout` and `password`. */
 import type { Command } from 'commander'
 import { CallError } from '../../client/error.ts'
+import { StartError } from '../../platform/base/start-error.ts'
 import { loadConfig } from '../../platform/config/config.ts'
-import { createTokens, OPERATOR, sessionOf } from '../../platform/keys/tokens.ts'
+import { sessionOf } from '../../platform/keys/tokens.ts'
+import { AskError } from '../../platform/net/ask.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
-import { findClusterKey, findClusterKeyIfAny } from '../cluster/keys.ts'
+import { derive } from '../cluster/keys.ts'
 import { request, setDefaultUser, withClient } from '../cluster/session.ts'
 import { savedTokens } from '../cluster/tokens.ts'
 import { misuse } from '../failure.ts'
 import { JSON_OPTION, print, printJson, say } from '../terminal/output.ts'
 import { askPasswords } from '../terminal/password.ts'
 
-const OPERATOR_TOKEN_MS = 60_000
 const LOGOUT_MS = 3000
 
-const NOT_ADMITTED = "once the cluster has users, this name opens it only after --operator on the cluster's host"
+const NOT_ADMITTED =
+  'once the cluster has users, this name opens it only after an operator has run this with --operator'
 
 const LOGIN_HELP = `
 If the name has a password, the command asks for it, and keeps a token in ~/.compasso_tokens for seven days.
@@ -54,7 +56,7 @@ export function addLogin(program: Command): void {
     .command('password')
     .description("Set, change or remove a user's password.")
     .argument('<name>')
-    .option('--operator', "use the cluster's key in place of the current password")
+    .option('--operator', "use the cluster's key, or an administrator's login, in place of the current password")
     .option('--remove', "remove the password; everybody can then read the user's direct messages")
     .option('--json', 'print JSON: {"user": …, "protected": …}')
     .addHelpText('after', PASSWORD_HELP)
@@ -94,17 +96,22 @@ async function setPassword(
   user: string,
   { operator, remove, json }: { operator?: true; remove?: true; json?: true },
 ): Promise<void> {
-  let key = operator && (await findClusterKey(loadConfig()))
+  const makeToken = (): Promise<string> => derive(loadConfig(), 'operatorToken', user)
+  // Nobody should type a password in vain.
+  if (operator) await makeToken()
   const needsCurrent = !operator && (await request('account', { user }).catch(nullIfUnauthorised))?.protected !== false
-  // A14 of server/accounts: whoever can read the cluster's key makes an account as its operator.
-  if (!needsCurrent) key ??= await findClusterKeyIfAny(loadConfig())
   const questions = needsCurrent ? ['Current password'] : []
   if (!remove) questions.push('New password', ...(process.stdin.isTTY ? ['New password again'] : []))
   const answers = await askPasswords(...questions)
   const password = needsCurrent ? answers.shift() : undefined
   if (answers[0] !== answers.at(-1)) throw misuse('the two passwords differ; nothing was changed')
   if (!remove && answers[0] === password) throw misuse('the new password must differ from the current one')
-  const token = key && createTokens(key).make(user, OPERATOR, Date.now() + OPERATOR_TOKEN_MS)
+  // A14 of server/accounts: whoever may use the cluster's key makes an account as its operator.
+  const token = needsCurrent
+    ? undefined
+    : await makeToken().catch((error: unknown) =>
+        !operator && (error instanceof StartError || error instanceof AskError) ? undefined : Promise.reject(error),
+      )
   const change = { user, password, new_password: answers[0], release: remove, token }
   const { outsider } = await withClient((client) => client.call('login', change), { anonymous: operator === true })
   if (outsider && !needsCurrent) say(NOT_ADMITTED)

@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import { loadConfig } from '../../platform/config/config.ts'
 import { readClusterKey } from '../../platform/keys/cluster-key.ts'
-import { monitoringToken } from '../../platform/keys/tokens.ts'
+import { derive, usesLogin } from '../cluster/keys.ts'
 import { print, printJson } from '../terminal/output.ts'
 
 const HELP = `
@@ -20,8 +20,10 @@ export function addMonitoringToken(program: Command): void {
     .description('Print the token for metrics and logs.')
     .option('--json', 'print JSON: {"token": …}')
     .addHelpText('after', HELP)
-    .action(({ json }: { json?: true }) => {
-      const token = monitoringToken(readClusterKey(loadConfig().keysDir))
+    .action(async ({ json }: { json?: true }) => {
+      const config = loadConfig()
+      const key = usesLogin(config) ? undefined : readClusterKey(config.keysDir)
+      const token = await derive(config, 'monitoringToken', '', key)
       if (json === true) printJson({ token })
       else print(token)
     })

@@ -18,21 +18,25 @@ const PAGE_CALLS =
 /** A listener's health port takes few connections, and must have some left for its health check. */
 const MOST_AT_ONCE = 16
 
+export async function withListeners<Result>(
+  processes: Processes,
+  ask: (urls: string[]) => Promise<Result>,
+): Promise<Result> {
+  const known = (await processes.list()).filter(({ role }) => role === 'listener')
+  const awake = known.filter(({ state }) => mayAnswer(state))
+  return ask((awake.length > 0 ? awake : known).map(({ url }) => url)).catch((error: unknown) => {
+    if (!(error instanceof ListenerError)) throw error
+    // If a listener refuses the console's key, the caller's login is not to blame.
+    throw new HttpError([400, 404].includes(error.status) ? error.status : 503, error.message)
+  })
+}
+
 export function addAmqpRoutes(app: FastifyInstance, processes: Processes, { door, clusterKey }: RoleContext): void {
-  const withListeners = async <Result>(ask: (urls: string[]) => Promise<Result>): Promise<Result> => {
-    const known = (await processes.list()).filter(({ role }) => role === 'listener')
-    const awake = known.filter(({ state }) => mayAnswer(state))
-    return ask((awake.length > 0 ? awake : known).map(({ url }) => url)).catch((error: unknown) => {
-      if (!(error instanceof ListenerError)) throw error
-      // If a listener refuses the console's key, the caller's login is not to blame.
-      throw new HttpError([400, 404].includes(error.status) ? error.status : 503, error.message)
-    })
-  }
   let asking = 0
-  const withFewAtOnce: typeof withListeners = async (ask) => {
+  const withFewAtOnce = async <Result>(ask: (urls: string[]) => Promise<Result>): Promise<Result> => {
     if (asking >= MOST_AT_ONCE) throw busy('reports on AMQP')
     asking++
-    return withListeners(ask).finally(() => asking--)
+    return withListeners(processes, ask).finally(() => asking--)
   }
   const userOf = (request: FastifyRequest): string => {
     // An open console checks no token, so the name in one could be a lie.
@@ -45,7 +49,9 @@ export function addAmqpRoutes(app: FastifyInstance, processes: Processes, { door
   )
   app.post('/amqp/close', async (request) => {
     const { id } = readQuery(CLOSING, request.body)
-    return withListeners((urls) => closeAmqp(urls, clusterKey, id, `${userOf(request)} at ${addressOf(request)}`))
+    return withListeners(processes, (urls) =>
+      closeAmqp(urls, clusterKey, id, `${userOf(request)} at ${addressOf(request)}`),
+    )
   })
   app.post('/amqp/api', async (request) => {
     const [call, visitor] = [readQuery(CALL, request.body), visitors.get(request)]

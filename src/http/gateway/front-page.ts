@@ -42,6 +42,7 @@ GET  /past?position=N           users, channels and playlists as they stood then
 GET  /storage                   what each channel and file keeps, and the erasures
 GET  /queues                    the queues, with those in trouble first
 GET  /amqp                      AMQP clients and routes; POST /amqp/close closes a connection
+POST /command                   what compasso's commands ask with an administrator's login
 
 Create a queue, add a job, and list the open jobs:
 curl -s ${base}/rpc -H 'content-type: application/json' \\

@@ -126,6 +126,7 @@ const ROUTES: Readonly<Record<string, string>> = {
   '/queues/of': 'GET',
   '/amqp': 'GET',
   '/amqp/close': 'POST',
+  '/command': 'POST',
   '/past': 'GET',
   '/storage': 'GET',
   '/': 'GET, HEAD',

@@ -3,14 +3,14 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { StartError } from '../../platform/base/start-error.ts'
 import type { ClusterKey } from '../../platform/keys/cluster-key.ts'
-import { AskError } from '../../platform/net/ask.ts'
+import { AskError, type Relay } from '../../platform/net/ask.ts'
 import { NEWEST_LEVEL } from '../../protocol/levels.ts'
 import type { Inventory } from '../../server/storage/inventory.ts'
 import { fetchManifest } from '../../store/archive/fetch.ts'
 import type { Stage } from './check.ts'
 import { continues } from './continues.ts'
-import { type Backup, listFiles } from './format.ts'
-import { withLaterChanges } from './keys.ts'
+import { type Backup, type Head, listFiles } from './format.ts'
+import { isKeyOf, withLaterChanges } from './keys.ts'
 import { type Answered, chooseSources, connectSource, type Source } from './source.ts'
 
 /** How long a run waits for a server that gives bytes, and for erasures that are under way. */
@@ -23,7 +23,8 @@ const MAX_COPIES = 30
 export class NoSource extends Error {}
 
 export type CopyOptions = {
-  key: ClusterKey
+  /** A login never gets the key. */
+  key: ClusterKey | { credentials: Relay; withoutKey: NonNullable<Head['withoutKey']> }
   /** Asks all servers for their status. */
   servers(): Promise<Answered[]>
   stage: Stage
@@ -116,8 +117,15 @@ export async function planBackup(
   if (stored === null) return null
   const files = listFiles(inventory, stored ?? null)
   const keys = withLaterChanges(inventory.keys, old?.head.keys ?? [])
-  const backup = { folder, files, head: { time: run.time, ...inventory, keys, secret: run.key.reveal() } }
+  const backup = { folder, files, head: { time: run.time, ...inventory, keys, ...keyFields(run) } }
   return old === null || (await continues(old, backup, source)) ? backup : null
+}
+
+/** A login's run does not take the key out of an earlier backup. */
+function keyFields({ key, old }: Attempts): Pick<Head, 'secret' | 'withoutKey'> {
+  if ('reveal' in key) return { secret: key.reveal() }
+  const [{ withoutKey }, secret] = [key, old?.head.secret]
+  return isKeyOf({ withoutKey }, secret) ? { secret } : { withoutKey }
 }
 
 /** The backup is good without its mark, so a cluster that cannot write now is no failure. */

@@ -18,13 +18,18 @@ export const BACKUP_FORMAT = 1
 export const HEAD_FILE = 'backup.json'
 export const FILES = 'files'
 
-const HEAD = INVENTORY.omit({ marks: true }).extend({
-  /** When the backup began. */
-  time: z.iso.datetime(),
-  /** The cluster's key. */
-  secret: z.string().regex(/^[0-9a-f]{64}$/),
-  keys: z.array(z.unknown().refine((fields) => entryOf(fields) !== null)),
-})
+const SECRET = z.string().regex(/^[0-9a-f]{64}$/)
+const HEAD = INVENTORY.omit({ marks: true })
+  .extend({
+    /** When the backup began. */
+    time: z.iso.datetime(),
+    /** The cluster's key. A backup that a login has made has `withoutKey` instead. */
+    secret: SECRET.optional(),
+    /** The key's tag, and what a cluster with another key needs to read the stored hashes of passwords. */
+    withoutKey: z.object({ tag: z.string(), hashSeal: SECRET }).optional(),
+    keys: z.array(z.unknown().refine((fields) => entryOf(fields) !== null)),
+  })
+  .refine(({ secret, withoutKey }) => (secret === undefined) !== (withoutKey === undefined), { path: ['secret'] })
 /** The content of `backup.json`. */
 export type Head = z.output<typeof HEAD>
 

@@ -7,6 +7,7 @@ import { type ClientKey, isRemoved, removeGrants } from '../../platform/keys/cli
 import { ClusterKey, clusterKeyFile, makeClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { entryOf, showEntry } from '../../platform/keys/exchange.ts'
 import { keepFormerSecret } from '../../platform/keys/former-secrets.ts'
+import { tagOf } from '../../platform/keys/key-tag.ts'
 import { KeyList } from '../../platform/keys/list.ts'
 import { commonRights, isWithin } from '../../platform/keys/narrowing.ts'
 import { KEY_BYTES } from '../../platform/keys/pair.ts'
@@ -25,13 +26,24 @@ export type KeyChoice = {
 
 const ADVICE = 'add --new-secret to keep the present one, or'
 
+const NO_KEY =
+  "the backup was made with a login, and lacks the cluster's key — set CLUSTER_SECRET to that key, or add --new-secret"
+
+/** @param key as hex */
+export const isKeyOf = (
+  { secret, withoutKey }: Pick<Head, 'secret' | 'withoutKey'>,
+  key: string | undefined,
+): boolean =>
+  key !== undefined && (key === secret || tagOf(new ClusterKey(Buffer.from(key, 'hex'))) === withoutKey?.tag)
+
 /** @throws {StartError} if the backup cannot be restored under the secret that is given */
 export function requireFittingSecret({ folder, isArchive, head }: Backup, { given, isNewSecret }: KeyChoice): void {
-  if (isNewSecret && given === head.secret)
+  if (isNewSecret && isKeyOf(head, given))
     throw new StartError(`--new-secret needs another secret than the backup's — make one with ${MAKE_SECRET}`)
-  if (isNewSecret || given === undefined || given === head.secret) return
+  if (isNewSecret || given === undefined || isKeyOf(head, given)) return
   const place = isArchive ? `the archive's ${HEAD_FILE}` : `${folder}/${HEAD_FILE}`
-  throw new StartError(`the backup's cluster had another secret — ${ADVICE} give all hosts the "secret" in ${place}`)
+  const secret = head.secret === undefined ? 'that secret' : `the "secret" in ${place}`
+  throw new StartError(`the backup's cluster had another secret — ${ADVICE} give all hosts ${secret}`)
 }
 
 /** @returns the restored cluster's key, as hex  @throws {StartError} */
@@ -42,12 +54,14 @@ export function chooseKey(backup: Backup, choice: KeyChoice): string {
   const stored = existsSync(path) ? readClusterKey(keysDir).reveal() : undefined
   requireFittingSecret(backup, choice)
   if (!isNewSecret) {
-    if (stored !== undefined && stored !== head.secret)
+    if (stored !== undefined && !isKeyOf(head, stored))
       throw new StartError(`${path} is not the key of the backup's cluster — ${ADVICE} move it away`)
-    return head.secret
+    const own = head.secret ?? given ?? stored
+    if (own === undefined) throw new StartError(NO_KEY)
+    return own
   }
   const key = given ?? stored ?? randomBytes(KEY_BYTES).toString('hex')
-  if (stored !== undefined && (stored !== key || stored === head.secret))
+  if (stored !== undefined && (stored !== key || isKeyOf(head, stored)))
     throw new StartError(`${path} is not the key of a new secret — use an empty folder, or run compasso keys retire`)
   return key
 }
@@ -62,7 +76,12 @@ export function restoreKeys(backup: Backup, choice: KeyChoice): ClientKey[] {
   // Another process may have been first.
   chooseKey(backup, choice)
   markUsed(clusterKeyFile(keysDir))
-  if (choice.isNewSecret) keepFormerSecret(keysDir, new ClusterKey(Buffer.from(backup.head.secret, 'hex')))
+  const { secret, withoutKey } = backup.head
+  if (choice.isNewSecret)
+    keepFormerSecret(
+      keysDir,
+      withoutKey ? Buffer.from(withoutKey.hashSeal, 'hex') : new ClusterKey(Buffer.from(secret!, 'hex')),
+    )
   const list = readList(keysDir)
   for (const fields of backup.head.keys) {
     const entry = entryOf(fields)!

@@ -1,5 +1,5 @@
 /** The server from which a backup is copied. */
-import type { Credentials } from '../../platform/keys/pair.ts'
+import type { Authority } from '../../platform/net/ask.ts'
 import { type AskTarget, ask } from '../../platform/net/ask.ts'
 import { askStorage } from '../../platform/net/ask-storage.ts'
 import { createExchanges } from '../../platform/net/zmtp/exchange.ts'
@@ -32,7 +32,7 @@ export type Source = RepairSource & {
   close(): void
 }
 
-export function connectSource({ url, status }: Answered, credentials: Credentials): Source {
+export function connectSource({ url, status }: Answered, credentials: Authority): Source {
   const to: AskTarget = { url, port: 'peers', credentials, limitMs: LIMIT_MS }
   // A connection takes one request at a time.
   const idle: ReturnType<typeof createExchanges>[] = []
@@ -47,7 +47,7 @@ export function connectSource({ url, status }: Answered, credentials: Credential
     },
     mark: (digest, replaces) => askStorage(to, 'backup', { digest, ...(replaces && { replaces }) }),
     async give(log, from, end) {
-      const kept = idle.pop() ?? createExchanges(credentials)
+      const kept = idle.pop() ?? createExchanges(typeof credentials === 'function' ? undefined : credentials)
       const { bytes } = await ask({ ...to, kept }, 'file', { log, from, to: end, backup: true }).finally(() =>
         idle.push(kept),
       )

@@ -21,9 +21,15 @@ export function readFormerSecrets(directory: string): Buffer[] {
   }
 }
 
-/** @param key the cluster's key that is about to be replaced */
-export function keepFormerSecret(directory: string, key: { secretFor(purpose: string): Buffer }): void {
-  const all = [...readFormerSecrets(directory), key.secretFor(`seal ${HASH_SEAL}`)].map((one) => one.toString('hex'))
+type Key = { secretFor(purpose: string): Buffer }
+
+export const hashSealOf = (key: Key): Buffer => key.secretFor(`seal ${HASH_SEAL}`)
+
+/** @param key the cluster's key that is about to be replaced, or its `hashSealOf` */
+export function keepFormerSecret(directory: string, key: Key | Buffer): void {
+  const all = [...readFormerSecrets(directory), 'secretFor' in key ? hashSealOf(key) : key].map((one) =>
+    one.toString('hex'),
+  )
   const lines = [...new Set(all)].slice(-MOST_KEPT).map((hex) => `${hex}\n`)
   replaceFileSync(join(directory, FORMER_SECRETS), lines.join(''), 0o600)
 }

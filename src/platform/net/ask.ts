@@ -7,6 +7,7 @@ import { readReason } from '../../protocol/read-reason.ts'
 import { SHARED_NAMES } from '../../protocol/shared-names.ts'
 import { type RefStatus, readRefStatus, readServerStatus, type ServerReply } from '../../protocol/status.ts'
 import { perProcess } from '../base/per-process.ts'
+import type { Credentials } from '../keys/pair.ts'
 import { meet } from './own-cluster.ts'
 import type { Port } from './ports.ts'
 import type { createExchanges, Destination } from './zmtp/exchange.ts'
@@ -16,8 +17,15 @@ const own = perProcess(() => ({ clock: 0 }))
 /** The Lamport clock of a process that asks: it sends and receives messages, so it keeps one like every other. */
 export const ownClock = createClock(() => own)
 
+/** Stands in for the cluster's key: it has a process with that key make the exchange. @throws {AskError} */
+export type Relay = (to: Pick<Destination, 'url' | 'port'>, body: Uint8Array, limitMs: number) => Promise<Buffer | null>
+
+/** With what a command asks ref and the servers. */
+export type Authority = Credentials | Relay
+
 /** With `kept`, the request uses those connections and their key; otherwise it makes a connection of its own. */
-export type AskTarget = Destination & {
+export type AskTarget = Omit<Destination, 'credentials'> & {
+  credentials?: Destination['credentials'] | Relay
   port: Port | undefined
   limitMs?: number
   kept?: ReturnType<typeof createExchanges>
@@ -40,7 +48,7 @@ export class AskError extends Error {
 
 /** Sends `{service, data}`, and waits for the reply's data. @throws {AskError} */
 export async function ask(to: AskTarget, service: string, data: Data = {}): Promise<Data> {
-  const { url, limitMs = 2000, kept } = to
+  const { url, limitMs = 2000, kept, credentials } = to
   // Every command loads this file, but few of them ask.
   const { exchange } = await import('./zmtp/exchange.ts')
   const { decode, encode } = await import('../../protocol/msgpack/codec.ts')
@@ -50,7 +58,9 @@ export async function ask(to: AskTarget, service: string, data: Data = {}): Prom
     data: { ...data, timestamp: Date.now(), clock: ownClock.tick() },
   })
   try {
-    const body = await (kept?.(to, request, limitMs) ?? exchange(to, request, limitMs))
+    const body = await (typeof credentials === 'function'
+      ? credentials(to, request, limitMs)
+      : (kept ?? exchange)({ ...to, credentials }, request, limitMs))
     if (body === null) throw new AskError('timeout', `no answer from ${url} within ${limitMs / 1000} s`)
     const reply = decode(body)
     if (!isMap(reply) || !isMap(reply.data))

@@ -4,3 +4,6 @@ export function readBasic(authorization = ''): { user: string; password: string 
   const colon = text.indexOf(':')
   return colon > 0 ? { user: text.slice(0, colon), password: text.slice(colon + 1) } : null
 }
+
+export const basicOf = ({ user, password }: { user: string; password: string }): string =>
+  `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`

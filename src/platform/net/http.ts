@@ -32,3 +32,26 @@ export const httpPost = (url: string, signal: AbortSignal, token?: string, body?
 /** @throws an `AbortError` if no answer comes in time, a `SyntaxError` if it is not JSON, or the connection's error */
 export const getJson = (url: string, limitMs = LIMIT_MS, token?: string): Promise<unknown> =>
   httpGet(url, AbortSignal.timeout(limitMs), token).then(json)
+
+/**
+ * Asks a console, and posts `sent` if there is one. The console knows few of its host's names, and refuses the others
+ * for fear of web pages. A command is none, so it calls it `localhost`.
+ * @throws as `getJson`
+ */
+export async function askJson(
+  url: string,
+  limitMs: number,
+  authorization?: string,
+  sent?: object,
+): Promise<{ status: number; body: unknown }> {
+  const headers = {
+    host: 'localhost',
+    ...(authorization && { authorization }),
+    ...(sent && { 'content-type': 'application/json' }),
+  }
+  const options = { method: sent ? 'POST' : 'GET', agent, signal: AbortSignal.timeout(limitMs), headers }
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    request(url, options, resolve).on('error', reject).end(JSON.stringify(sent))
+  })
+  return { status: response.statusCode!, body: await json(response) }
+}

@@ -39,8 +39,6 @@ test('a refused command names the remedy for its login, and none for keys', asyn
   assert.match(await refusal(ana('wrong')), /wrong name or password — check COMPASSO_USER and COMPASSO_PASSWORD/)
   assert.match(await refusal(ana('secret')), /lacks the permission write .* — .* rabbitmqctl set_permissions/)
   assert.match((await compasso(['doctor'], fromAfar())).out, /→ set COMPASSO_USER and COMPASSO_PASSWORD, /)
-  for (const words of [['amqp', 'queues'], ['keep']])
-    assert.match((await compasso(words, fromAfar(ana('secret')))).errors, /needs the cluster's own key/)
 })
 
 test("tail with the cluster's key is not refused by the proxy", async (t) => {

@@ -12,7 +12,7 @@ import { addPolicies } from './policies.ts'
 import { describeClient, printList } from './tables.ts'
 
 const HELP = `
-The lists begin with what needs attention. Run them on a host of the cluster.
+The lists begin with what needs attention.
 
 Examples:
   ./compasso amqp consumers --filter orders
@@ -22,7 +22,7 @@ Examples:
 
 const CLOSE_HELP = `
 The client gets 320 CONNECTION_FORCED, and may connect again. Its unacked messages are requeued. Its exclusive queues
-are deleted, and so are auto-delete ones without another consumer. The command needs the cluster's key.
+are deleted, and so are auto-delete ones without another consumer.
 
 Examples:
   ./compasso amqp close 12-3-k9x2

@@ -3,8 +3,8 @@ import type { Command } from 'commander'
 
 const BACKUP_HELP = `
 It copies all that was confirmed before it began, and the keys, over the network. A second run into the same folder
-copies only what is new. If a run is interrupted, the earlier backup stays good. It needs the cluster's key, and the
-backup contains that key. docs/operate/backup.md has the steps for Docker.
+copies only what is new. If a run is interrupted, the earlier backup stays good. The backup contains the cluster's key,
+unless an administrator's login has made it. docs/operate/backup.md has the steps for Docker.
 
 With --tar, the backup is one file, which is replaced only when the new one is complete and checked. With - for its
 name, it goes to the standard output, and needs no disk. A shell's > empties a file before the command runs, so

@@ -10,15 +10,15 @@ import type { Answered } from '../../../maintenance/backup/source.ts'
 import { takeBackup } from '../../../maintenance/backup/take.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { type Config, loadConfig } from '../../../platform/config/config.ts'
-import type { Credentials } from '../../../platform/keys/pair.ts'
 import { listed } from '../../../platform/logger/phrases.ts'
+import type { Authority } from '../../../platform/net/ask.ts'
 import { askServerStatus } from '../../../platform/net/ask.ts'
 import { fitGarbageToContainer } from '../../../platform/process/garbage.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { shellWord } from '../../../protocol/shell.ts'
 import type { RefStatus } from '../../../protocol/status.ts'
 import { findContainer } from '../../cluster/docker.ts'
-import { findClusterKey } from '../../cluster/keys.ts'
+import { derive, findClusterKey } from '../../cluster/keys.ts'
 import { readRoster } from '../../cluster/status.ts'
 import { EXIT, Failure, misuse } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
@@ -41,7 +41,10 @@ export async function take(typed: string, asksForTar: boolean, json: boolean): P
     throw new Failure(`the servers are in Docker — run ${run}`, EXIT.unreachable)
   }
   const { ref, credentials } = await readRoster(config)
-  const key = await findClusterKey(config)
+  const key =
+    typeof credentials === 'function'
+      ? { credentials, withoutKey: { tag: await derive(config, 'tag'), hashSeal: await derive(config, 'hashSeal') } }
+      : await findClusterKey(config)
   const servers = followServers(config, ref, credentials)
   // A backup has the cluster's key and the hashes of passwords, whatever DATA_MODE says.
   const mask = process.umask(0o077)
@@ -57,6 +60,8 @@ export async function take(typed: string, asksForTar: boolean, json: boolean): P
     if (erasing.length > 0)
       say(`the backup still has the lines of erasure ${listed(erasing)} — run it again when that is complete`)
     if (silentBrokers.length > 0) say(`the list of keys may lack the changes of ${silentBrokers.join(', ')}`)
+    if (backup.head.secret === undefined)
+      say("a login's backup lacks the cluster's key, so its restore needs that in CLUSTER_SECRET, or --new-secret")
     const earlier = isTar ? [] : (await earlierIn(path)).map((name) => join(path, name))
     for (const folder of earlier)
       say(`${folder} is kept, with any lines that were erased since, because it may have writes that the cluster lacks`)
@@ -79,7 +84,7 @@ async function packIntoFile(options: CopyOptions, path: string): ReturnType<type
 }
 
 /** If ref is lost during the copy, the servers are still where it has last seen them. */
-function followServers(config: Config, first: RefStatus, credentials: Credentials): () => Promise<Answered[]> {
+function followServers(config: Config, first: RefStatus, credentials: Authority): () => Promise<Answered[]> {
   let roster = first
   return async () => {
     roster = (await readRoster(config).catch(() => null))?.ref ?? roster

@@ -7,12 +7,13 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { StartError } from '../../../platform/base/start-error.ts'
 import { version } from '../../../platform/base/version.ts'
 import type { Config } from '../../../platform/config/config.ts'
+import { AskError } from '../../../platform/net/ask.ts'
 import { getJson } from '../../../platform/net/http.ts'
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { readReason } from '../../../protocol/read-reason.ts'
 import { adviceForDocker, type Process, whyDown } from '../../cluster/down.ts'
-import { clientCredentials } from '../../cluster/keys.ts'
+import { clientCredentials, usesLogin } from '../../cluster/keys.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { describeAbsence, gatewayUrl, isLocal, type Presence, probe } from '../../cluster/probe.ts'
 import { hasNodes, isSingleNode, starterOf } from '../../cluster/starting.ts'
@@ -27,12 +28,11 @@ import { checkSchedules } from './schedules.ts'
 
 /** @returns the findings, and which of broker, proxy, ref and gateway can be reached */
 export async function probeAll(config: Config): Promise<{ present: ReadonlySet<string>; findings: Finding[] }> {
-  const places: [who: string, urls: readonly string[]][] = [
-    ['broker', config.brokerUrls],
-    ['proxy', config.proxyOutUrls],
-  ]
-  // A client's key file says nothing about the other two.
-  if (config.keyFile === null) places.push(['ref', [config.refUrl]], ['gateway', gatewayUrls(config)])
+  const places: [who: string, urls: readonly string[]][] = [['broker', config.brokerUrls]]
+  // A login uses no proxy, and asks through the console. A client's key file says nothing about ref and the gateway.
+  if (!usesLogin(config)) places.push(['proxy', config.proxyOutUrls])
+  if (config.keyFile === null && !usesLogin(config))
+    places.push(['ref', [config.refUrl]], ['gateway', gatewayUrls(config)])
   const all = places.flatMap(([who, urls]) => urls.map((url) => ({ who, url })))
   const found = await Promise.all(all.map(({ who, url }) => (who === 'gateway' ? probeHttp(url) : probe(url))))
   if (!found.includes('there') && found[0] === 'refused') {
@@ -113,6 +113,10 @@ async function askServers(
       clocks,
     }
   } catch (error) {
+    if (usesLogin(config) && error instanceof AskError) {
+      const finding = warning('servers', `not checked: ${error.message}`, 'run this as an administrator')
+      return { servers: [finding], clocks: [] }
+    }
     if (error instanceof Failure && !present.has('ref')) {
       const next = isSingleNode(config)
         ? "the node's log says what it waits for"

@@ -4,6 +4,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { readCompose } from '../../../platform/config/compose.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { reachable } from '../../../platform/config/peers.ts'
+import { AskError } from '../../../platform/net/ask.ts'
 import { getJson } from '../../../platform/net/http.ts'
 import { inspectCertificate } from '../../../platform/net/tls-files.ts'
 import { isLoopback } from '../../../platform/process/open-ports.ts'
@@ -32,7 +33,10 @@ const LIMIT_MS = 3000
 /** @param present the processes that can be reached */
 export async function checkListeners(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   if (config.keyFile !== null) return []
-  const found = present.size === 0 ? [] : await findListeners(config)
+  // The check of the servers says why a login is refused.
+  const unlessRefused = (error: unknown): Promise<FoundListener[]> | [] =>
+    error instanceof AskError && error.code === 'unauthorised' ? [] : Promise.reject(error)
+  const found = present.size === 0 ? [] : await findListeners(config).catch(unlessRefused)
   const findings = [...judgeListeners(found), ...(found.length === 0 ? [] : await checkConsumers(config))]
   findings.push(...checkNodeWithout(await askOwnNode(config)))
   const { amqpPort: port } = config

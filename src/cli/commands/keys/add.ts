@@ -5,12 +5,11 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import type { ClientKey } from '../../../platform/keys/client-keys.ts'
-import type { ClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { isSeenByGit } from '../../../platform/keys/git.ts'
 import { formatKeyFile, type KeyFile } from '../../../platform/keys/key-file.ts'
 import { makePair } from '../../../platform/keys/pair.ts'
 import { isRetired } from '../../../platform/keys/retired.ts'
-import { credentialsOfToken, makeKeyToken } from '../../../platform/keys/tokens.ts'
+import { makeKeyToken } from '../../../platform/keys/tokens.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { KEY_LIMITS, KEY_RIGHTS } from '../../../protocol/rights.ts'
 import { isServedName, SERVED_NAME_FORM } from '../../../protocol/served.ts'
@@ -19,7 +18,7 @@ import { isLocal } from '../../cluster/probe.ts'
 import { Failure, fileError, misuse } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
 import { PATTERNS_HELP, type RightsOptions, rightsOf, tellRights, withRights, withRightsOptions } from './rights.ts'
-import { describeKey, NEEDS_ACCESS, nextVersion, openList } from './shared-list.ts'
+import { describeKey, NEEDS_ACCESS, nextVersion, openList, type SharedList } from './shared-list.ts'
 
 type Options = RightsOptions & { worker?: string; http?: true; host?: string; out?: string; json?: true }
 
@@ -56,7 +55,7 @@ export function defineAdd(command: Command): void {
 async function add(name: string, options: Options): Promise<void> {
   const { http, out = http ? '-' : `${name}.key`, json } = options
   const rights = rightsOf(options)
-  const { config, areInUse, clusterKey, keys: listed, change } = await openList()
+  const { config, areInUse, derive, keys: listed, change } = await openList()
   const keys = listed.filter((key) => !isRetired(key))
   if (keys.some((key) => key.name === name))
     throw new Failure(
@@ -68,7 +67,7 @@ async function add(name: string, options: Options): Promise<void> {
   const role = roleOf(config, options.worker)
   const { withoutForeignAddresses } = await import('../../cluster/own-addresses.ts')
   const addresses = addressesFor(http ? config : await withoutForeignAddresses(config), options)
-  const { text, publicKey } = http ? makeToken(clusterKey) : makeFile(clusterKey, name, addresses)
+  const { text, publicKey } = await (http ? makeToken(derive) : makeFile(derive, name, addresses))
   const key = withRights({ name, publicKey, ...role, ...(http && { http }), version: nextVersion() }, rights)
   if (out !== '-') writeKey(out, text)
   await change([key])
@@ -96,14 +95,14 @@ function writeKey(file: string, text: string): void {
   }
 }
 
-function makeFile({ credentials: { serverKey } }: ClusterKey, name: string, to: Omit<KeyFile, 'credentials'>): Secret {
-  const pair = makePair()
+async function makeFile(derive: SharedList['derive'], name: string, to: Omit<KeyFile, 'credentials'>): Promise<Secret> {
+  const [pair, serverKey] = [makePair(), Buffer.from(await derive('serverKey'), 'hex')]
   return { text: formatKeyFile(name, { ...to, credentials: { ...pair, serverKey } }), publicKey: pair.publicKey }
 }
 
-function makeToken(clusterKey: ClusterKey): Secret {
+async function makeToken(derive: SharedList['derive']): Promise<Secret> {
   const token = makeKeyToken()
-  return { text: `${token}\n`, publicKey: credentialsOfToken(clusterKey, token).publicKey }
+  return { text: `${token}\n`, publicKey: Buffer.from(await derive('publicKeyOfToken', token), 'hex') }
 }
 
 function roleOf({ brokerRoutes }: Config, service: string | undefined): Pick<ClientKey, 'worker' | 'serves'> {

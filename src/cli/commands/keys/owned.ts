@@ -1,4 +1,5 @@
 /** Reads what keys can own from a running cluster: schedules, and the forwardings of AMQP. */
+import { withCredentials } from '../../../client/credentials.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import {
   alternateForwarding,
@@ -44,7 +45,7 @@ export const ownerOfSchedule = ({ owner }: Schedule): string | undefined =>
 /** A broker must have answered. */
 export async function readOwned<T>(shared: SharedList, read: (reader: Reader) => Promise<T>): Promise<T> {
   const { connect } = await import('../../../client/client.ts')
-  const client = connect({ broker: shared.reached(), key: shared.clusterKey.clientCredentials })
+  const client = connect({ broker: shared.reached(), ...withCredentials(shared.credentials) })
   const readAll = async <Row>(service: string): Promise<Row[]> => {
     const rows: Row[] = []
     let page: Data = {}

@@ -1,6 +1,6 @@
 /**
  * The cluster's list of keys, for a command. On a host of the cluster it works on the files, so the cluster need not
- * run. A host that has only the secret uses no files: without the cluster's key beside it, a stored list could be that
+ * run. A host that has only the secret or a login uses no files: without the cluster's key beside it, a stored list could be that
  * of another cluster, whose clients the exchange would admit to this one.
  */
 
@@ -20,15 +20,19 @@ import {
   storeEntry,
   storeOrWithdraw,
 } from '../../../platform/keys/client-keys.ts'
-import { type ClusterKey, clusterKeyFile, readClusterKey } from '../../../platform/keys/cluster-key.ts'
+import { clusterKeyFile, readClusterKey } from '../../../platform/keys/cluster-key.ts'
+import type { Derived } from '../../../platform/keys/derived.ts'
 import { KeyList } from '../../../platform/keys/list.ts'
 import { fingerprint } from '../../../platform/keys/pair.ts'
 import { isRetired } from '../../../platform/keys/retired.ts'
 import { showRights } from '../../../platform/keys/show-rights.ts'
 import type { AskError } from '../../../platform/net/ask.ts'
+import type { ClientCredentials } from '../../../platform/net/credentials.ts'
 import { isListening } from '../../../platform/net/listening.ts'
 import { ownerOf } from '../../../protocol/forwarding.ts'
 import { isClusterClosed } from '../../cluster/closed.ts'
+import { relayOf } from '../../cluster/console.ts'
+import { derive, usesLogin } from '../../cluster/keys.ts'
 import { hostOf, isLocal } from '../../cluster/probe.ts'
 import { Failure } from '../../failure.ts'
 import { say } from '../../terminal/output.ts'
@@ -47,7 +51,9 @@ export type SharedList = {
   config: Config
   /** Whether the cluster is closed, so that its keys work. */
   areInUse: boolean
-  clusterKey: ClusterKey
+  /** For the brokers. */
+  credentials: ClientCredentials
+  derive(name: Derived, of?: string): Promise<string>
   keys: ClientKey[]
   /** All keys by `ownerOf`, with the removed ones. */
   owners: ReadonlySet<string>
@@ -68,12 +74,13 @@ export type SharedList = {
 export async function openList(): Promise<SharedList> {
   const { brokerExchanges, readList } = await import('../../../platform/net/share-keys.ts')
   const config = loadConfig()
-  const clusterKey = readClusterKey(config.keysDir)
-  const hasFiles = config.secret === null || existsSync(clusterKeyFile(config.keysDir))
+  const clusterKey = usesLogin(config) ? undefined : readClusterKey(config.keysDir)
+  const hasFiles = clusterKey !== undefined && (config.secret === null || existsSync(clusterKeyFile(config.keysDir)))
   const list = hasFiles ? readList(config.keysDir) : new KeyList(null)
   const areInUse = await isClusterClosed(config)
-  const urls = areInUse ? await brokersToAsk(config) : []
-  const brokers = brokerExchanges(list, urls, { credentials: clusterKey.clientCredentials })
+  // The console reaches one broker for a login, and that one tells the others.
+  const urls = clusterKey === undefined ? config.brokerUrls.slice(0, 1) : areInUse ? await brokersToAsk(config) : []
+  const brokers = brokerExchanges(list, urls, { credentials: clusterKey?.clientCredentials ?? relayOf(config) })
   const failures = new Map<string, AskError>()
   const exchange = async (): Promise<void> => {
     const asked = brokers.filter(({ url }) => !failures.has(url))
@@ -83,6 +90,7 @@ export async function openList(): Promise<SharedList> {
   const reached = (): string[] => urls.filter((url) => !failures.has(url))
   const isAlone = (): boolean => reached().length === 0
   await exchange()
+  if (clusterKey === undefined && isAlone()) throw failures.get(urls[0]!)
   if (!hasFiles && isAlone()) throw new Failure(NO_LIST)
   const { keys } = list
   const isNew = (entry: Entry): boolean => !keys.some(({ publicKey }) => publicKey.equals(entry.publicKey))
@@ -90,7 +98,8 @@ export async function openList(): Promise<SharedList> {
   return {
     config,
     areInUse,
-    clusterKey,
+    credentials: clusterKey?.clientCredentials ?? config.login!,
+    derive: (name, of) => derive(config, name, of, clusterKey),
     keys,
     owners: new Set([...list.after(0)].map(({ entry }) => ownerOf(entry.publicKey))),
     reached,

@@ -4,6 +4,7 @@ import type { AuditEvent } from '../../../platform/logger/audit.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { getJson } from '../../../platform/net/http.ts'
 import { isMap } from '../../../protocol/envelope.ts'
+import { usesLogin } from '../../cluster/keys.ts'
 import { gatewayUrl } from '../../cluster/probe.ts'
 import { findMonitoringToken } from '../../cluster/tokens.ts'
 
@@ -31,8 +32,10 @@ export type AuditCounts = Record<AuditEvent, number>
 
 /** @returns null if the console gives no counts */
 export async function readAudit(config: Config): Promise<AuditCounts | null> {
-  const token = findMonitoringToken(config)
-  const counts = await getJson(`${gatewayUrl(config)}/audit`, LIMIT_MS, token).catch(() => null)
+  const asked = usesLogin(config)
+    ? (await import('../../cluster/console.ts')).askConsole(config, '/audit')
+    : getJson(`${gatewayUrl(config)}/audit`, LIMIT_MS, findMonitoringToken(config))
+  const counts = await asked.catch(() => null)
   return isMap(counts) && EVENTS.every((event) => typeof counts[event] === 'number') ? (counts as AuditCounts) : null
 }
 

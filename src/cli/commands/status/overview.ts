@@ -1,8 +1,8 @@
 /** What the operator of a single node asks first: how its queues, clients, disk, retention and backups stand. */
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
-import type { Credentials } from '../../../platform/keys/pair.ts'
 import { count } from '../../../platform/logger/phrases.ts'
+import type { Authority } from '../../../platform/net/ask.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
 import {
   describeLastBackup,
@@ -32,7 +32,7 @@ export type Overview = {
   storage: StorageReport | null
 }
 
-export async function readOverview(config: Config, status: Status & { credentials: Credentials }): Promise<Overview> {
+export async function readOverview(config: Config, status: Status & { credentials: Authority }): Promise<Overview> {
   const [server] = peerPortsOf(status)
   const [queues, report, storage] = await Promise.all([
     readQueuesInTime().catch(() => null),

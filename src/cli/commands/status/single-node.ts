@@ -1,6 +1,6 @@
 /** The status of a single node that serves. Ranks, views and positions tell its operator nothing. */
 import type { Config } from '../../../platform/config/config.ts'
-import type { Credentials } from '../../../platform/keys/pair.ts'
+import type { Authority } from '../../../platform/net/ask.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { describeRules } from '../../../protocol/levels.ts'
 import type { Status } from '../../cluster/status.ts'
@@ -18,7 +18,7 @@ const UNKNOWN = 'unknown; the node did not say in time'
 
 export async function describeSingleNode(
   config: Config,
-  status: Status & { credentials: Credentials },
+  status: Status & { credentials: Authority },
 ): Promise<string[]> {
   const overview = await readOverview(config, status)
   const { queues, storage } = overview

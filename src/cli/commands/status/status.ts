@@ -83,7 +83,7 @@ export function addStatus(program: Command): void {
       if (every !== undefined) return watchStatus(config, every === true ? 1 : every, json === true)
       const seen = await look(config, json === true)
       if (json === true) printJson(asJson(refUrl, seen))
-      else print(describeStatus(refUrl, seen).join('\n'))
+      else print(describeStatus(seen.refUrl ?? refUrl, seen).join('\n'))
     })
 }
 
@@ -112,7 +112,7 @@ async function look(config: Config, isForJson: boolean): Promise<Seen> {
 const watchStatus = (config: Config, seconds: number, json: boolean): Promise<never> =>
   watch<Seen>(seconds, json, {
     read: () => look(config, json),
-    lines: (seen) => describeStatus(config.refUrl, seen),
+    lines: (seen) => describeStatus(seen.refUrl ?? config.refUrl, seen),
     json: (seen) => ('error' in seen ? { ref: config.refUrl, ...seen } : asJson(config.refUrl, seen)),
   })
 
@@ -127,7 +127,7 @@ function asJson(refUrl: string, seen: Seen): Record<string, unknown> {
   }))
   const stalled = describeStandstill(rows)?.isEverywhere ?? false
   return {
-    ref: refUrl,
+    ref: seen.refUrl ?? refUrl,
     refAway: isRefAway,
     stalled,
     view: ref.view,

@@ -1,4 +1,4 @@
-/** Asks the servers about storage at their peer ports, with the cluster's key. */
+/** Asks the servers about storage at their peer ports, with the cluster's key or through the console. */
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { commandName } from '../../../platform/base/installation.ts'

@@ -6,6 +6,7 @@ import { getJson } from '../../../platform/net/http.ts'
 import type { Summary } from '../../../protocol/console/summary.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { readInterval } from '../../arguments/numbers.ts'
+import { usesLogin } from '../../cluster/keys.ts'
 import { gatewayUrl } from '../../cluster/probe.ts'
 import { startAdvice } from '../../cluster/starting.ts'
 import { findMonitoringToken } from '../../cluster/tokens.ts'
@@ -19,7 +20,7 @@ type Options = { interval: number; once?: true; json?: true; url?: string; limit
 const LIMIT_MS = 20_000
 
 const HELP = `
-The command asks only the console. With ACCESS=keys, it needs the cluster's key.
+The command asks only the console. In a closed cluster, it needs the cluster's key or a login.
 Rates and times cover the last five seconds at most.
   p50, p99  half of the requests, and 99 of 100, took at most this long, ms
   fsync     p99 of one write to the disk, ms
@@ -71,9 +72,12 @@ function tokenFor(url: string): string | undefined {
 }
 
 async function readSummary(url: string): Promise<Summary> {
+  const config = loadConfig()
+  if (usesLogin(config) && url === gatewayUrl(config))
+    return (await import('../../cluster/console.ts')).askConsole(config, '/summary')
   const answer = await getJson(new URL('/summary', url).href, LIMIT_MS, tokenFor(url)).catch((error: unknown) => {
     if (error instanceof SyntaxError) return null
-    throw new Failure(`no console answers at ${url} — ${startAdvice(loadConfig())}, or use --url`, EXIT.unreachable)
+    throw new Failure(`no console answers at ${url} — ${startAdvice(config)}, or use --url`, EXIT.unreachable)
   })
   if (isMap(answer) && Array.isArray(answer.servers) && Array.isArray(answer.others)) return answer as Summary
   const why = isMap(answer) && typeof answer.error === 'string' ? answer.error : 'another program may use this port'

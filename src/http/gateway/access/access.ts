@@ -21,7 +21,7 @@ import { isPasswordLogin } from '../../rpc/calls.ts'
 import type { PartOptions } from '../../rpc/large/replies.ts'
 import { createLogouts } from '../../rpc/logouts.ts'
 import { HttpError } from '../http-error.ts'
-import { basicTokens, keyTokenOf, passes, tokenOf } from './caller.ts'
+import { basicTokens, commanders, keyTokenOf, passes, tokenOf } from './caller.ts'
 import { createIdentify, type Identify, RECHECK_MS } from './identify.ts'
 import { type KeyTokens, requireReading } from './key-tokens.ts'
 import { addSessionRoutes, type Credentials, throwAsHttp } from './session.ts'
@@ -31,6 +31,8 @@ import { type DefinedUser, type DefinedUsers, mayVisit, type Visitor, visitors }
 const FILE_ROUTES = ['/', '/page/*']
 /** Every other route needs a token, also one that is added later. */
 const OPEN_ROUTES = [...FILE_ROUTES, '/healthz', '/openrpc.json', '/session']
+/** Nothing that the cluster's key has made opens these. */
+const WITHOUT_TOKENS = ['/healthz', '/command']
 const MONITORING_ROUTES = ['/metrics', '/summary', '/audit', '/logs', '/amqp']
 const NO_TOKEN =
   'this cluster has ACCESS=keys: send a valid token as "Authorization: Bearer"; POST /session returns one, and so does keys add --http'
@@ -38,6 +40,7 @@ const NO_MONITORING_TOKEN =
   'this cluster has ACCESS=keys: send the token that compasso monitoring-token prints as "Authorization: Bearer", or one from POST /session'
 const NO_LOGIN = `this cluster has users: send a name and a password by Basic authentication, or as "Authorization: Bearer" a token from POST /session, keys add --http or monitoring-token; ${LOGIN_STEP}`
 const WRONG_BASIC = 'wrong name or password; Basic authentication takes only defined users'
+const NO_PASSWORD = `send an administrator's name and password by Basic authentication; ${LOGIN_STEP}`
 /** How often an open response is checked against the permissions of its defined user. */
 const PERMISSIONS_MS = 1000
 const ONLY_HERE =
@@ -70,7 +73,7 @@ function requireOpen({ socket }: FastifyRequest): void {
 async function requireThisHost(request: FastifyRequest): Promise<void> {
   const { remoteAddress = '', localAddress } = request.socket
   const isHere = isLoopback(remoteAddress) || remoteAddress === localAddress
-  if (!isHere && request.routeOptions.url !== '/healthz') throw new HttpError(403, ONLY_HERE)
+  if (!isHere && !WITHOUT_TOKENS.includes(request.routeOptions.url!)) throw new HttpError(403, ONLY_HERE)
 }
 
 export function createAccess(
@@ -163,11 +166,20 @@ export function createAccess(
     throw new HttpError(401, WRONG_BASIC, 'wrong_password')
   }
 
+  /** Only a password counts here. The route checks the user's rights. */
+  const admitCommand = async (request: FastifyRequest): Promise<void> => {
+    const user = await users?.ofToken(basicTokens.get(request))
+    if (user === undefined)
+      throw new HttpError(401, request.headers.authorization ? WRONG_BASIC : NO_PASSWORD, 'wrong_password')
+    commanders.set(request, user)
+  }
+
   const requireToken = async (request: FastifyRequest, response: ServerResponse): Promise<void> => {
     const route = request.routeOptions.url
     if (route === undefined || OPEN_ROUTES.includes(route)) return
     if (!door.isClosed) await heard
     await takeBasic(request)
+    if (route === '/command') return admitCommand(request)
     const token = tokenOf(request)
     if (MONITORING_ROUTES.includes(route) && isSameSecret(token ?? '', monitoring)) return
     const defined = await findDefined(token)

@@ -2,6 +2,7 @@
 import type { FastifyRequest } from 'fastify'
 import type { Pass } from '../../../platform/keys/pass.ts'
 import { isKeyToken } from '../../../platform/keys/tokens.ts'
+import type { DefinedUser } from './visitor.ts'
 
 export const COOKIE = 'compasso_token'
 const COOKIE_VALUE = new RegExp(`(?:^|;\\s*)${COOKIE}=([^;]+)`)
@@ -24,6 +25,9 @@ export function keyTokenOf(request: Headed): string | undefined {
 
 /** The tokens for which requests have logged in with HTTP's Basic authentication. */
 export const basicTokens = new WeakMap<Headed, string>()
+
+/** The defined users who have given their passwords with a request to `/command`. */
+export const commanders = new WeakMap<Headed, DefinedUser>()
 
 /** Any other bearer token, or else the cookie's. It has not been checked. */
 export const tokenOf = (request: Headed): string | undefined =>

@@ -9,9 +9,12 @@ import { ownClock } from '../../../../platform/net/ask.ts'
 import { getJson } from '../../../../platform/net/http.ts'
 import { healthUrlsOf } from '../../../../platform/net/roster.ts'
 import type { ClockStatus } from '../../../../protocol/clock-status.ts'
+import type { LiveProcess } from '../../../../protocol/console/live.ts'
 import { readClock } from '../../../../protocol/envelope.ts'
 import { HEALTH_OFFSETS } from '../../../../protocol/ports.ts'
 import { type ProcessPlan, planCluster } from '../../../../run/launcher/plan.ts'
+import { callConsole } from '../../../cluster/console.ts'
+import { usesLogin } from '../../../cluster/keys.ts'
 import { hostOf, isLocal } from '../../../cluster/probe.ts'
 import { type Row, readStatus, stateOf } from '../../../cluster/status.ts'
 
@@ -76,6 +79,14 @@ type ProcessAddress = { name?: string; role: ProcessPlan['role']; url: string }
  * known to have it: nobody knows how many bots there are, or how many listeners in containers.
  */
 async function readOthers(config: Config): Promise<ProcessClocks[]> {
+  if (usesLogin(config)) {
+    const all = await callConsole<LiveProcess[]>(config, 'processes')
+    return all.flatMap(({ name, role, state, clock }) => {
+      const isSilent = state === 'down' || state === 'silent'
+      const isListed = role !== 'ref' && role !== 'server' && role !== 'node'
+      return isListed ? { name, role: role as ProcessClocks['role'], clock: isSilent ? null : clock } : []
+    })
+  }
   if (config.peers.length > 0) return Promise.all(nodePlaces(config).map(readHealth))
   const isHere = isLocal(config.brokerUrls[0]!)
   const places = isHere ? localPlaces(config) : await containerPlaces(config)
