@@ -7,9 +7,12 @@ import { userId } from '../../amqp/listener/definitions/stored/items.ts'
 import { CallError, type Client } from '../../client/client.ts'
 import type { DefinedUser, DefinedUsers } from '../../http/gateway/access/visitor.ts'
 import { HttpError } from '../../http/gateway/http-error.ts'
+import { pause } from '../../platform/base/waiting.ts'
 import { createTokens, readToken, TOKEN_MS } from '../../platform/keys/tokens.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
 import type { UserClients } from './clients.ts'
+
+const READ_AGAIN_MS = 20
 
 /** It closes the door if the settings name a user. @returns undefined if the definitions cannot be used */
 export function loadUsers(context: RoleContext, own: Client, clients: UserClients): DefinedUsers | undefined {
@@ -38,6 +41,10 @@ export function loadUsers(context: RoleContext, own: Client, clients: UserClient
   }
   return {
     has: async (name) => (await find(name)) !== undefined,
+    async catchUp(signal) {
+      const askedAt = performance.now()
+      while (!signal.aborted && (await current()).confirmedAt < askedAt) await pause(READ_AGAIN_MS, signal)
+    },
     async named(name) {
       const known = await current()
       if (isInDoubt(known, name)) throw new HttpError(503, USER_IN_DOUBT)

@@ -1,6 +1,8 @@
 /** Ends sessions in the whole cluster, for the console's own port and for the management port. */
+import type { ServerResponse } from 'node:http'
 import type { Client } from '../../client/client.ts'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
+import { pause } from '../../platform/base/waiting.ts'
 
 /** People need the console most while the servers are in trouble, so nobody waits longer for them. */
 const WAIT_MS = 2000
@@ -8,6 +10,7 @@ const WAIT_MS = 2000
 const REST_MS = 5000
 /** A logout is repeated for this time while the cluster takes no writes. */
 const REPEAT_MS = 3_600_000
+const STALE_MS = 1000
 const MAX_REMEMBERED = 10_000
 
 /** A `session` is the result of `sessionOf`. */
@@ -17,14 +20,20 @@ export type Logouts = {
   /** Without an answer from the cluster, it knows only what `hasEndedHere` does. It never rejects. */
   hasEnded(session: string): Promise<boolean>
   hasEndedHere(session: string): boolean
+  /** Like `hasEnded`, but it waits until a server with the newest state has answered. */
+  hasSurelyEnded(session: string, signal: AbortSignal): Promise<boolean>
+  /** Cuts a response as soon as this process knows that its session has ended. */
+  cutAtEnd(session: string, response: ServerResponse): void
 }
 
 export function createLogouts(client: Client): Logouts {
   const known = new Set<string>()
+  const responses = new Map<ServerResponse, string>()
   let restsUntil = 0
   const remember = (session: string): void => {
     if (known.size >= MAX_REMEMBERED) known.delete(known.values().next().value!)
     known.add(session)
+    for (const [response, own] of responses) if (own === session) response.destroy()
   }
   return {
     async end(session) {
@@ -46,5 +55,20 @@ export function createLogouts(client: Client): Logouts {
       return known.has(session)
     },
     hasEndedHere: (session) => known.has(session),
+    async hasSurelyEnded(session, signal) {
+      const options = { builtIn: true, deadlineMs: Number.POSITIVE_INFINITY, signal }
+      while (!known.has(session)) {
+        const { ended, stale } = await client.call('session:ended', { session }, options)
+        if (ended) remember(session)
+        else if (stale === true) await pause(STALE_MS, signal)
+        else break
+      }
+      return known.has(session)
+    },
+    cutAtEnd(session, response) {
+      if (known.has(session) || response.destroyed) return void response.destroy()
+      responses.set(response, session)
+      response.once('close', () => responses.delete(response))
+    },
   }
 }

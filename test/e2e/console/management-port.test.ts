@@ -219,6 +219,45 @@ test('a logout ends only its session, for every copy, in every process and after
   }
 })
 
+test('a stream on any node gets nothing that is published after its logout, or after its user has lost the right', async (t) => {
+  const env = { ACCESS: 'passwords', AMQP_MANAGEMENT_PORT: '5673', RABBITMQ_DEFAULT_USER: 'admin' }
+  const { nodes, start, remove } = await planNodes(2, { ...env, RABBITMQ_DEFAULT_PASS: 'admin' })
+  t.after(remove)
+  await start()
+  const admin = connect({ broker: nodes[1]!.broker, user: 'admin', password: 'admin' })
+  t.after(() => admin.close())
+  await admin.call('channel', { channel: 'news' })
+  const api = visit(nodes[0]!.config.managementPort!, 'localhost')
+  api.headers.authorization = `Basic ${btoa('admin:admin')}`
+  const password = 'a-long-password'
+  await compasso(['password', 'rita', '--operator'], nodes[0]!.env, password)
+  const endings = {
+    logout: (leaving: typeof api) => leaving.ask('/session', undefined, 'DELETE'),
+    deletion: () => api.ask('/api/users/bia', undefined, 'DELETE'),
+    narrowing: () => api.ask('/api/permissions/%2F/bia', { ...ALL, read: '' }, 'PUT'),
+  }
+  const cases = [
+    ...['httpPort', 'managementPort'].flatMap((port) => Object.keys(endings).map((ending) => [port, 'bia', ending])),
+    ['httpPort', 'rita', 'logout'],
+  ] as ['httpPort' | 'managementPort', string, keyof typeof endings][]
+  for (const [port, user, ending] of cases) {
+    await api.ask('/api/users/bia', { password: `${password} ${port} ${ending}`, tags: 'administrator' }, 'PUT')
+    await api.ask('/api/permissions/%2F/bia', ALL, 'PUT')
+    const pages = nodes.map(({ config }) => visit(config[port]!, 'localhost'))
+    assert.match(await pages[0]!.logIn(user, user === 'bia' ? `${password} ${port} ${ending}` : password), /^200/)
+    pages[1]!.headers.cookie = pages[0]!.headers.cookie!
+    const streams = await Promise.all(pages.map(({ begin }) => begin('/events?channel=news')))
+    const got = streams.map(() => '')
+    for (const [at, stream] of streams.entries()) stream.on('data', (part) => (got[at] += part)).on('error', () => {})
+    await admin.call('publish', { channel: 'news', payload: 'before' })
+    await waitFor(() => got.every((one) => one.includes('before')), 'the streams to begin')
+    assert.match(await endings[ending](pages[0]!), /^20[04]/)
+    await admin.call('publish', { channel: 'news', payload: 'afterwards' })
+    await waitFor(() => streams.every(({ destroyed }) => destroyed), 'the streams to end')
+    assert.doesNotMatch(got.join(), /afterwards/, `${ending} of ${user} at ${port}`)
+  }
+})
+
 test('HTTP takes the longest name, and refuses an unknown name like a wrong password', async (t) => {
   const user = 'u'.repeat(LOGIN_BYTES)
   const { nodes, start, remove } = await planNodes(1, { RABBITMQ_DEFAULT_USER: user, RABBITMQ_DEFAULT_PASS: 'pw' })

@@ -15,7 +15,7 @@ import { LISTENER_LIMITS } from '../limits.ts'
 import { isRead } from './api.ts'
 import { HttpError, pageError } from './errors.ts'
 import { isFromOtherSite, OTHER_SITE } from './other-sites.ts'
-import { type SessionOptions, Sessions } from './sessions.ts'
+import { type SessionOptions, Sessions, sessionOfCookie } from './sessions.ts'
 
 const RELAYED_HEADERS = ['accept', 'content-type', 'idempotency-key', 'last-event-id', 'prefer']
 /** Without its pass, the console refuses this host name. With `via`, no request counts as one from its own machine. */
@@ -91,9 +91,15 @@ export class ConsoleRelay {
       if ((await this.#sessions.loginOf(request).catch(afterError)) === null) response.destroy()
       else prolong()
     }, RECHECK_MS)
+    const session = sessionOfCookie(this.#sessions.cookieOf(request)!)
+    this.#options.logouts.cutAtEnd(session, response)
     this.#requests++
     try {
-      await this.#relay(request, response, { name: login.user, isUnlimited: login.defined?.isUnlimited ?? true })
+      await this.#relay(request, response, {
+        name: login.user,
+        isUnlimited: login.defined?.isUnlimited ?? true,
+        session,
+      })
     } finally {
       this.#requests--
       clearInterval(recheck)

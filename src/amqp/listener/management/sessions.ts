@@ -30,7 +30,7 @@ export type SessionOptions = Pick<RoleContext, 'clusterKey' | 'audit'> & {
 }
 
 /** Base64 has several spellings of the same bytes, and the seal opens them all. */
-const sessionOfCookie = (cookie: string): string => sessionOf(Buffer.from(cookie, 'base64url').toString('hex'))
+export const sessionOfCookie = (cookie: string): string => sessionOf(Buffer.from(cookie, 'base64url').toString('hex'))
 
 export class Sessions {
   readonly #options: SessionOptions

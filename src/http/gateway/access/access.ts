@@ -21,8 +21,8 @@ import { isPasswordLogin } from '../../rpc/calls.ts'
 import type { PartOptions } from '../../rpc/large/replies.ts'
 import { createLogouts } from '../../rpc/logouts.ts'
 import { HttpError } from '../http-error.ts'
-import { basicTokens, commanders, keyTokenOf, passes, tokenOf } from './caller.ts'
-import { createIdentify, type Identify, RECHECK_MS } from './identify.ts'
+import { basicTokens, commanders, confirmations, keyTokenOf, passes, tokenOf } from './caller.ts'
+import { createIdentify, type Identify } from './identify.ts'
 import { type KeyTokens, requireReading } from './key-tokens.ts'
 import { addSessionRoutes, type Credentials, throwAsHttp } from './session.ts'
 import { createThrottle, TOO_FAST } from './throttle.ts'
@@ -41,8 +41,8 @@ const NO_MONITORING_TOKEN =
 const NO_LOGIN = `this cluster has users: send a name and a password by Basic authentication, or as "Authorization: Bearer" a token from POST /session, keys add --http or monitoring-token; ${LOGIN_STEP}`
 const WRONG_BASIC = 'wrong name or password; Basic authentication takes only defined users'
 const NO_PASSWORD = `send an administrator's name and password by Basic authentication; ${LOGIN_STEP}`
-/** How often an open response is checked against the permissions of its defined user. */
-const PERMISSIONS_MS = 1000
+/** How often an open response is checked against its login. */
+const RECHECK_MS = 1000
 const ONLY_HERE =
   "the cluster's key is its Erlang cookie, so this port serves only its own host; open the console on the management port, or found the cluster with a CLUSTER_SECRET"
 const RATE_LIMITED = new CallError('unavailable', TOO_FAST, true, 'rate_limited')
@@ -117,32 +117,62 @@ export function createAccess(
     if (route === '/events' && typeof channel === 'string') await requireReading(visitor.client, channel)
   }
 
-  /** Ends a response as soon as a check fails. */
-  const recheck = (
+  /**
+   * Ends a response with its login. The servers check each call of a visitor, but the console lends more than those.
+   * @param was undefined for an account
+   * @param isValid checks the token
+   */
+  const follow = (
     request: FastifyRequest,
     response: ServerResponse,
-    ms: number,
-    check: () => Promise<boolean>,
+    { session, was }: { session: string | undefined; was: DefinedUser | undefined },
+    isValid: () => Promise<boolean> = async () => true,
   ): void => {
-    const timer = setInterval(async () => {
+    const closed = new AbortController()
+    const keepsRights = async ({ name, isUnlimited, isAdministrator }: DefinedUser): Promise<boolean> => {
+      const now = await allDefined!.named(name)
+      return now !== undefined && now.isUnlimited >= isUnlimited && now.isAdministrator >= isAdministrator
+    }
+    const cutUnless = async (check: () => Promise<boolean>): Promise<boolean> => {
+      const holds = await check().catch(() => false)
+      if (!holds && !response.writableEnded) response.destroy()
+      return holds
+    }
+    // Only a stream ends with its token, because a call may itself have changed the password.
+    const holds = async (): Promise<boolean> =>
+      (was === undefined || (await keepsRights(was))) && (!response.headersSent || (await isValid()))
+    const holdsStill = async (): Promise<boolean> =>
+      (session === undefined || !(await logouts.hasEnded(session))) && holds()
+    const holdsSurely = async (): Promise<boolean> => {
+      const [hasEnded] = await Promise.all([
+        session !== undefined && logouts.hasSurelyEnded(session, closed.signal),
+        was && allDefined!.catchUp(closed.signal),
+      ])
+      return !hasEnded && holds()
+    }
+    const timer = setInterval(() => {
       if (request.socket.destroyed) clearInterval(timer)
-      else if (!response.writableEnded && !(await check().catch(() => false))) response.destroy()
-    }, ms).unref()
-    response.once('close', () => clearInterval(timer))
-  }
-
-  /** The servers check each call of a visitor. What the console lends beyond that ends here. */
-  const endIfNarrowed = (request: FastifyRequest, response: ServerResponse, was: DefinedUser): void =>
-    recheck(request, response, PERMISSIONS_MS, async () => {
-      const now = await allDefined!.named(was.name)
-      return now !== undefined && now.isUnlimited >= was.isUnlimited && now.isAdministrator >= was.isAdministrator
+      else void cutUnless(holdsStill)
+    }, RECHECK_MS).unref()
+    response.once('close', () => {
+      clearInterval(timer)
+      closed.abort()
     })
+    if (session !== undefined) logouts.cutAtEnd(session, response)
+    confirmations.set(request, () => cutUnless(holdsSurely))
+  }
 
   const admitPass = async (request: FastifyRequest, response: ServerResponse, { user }: Pass): Promise<void> => {
     const route = request.routeOptions.url
     if (route === undefined || FILE_ROUTES.includes(route)) return
     if (user === null || route === '/session') throw new HttpError(401, 'log in with POST /session')
-    if (user.isUnlimited) return
+    const { session } = user
+    if (user.isUnlimited) {
+      // An account may have the name of a defined user, and the listener has minded any doubt.
+      const named = await allDefined?.named(user.name).catch(() => undefined)
+      requireOpen(request)
+      return follow(request, response, { session, was: named?.isUnlimited ? named : undefined })
+    }
     const defined = await allDefined?.named(user.name)
     if (defined === undefined)
       throw new HttpError(
@@ -151,7 +181,7 @@ export function createAccess(
       )
     await admitDefined(request, response, { ...defined, isUnlimited: false })
     requireOpen(request)
-    endIfNarrowed(request, response, { ...defined, isUnlimited: false })
+    follow(request, response, { session, was: { ...defined, isUnlimited: false } })
   }
 
   /** A reverse proxy in front of an open cluster may have passwords of its own, so only a defined user's name counts. */
@@ -204,10 +234,10 @@ export function createAccess(
       throw new HttpError(401, MONITORING_ROUTES.includes(route) ? NO_MONITORING_TOKEN : NO_TOKEN)
     }
     requireOpen(request)
-    if (defined !== undefined) endIfNarrowed(request, response, defined)
-    // A stream ends with its token. Other responses do not: the call may itself have changed the password.
-    if (isUser)
-      recheck(request, response, RECHECK_MS, async () => !response.headersSent || (await identify(token)) !== null)
+    if (!isUser) return
+    const isValid = async (): Promise<boolean> =>
+      (await (defined === undefined ? identifyAccount(token, true) : users!.ofToken(token))) != null
+    follow(request, response, { session: sessionOf(token!), was: defined }, isValid)
   }
 
   const clientFor: Access['clientFor'] = (request) => {

@@ -7,18 +7,22 @@ import type { Logouts } from '../../rpc/logouts.ts'
 import { HttpError } from '../http-error.ts'
 
 /** A valid token is checked again after this time. */
-export const RECHECK_MS = 5000
+const RECHECK_MS = 5000
 const DEADLINE_MS = 5000
 const MAX_REMEMBERED = 10_000
 
-/** @returns null unless the token is valid @throws {HttpError} if no server can tell */
-export type Identify = (token: string | undefined) => Promise<string | null>
+/**
+ * @param isAnew whether to ask a server even if one has accepted the token lately
+ * @returns null unless the token is valid
+ * @throws {HttpError} if no server can tell
+ */
+export type Identify = (token: string | undefined, isAnew?: boolean) => Promise<string | null>
 
 /** Once the door is closed, only the accounts that an operator has made count. */
 export function createIdentify(client: Client, door: Door, logouts: Logouts): Identify {
   const checkedAt = new Map<string, number>()
   door.onClose(() => checkedAt.clear())
-  return async (token = '') => {
+  return async (token = '', isAnew = false) => {
     const claims = readToken(token)
     if (claims === null || claims.expires <= Date.now()) return null
     // A user has all rights here, and a worker with a limited key must not get them from its callers.
@@ -26,7 +30,7 @@ export function createIdentify(client: Client, door: Door, logouts: Logouts): Id
     // The servers know of the logouts on other hosts.
     if (logouts.hasEndedHere(sessionOf(token))) return null
     const { user } = claims
-    if (performance.now() - (checkedAt.get(token) ?? -RECHECK_MS) < RECHECK_MS) return user
+    if (!isAnew && performance.now() - (checkedAt.get(token) ?? -RECHECK_MS) < RECHECK_MS) return user
     const isValid = await client.call('account', { user, token }, { deadlineMs: DEADLINE_MS }).then(
       (reply) => reply.protected && (!door.isClosed || reply.outsider !== true),
       (error) => {

@@ -20,6 +20,8 @@ export type DefinedUsers = {
   /** @returns null unless the password is right */
   logIn(name: string, password: string): Promise<{ token: string; expires: number } | null>
   named(name: string): Promise<DefinedUser | undefined>
+  /** Resolves when the other functions know of every change that was confirmed before this call. */
+  catchUp(signal: AbortSignal): Promise<void>
   ofToken(token: string | undefined): Promise<DefinedUser | undefined>
 }
 

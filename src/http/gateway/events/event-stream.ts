@@ -24,6 +24,8 @@ export type Source = {
   cameAt?: number
   /** Reads the page of the history after a position. */
   read(after: number, signal: AbortSignal): Promise<Page>
+  /** Whether the reader's login still holds. It is asked after events have arrived, and before they are sent. */
+  confirm?: (() => Promise<boolean>) | undefined
   /** Limits how many pages are in memory, for all readers together. */
   semaphore: Semaphore
 }
@@ -49,8 +51,10 @@ const PAUSE_MS = 100
 
 /** Sends all events after a position until the signal is aborted. @throws {CallError} if the history is refused for good */
 export async function streamEvents(source: Source, from: number, sink: Sink, signal: AbortSignal): Promise<void> {
-  const { feed, cameAt = 0 } = source
+  const { feed, cameAt = 0, confirm } = source
   let position = from
+  /** The feed's items up to here had arrived before the last confirmation. */
+  let confirmed = 0
   while (!signal.aborted) {
     if (position < Math.max(feed.base, cameAt)) {
       const { reached, large } = await catchUp(source, position, sink, signal)
@@ -62,7 +66,10 @@ export async function streamEvents(source: Source, from: number, sink: Sink, sig
     }
     const item = feed.next(position)
     if (item === null) await feed.more(signal)
-    else {
+    else if (confirm !== undefined && item.n > confirmed) {
+      confirmed = feed.newest
+      if (!(await confirm())) return
+    } else {
       position = item.n
       if (item.large !== undefined) await sink.writeLarge(item.large, signal)
       else if (!sink.write(item.text)) await sink.drained(signal)
@@ -76,7 +83,10 @@ type Sent = { reached: number; large?: Data }
 /** Waits for a turn, then sends one page. @returns the new position; the old one if the signal was aborted */
 async function catchUp(source: Source, from: number, sink: Sink, signal: AbortSignal): Promise<Sent> {
   try {
-    return await source.semaphore.take(async () => sendPage(await source.read(from, signal), sink, signal), signal)
+    return await source.semaphore.take(async () => {
+      const page = await source.read(from, signal)
+      return (await source.confirm?.()) === false ? { reached: from } : sendPage(page, sink, signal)
+    }, signal)
   } catch (error) {
     if (error === signal.reason) return { reached: from }
     throw error

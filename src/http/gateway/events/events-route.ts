@@ -16,7 +16,7 @@ import { createThrottledWarn, type ThrottledWarn } from '../../../platform/logge
 import { valueToJson } from '../../../protocol/json.ts'
 import { checkName } from '../../../protocol/names.ts'
 import { Semaphore } from '../../rpc/semaphore.ts'
-import { callerOf, tokenOf } from '../access/caller.ts'
+import { callerOf, confirmations, tokenOf } from '../access/caller.ts'
 import { shareStreams } from '../access/shares.ts'
 import { visitors } from '../access/visitor.ts'
 import { HttpError } from '../http-error.ts'
@@ -81,6 +81,7 @@ export function addEventsRoute(app: FastifyInstance, own: Client, logger: Logger
       const source: Source = {
         feed,
         semaphore,
+        confirm: confirmations.get(request),
         read: (after, signal) => share(`${key} ${after}`, (shared) => readPage(of, after, shared), signal, askedAt),
       }
       await stream(begun, source, from, startEventStream(reply), sendLarge, signal)

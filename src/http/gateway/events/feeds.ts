@@ -14,6 +14,8 @@ export type Open = (from: number) => Subscription
 export type Feed = {
   /** The feed has every item after this position. Infinite until it has begun. */
   readonly base: number
+  /** The position of its last item. */
+  readonly newest: number
   /** Resolves when the feed has begun; rejects with a CallError if the channel or user does not exist. */
   begun: Promise<void>
   /** The first item after a position, or null if there is none yet. The position must not be below `base`. */
@@ -79,6 +81,9 @@ export function createFeed({ open, newest, onFailure }: FeedOptions): Feed {
   return {
     get base() {
       return kept.base
+    },
+    get newest() {
+      return kept.newest
     },
     begun,
     next: (after) => kept.next(after),

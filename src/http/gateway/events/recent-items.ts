@@ -8,6 +8,8 @@ export type Item = { n: number; text: string; large?: Data }
 export type RecentItems = {
   /** Every item after this position is here. */
   readonly base: number
+  /** The position of the last item that was added. */
+  readonly newest: number
   add(item: Item): void
   /** The first item after a position, or null if there is none. The position must not be below `base`. */
   next(after: number): Item | null
@@ -32,6 +34,9 @@ export function createRecentItems(from: number): RecentItems {
     get base() {
       while (items.length > 0 && performance.now() - items[0]!.at > MAX_AGE_MS) dropOldest()
       return base
+    },
+    get newest() {
+      return items.at(-1)?.n ?? base
     },
     add(item) {
       items.push({ ...item, at: performance.now() })
