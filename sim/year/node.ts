@@ -16,8 +16,10 @@ import { ClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { measure } from '../../src/platform/metrics/measure.ts'
 import type { AskTarget } from '../../src/platform/net/ask.ts'
 import { askStorage } from '../../src/platform/net/ask-storage.ts'
-// It is loaded on demand, which would take real time.
+import { type Login, spareKeyOf } from '../../src/platform/net/credentials.ts'
+// These are loaded on demand, which would take real time.
 import '../../src/platform/net/zmtp/exchange.ts'
+import '../../src/server/accounts/users/defined.ts'
 import type { RoleContext } from '../../src/platform/process/role.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
@@ -123,8 +125,8 @@ export class AgeingNode {
     await this.settle()
   }
 
-  connect(): FullClient {
-    return connect({ broker: this.#config.brokerUrls, tokens: new Map(), log: { warn() {} } })
+  connect(login?: Login): FullClient {
+    return connect({ broker: this.#config.brokerUrls, ...login, tokens: new Map(), log: { warn() {} } })
   }
 
   async amqp(vhost = ''): Promise<{ connection: ChannelModel; channel: ConfirmChannel }> {
@@ -203,7 +205,8 @@ export class AgeingNode {
   }
 
   #role(): RoleContext {
-    return { ...createRole(this.#config, KEY, (line) => this.warnings.push(JSON.parse(line))), measure }
+    const role = createRole(this.#config, KEY, (line) => this.warnings.push(JSON.parse(line)))
+    return { ...role, clientKey: spareKeyOf(role.door, () => KEY.clientCredentials), measure }
   }
 
   #noteUses(): void {

@@ -13,11 +13,12 @@ import { coverage } from './rules/coverage.ts'
 import { ends } from './rules/ends.ts'
 import { history } from './rules/history.ts'
 import { limits } from './rules/limits.ts'
+import { logins } from './rules/logins.ts'
 import { waits } from './rules/waits.ts'
 import type { Verdict } from './run.ts'
 import { readSetup, type Setup } from './setups.ts'
 
-const RULES: Readonly<Record<string, Rule>> = { coverage, ends, costs, limits, history, caps, waits }
+const RULES: Readonly<Record<string, Rule>> = { coverage, ends, costs, limits, history, caps, waits, logins }
 
 function requireAmong(word: string, known: readonly string[], what: string): void {
   if (known.includes(word)) return
