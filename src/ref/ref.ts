@@ -37,6 +37,8 @@ export type RefOptions = {
   audit: Audit
   /** The answer to `keys`: where commands on this machine find the cluster's key. Null if other machines can ask. */
   keysDir: string | null
+  /** A closed cluster tells this in its place (platform/keys/key-note.ts). */
+  keyNote?(): string | null
   /** Without it, the cluster is open. */
   door?: Door
   /** Writes the state. Messages that depend on it are sent when this returns, or when its promise resolves. */
@@ -160,8 +162,11 @@ export class Ref {
   }
 
   #answer(request: Request, sender: string, now: number): Envelope {
-    if (request.service === 'keys')
-      return replyEnvelope('keys', request.id, this.#stamp({ directory: this.#options.keysDir }))
+    if (request.service === 'keys') {
+      const { door, keysDir, keyNote } = this.#options
+      const told = door?.isClosed ? { directory: null, note: keyNote?.() ?? null } : { directory: keysDir }
+      return replyEnvelope('keys', request.id, this.#stamp(told))
+    }
     const read = readRequest(request, sender)
     const answer =
       'refusal' in read

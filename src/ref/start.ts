@@ -10,6 +10,8 @@ import { untilSecond } from '../platform/base/every-second.ts'
 import { createTicker } from '../platform/base/ticker.ts'
 import { readCompose } from '../platform/config/compose.ts'
 import { clusterKeyFile } from '../platform/keys/cluster-key.ts'
+import { offerKeyNote } from '../platform/keys/key-note.ts'
+import { monitoringToken } from '../platform/keys/tokens.ts'
 import { isUnused, markUsed } from '../platform/keys/unused.ts'
 import { clusterGate } from '../platform/net/gates.ts'
 import { createFront } from '../platform/net/zmtp/front.ts'
@@ -58,6 +60,7 @@ export async function startRef(context: RoleContext): Promise<string> {
     logger,
     audit,
     keysDir: isLoopback(config.bindHost) ? config.keysDir : null,
+    keyNote: offerKeyNote(config.refPort, { token: monitoringToken(clusterKey), keysDir: config.keysDir }),
     door: context.door,
     persist(now) {
       if (now.cluster !== NO_CLUSTER) markUsed(keyFile)

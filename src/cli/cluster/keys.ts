@@ -7,6 +7,7 @@ import type { Config } from '../../platform/config/config.ts'
 import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
 import type { Derived } from '../../platform/keys/derived.ts'
 import { readKeyFile } from '../../platform/keys/key-file.ts'
+import { readKeyNote } from '../../platform/keys/key-note.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { AskError, ask } from '../../platform/net/ask.ts'
 import { type ClientCredentials, fitsLogin, LOGIN_BYTES, type SpareKey } from '../../platform/net/credentials.ts'
@@ -85,11 +86,12 @@ const isToldWhere = ({ refUrl, access }: Config): boolean => access !== 'keys' &
 export async function keyOfRef(config: Config): Promise<ClusterKey> {
   const { refUrl, keysDir } = config
   if (!isToldWhere(config)) return readClusterKey(keysDir)
-  const { directory } = await ask({ url: refUrl, port: 'ref' }, 'keys').catch((error: unknown) => {
-    if (error instanceof AskError && error.code !== 'timeout') return { directory: null }
+  const { directory, note } = await ask({ url: refUrl, port: 'ref' }, 'keys').catch((error: unknown) => {
+    if (error instanceof AskError && error.code !== 'timeout') return { directory: null, note: null }
     throw error
   })
-  return readClusterKey(typeof directory === 'string' ? directory : keysDir)
+  const told = typeof directory === 'string' ? directory : readKeyNote(Number(new URL(refUrl).port), note)?.keysDir
+  return readClusterKey(told ?? keysDir)
 }
 
 /** For a caller that has found the servers. */

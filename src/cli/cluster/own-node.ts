@@ -1,6 +1,7 @@
 /** Lets a command use the node on this host, whose peers and folders may have been given only to that process. */
 import { existsSync } from 'node:fs'
 import { type Config, ConfigError, loadConfig, readEnvironment } from '../../platform/config/config.ts'
+import { readKeyNote } from '../../platform/keys/key-note.ts'
 import { isListening } from '../../platform/net/listening.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { NODE_VARIABLES } from '../../protocol/node-variables.ts'
@@ -48,7 +49,7 @@ function validConfig(): Config | null {
   }
 }
 
-async function askNode({ bindHost, healthPort }: Config): Promise<Record<string, unknown>> {
+async function askNode({ bindHost, healthPort, keysDir }: Config): Promise<Record<string, unknown>> {
   const host = bindHost === '0.0.0.0' ? '127.0.0.1' : bindHost
   const port = healthPort + HEALTH_OFFSETS.node
   // Most commands find no node, and need not load HTTP.
@@ -59,8 +60,8 @@ async function askNode({ bindHost, healthPort }: Config): Promise<Record<string,
     return isMap(answer) ? answer : {}
   }
   const told = await ask()
-  if (told.needsToken !== true) return told
-  const token = (await import('./tokens.ts')).findMonitoringToken({ keysDir: String(told.KEYS_DIR) })
+  if (!('note' in told)) return told
+  const token = readKeyNote(port, told.note)?.token ?? (await import('./tokens.ts')).findMonitoringToken({ keysDir })
   return token === undefined ? told : ask(token)
 }
 

@@ -42,6 +42,6 @@ export function createDoor(config: Config): Door {
 export const hasLostGuest = (dataDir: string): boolean =>
   hasClosedNote(dataDir) || hasStoredMark(dataDir, ...CLOSING_MARKS)
 
-/** With ACCESS=keys, whether a scrape from another host needs the monitoring token to see AMQP queues. */
+/** With ACCESS=keys, whether a scrape needs the monitoring token to see AMQP queues. */
 export const hidesAmqpMetrics = (config: Config): boolean =>
   config.access === 'keys' && (mayDefineUsers(config) || hasStoredUsers(config.dataDir))

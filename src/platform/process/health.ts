@@ -24,7 +24,7 @@ import { type Instruments, MAIN_INSTRUMENTS } from './instruments.ts'
 import { isLoopback } from './open-ports.ts'
 
 /** These paths are for operators. Web pages must not read them by DNS rebinding, so they need an address as Host. */
-const PRIVATE = ['/trace', '/logs', '/peer', '/amqp', '/amqp/queues']
+const PRIVATE = ['/trace', '/logs', '/peer', '/amqp', '/amqp/queues', '/variables', '/rabbitmqctl']
 const METRICS = ['/metrics', '/metrics.json']
 /** Readers of the trace stay connected, and must leave connections for the health check. */
 const MAX_TRACE_READERS = 16
@@ -44,8 +44,10 @@ export type HealthAccess = {
   door: Door
   /** Whether the metrics are private too. */
   hidesMetrics?: boolean
-  /** Whether other hosts need it for the metrics of AMQP queues. */
+  /** Whether the metrics of AMQP queues need it. */
   hidesAmqp?(): boolean
+  /** Gives the id with which the commands on this host find the token (../keys/key-note.ts). Each refusal has it. */
+  note?(): string | null
 }
 
 export type JsonAnswer = [status: number, body: object]
@@ -57,16 +59,15 @@ export type JsonRoute = (request: {
   isAbandoned(): boolean
 }) => JsonAnswer | Promise<JsonAnswer>
 
-/** @param isOperator whether the request could read the private paths */
-export type TextRoute = (query: URLSearchParams, isOperator: boolean) => Promise<string>
+export type TextRoute = (query: URLSearchParams) => Promise<string>
 
 export type HealthServer = Health & {
   /** The port that it listens on. */
   port: number
   /** Adds the route `/peer`. */
   setWhereabouts(whereabouts: Whereabouts): void
-  /** Adds a route that only programs on this host may ask. */
-  tellThisHost(path: string, answer: (isOperator: boolean) => object): void
+  /** Adds a private route that not even a guest or a token opens from another host. */
+  tellThisHost(path: string, answer: object): void
   /** The same for a text that depends on the request. */
   answerThisHost(path: string, route: TextRoute): void
   /** A route for POST must check the token itself. */
@@ -93,12 +94,11 @@ export async function startHealth(
 ): Promise<HealthServer> {
   let ready = false
   let detail: Record<string, unknown> = {}
-  const isLocal = ({ socket }: IncomingMessage): boolean => isLoopback(socket.remoteAddress ?? '')
   const hasToken = ({ headers }: IncomingMessage): boolean =>
     access !== undefined && isSameSecret(headers.authorization ?? '', `Bearer ${access.token}`)
   const isOperator = (request: IncomingMessage): boolean => access?.door.isClosed !== true || hasToken(request)
   const hidesAmqp = (request: IncomingMessage): boolean =>
-    request.url === scrapePath(true) || (!isLocal(request) && !hasToken(request) && access?.hidesAmqp?.() === true)
+    request.url === scrapePath(true) || (!hasToken(request) && access?.hidesAmqp?.() === true)
   const readings = (isScrape: boolean, request: IncomingMessage): Readings => ({
     uptime_seconds: process.uptime(),
     ...readMetrics(isScrape, isScrape && hidesAmqp(request)),
@@ -142,7 +142,7 @@ export async function startHealth(
     if (isPrivate && !isOperator(request)) {
       const step = METRICS.includes(path) ? `; ${LOGIN_STEP}` : ''
       const error = `${path} needs the bearer token that compasso monitoring-token prints${step}`
-      return sendJson(response, 401, { error })
+      return sendJson(response, 401, { error, note: access?.note?.() })
     }
     if (isPrivate && access !== undefined && !hasToken(request))
       response.once(
@@ -173,11 +173,10 @@ export async function startHealth(
       void routes.set('/metrics', async (response) => sendMetrics(response, await scrape(hidesAmqp(response.req)))),
     addRoute: (method, path, route) =>
       void (method === 'POST' ? posts : routes).set(path, (response) => sendAnswer(response, route)),
-    tellThisHost: (path, answer) =>
-      addForThisHost(path, (response) => sendJson(response, 200, answer(isOperator(response.req)))),
+    tellThisHost: (path, answer) => addForThisHost(path, (response) => sendJson(response, 200, answer)),
     answerThisHost: (path, route) =>
       addForThisHost(path, async (response) => {
-        const text = await route(new URL(response.req.url!, 'http://localhost').searchParams, isOperator(response.req))
+        const text = await route(new URL(response.req.url!, 'http://localhost').searchParams)
         response.writeHead(200, { 'content-type': 'text/plain; charset=utf-8' }).end(text)
       }),
     close: () =>

@@ -8,6 +8,7 @@ import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { StartError } from '../../platform/base/start-error.ts'
 import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
+import { readKeyNote } from '../../platform/keys/key-note.ts'
 import { monitoringToken } from '../../platform/keys/tokens.ts'
 import { ListenerError, manageAmqp } from '../../platform/net/ask-listener.ts'
 import { getJson, httpGet } from '../../platform/net/http.ts'
@@ -104,8 +105,10 @@ async function readKey(): Promise<ClusterKey> {
   const variables = await getJson(`${nodeUrl}/variables`).catch(() => {
     throw unavailable(NO_NODE)
   })
+  const { KEYS_DIR, note } = variables as Data
+  const usual = process.env.KEYS_DIR || join(process.env.DATA_DIR || '/data', 'keys')
   try {
-    return readClusterKey(String((variables as Data).KEYS_DIR))
+    return readClusterKey(String(KEYS_DIR ?? readKeyNote(Number(port), note)?.keysDir ?? usual))
   } catch (error) {
     if (!(error instanceof StartError)) throw error
     const why = `this needs the cluster's key; run it as root or as the node's user (${error.message})`

@@ -3,12 +3,13 @@
 import { existsSync } from 'node:fs'
 import { shareMemoryAmongRoles } from '../../platform/base/budgets.ts'
 import { StartError } from '../../platform/base/start-error.ts'
-import { createDoor, followsGuest, mayDefineUsers } from '../../platform/config/access.ts'
+import { createDoor, mayDefineUsers } from '../../platform/config/access.ts'
 import { type Config, type Environment, envWarnings, loadConfig, STARTS_CLOSED } from '../../platform/config/config.ts'
 import { showPeer } from '../../platform/config/peers.ts'
 import { usedFolders } from '../../platform/disk/marks.ts'
 import { clusterKeyFile } from '../../platform/keys/cluster-key.ts'
 import { ignoreInGit } from '../../platform/keys/git.ts'
+import { offerKeyNote } from '../../platform/keys/key-note.ts'
 import { tagOf } from '../../platform/keys/key-tag.ts'
 import { markUsed } from '../../platform/keys/unused.ts'
 import { createLogger } from '../../platform/logger/logger.ts'
@@ -94,6 +95,7 @@ export async function runNode(given: Environment): Promise<void> {
   env.HEALTH_ADDRESSES = config.healthAddresses.join()
   const port = healthPortOf(config, 'node')
   const access = healthAccess(config, clusterKey, door)
+  access.note = offerKeyNote(port, { token: access.token, keysDir: config.keysDir })
   const health = await startHealth('node', config.bindHost, port, () => 0, access, instruments).catch(fail)
   health.setScrape(scrapeRoles(config, own, access.token))
   const told: Environment = {
@@ -103,8 +105,7 @@ export async function runNode(given: Environment): Promise<void> {
   }
   // Commands on this host learn the peers and the folders from this route.
   const variables = Object.fromEntries(NODE_VARIABLES.map((name) => [name, told[name]]))
-  const forGuests = followsGuest(config) ? { KEYS_DIR: config.keysDir, needsToken: true } : variables
-  health.tellThisHost('/variables', (isOperator) => (isOperator ? variables : forGuests))
+  health.tellThisHost('/variables', variables)
   health.answerThisHost('/rabbitmqctl', createRabbitmqctl(config, access.token, process.env.RABBITMQ_NODENAME))
   const identity: Identity = {
     server: config.name,

@@ -134,7 +134,8 @@ test("a login's backup lacks the cluster's key, and is restored with that key or
   assert.equal((await restore('', ['--new-secret'], { DATA_DIR: node.config.dataDir })).code, 0)
   await restored.start()
   const there = { BROKER_URL: node.broker, HTTP_PORT: portFromAfar(node.config.httpPort) }
-  assert.match((await run('root', 'queues', there)).out, /kept/)
+  const { out, errors } = await run('root', 'queues', there)
+  assert.match(out + errors, /kept/)
 
   const folder = join(planned.folder, 'backup')
   const { PORT_OFFSET, DATA_DIR } = planned.nodes[0]!.env

@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
+import { readKeyNote } from '../../../src/platform/keys/key-note.ts'
+import { ask } from '../../../src/platform/net/ask.ts'
+import { ROOT } from '../../runner/files.ts'
+import { startProcess } from '../../support/child.ts'
 import { compasso, startCommand } from '../../support/clients/command.ts'
 import { type Nodes, planNodes } from '../../support/cluster/nodes.ts'
 import { freeOffset } from '../../support/cluster/ports.ts'
@@ -39,6 +44,28 @@ test('a refused command names the remedy for its login, and none for keys', asyn
   assert.match(await refusal(ana('wrong')), /wrong name or password — check COMPASSO_USER and COMPASSO_PASSWORD/)
   assert.match(await refusal(ana('secret')), /lacks the permission write .* — .* rabbitmqctl set_permissions/)
   assert.match((await compasso(['doctor'], fromAfar())).out, /→ set COMPASSO_USER and COMPASSO_PASSWORD, /)
+})
+
+test('only those who can read the key learn where it is, and the tools of its owner need nothing', async () => {
+  const { env, config, health } = planned.nodes[0]!
+  for (const path of ['/variables', '/rabbitmqctl?word=ping']) {
+    const response = await fetch(health + path)
+    assert.equal(response.status, 401, path)
+    assert.ok(!(await response.text()).includes(config.keysDir), path)
+  }
+  const { directory, note } = await ask({ url: config.refUrl, port: 'ref' }, 'keys')
+  assert.equal(directory, null)
+  assert.equal(readKeyNote(config.refPort, note)?.keysDir, config.keysDir)
+  assert.equal(readKeyNote(config.refPort + 1, note), undefined)
+  const PORT_OFFSET = env.PORT_OFFSET!
+  for (const more of [{}, { REF_URL: config.refUrl }])
+    assert.equal((await compasso(['storage'], { PORT_OFFSET, DATA_DIR: '', ...more })).code, 0)
+  const rabbitmqctl = async (word: string, PATH: string): Promise<string> =>
+    text(startProcess([join(ROOT, 'scripts/container/bin/rabbitmqctl'), word], { PORT_OFFSET, PATH }).stdout!)
+  // Without `compasso` in its path, a probe shows that it starts no Node.
+  assert.match(await rabbitmqctl('ping', '/usr/bin:/bin'), /Ping succeeded/)
+  assert.match(await rabbitmqctl('status', '/usr/bin:/bin'), /OS PID/)
+  assert.match(await rabbitmqctl('list_users', process.env.PATH!), /ana/)
 })
 
 test("tail with the cluster's key is not refused by the proxy", async (t) => {

@@ -11,7 +11,6 @@ import { ROUTES as MANAGEMENT_ROUTES, PROBES } from '../../../src/amqp/listener/
 import { ENDPOINTS } from '../../../src/amqp/listener/prometheus/server.ts'
 import { connect, type Data } from '../../../src/client/client.ts'
 import { ask } from '../../../src/platform/net/ask.ts'
-import { SUBCOMMANDS } from '../../../src/rabbitmq/rabbitmqctl/answer.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { ROOT } from '../../runner/files.ts'
 import { readHttp } from '../surface/http.ts'
@@ -95,11 +94,7 @@ const CONSOLE: Readonly<Record<string, number>> = {
   '/openrpc.json': 200,
   '/session': 200,
 }
-/** The subcommands of `rabbitmqctl` that only pass or fail, or have nothing to do. */
-const VERDICTS =
-  /^(ping|is_running|node_health_check|check_\w+|await_\w+|wait|eval|drain|revive|rebalance|post_upgrade|enable_feature_flag|start_app)$/
-/** `checkNodeRoutes` says how little the last two tell. */
-const OPEN_HEALTH = ['/healthz', '/variables', '/rabbitmqctl']
+const OPEN_HEALTH = ['/healthz']
 
 export async function checkConsole(port: number): Promise<void> {
   const { routes } = await readHttp(ROOT)
@@ -122,27 +117,18 @@ export async function checkConsole(port: number): Promise<void> {
 /** @param open the paths that need no token */
 export async function checkHealth(port: number, open = OPEN_HEALTH): Promise<void> {
   for (const path of (await http(port, '/')).text.match(/\/[\w./]+/g)!) {
-    const { status, text } = await http(port, `${path}?scrape&word=list_queues`)
+    const { status, text } = await http(port, `${path}?scrape&word=ping`)
     assert.equal(status, open.includes(path) ? 200 : 401, `${port}${path}`)
     assertHidden(text, `${port}${path}`)
+    assert.doesNotMatch(text, /\/keys/, `${port}${path} tells where the key is`)
   }
   for (const path of ['/amqp/close?id=1-1-a&by=me', '/amqp/api'])
     assert.ok((await http(port, path, undefined, {})).status >= 401)
 }
 
-/** A command learns only where the cluster's key is, and a probe only whether its check passes. */
-export async function checkNodeRoutes(port: number): Promise<void> {
-  assert.deepEqual(Object.keys(JSON.parse((await http(port, '/variables')).text)), ['KEYS_DIR', 'needsToken'])
-  for (const [name, { operands }] of SUBCOMMANDS) {
-    const operand = '&word=1'.repeat(operands?.[0] ?? 0)
-    const { text } = await http(port, `/rabbitmqctl?word=${name}${operand}`)
-    assert.equal(text.startsWith('77\n'), !VERDICTS.test(name), `${name}: ${text}`)
-  }
-}
-
 /** With ACCESS=keys, the metrics of native queues are open too. */
 export const checkHealthWithKeys = (port: number): Promise<void> =>
-  checkHealth(port, [...OPEN_HEALTH, '/metrics', '/metrics.json'])
+  fromEverywhere(() => checkHealth(port, [...OPEN_HEALTH, '/metrics', '/metrics.json']))
 
 async function checkManagement(port: number): Promise<void> {
   for (const { pattern, routes } of MANAGEMENT_ROUTES)
@@ -163,7 +149,10 @@ async function checkManagement(port: number): Promise<void> {
 }
 
 /** Only the totals are open. @param authorizations for each kind of user, whether it may see the names of queues */
-export async function checkPrometheus(port: number, authorizations: Record<string, boolean> = {}): Promise<void> {
+export const checkPrometheus = (port: number, authorizations: Record<string, boolean>): Promise<void> =>
+  fromEverywhere(() => checkScrapes(port, authorizations))
+
+async function checkScrapes(port: number, authorizations: Record<string, boolean> = {}): Promise<void> {
   const query = '?family=queue_coarse_metrics&family=exchange_names&family=exchange_metrics&family=vhost_status'
   for (const [authorization, isMonitor] of Object.entries({ '': false, ...authorizations }))
     for (const [path, endpoint] of ENDPOINTS) {
@@ -180,6 +169,7 @@ const checkInternal = (port: number): Promise<void> => requireNoHandshake(new De
 async function checkRef(port: number): Promise<void> {
   for (const service of ['rank', 'heartbeat', 'list', 'status'])
     await assert.rejects(ask({ url: `tcp://${route.host}:${port}`, port: 'ref' }, service, { user: 'other' }), STEP)
+  assert.equal((await ask({ url: `tcp://${route.host}:${port}`, port: 'ref' }, 'keys')).directory, null)
 }
 
 const PORTS: Readonly<Record<number, (port: number) => Promise<void>>> = {
@@ -190,7 +180,7 @@ const PORTS: Readonly<Record<number, (port: number) => Promise<void>>> = {
   5672: (port) => assert.rejects(amqplib.connect(`amqp://guest:guest@${route.host}:${port}`), /ACCESS.REFUSED/),
   8080: checkConsole,
   15672: checkManagement,
-  15692: (port) => checkPrometheus(port),
+  15692: (port) => checkScrapes(port),
   ...Object.fromEntries(
     [9100, 9101, 9102, 9103, 9105, 9110, 9111].map((port) => [port, (at: number) => checkHealth(at)]),
   ),
@@ -212,6 +202,5 @@ export async function checkEveryPort(): Promise<void> {
     if (isLoopback) await requireNoHandshake(new Subscriber({ linger: 0 }), port)
   await fromEverywhere(async () => {
     for (const [port, check] of Object.entries(PORTS)) await check(Number(port))
-    await checkNodeRoutes(9110)
   })
 }

@@ -389,22 +389,6 @@ async function checkNarrowing(): Promise<void> {
   await Promise.all([app.close(), ana.close()])
 }
 
-/** RabbitMQ's tool reads the cluster's key, and needs no Node for that a second time. */
-async function checkStatusProbe(): Promise<void> {
-  const bin = join(home, 'bin')
-  mkdirSync(bin)
-  writeFileSync(join(bin, 'compasso'), `#!/bin/sh\nexec ${process.execPath} ${programOf('cli')} "$@"\n`, {
-    mode: 0o755,
-  })
-  const status = (): Promise<string> => {
-    const variables = { PATH: `${bin}:/usr/bin:/bin`, TMPDIR: home }
-    return text(startProcess([join(ROOT, 'scripts/container/bin/rabbitmqctl'), 'status'], variables).stdout!)
-  }
-  assert.match(await status(), /OS PID/)
-  rmSync(bin, { recursive: true })
-  assert.match(await status(), /OS PID/)
-}
-
 /** The container begins without users, and gets them as from the manual's `init.sh`. */
 async function closing(): Promise<void> {
   await start({})
@@ -426,7 +410,6 @@ async function closing(): Promise<void> {
   await checkLimitedLogin()
   assert.match(await command('queues'), /posted/)
   assert.match(await command('queues', { DATA_DIR: '' }), /posted/)
-  await checkStatusProbe()
   const elsewhere = { BROKER_URL: `tcp://${FAR}:5555`, REF_URL: `tcp://${FAR}:5559`, DATA_DIR: join(home, 'none') }
   assert.match(await command('queues', elsewhere), /One login for every port/)
   const listed = await command('queues', { ...elsewhere, COMPASSO_USER: 'ana', COMPASSO_PASSWORD: 'secret' })

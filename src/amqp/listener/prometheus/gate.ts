@@ -3,8 +3,6 @@ import type { IncomingMessage } from 'node:http'
 import { commandName } from '../../../platform/base/installation.ts'
 import { isSameSecret, monitoringToken } from '../../../platform/keys/tokens.ts'
 import { readBasic } from '../../../platform/net/basic.ts'
-import { isOwnHost } from '../../../platform/process/http-guard.ts'
-import { isLoopback } from '../../../platform/process/open-ports.ts'
 import type { RoleContext } from '../../../platform/process/role.ts'
 import type { Admit } from '../access/logins.ts'
 import { tagsOf } from '../management/viewer.ts'
@@ -32,11 +30,8 @@ export function createGate(
     return login ? tagsOf(login).some((tag) => tag === 'monitoring' || tag === 'administrator') : false
   }
 
-  return async ({ socket, headers }, hasNames) => {
-    // A web page can reach loopback under its own host name, by DNS rebinding.
-    const isLocal =
-      config.access === 'keys' && isLoopback(socket.remoteAddress ?? '') && isOwnHost(headers.host ?? '', [])
-    const isOpen = access === 'open' || (access === 'totals' && (!hasNames || !door.isClosed || isLocal))
+  return async ({ headers }, hasNames) => {
+    const isOpen = access === 'open' || (access === 'totals' && (!hasNames || !door.isClosed))
     if (isOpen || (await isMonitor(headers.authorization))) return null
     if (access === 'login') return `a scrape needs ${needs}`
     return `the metrics of single queues need ${needs}; AMQP_PROMETHEUS_ACCESS=open shows them to everybody`
