@@ -4,6 +4,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { isSameSecret, monitoringToken } from '../../../platform/keys/tokens.ts'
 import { readBasic } from '../../../platform/net/basic.ts'
 import type { RoleContext } from '../../../platform/process/role.ts'
+import { LOGIN_STEP } from '../../../protocol/rights.ts'
 import type { Admit } from '../access/logins.ts'
 import { tagsOf } from '../management/viewer.ts'
 
@@ -34,6 +35,6 @@ export function createGate(
     const isOpen = access === 'open' || (access === 'totals' && (!hasNames || !door.isClosed))
     if (isOpen || (await isMonitor(headers.authorization))) return null
     if (access === 'login') return `a scrape needs ${needs}`
-    return `the metrics of single queues need ${needs}; AMQP_PROMETHEUS_ACCESS=open shows them to everybody`
+    return `the metrics of single queues need ${needs}; AMQP_PROMETHEUS_ACCESS=open shows them to everybody; ${LOGIN_STEP}`
   }
 }
