@@ -8,8 +8,9 @@ import type { AmqpAbsence, AmqpClient, AmqpOpenChoices, AmqpReport, AmqpScope } 
 import { quote } from '../../protocol/errors.ts'
 import { EXIT, Failure, misuse } from '../failure.ts'
 import { callConsole } from './console.ts'
-import { findClusterKey, findClusterKeyIfAny, usesLogin } from './keys.ts'
+import { findClusterKey, findClusterKeyIfAny } from './keys.ts'
 import { readListenerHealth } from './listeners.ts'
+import { usesLogin } from './login.ts'
 
 async function findUrls(config: Config): Promise<string[]> {
   if (config.keyFile !== null)

@@ -10,7 +10,7 @@ import { handOver } from '../terminal/hand-over.ts'
 import { say } from '../terminal/output.ts'
 import { isWatching } from '../terminal/watch.ts'
 import { findContainers, findNodeContainer, isRunning } from './containers.ts'
-import { usesLogin } from './keys.ts'
+import { usesLogin } from './login.ts'
 import { adviceForContainer, hasFilesHere, USING_FILES } from './node-files.ts'
 import { isLocal, probe } from './probe.ts'
 

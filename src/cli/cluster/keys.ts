@@ -5,7 +5,6 @@ import { StartError } from '../../platform/base/start-error.ts'
 import { readCompose } from '../../platform/config/compose.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
-import type { Derived } from '../../platform/keys/derived.ts'
 import { readKeyFile } from '../../platform/keys/key-file.ts'
 import { readKeyNote } from '../../platform/keys/key-note.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
@@ -54,21 +53,6 @@ export const findClusterKeyIfAny = (config: Config): Promise<ClusterKey | undefi
   findClusterKey(config).catch((error: unknown) =>
     error instanceof StartError || error instanceof AskError ? undefined : Promise.reject(error),
   )
-
-/** Whether the command acts as a user, and so leaves the cluster's key to the console. A key file takes precedence. */
-export const usesLogin = ({ keyFile, login }: Config): boolean => keyFile === null && login !== null
-
-/**
- * Something that follows from the cluster's key.
- * @param key undefined to find it
- * @throws {StartError | AskError} if this user cannot read the key, or the login lacks the right
- */
-export async function derive(config: Config, name: Derived, of = '', key?: ClusterKey): Promise<string> {
-  if (!usesLogin(config))
-    return (await import('../../platform/keys/derived.ts')).DERIVED[name](key ?? (await findClusterKey(config)), of)
-  const { callConsole } = await import('./console.ts')
-  return (await callConsole<{ value: string }>(config, 'derive', { name, of })).value
-}
 
 /**
  * The key of the cluster that the commands talk to. A ref on this machine says where its key is, and so do the servers.

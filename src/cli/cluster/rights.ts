@@ -2,7 +2,7 @@
 import type { Client } from '../../client/client.ts'
 import { loadConfig } from '../../platform/config/config.ts'
 import { allows, KEY_RIGHTS, type Rights } from '../../protocol/rights.ts'
-import { usesLogin } from './keys.ts'
+import { usesLogin } from './login.ts'
 
 /** @returns null if the command has all rights. A limited user's lists are empty: only the servers know its patterns. */
 export async function ownRights(client: Client): Promise<Rights | null> {

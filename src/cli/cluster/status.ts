@@ -11,7 +11,8 @@ import type { Data } from '../../protocol/envelope.ts'
 import { everyServer, type ListedServer, type RefStatus, type ServerReply } from '../../protocol/status.ts'
 import { EXIT, Failure } from '../failure.ts'
 import { presenceOf, whyAbsent } from './down.ts'
-import { keyOfRef, keyOfServers, usesLogin } from './keys.ts'
+import { keyOfRef, keyOfServers } from './keys.ts'
+import { usesLogin } from './login.ts'
 import { inOneLine } from './probe.ts'
 
 /** A server as ref describes it, and its own status; null if it does not answer. */

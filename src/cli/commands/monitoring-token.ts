@@ -2,7 +2,8 @@
 import type { Command } from 'commander'
 import { loadConfig } from '../../platform/config/config.ts'
 import { readClusterKey } from '../../platform/keys/cluster-key.ts'
-import { derive, usesLogin } from '../cluster/keys.ts'
+import { derive } from '../cluster/derive.ts'
+import { usesLogin } from '../cluster/login.ts'
 import { print, printJson } from '../terminal/output.ts'
 
 const HELP = `

@@ -1,5 +1,4 @@
 /** Ends sessions in the whole cluster, for the console's own port and for the management port. */
-import type { ServerResponse } from 'node:http'
 import type { Client } from '../../client/client.ts'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { pause } from '../../platform/base/waiting.ts'
@@ -13,6 +12,8 @@ const REPEAT_MS = 3_600_000
 const STALE_MS = 1000
 const MAX_REMEMBERED = 10_000
 
+type OpenResponse = { destroyed: boolean; destroy(): unknown; once(event: 'close', listener: () => void): unknown }
+
 /** A `session` is the result of `sessionOf`. */
 export type Logouts = {
   /** It has ended in this process at once. @returns whether the cluster has stored that already */
@@ -23,12 +24,12 @@ export type Logouts = {
   /** Like `hasEnded`, but it waits until a server with the newest state has answered. */
   hasSurelyEnded(session: string, signal: AbortSignal): Promise<boolean>
   /** Cuts a response as soon as this process knows that its session has ended. */
-  cutAtEnd(session: string, response: ServerResponse): void
+  cutAtEnd(session: string, response: OpenResponse): void
 }
 
 export function createLogouts(client: Client): Logouts {
   const known = new Set<string>()
-  const responses = new Map<ServerResponse, string>()
+  const responses = new Map<OpenResponse, string>()
   let restsUntil = 0
   const remember = (session: string): void => {
     if (known.size >= MAX_REMEMBERED) known.delete(known.values().next().value!)

@@ -4,7 +4,7 @@ import type { AuditEvent } from '../../../platform/logger/audit.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { getJson } from '../../../platform/net/http.ts'
 import { isMap } from '../../../protocol/envelope.ts'
-import { usesLogin } from '../../cluster/keys.ts'
+import { usesLogin } from '../../cluster/login.ts'
 import { gatewayUrl } from '../../cluster/probe.ts'
 import { findMonitoringToken } from '../../cluster/tokens.ts'
 

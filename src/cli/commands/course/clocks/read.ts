@@ -14,7 +14,7 @@ import { readClock } from '../../../../protocol/envelope.ts'
 import { HEALTH_OFFSETS } from '../../../../protocol/ports.ts'
 import { type ProcessPlan, planCluster } from '../../../../run/launcher/plan.ts'
 import { callConsole } from '../../../cluster/console.ts'
-import { usesLogin } from '../../../cluster/keys.ts'
+import { usesLogin } from '../../../cluster/login.ts'
 import { hostOf, isLocal } from '../../../cluster/probe.ts'
 import { type Row, readStatus, stateOf } from '../../../cluster/status.ts'
 

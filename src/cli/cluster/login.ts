@@ -1,0 +1,4 @@
+import type { Config } from '../../platform/config/config.ts'
+
+/** Whether the command acts as a user, and so leaves the cluster's key to the console. A key file takes precedence. */
+export const usesLogin = ({ keyFile, login }: Config): boolean => keyFile === null && login !== null
