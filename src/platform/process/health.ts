@@ -24,7 +24,7 @@ import { type Instruments, MAIN_INSTRUMENTS } from './instruments.ts'
 import { isLoopback } from './open-ports.ts'
 
 /** These paths are for operators. Web pages must not read them by DNS rebinding, so they need an address as Host. */
-const PRIVATE = ['/trace', '/logs', '/peer', '/amqp', '/amqp/queues', '/variables', '/rabbitmqctl']
+const PRIVATE = ['/trace', '/logs', '/peer', '/amqp', '/amqp/queues', '/variables']
 const METRICS = ['/metrics', '/metrics.json']
 /** Readers of the trace stay connected, and must leave connections for the health check. */
 const MAX_TRACE_READERS = 16
@@ -46,7 +46,7 @@ export type HealthAccess = {
   hidesMetrics?: boolean
   /** Whether the metrics of AMQP queues need it. */
   hidesAmqp?(): boolean
-  /** Gives the id with which the commands on this host find the token (../keys/key-note.ts). Each refusal has it. */
+  /** Gives the id with which the commands on this host find the token (../keys/key-note.ts). Everybody is told it. */
   note?(): string | null
 }
 
@@ -59,7 +59,8 @@ export type JsonRoute = (request: {
   isAbandoned(): boolean
 }) => JsonAnswer | Promise<JsonAnswer>
 
-export type TextRoute = (query: URLSearchParams) => Promise<string>
+/** @param isOperator whether the request could read the private paths */
+export type TextRoute = (query: URLSearchParams, isOperator: boolean) => Promise<string>
 
 export type HealthServer = Health & {
   /** The port that it listens on. */
@@ -68,8 +69,8 @@ export type HealthServer = Health & {
   setWhereabouts(whereabouts: Whereabouts): void
   /** Adds a private route that not even a guest or a token opens from another host. */
   tellThisHost(path: string, answer: object): void
-  /** The same for a text that depends on the request. */
-  answerThisHost(path: string, route: TextRoute): void
+  /** Adds a route for every address. It must tell others than operators only whether a check passes. */
+  addText(path: string, route: TextRoute): void
   /** A route for POST must check the token itself. */
   addRoute(method: 'GET' | 'POST', path: string, route: JsonRoute): void
   /** Replaces the role's own metrics. */
@@ -118,13 +119,6 @@ export async function startHealth(
       (response) => sendJson(response, 200, readings(/\?(scrape|native)$/.test(response.req.url!), response.req)),
     ],
   ])
-  const addForThisHost = (path: string, route: (response: ServerResponse) => Promise<void> | void): void =>
-    void routes.set(path, (response) => {
-      const { remoteAddress = '', localAddress } = response.req.socket
-      const isHere = isLoopback(remoteAddress) || remoteAddress === localAddress
-      if (isHere && isOwnHost(response.req.headers.host ?? host, [])) return route(response)
-      return sendJson(response, 403, { error: `ask for ${path} on this host, with an IP address or localhost` })
-    })
   const posts: typeof routes = new Map()
   const server = createServer(async (request, response) => {
     response.setHeader('cache-control', 'no-store').setHeader('x-content-type-options', 'nosniff')
@@ -173,10 +167,19 @@ export async function startHealth(
       void routes.set('/metrics', async (response) => sendMetrics(response, await scrape(hidesAmqp(response.req)))),
     addRoute: (method, path, route) =>
       void (method === 'POST' ? posts : routes).set(path, (response) => sendAnswer(response, route)),
-    tellThisHost: (path, answer) => addForThisHost(path, (response) => sendJson(response, 200, answer)),
-    answerThisHost: (path, route) =>
-      addForThisHost(path, async (response) => {
-        const text = await route(new URL(response.req.url!, 'http://localhost').searchParams)
+    tellThisHost: (path, answer) =>
+      void routes.set(path, (response) => {
+        const { remoteAddress = '', localAddress } = response.req.socket
+        if (isLoopback(remoteAddress) || remoteAddress === localAddress) return sendJson(response, 200, answer)
+        return sendJson(response, 403, { error: `ask for ${path} on this host` })
+      }),
+    addText: (path, route) =>
+      void routes.set(path, async (response) => {
+        const { req: request } = response
+        if (!isOwnHost(request.headers.host ?? host, []))
+          return sendJson(response, 403, { error: `ask for ${path} with an IP address or localhost` })
+        const text = await route(new URL(request.url!, 'http://localhost').searchParams, isOperator(request))
+        if (!isOperator(request)) response.setHeader('compasso-note', access?.note?.() ?? '')
         response.writeHead(200, { 'content-type': 'text/plain; charset=utf-8' }).end(text)
       }),
     close: () =>

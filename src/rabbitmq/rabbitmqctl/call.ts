@@ -24,6 +24,8 @@ export class CommandError extends Error {
 }
 
 export const misuse = (message: string): CommandError => new CommandError(EXIT.usage, message)
+export const needsKey = (name: string): CommandError =>
+  new CommandError(EXIT.noPermission, `${name} needs the cluster's key; run it as root or as the node's user`)
 export const unavailable = (message: string): CommandError => new CommandError(EXIT.unavailable, message)
 
 const OPTIONS = {
@@ -70,6 +72,8 @@ export type Call = {
   config: Config
   /** The monitoring token, if the health ports need one. */
   token: string | undefined
+  /** Whether the caller may read the private paths of a health port. */
+  isOperator: boolean
   /** As in `rabbit@host`. */
   nodeName: string
   operands: string[]

@@ -106,7 +106,7 @@ export async function runNode(given: Environment): Promise<void> {
   // Commands on this host learn the peers and the folders from this route.
   const variables = Object.fromEntries(NODE_VARIABLES.map((name) => [name, told[name]]))
   health.tellThisHost('/variables', variables)
-  health.answerThisHost('/rabbitmqctl', createRabbitmqctl(config, access.token, process.env.RABBITMQ_NODENAME))
+  health.addText('/rabbitmqctl', createRabbitmqctl(config, access.token, process.env.RABBITMQ_NODENAME))
   const identity: Identity = {
     server: config.name,
     peers: config.peers.map(showPeer).join(),

@@ -48,11 +48,8 @@ test('a refused command names the remedy for its login, and none for keys', asyn
 
 test('only those who can read the key learn where it is, and the tools of its owner need nothing', async () => {
   const { env, config, health } = planned.nodes[0]!
-  for (const path of ['/variables', '/rabbitmqctl?word=ping']) {
-    const response = await fetch(health + path)
-    assert.equal(response.status, 401, path)
-    assert.ok(!(await response.text()).includes(config.keysDir), path)
-  }
+  const response = await fetch(`${health}/variables`)
+  assert.deepEqual([response.status, (await response.text()).includes(config.keysDir)], [401, false])
   const { directory, note } = await ask({ url: config.refUrl, port: 'ref' }, 'keys')
   assert.equal(directory, null)
   assert.equal(readKeyNote(config.refPort, note)?.keysDir, config.keysDir)

@@ -4,13 +4,17 @@
  * namespace of its own, in which `FAR` is an address beyond loopback.
  */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { get } from 'node:http'
+import { text as readText } from 'node:stream/consumers'
 import amqplib from 'amqplib'
 import { Dealer, Subscriber } from 'zeromq'
 import { ROUTES as MANAGEMENT_ROUTES, PROBES } from '../../../src/amqp/listener/management/routes.ts'
 import { ENDPOINTS } from '../../../src/amqp/listener/prometheus/server.ts'
 import { connect, type Data } from '../../../src/client/client.ts'
 import { ask } from '../../../src/platform/net/ask.ts'
+import { SUBCOMMANDS } from '../../../src/rabbitmq/rabbitmqctl/answer.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { ROOT } from '../../runner/files.ts'
 import { readHttp } from '../surface/http.ts'
@@ -94,7 +98,11 @@ const CONSOLE: Readonly<Record<string, number>> = {
   '/openrpc.json': 200,
   '/session': 200,
 }
-const OPEN_HEALTH = ['/healthz']
+/** The subcommands of `rabbitmqctl` that only pass or fail, or have nothing to do. */
+const VERDICTS =
+  /^(ping|is_running|node_health_check|check_\w+|await_\w+|wait|eval|drain|revive|rebalance|post_upgrade|enable_feature_flag|start_app)$/
+/** `checkProbes` says how little the second tells. */
+const OPEN_HEALTH = ['/healthz', '/rabbitmqctl']
 
 export async function checkConsole(port: number): Promise<void> {
   const { routes } = await readHttp(ROOT)
@@ -117,13 +125,31 @@ export async function checkConsole(port: number): Promise<void> {
 /** @param open the paths that need no token */
 export async function checkHealth(port: number, open = OPEN_HEALTH): Promise<void> {
   for (const path of (await http(port, '/')).text.match(/\/[\w./]+/g)!) {
-    const { status, text } = await http(port, `${path}?scrape&word=ping`)
+    const { status, text } = await http(port, `${path}?scrape&word=list_queues`)
     assert.equal(status, open.includes(path) ? 200 : 401, `${port}${path}`)
     assertHidden(text, `${port}${path}`)
     assert.doesNotMatch(text, /\/keys/, `${port}${path} tells where the key is`)
   }
   for (const path of ['/amqp/close?id=1-1-a&by=me', '/amqp/api'])
     assert.ok((await http(port, path, undefined, {})).status >= 401)
+}
+
+/** A probe only passes or fails, and does so alike for another host, where the two ends of a connection differ. */
+async function checkProbes(port: number): Promise<void> {
+  const read = async (path: string, localAddress: string): Promise<string> => {
+    const [response] = await once(get({ host: HOSTS[0], localAddress, port, path }), 'response')
+    return `${response.statusCode} ${await readText(response)}`
+  }
+  const readAlike = async (path: string): Promise<string> => {
+    const [own, foreign] = await Promise.all(HOSTS.map((from) => read(path, from)))
+    assert.equal(own, foreign, path)
+    return own!
+  }
+  assert.match(await readAlike('/variables'), /^401 /)
+  for (const [name, { operands }] of SUBCOMMANDS) {
+    const answer = await readAlike(`/rabbitmqctl?word=${name}${'&word=1'.repeat(operands?.[0] ?? 0)}`)
+    assert.equal(answer.startsWith('200 77\n'), !VERDICTS.test(name), `${name}: ${answer}`)
+  }
 }
 
 /** With ACCESS=keys, the metrics of native queues are open too. */
@@ -203,4 +229,5 @@ export async function checkEveryPort(): Promise<void> {
   await fromEverywhere(async () => {
     for (const [port, check] of Object.entries(PORTS)) await check(Number(port))
   })
+  await checkProbes(9110)
 }

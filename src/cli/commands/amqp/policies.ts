@@ -11,7 +11,7 @@ import { print, printJson } from '../../terminal/output.ts'
 const HELP = `
 A queue skips a policy that has a key for another type of queue. One that may have run under such a policy before an
 upgrade keeps its dead-letter settings, and has only the limits of both choices, until you accept the current one.
-Accepting takes effect at once, may delete stored messages, and cannot be undone. It needs the cluster's key.
+Accepting takes effect at once, may delete stored messages, and cannot be undone.
 
 Examples:
   ./compasso amqp policies

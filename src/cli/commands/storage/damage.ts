@@ -12,7 +12,7 @@ import { reachServers, type Servers } from './asking.ts'
 const HELP = `
 The servers give up lines only if none of them has a good copy. The jobs of those lines are dead with the error
 "damaged". Add them again from their source, as the command says, and drop the dead ones. It also lists the unreadable
-last writes that a start has discarded after a crash, which raise no warning. It needs the cluster's key.
+last writes that a start has discarded after a crash, which raise no warning.
 
 Examples:
   ./compasso damage

@@ -26,7 +26,7 @@ const KEEPS: ReadonlyMap<string, string> = new Map([
 
 const HELP = `
 The size of a file is what it takes on one server's disk, with its segments in the archive. The size of a channel is
-that of its messages which have not expired, so it leaves out old dead jobs. The command needs the cluster's key.
+that of its messages which have not expired, so it leaves out old dead jobs.
 
 Examples:
   ./compasso storage
