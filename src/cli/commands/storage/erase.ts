@@ -36,8 +36,7 @@ const LOOK_MS = 200
 const HELP = `
 Shows what would be erased, and asks. The lines vanish for good: from all reads at once, and soon after from all
 servers' files. The receipt shows each server's progress, and the copies that the cluster cannot reach, such as backups.
---json prints the receipt with "changed" and "preview". The erasure continues if this command ends. It needs the
-cluster's key.
+--json prints the receipt with "changed" and "preview". The erasure continues if this command ends.
 
 A message's position is the number after # in the output of history.
 

@@ -28,8 +28,7 @@ export type KeepOptions = Consent & {
 
 const HELP = `
 The command says what the policy would remove for good, and asks. Jobs that a queue has not finished always stay. A new
-policy replaces the old one, with both its age and its size. Without arguments, the command lists the policies. It needs
-the cluster's key.
+policy replaces the old one, with both its age and its size. Without arguments, the command lists the policies.
 
 The fallback covers channels, direct messages, plays and the records of logins. The default covers only channels. Both
 replace the 7 days of new queues, and can shorten what AMQP queues keep.
