@@ -155,7 +155,9 @@ async function openForWriting(
   // The last process may have been killed before it fsynced these files. From now on, their content must be durable.
   const privatePath = privateFolder(options.directory)
   for (const number of loaded.journal.used) await syncPath(segmentPath(privatePath, number))
-  const journal = new Journal({ ...options, directory: privatePath, found: loaded.journal })
+  // The journal keeps its options, and the records would keep whole segments in memory.
+  const { used, free, next } = loaded.journal
+  const journal = new Journal({ ...options, directory: privatePath, found: { used, free, next } })
   const { number, bytes } = journal.segment
   const opened = { ...saved, journal: [...loaded.journal.expectedSegments, { segment: number, groups: 0, bytes }] }
   await storeCheckpoint(options, opened)
