@@ -102,7 +102,7 @@ function partsOf({ hi, lo, outcome, fingerprints }: Window, slots: number, forma
  * Makes a window from the output of `encodeWindow`, with its parts joined. The capacity must be the same as before.
  * @returns null if the length is impossible
  */
-export function readWindow(capacity: number, encoded: Uint8Array): Window | null {
+export function readWindow(capacity: number, encoded: Uint8Array | EncodedWindow): Window | null {
   const window = readRing(capacity, encoded)
   if (window === null) return null
   for (let slot = 0; slot < capacity; slot++) if (window.outcome[slot] !== NO_OUTCOME) addToTable(window, slot)
@@ -110,13 +110,15 @@ export function readWindow(capacity: number, encoded: Uint8Array): Window | null
 }
 
 /** Like `readWindow`, without the costly hash table. The result can be encoded again, but not searched or advanced. */
-export function readRing(capacity: number, encoded: Uint8Array): Window | null {
-  const slots = slotsOf(encoded.length, formatOfWindow(encoded))
+export function readRing(capacity: number, encoded: Uint8Array | EncodedWindow): Window | null {
+  const { bytes, format, read } = encoded instanceof Uint8Array ? inMemory(encoded) : encoded
+  const slots = slotsOf(bytes, format)
   if (!Number.isInteger(slots) || slots > capacity) return null
   const window = createWindow(capacity)
   let at = 0
-  for (const part of partsOf(window, slots, formatOfWindow(encoded))) {
-    part.set(encoded.subarray(at, at + part.length))
+  for (const part of partsOf(window, slots, format)) {
+    for (let from = 0; from < part.length; from += BYTES_AT_ONCE)
+      part.set(read(at + from, at + Math.min(part.length, from + BYTES_AT_ONCE)), from)
     at += part.length
   }
   return window
@@ -125,8 +127,15 @@ export function readRing(capacity: number, encoded: Uint8Array): Window | null {
 /** An output of `encodeWindow` that is read in parts, because a small container has no room for another copy. */
 export type EncodedWindow = { bytes: number; format: number; read(from: number, to: number): Uint8Array }
 
-const NO_WINDOW: EncodedWindow = { bytes: 0, format: 1, read: () => new Uint8Array() }
+const inMemory = (encoded: Uint8Array): EncodedWindow => ({
+  bytes: encoded.length,
+  format: formatOfWindow(encoded),
+  read: (from, to) => encoded.subarray(from, to),
+})
+
+const NO_WINDOW = inMemory(new Uint8Array())
 const SLOTS_AT_ONCE = 1 << 17
+const BYTES_AT_ONCE = 4 * SLOTS_AT_ONCE
 
 /**
  * A slot without an id keeps an old hash, which depends on the server's restarts, and which `encodeWindow` includes.

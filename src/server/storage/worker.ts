@@ -38,7 +38,7 @@ function paced(access: FileAccess, pace: Pace): FileAccess {
 
 /** A short part may share its buffer with another. */
 function discard({ buffer, length }: Uint8Array): void {
-  if (length > Buffer.poolSize && length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0)
+  if (length > Buffer.poolSize) (buffer as ArrayBuffer).transfer(0)
 }
 
 async function runBuild({ plan, options }: BuildTask, pace: Pace, refused: RefusedLine[]): Promise<LocalSnapshot> {

@@ -64,12 +64,12 @@ function checkFormats(app: Application, formats: Head['formats']): void {
 
 const pathOf = ({ cut }: Manifest): string => `${ARCHIVE}/${stateFileName(cut)}`
 
-/** The checkpoint and the id window of a snapshot, without its whole state file in memory. */
+/** The parts of a snapshot, without its whole state file in memory. */
 function openStateFile(
   app: Application,
   access: FileAccess,
   manifest: Manifest,
-): { checkpoint: Head['checkpoint']; window: EncodedWindow } {
+): { checkpoint: Head['checkpoint']; window: EncodedWindow; readState(): Uint8Array } {
   const read = (from: number, to: number): Buffer => asBuffer(access.read(pathOf(manifest), from, to, BORROWED))
   const first = read(0, Math.min(CHUNK_BYTES, manifest.snapshot.bytes))
   const {
@@ -80,7 +80,11 @@ function openStateFile(
   } = readHead(first.includes(NEWLINE) ? first : read(0, manifest.snapshot.bytes))
   checkFormats(app, formats)
   const format = bytes === 0 ? 1 : formatOfWindow(read(start + bytes - 1, start + bytes))
-  return { checkpoint, window: { bytes, format, read: (from, to) => read(start + from, start + to) } }
+  return {
+    checkpoint,
+    window: { bytes, format, read: (from, to) => read(start + from, start + to) },
+    readState: () => access.read(pathOf(manifest), start + bytes, manifest.snapshot.bytes),
+  }
 }
 
 function splitStateFile(app: Application, shown: Uint8Array): CapturedState {
@@ -91,7 +95,9 @@ function splitStateFile(app: Application, shown: Uint8Array): CapturedState {
   return { checkpoint, window: bytes.subarray(start, end), state: bytes.subarray(end) }
 }
 
-function restore(app: Application, captured: CapturedState, windowPositions: number, read = readWindow): SnapshotState {
+type Parts = Omit<CapturedState, 'window'> & { window: Uint8Array | EncodedWindow }
+
+function restore(app: Application, captured: Parts, windowPositions: number, read = readWindow): SnapshotState {
   const window = read(windowPositions, captured.window)
   if (window === null) throw new Error('the snapshot has an id window of another size')
   const state = app.create()
@@ -113,7 +119,7 @@ export type FoldOptions = {
   windowPositions: number
   /** The server's live state. If it is that at `position`, it can replace the fold (K16). */
   captured?: CapturedState | null
-  /** Gets each part of `captured` that will not be read again, so that its memory can be freed at once. */
+  /** Gets each part of `captured` or of the last state file that will not be read again, so that its memory can be freed at once. */
   discard?(bytes: Uint8Array): void
 }
 
@@ -132,8 +138,12 @@ function startOfFold(app: Application, access: FileAccess, options: FoldOptions)
     return start
   }
   if (captured) for (const part of [captured.window, captured.state]) options.discard?.(part)
-  if (previous !== null)
-    return readStateFile(app, access.read(pathOf(previous), 0, previous.snapshot.bytes), windowPositions)
+  if (stored !== null) {
+    const state = stored.readState()
+    const start = restore(app, { ...stored, state }, windowPositions)
+    options.discard?.(state)
+    return start
+  }
   return {
     checkpoint: EMPTY_CHECKPOINT,
     state: inCluster(app.create(), cluster),
