@@ -9,6 +9,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { everySecond } from '../base/every-second.ts'
 import { CONTAINER_BYTES, fitMemory, IS_SMALL_CONTAINER, USUAL_BYTES } from '../base/memory.ts'
+import { returnFreePages } from './allocator.ts'
 
 /** By how much a heap grows between two full collections. */
 const GROWTH_PERCENT = { large: 10, least: 50, most: 300 }
@@ -113,7 +114,10 @@ function collector(): Collect {
   return collect
 }
 
-const collectAll = (): void => collector()()
+function collectAll(): void {
+  collector()()
+  returnFreePages()
+}
 
 /** A heap that has grown by less than this is not worth shrinking again. */
 const REGROWN_BYTES = 16 << 20
