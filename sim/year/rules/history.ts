@@ -136,7 +136,7 @@ async function eraseLateResult(node: AgeingNode): Promise<void> {
 }
 
 /** Q121. With this memory, the ring has 8 names, and the tables 15. */
-const LITTLE_MEMORY = { memoryBytes: 5400, memoryShare: 0.99 }
+const LITTLE_MEMORY = { memoryBytes: 5400, memoryShare: 0.5 }
 
 async function fillSmallMemory(node: AgeingNode): Promise<void> {
   for (const queue of ['quiet', 'open', 'busy']) await set(node, queue)

@@ -47,16 +47,17 @@ export const LARGEST_BYTES: number = fitMemory(16 * MIB, 4 * MIB)
 export const MORE_MEMORY = 'give the broker 512 MiB of memory (see CHANGELOG.md#little-memory)'
 
 /**
- * What a busy process needs for its code, its garbage and the gaps that freed buffers leave. In a node, this includes
- * LEAST_STATE_BYTES.
+ * What a busy process needs for its code, its garbage, the id window and the thread of a compaction. In a node, this
+ * includes LEAST_STATE_BYTES.
  */
 export const baseBytesOf = (limitBytes: number): number => 160 * MIB + limitBytes / 8
 
-/** For the jobs and names of the smallest node. A server alone has twice as much of its base left. */
-export const LEAST_STATE_BYTES = 32 * MIB
+/** For the jobs and names of the smallest node, and of the smallest server without other roles. */
+export const LEAST_STATE_BYTES = 24 * MIB
+const LEAST_SERVER_STATE_BYTES = 64 * MIB
 
-/** A full id window, with its copy in a compaction. Below about 290 MiB, a node has no spare memory for it. */
-const WINDOW_BYTES = 32 * MIB
+/** With this much more than the budgets, a node of 512 MiB holds a million names and all jobs that it may load. */
+const STATE_LEAD_BYTES = 80 * MIB
 
 const IS_NODE = 'compasso: all roles share the memory'
 
@@ -69,22 +70,25 @@ const sumOf = (budgets: Budget[], size: 'leastMib' | 'usualMib'): number =>
 const spareOf = (limitBytes: number, budgets: Budget[]): number =>
   Math.max(0, limitBytes - baseBytesOf(limitBytes) - sumOf(budgets, 'leastMib'))
 
-/** A node gives one half of its spare memory to the server's jobs and names, and the other to the budgets. */
-const halfOfNode = (limitBytes: number): number =>
-  Math.max(0, spareOf(limitBytes, Object.values(BUDGETS)) - WINDOW_BYTES) / 2
+/** The server's jobs and names get two thirds of a node's spare memory until they have their lead, and then half. */
+function divideNode(limitBytes: number): { state: number; budgets: number } {
+  const spare = spareOf(limitBytes, Object.values(BUDGETS))
+  const budgets = (spare - Math.min(spare / 3, STATE_LEAD_BYTES)) / 2
+  return { state: spare - budgets, budgets }
+}
 
 /** Each budget gets its least size, and all get the same part of the rest of their usual size. */
 export function divideMemory(name: BudgetName, limitBytes: number, isNode: boolean): number {
   const own: Budget = BUDGETS[name]
   const rivals = Object.values<Budget>(BUDGETS).filter(({ role }) => isNode || role === own.role)
-  const spare = isNode ? halfOfNode(limitBytes) : spareOf(limitBytes, rivals)
+  const spare = isNode ? divideNode(limitBytes).budgets : spareOf(limitBytes, rivals)
   const part = Math.min(1, spare / (sumOf(rivals, 'usualMib') - sumOf(rivals, 'leastMib')))
   return Math.floor(MIB * (own.leastMib + part * (own.usualMib - own.leastMib)))
 }
 
 /** What a server's jobs and names may take. */
 export const stateBytesOf = (limitBytes: number, isNode: boolean): number =>
-  isNode ? LEAST_STATE_BYTES + halfOfNode(limitBytes) : 2 * LEAST_STATE_BYTES + spareOf(limitBytes, [])
+  isNode ? LEAST_STATE_BYTES + divideNode(limitBytes).state : LEAST_SERVER_STATE_BYTES + spareOf(limitBytes, [])
 
 const ownLimit = (): number => Math.min(CONTAINER_BYTES, totalmem())
 const isInNode = (): boolean => getEnvironmentData(IS_NODE) === true

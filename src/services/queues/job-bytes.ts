@@ -13,33 +13,33 @@ import type { Queue, Queues } from './types.ts'
 /** A compaction holds two more copies of each table. */
 const COPIES = 3
 /** What each takes during a compaction. An object is an unpacked job or a link, and a row that of a wait or a name. */
-const BYTES = { object: 340, row: 30 * COPIES, closedName: 15 * COPIES, recentName: 88 }
-/** The ring of recent names gets this part of the memory, and so do the tables of closed jobs' names. */
-const NAMES_PART = 1 / 8
-/** Enough for all jobs that the queues may load. The names of a usual container do not push the jobs below it. */
-const USUAL_JOB_BYTES = 96 << 20
+const BYTES = { object: 340, row: 30 * COPIES, closedName: 15 * COPIES, recentName: 68 }
+/** The most that the ring of recent names and the tables of closed jobs' names get. The rest is for open jobs. */
+const PARTS = { recent: 3 / 8, closed: 1 / 8 }
 /** All queues have equal shares of this part, however much the others take. */
 const RESERVE = 1 / 16
 
 const RAISE = "raise the servers' limit of memory (see CHANGELOG.md#little-memory)"
 
-/** How many names of finished jobs this server can hold. A usual container has the whole ring. */
+/** How many names of finished jobs this server can hold. The ring shrinks like the other limits of a small container. */
 export function fitNames(allQueues: Queues): NameLimits {
   const { memoryBytes, memoryShare } = allQueues
   const usual = usualNames(allQueues)
-  const fit = (most: number, bytes: number): number => Math.min(most, Math.ceil((NAMES_PART * memoryBytes) / bytes))
+  const fit = (most: number, part: number, bytes: number): number =>
+    Math.ceil(Math.min(most, (part * memoryBytes) / bytes))
   return {
-    recent: memoryShare < 1 ? fit(usual.recent, BYTES.recentName) : usual.recent,
-    closed: fit(usual.closed, BYTES.closedName),
+    recent: fit(memoryShare * usual.recent, PARTS.recent, BYTES.recentName),
+    closed: fit(usual.closed, PARTS.closed, BYTES.closedName),
   }
 }
 
-export function maxJobBytes(allQueues: Queues): number {
-  const { memoryBytes } = allQueues
+export function maxNameBytes(allQueues: Queues): number {
   const { recent, closed } = fitNames(allQueues)
-  const left = memoryBytes - BYTES.recentName * recent - BYTES.closedName * closed
-  return Math.floor((1 - RESERVE) * Math.max(left, Math.min(USUAL_JOB_BYTES, (1 - 2 * NAMES_PART) * memoryBytes)))
+  return BYTES.recentName * recent + BYTES.closedName * closed
 }
+
+export const maxJobBytes = (allQueues: Queues): number =>
+  Math.floor((1 - RESERVE) * (allQueues.memoryBytes - maxNameBytes(allQueues)))
 
 const bytesOf = ({ bytesPerPackedJob }: Queues, objects: number, packed: number, rows: number): number =>
   Math.ceil(BYTES.object * objects + COPIES * bytesPerPackedJob * packed + BYTES.row * rows)

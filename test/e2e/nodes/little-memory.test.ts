@@ -6,8 +6,8 @@ import { compasso } from '../../support/clients/command.ts'
 import { planNodes } from '../../support/cluster/nodes.ts'
 
 const AT_ONCE = 500
-/** In 256 MiB, a single queue holds about 63,000. */
-const NAMES = 70_000
+/** In 256 MiB, a single queue holds about 122,000. */
+const NAMES = 130_000
 const PATIENT = { deadlineMs: 60_000 }
 
 test('the smallest node decides how many names hold, and no job is refused', async (t) => {

@@ -18,7 +18,7 @@ const peakOf = (name: BudgetName): number => (BUDGETS[name] as { peak?: number }
 
 test('the jobs and all budgets of a process, at their peaks, fit each limit from 256 MiB on', () => {
   for (const role of ['node', 'listener', 'broker', 'console'])
-    for (let limit = 256 * MIB; limit <= 4096 * MIB; limit += 8 * MIB) {
+    for (let limit = 256 * MIB; limit <= 8192 * MIB; limit += MIB) {
       const own = NAMES.filter((name) => role === 'node' || BUDGETS[name].role === role)
       const sum = own.reduce((bytes, name) => bytes + peakOf(name) * divideMemory(name, limit, role === 'node'), 0)
       const state = role === 'node' ? stateBytesOf(limit, true) - LEAST_STATE_BYTES : 0

@@ -69,7 +69,7 @@ test('the smallest server decides, until it has more memory or has left', () => 
 test('a server states its numbers once, and only from level 19 on', () => {
   const { state, add } = setUp({}, 18)
   add('busy', 1)
-  Object.assign(state.queues, { memoryBytes: 7040, memoryShare: 1 / 9 })
+  Object.assign(state.queues, { memoryBytes: 7040, memoryShare: 0.1 })
   assert.equal(namesToState(state, 1, RANKS), null)
   assert.equal(applyNames(1, { recent: 1, closed: 1, ranks: RANKS }, state), 'bad_request')
   state.level = 19

@@ -11,8 +11,9 @@ import {
 } from '../../../src/server/queues/memory.ts'
 import { STATE_CAPS } from '../../../src/services/caps.ts'
 import { maxDelayed, maxIdle } from '../../../src/services/queues/admission.ts'
-import { countJobBytes, fitNames, maxJobBytes } from '../../../src/services/queues/job-bytes.ts'
+import { countJobBytes, fitNames, maxJobBytes, maxNameBytes } from '../../../src/services/queues/job-bytes.ts'
 import { SIZES } from '../../../src/services/queues/snapshot.ts'
+import type { Queues } from '../../../src/services/queues/types.ts'
 import { LastLines } from '../../../src/store/files/last-lines.ts'
 import { createBench } from './harness.ts'
 
@@ -89,11 +90,32 @@ test('the names of finished jobs refuse no job, and take none of the bytes for j
   assert.equal(maxJobBytes(queues), before)
 })
 
+function fittedTo(mib: number, isNode: boolean, queues = createBench().state.queues): Queues {
+  createMemoryFitter(200_000, mib * 2 ** 20, 0, stateBytesOf(mib * 2 ** 20, isNode))(queues)
+  return queues
+}
+
 test('a node of 512 MiB holds all recent names, and all ready jobs beside them', () => {
-  const { queues } = createBench().state
-  queues.memoryBytes = stateBytesOf(512 * 2 ** 20, true)
+  const queues = fittedTo(512, true)
   assert.equal(fitNames(queues).recent, SIZES.dedupe)
   assert.ok(countJobBytes({ ...queues, entries: 240_000 }) < maxJobBytes(queues))
+})
+
+test('at every limit, names and jobs fit the bytes of the state, and neither changes by a step', () => {
+  const { queues } = createBench().state
+  for (const isNode of [true, false]) {
+    let before: number[] | null = null
+    for (let mib = 256; mib <= 8192; mib++) {
+      fittedTo(mib, isNode, queues)
+      const bytes = [maxNameBytes(queues), maxJobBytes(queues)]
+      // The reserve of the small queues comes on top.
+      assert.ok(bytes[0]! + (bytes[1]! * 16) / 15 <= queues.memoryBytes + 1, `${mib} MiB`)
+      // The share of the ring is in whole percent, so the jobs may lose up to 10,000 names' worth.
+      const isSmooth = bytes.every((now, index) => Math.abs(now - (before?.[index] ?? now)) <= 2 ** 20)
+      assert.ok(isSmooth, `${mib} MiB have ${bytes}, and one less ${before}`)
+      before = bytes
+    }
+  }
 })
 
 test('beside queues that have reached all limits, another one runs every kind of job', () => {
