@@ -37,3 +37,27 @@ export function assertPeaks(cluster: Cluster, boundMiB: number, servers = 3): vo
   for (const [name, peak] of Object.entries(peaks))
     assert.ok(peak <= boundMiB, `${name} had ${peak} MiB, more than ${boundMiB}; all: ${JSON.stringify(peaks)}`)
 }
+
+/**
+ * Follows the memory of a process that the kernel cannot take back, of which it keeps no peak itself.
+ * @param pid asked each time, so the process may be started again
+ */
+export function watchOwnMemory(pid: () => number): { takePeak(): number; stop(): void } {
+  let peak = 0
+  const timer = setInterval(() => {
+    try {
+      peak = Math.max(peak, memoryOf(pid(), 'RssAnon'))
+    } catch {
+      // It has ended.
+    }
+  }, 10)
+  return {
+    takePeak() {
+      const taken = peak
+      assert.ok(taken > 0, 'the memory could not be read')
+      peak = 0
+      return taken
+    },
+    stop: () => clearInterval(timer),
+  }
+}

@@ -5,7 +5,7 @@
 
 import { freemem } from 'node:os'
 import { constants, PerformanceObserver } from 'node:perf_hooks'
-import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { getHeapStatistics, type HeapInfo, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { everySecond } from '../base/every-second.ts'
 import { CONTAINER_BYTES, fitMemory, IS_SMALL_CONTAINER, USUAL_BYTES } from '../base/memory.ts'
@@ -68,7 +68,7 @@ function setGrowth(percent: number): void {
  * second copy of the state. A worker's `resourceLimits` cannot do that, since the flags of the process override them.
  */
 export function keepNewThreadsSmall(): void {
-  setFlagsFromString('--max-semi-space-size=4')
+  setFlagsFromString(`--max-semi-space-size=${IS_SMALL_CONTAINER ? 1 : 4}`)
   setFlagsFromString('--initial-old-space-size=0')
 }
 
@@ -76,7 +76,11 @@ export function keepNewThreadsSmall(): void {
 const SPARE_BYTES = Math.max(0, Math.min(CONTAINER_BYTES, MOST_PROCESS_BYTES) - USUAL_BYTES)
 /** A process of this size is near its container's limit. With a larger heap, its operator has raised that limit. */
 const TIGHT = { processBytes: fitMemory(360 << 20) + SPARE_BYTES, heapBytes: 160 << 20, unusedBytes: 12 << 20 }
-let leastExternal = 0
+let leastBytes = 0
+
+/** A small container has no room for a heap's usual garbage either. */
+const watchedBytes = ({ external_memory: external, used_heap_size: heap }: HeapInfo): number =>
+  external + (IS_SMALL_CONTAINER ? heap : 0)
 
 /**
  * Call this between the reads and writes of a build or survey. Each thread lets up to 64 MiB of unused buffers pile up,
@@ -84,12 +88,12 @@ let leastExternal = 0
  * @returns whether it has collected the garbage
  */
 export function freeBuffersIfTight(): boolean {
-  const { external_memory: external, used_heap_size: heap } = getHeapStatistics()
-  leastExternal = Math.min(leastExternal, external)
-  if (external < leastExternal + TIGHT.unusedBytes || heap > TIGHT.heapBytes) return false
+  const heap = getHeapStatistics()
+  leastBytes = Math.min(leastBytes, watchedBytes(heap))
+  if (watchedBytes(heap) < leastBytes + TIGHT.unusedBytes || heap.used_heap_size > TIGHT.heapBytes) return false
   if (residentBytes() < TIGHT.processBytes) return false
   collectAll()
-  leastExternal = getHeapStatistics().external_memory
+  leastBytes = watchedBytes(getHeapStatistics())
   return true
 }
 
@@ -114,8 +118,17 @@ function collector(): Collect {
   return collect
 }
 
-function collectAll(): void {
+/** A small container has no room for a heap with this many unused bytes. Shrinking takes long, so it is done rarely. */
+const SHRINK = { unusedBytes: 8 << 20, everyMs: 10_000 }
+let shrinksAt = 0
+
+export function collectAll(): void {
   collector()()
+  const { total_physical_size: taken, used_heap_size: used } = getHeapStatistics()
+  if (IS_SMALL_CONTAINER && taken - used > SHRINK.unusedBytes && performance.now() >= shrinksAt) {
+    collector()({ type: 'major', flavor: 'last-resort' })
+    shrinksAt = performance.now() + SHRINK.everyMs
+  }
   returnFreePages()
 }
 

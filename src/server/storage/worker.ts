@@ -4,6 +4,7 @@ import { parentPort } from 'node:worker_threads'
 import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import { freeBuffersIfTight } from '../../platform/process/garbage.ts'
+import { isShortOfMemory, SHORT_OF_MEMORY } from '../../platform/process/memory-shortage.ts'
 import { firstLine, type RefusedLine } from '../../protocol/service.ts'
 import { CATALOG } from '../../services/logs.ts'
 import { DamagedFile, withFileAccess } from '../../store/archive/file-access.ts'
@@ -17,6 +18,12 @@ import { firstOfEachKind } from './refused-lines.ts'
 import { type SurveySummary, summarise } from './summary.ts'
 import type { BuildTask, FromThread, SurveyTask, ThreadResult, ThreadTask, ToThread } from './threads.ts'
 
+/** The main thread watches the memory too, but it may be busy for longer than this one needs to fill it. */
+function fitMemory(): void {
+  freeBuffersIfTight()
+  if (isShortOfMemory()) throw new Error(SHORT_OF_MEMORY)
+}
+
 /** Nearly all of a job's work follows a read of at most a megabyte, so the thread rests before reads. */
 function paced(access: FileAccess, pace: Pace): FileAccess {
   const rest = followPace(pace)
@@ -24,11 +31,11 @@ function paced(access: FileAccess, pace: Pace): FileAccess {
     logs: access.logs,
     read(path, from, to, isBorrowed) {
       rest()
-      freeBuffersIfTight()
+      fitMemory()
       return access.read(path, from, to, isBorrowed)
     },
     write(name, bytes) {
-      freeBuffersIfTight()
+      fitMemory()
       access.write(name, bytes)
     },
     rename: (name, to) => access.rename(name, to),

@@ -1,0 +1,73 @@
+/** A node's id window, names, jobs and buffers are full at once. No kernel enforces the limit here. */
+import assert from 'node:assert/strict'
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { type CallError, connect } from '../../../src/client/client.ts'
+import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
+import { SHORT_OF_MEMORY } from '../../../src/platform/process/memory-shortage.ts'
+import { MALLOC_ENV, V8_FLAGS } from '../../../src/run/launcher/launch.ts'
+import { compasso } from '../../support/clients/command.ts'
+import { planNodes } from '../../support/cluster/nodes.ts'
+import { watchOwnMemory } from '../../support/memory.ts'
+import { waitFor } from '../../support/wait.ts'
+import { AT_ONCE, addMany, PATIENT } from './fill.ts'
+import { press } from './pressure.ts'
+
+const LIMIT_MIB = 256
+/** More than such a node keeps. */
+const NAMES = 150_000
+const CUT_MS = 600_000
+
+test('256 MiB hold everything at once through a compaction, and a start after a kill', async (t) => {
+  const planned = await planNodes(1, { ...MALLOC_ENV, MEMORY_LIMIT: `${LIMIT_MIB}M` }, V8_FLAGS)
+  t.after(() => planned.remove())
+  await planned.start()
+  const node = planned.nodes[0]!
+  const memory = watchOwnMemory(node.pid)
+  t.after(memory.stop)
+  const assertFits = (when: string): void => {
+    const peak = memory.takePeak()
+    t.diagnostic(`${peak} MiB ${when}`)
+    assert.ok(peak < LIMIT_MIB, `${peak} MiB ${when}`)
+  }
+  const client = connect({ broker: node.broker })
+  t.after(() => client.close(0))
+
+  await client.call('queue.set', { queue: 'jobs' })
+  for (let sent = 0; sent < WINDOW_POSITIONS;) {
+    const next = () => (sent++ < NAMES ? { dedupe: `job ${sent}` } : {})
+    await Promise.all(Array.from({ length: 16 }, () => addMany(client, next)))
+    await client.call('queue.purge', { queue: 'jobs' }, PATIENT)
+  }
+  let refusal: CallError | undefined
+  for (let count = 0; refusal === undefined; count++) {
+    const channel = `ready-${count}`
+    await client.call('queue.set', { queue: channel }, PATIENT)
+    for (let sent = 0; sent < 10_000 && refusal === undefined; sent += AT_ONCE)
+      await addMany(client, () => ({ channel })).catch((error) => (refusal = error))
+  }
+  assert.match(refusal.message, /^full: .* raise the servers' limit of memory/)
+  assertFits('with all names and jobs')
+
+  const archive = join(node.config.dataDir, 'server-1', 'archive')
+  const before = readdirSync(archive).find((name) => name.startsWith('snapshot-'))!
+  const logged = node.log().length
+  const pressure = await press(node, client, 'jobs', LIMIT_MIB)
+  t.after(pressure.stop)
+  const { code, errors } = await compasso(['keep', 'jobs', '30d', '--yes'], node.env)
+  assert.equal(code, 0, errors)
+  const hasCut = (): boolean => !readdirSync(archive).includes(before)
+  const hasGivenWay = (): boolean => node.log().includes(SHORT_OF_MEMORY, logged)
+  await waitFor(() => hasCut() || hasGivenWay(), 'a compaction that ends or gives way', CUT_MS, 200)
+  await waitFor(() => Object.values(pressure.served).every(Boolean), 'an answer to each client', CUT_MS, 200)
+  await pressure.stop()
+  assertFits('with full buffers')
+  await waitFor(hasCut, 'the compaction', CUT_MS, 200)
+  assertFits('in the compaction')
+
+  await node.end('SIGKILL')
+  await planned.start()
+  assert.equal((await client.queue('ready-0').counts()).waiting, 10_000)
+  assertFits('after a start')
+})
