@@ -1,13 +1,18 @@
 /** Tells work that can be repeated later, such as a compaction, when to give its memory to the clients' buffers. */
 import { readFileSync } from 'node:fs'
 import { getHeapStatistics } from 'node:v8'
+import { LARGEST_BYTES } from '../base/budgets.ts'
 import { CONTAINER_BYTES } from '../base/memory.ts'
 import { collectAll } from './garbage.ts'
 
+/** The kernel's page tables count towards a container too. */
+const KERNEL_BYTES = (4 << 20) + CONTAINER_BYTES / 64
 /** Busy clients add much between two looks. Without them, the work may go as far as it can, or it might never end. */
-const MARGIN_BYTES = { busy: 16 << 20, quiet: 2 << 20 }
+const MARGIN_BYTES = { busy: KERNEL_BYTES + 5 * LARGEST_BYTES, quiet: KERNEL_BYTES }
 /** The clients count as busy for this long after the buffers have grown by so much between two looks. */
-const BUSY = { bytes: 1 << 20, ms: 5000 }
+const BUSY = { bytes: 1 << 20, ms: 15_000 }
+/** It outlasts a watch, because work that has given way begins again soon. */
+let busyUntil = 0
 /** With less, a process may be over its limit whatever it does. */
 const SMALLEST_BYTES = 256 << 20
 const LOOK_MS = 25
@@ -40,7 +45,6 @@ export function isShortOfMemory(marginBytes: number = MARGIN_BYTES.quiet): boole
 export function onShortage(giveWay: () => void): () => void {
   if (!HAS_LIMIT) return () => {}
   let before = Number.POSITIVE_INFINITY
-  let busyUntil = 0
   const timer = setInterval(() => {
     const buffers = getHeapStatistics().external_memory
     if (buffers >= before + BUSY.bytes) busyUntil = performance.now() + BUSY.ms

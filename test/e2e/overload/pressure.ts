@@ -66,11 +66,11 @@ export async function press(node: Target, client: Client, channel: string, limit
     if (!('result' in JSON.parse(text))) throw new Error(text)
   }
   const rounds: Record<string, () => Promise<unknown>> = {
-    amqp() {
+    async amqp() {
       for (let i = 0; i < 50; i++) out.sendToQueue('flowing', BODY.subarray(0, 5000))
       return out.waitForConfirms()
     },
-    largeAmqp() {
+    async largeAmqp() {
       large.sendToQueue('flowing', Buffer.alloc(largeBytes))
       return large.waitForConfirms()
     },
