@@ -1,6 +1,6 @@
 /** A node's id window, names, jobs and buffers are full at once. No kernel enforces the limit here. */
 import assert from 'node:assert/strict'
-import { readdirSync } from 'node:fs'
+import { globSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { type CallError, connect } from '../../../src/client/client.ts'
@@ -51,13 +51,14 @@ test('256 MiB hold everything at once through a compaction, and a start after a 
   assertFits('with all names and jobs')
 
   const archive = join(node.config.dataDir, 'server-1', 'archive')
-  const before = readdirSync(archive).find((name) => name.startsWith('snapshot-'))!
+  const snapshots = (): string[] => globSync('snapshot-*', { cwd: archive })
+  const before = snapshots()
   const logged = node.log().length
   const pressure = await press(node, client, 'jobs', LIMIT_MIB)
   t.after(pressure.stop)
   const { code, errors } = await compasso(['keep', 'jobs', '30d', '--yes'], node.env)
   assert.equal(code, 0, errors)
-  const hasCut = (): boolean => !readdirSync(archive).includes(before)
+  const hasCut = (): boolean => snapshots().some((name) => !before.includes(name))
   const hasGivenWay = (): boolean => node.log().includes(SHORT_OF_MEMORY, logged)
   await waitFor(() => hasCut() || hasGivenWay(), 'a compaction that ends or gives way', CUT_MS, 200)
   await waitFor(() => Object.values(pressure.served).every(Boolean), 'an answer to each client', CUT_MS, 200)
