@@ -44,7 +44,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K35: the bound removes the lines of every channel',
-    file: 'store/compaction/filter.js',
+    file: 'store/compaction/expiring.js',
     find: 'upTo > 0 && isOfDefaultHistory(this.#options, owner)',
     replace: 'upTo > 0',
     profile: 'calm, queues, cuts',

@@ -100,7 +100,7 @@ const ROWS: readonly Row[] = [
   [
     'each compaction reads the segments of dead jobs',
     'defaults costs compaction',
-    'store/compaction/filter.js',
+    'store/compaction/expiring.js',
     'part.held === 0 || sumsPins(this.#options.level)',
     'part.held === 0',
   ],

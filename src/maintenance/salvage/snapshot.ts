@@ -15,7 +15,7 @@ import type { SnapshotId } from '../../store/archive/archive.ts'
 import { archivePath } from '../../store/archive/paths.ts'
 import { ownLogs } from '../../store/compaction/build.ts'
 import { dependentLogs } from '../../store/compaction/erasing.ts'
-import { type FilteredLog, LineFilter } from '../../store/compaction/filter.ts'
+import { LineFilter } from '../../store/compaction/filter.ts'
 import { withUnknownAfter } from '../../store/compaction/lineages.ts'
 import {
   type ArchivedLog,
@@ -30,6 +30,7 @@ import {
   segmentName,
   stateFileName,
 } from '../../store/compaction/manifest.ts'
+import type { FilteredLog } from '../../store/compaction/parts.ts'
 import { writeStateFile } from '../../store/compaction/state-file.ts'
 import { Tally } from '../../store/compaction/tally.ts'
 import { PACES } from '../../store/compaction/timing.ts'

@@ -114,7 +114,10 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
   const filtered = [...filter.logs.values()]
   const changeable = filtered.filter(({ log }) => own.includes(log))
   const segmentBytes = growsSegments(level) ? piece * segmentFactor(filter) : piece
-  const plan = planRewrites({ ...limits, level, room, piece, segmentBytes, expired: filter.expired }, changeable)
+  const plan = planRewrites(
+    { ...limits, level, room, piece, segmentBytes, expired: filter.expiring.expired },
+    changeable,
+  )
   const rewriting: Rewriting = {
     access,
     filter,
@@ -128,7 +131,7 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
   const files = new Map(filtered.map((file): [string, ArchivedLog] => [file.log, rewriteFile(rewriting, file)]))
 
   const lineages = filter.writeLineages({ cut, segmentBytes, room: plan.freeBytes, keepsErased: rewriting.hasErased })
-  const hasMore = filter.allowance.isExceeded || !lineages.isWhole
+  const hasMore = filter.expiring.allowance.isExceeded || !lineages.isWhole
 
   const isErased = erasures.length > 0 && !rewriting.hasErased && lineages.isWhole
   const gone = isErased ? channelsOf(erasures) : new Map<string, number>()
@@ -168,7 +171,7 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
       log === app.catalog.pieces.log && filter.uploads.named.some(([upload, , n]) => upload <= last && first <= n),
   )
   if (lostPieces.length > 0) manifest.lostPieces = lostPieces
-  if (filter.horizon !== null) manifest.history = filter.horizon.bytes
+  if (filter.expiring.horizon !== null) manifest.history = filter.expiring.horizon.bytes
   if (filter.lineages !== null) manifest.lineages = filter.lineages.encode(queued)
   if (lineages.files.length > 0) manifest.lineageFiles = lineages.files
   access.write(manifestName(cut), encodeManifest(manifest))

@@ -12,38 +12,20 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { authorIn, channelIn, type LogCatalog } from '../../protocol/logs.ts'
 import { type Gap, isInGap, type Loss } from '../../protocol/losses.ts'
 import { CUTS_LOG, type Erasure, isPinned } from '../../protocol/storage.ts'
-import {
-  avoidsCopies,
-  countsPiecesInSegments,
-  erasesRouteLines,
-  splitsSkippedLines,
-  sumsPins,
-} from '../../upgrade/stored-rules.ts'
+import { erasesRouteLines, splitsSkippedLines, sumsPins } from '../../upgrade/stored-rules.ts'
 import { Authors } from './authors.ts'
-import { findHorizon, type Horizon, isOfDefaultHistory } from './default-history.ts'
 import { dependentLogs, Erasing, PERHAPS, withLosses } from './erasing.ts'
-import {
-  ALL,
-  type Allowance,
-  bytesByOwner,
-  DAY_MS,
-  Expiry,
-  NO_CHANNEL,
-  REFUSED,
-  type RetentionLimits,
-} from './expiry.ts'
+import { Expiring } from './expiring.ts'
+import { ALL, bytesByOwner, NO_CHANNEL, REFUSED, type RetentionLimits } from './expiry.ts'
 import { BORROWED, chunksOf, chunksUpTo, type FileAccess, type Line, linesIn, offsetBefore } from './file-access.ts'
 import { Leftovers } from './leftovers.ts'
-import { Lineages, messagesWithin, type ReadablePart, type WriteOptions } from './lineages.ts'
-import { ARCHIVE, archivedOf, type ChannelSummary, type LogPart, type Manifest } from './manifest.ts'
+import { Lineages, type ReadablePart, type WriteOptions } from './lineages.ts'
+import { ARCHIVE, archivedOf, type LogPart, type Manifest } from './manifest.ts'
+import type { FilteredLog, FilteredPart, Judge, JudgedFiles } from './parts.ts'
 import { sumOfPins, withoutPins } from './pins.ts'
 import { QueueSpans } from './queue-spans.ts'
-import { findOverflows, type SizedPart } from './sizes.ts'
 import { Tally, type Verdict } from './tally.ts'
 import { KeptUploads } from './uploads.ts'
-
-/** A segment, or the head of a live file, which has no name. `erased` counts lines, whose bytes are among the dead. */
-export type FilteredPart = { path: string; name: string | null; part: LogPart; erased: number; isDamaged?: true }
 
 /** What a build must know of lost lines. The files that it reads are without them already (gaps.ts). */
 export type Damage = {
@@ -60,14 +42,6 @@ export type Damage = {
 
 const NO_DAMAGE: Damage = { paths: new Set(), gaps: [], lost: [], earlier: [], queues: [] }
 
-export type FilteredLog = {
-  log: string
-  from: number
-  /** The segments, then the head. */
-  parts: FilteredPart[]
-  floors: Map<string, number>
-}
-
 export type FilterOptions = RetentionLimits & {
   /** The feature level at `position`. */
   level: number
@@ -82,15 +56,7 @@ export type FilterOptions = RetentionLimits & {
   room?: number
 }
 
-type Judge = (line: Line, owner: string, before: Verdict) => Verdict
-
-/** The positions between which a part has the lines of some owners. */
-const spanOf = (owners: readonly ChannelSummary[], part: LogPart): [number, number] => [
-  owners.reduce((min, { first }) => Math.min(min, first), part.last),
-  owners.reduce((max, { last = part.last }) => Math.max(max, last), 0),
-]
-
-export class LineFilter {
+export class LineFilter implements JudgedFiles {
   readonly catalog: LogCatalog
   readonly logs = new Map<string, FilteredLog>()
   readonly spans: QueueSpans
@@ -103,15 +69,10 @@ export class LineFilter {
   readonly authors: Authors
   /** Null below the level of K37. */
   readonly lineages: Lineages | null
-  /** For the messages that may need a record. */
-  readonly allowance: Allowance
   readonly uploads: KeptUploads
-  /** For each file and owner, the bytes and lines that have expired in this pass. */
-  readonly expired = new Map<string, Tally>()
+  readonly expiring: Expiring
   /** The positions of the messages whose payloads lose a piece in this compaction. */
   readonly lostPayloads: number[] = []
-  /** Null without a bound for the default history. */
-  horizon: Horizon | null = null
   readonly #damage: Damage
   readonly #access: FileAccess
   readonly #options: FilterOptions
@@ -137,15 +98,16 @@ export class LineFilter {
     for (const log of logs.sort((a, b) => order(a) - order(b))) this.#extend(log)
     this.spans.reach(options.position)
     const queued = new Set(this.spans.all.map(([, channel]) => channel))
-    const counts = (channel: string): boolean => queued.has(channel) && this.lineages?.mayNeedRecords(channel) === true
-    const lines = options.room === undefined ? Number.POSITIVE_INFINITY : messagesWithin(options.room)
-    this.allowance = { lines, isExceeded: false, counts }
     if (gaps.length > 0) this.#takeLoss()
     const filtered = [...this.logs.values()].filter(({ log }) => own.includes(log) && log !== catalog.pieces.log)
     if (erasures.length > 0) this.#erase(filtered, queued)
     else if (splitsSkippedLines(options.level)) this.#renewOwners()
-    const overflows = this.#findOverflows(filtered)
-    for (const file of filtered) this.#expire(file, overflows)
+    this.expiring = new Expiring(
+      this,
+      options,
+      (channel) => queued.has(channel) && !!this.lineages?.mayNeedRecords(channel),
+    )
+    this.expiring.apply(filtered)
     this.#filterPieces()
   }
 
@@ -167,7 +129,7 @@ export class LineFilter {
     const file = this.logs.get(log)
     return (file?.parts ?? []).map((filtered) => ({
       part: filtered.part,
-      read: (first, last) => this.#linesBetween(file!, filtered, first, last),
+      read: (first, last) => this.linesBetween(file!, filtered, first, last),
     }))
   }
 
@@ -191,7 +153,7 @@ export class LineFilter {
     for (const file of this.logs.values())
       for (const filtered of file.parts.filter(({ path }) => paths.has(path))) {
         filtered.isDamaged = true
-        this.#measure(file, filtered, (_, __, same) => same)
+        this.measure(file, filtered, (_, __, same) => same)
       }
   }
 
@@ -199,7 +161,7 @@ export class LineFilter {
   #piecesOf(n: number): readonly number[] {
     const file = this.logs.get(this.catalog.publications)!
     const filtered = file.parts.find(({ part }) => n <= part.last)
-    const [line] = filtered === undefined ? [] : this.#linesBetween(file, filtered, n, n)
+    const [line] = filtered === undefined ? [] : this.linesBetween(file, filtered, n, n)
     return (line && this.catalog.of(file.log).largeValues?.(line.fields)?.[0]?.pieces) ?? []
   }
 
@@ -207,7 +169,7 @@ export class LineFilter {
   #renewOwners(): void {
     const file = this.logs.get(SKIPPED)
     for (const filtered of file?.parts ?? [])
-      if (filtered.part.owners.some(({ name }) => name === ALL)) this.#measure(file!, filtered, (_, __, same) => same)
+      if (filtered.part.owners.some(({ name }) => name === ALL)) this.measure(file!, filtered, (_, __, same) => same)
   }
 
   #namedOwnerOf(file: string, line: Line): string {
@@ -228,7 +190,7 @@ export class LineFilter {
     const erasure = this.#erasing?.find(log, line, owner)
     if (erasure !== undefined) return erasure
     if (this.#erasing !== null && this.#goesWithAnyErasure(log, line)) return PERHAPS
-    return this.#discarded?.has(line.n) ? 'expired' : this.#verdictOfMarks(file, line.n, owner)
+    return this.#discarded?.has(line.n) ? 'expired' : this.verdictOfMarks(file, line.n, owner)
   }
 
   /** The line as a rewrite would store it. */
@@ -239,10 +201,10 @@ export class LineFilter {
   /** Lets single lines expire. No mark remembers them, so each build must name them again. It serves only one file. */
   discard(file: FilteredLog, positions: ReadonlySet<number>): void {
     this.#discarded = positions
-    for (const filtered of file.parts) this.#measure(file, filtered, (_, __, same) => same)
+    for (const filtered of file.parts) this.measure(file, filtered, (_, __, same) => same)
   }
 
-  #verdictOfMarks({ log, floors }: FilteredLog, n: number, owner: string): Verdict {
+  verdictOfMarks({ log, floors }: FilteredLog, n: number, owner: string): Verdict {
     if (n > (floors.get(owner) ?? 0) && n > (floors.get(ALL) ?? 0)) return 'stays'
     return isPinned(this.#options.holds, log, n) ? 'held' : 'expired'
   }
@@ -275,7 +237,7 @@ export class LineFilter {
   }
 
   /** The lines of a part between two positions, with both. Each is valid until the next one is read. */
-  *#linesBetween({ log }: FilteredLog, { path, part }: FilteredPart, first: number, last: number): Generator<Line> {
+  *linesBetween({ log }: FilteredLog, { path, part }: FilteredPart, first: number, last: number): Generator<Line> {
     const from = first <= part.first ? 0 : offsetBefore(this.#access, path, part.bytes, first)
     for (const chunk of chunksOf(this.#access, path, from, part.bytes, BORROWED))
       for (const line of linesIn(this.catalog, log, chunk)) {
@@ -311,7 +273,7 @@ export class LineFilter {
     }
     // Servers differ in which empty files they have.
     if (last === 0 && from === 0 && !this.#damage.paths.has(`${log}.jsonl`)) return
-    const part = this.#withDead({ ...head, ...sums.encode(), first, last, owners: tally.owners }, tally.dead)
+    const part = this.withDead({ ...head, ...sums.encode(), first, last, owners: tally.owners }, tally.dead)
     const parts: FilteredPart[] = segments.map(({ name, ...part }) => ({
       path: `${ARCHIVE}/${name}`,
       name,
@@ -344,14 +306,14 @@ export class LineFilter {
     this.leftovers = new Leftovers(catalog, this.#erasing, erasures, previous)
     for (const file of files)
       for (const filtered of file.parts)
-        this.#measure(file, filtered, (line, owner, verdict) => {
+        this.measure(file, filtered, (line, owner, verdict) => {
           const whole = line.trimmed?.whole ?? line
           const erasure = typeof verdict === 'string' ? line.trimmed?.by : verdict
           if (erasure !== undefined && erasure !== PERHAPS && line.log !== CUTS_LOG)
             this.counts.set(erasure.n, this.counts.get(erasure.n)! + 1)
           const unclaimed = erasure === undefined ? [] : this.#erasing!.unclaimedIn(whole, owner)
           // Nobody can read a result that has expired or had no effect.
-          if (file.log !== SKIPPED && this.#verdictOfMarks(file, line.n, owner) === 'stays')
+          if (file.log !== SKIPPED && this.verdictOfMarks(file, line.n, owner) === 'stays')
             for (const job of unclaimed) this.unclaimed.add(job)
           this.leftovers!.note(file.log, line, owner, typeof verdict !== 'string')
           // The result of an erased job also loses its pieces if its line stays for the sake of other jobs.
@@ -360,115 +322,6 @@ export class LineFilter {
               this.uploads.drop(began)
           return verdict
         })
-  }
-
-  /** It also finds the horizon, because the same parts count for that. */
-  #findOverflows(files: readonly FilteredLog[]): Map<string, number> {
-    const { catalog, uploads } = this
-    const sized = (file: FilteredLog, filtered: FilteredPart): SizedPart => ({
-      log: file.log,
-      part: filtered.part,
-      read: (names, visit) => {
-        const owners = filtered.part.owners.filter(({ name }) => names.has(name))
-        for (const line of this.#linesBetween(file, filtered, ...spanOf(owners, filtered.part))) {
-          const owner = this.ownerOf(file.log, line)
-          if (!names.has(owner) || this.verdictOf(file, line, owner) !== 'stays') continue
-          const { n, start, end } = this.keptOf(line, owner, 'stays')
-          visit(owner, n, end - start + uploads.bytesOf(n))
-        }
-      },
-    })
-    const partsOf = (...logs: string[]): SizedPart[] =>
-      files.filter(({ log }) => logs.includes(log)).flatMap((file) => file.parts.map((one) => sized(file, one)))
-    const parts = partsOf(catalog.publications, catalog.jobs.log)
-    const results = uploads.named.filter(
-      ([, log, n, channel]) =>
-        log === catalog.jobs.log && this.#verdictOfMarks(this.logs.get(log)!, n, channel) === 'stays',
-    )
-    const { historyBound } = this.#options
-    if (historyBound !== undefined)
-      this.horizon = findHorizon(this.#options, historyBound, [...parts, ...partsOf(SKIPPED)], results)
-    return findOverflows(this.#options, parts, results)
-  }
-
-  #expire(file: FilteredLog, overflows: ReadonlyMap<string, number>): void {
-    const { log, parts, floors } = file
-    const published = this.logs.get(this.catalog.publications)?.floors ?? new Map()
-    const all = parts.map(({ part }) => part)
-    const upTo = this.horizon?.upTo ?? 0
-    const horizonOf = (owner: string): number => (upTo > 0 && isOfDefaultHistory(this.#options, owner) ? upTo : 0)
-    const allowance = log === this.catalog.publications ? this.allowance : null
-    const expiry = new Expiry(this.#options, log, all, floors, published, overflows, horizonOf, allowance)
-    const expired = this.expired.set(log, new Tally(this.uploads.bytesOf)).get(log)!
-    for (const filtered of parts) {
-      const { part } = filtered
-      const gone = part.held === 0 || sumsPins(this.#options.level) ? expiry.takeUnread(part) : null
-      for (const owner of gone ?? []) expired.addAll(owner)
-      if (gone !== null) {
-        const dead = gone.reduce((sum, { bytes }) => sum + bytes, part.dead - this.#bytesInPieces(log, part, gone))
-        const names = new Set(gone.map(({ name }) => name))
-        const owners = part.owners.filter(({ name }) => !names.has(name))
-        if (dead > part.dead) filtered.part = this.#withDead({ ...part, owners }, dead)
-        if (part.held > 0) this.#reviewPinned(file, filtered)
-        continue
-      }
-      const judge: Judge = (line, owner, before) => {
-        if (before !== 'stays') return before
-        expiry.take(owner, line.n, line.time, line.end - line.start + this.uploads.bytesOf(line.n))
-        const verdict = this.verdictOf(file, line, owner)
-        if (verdict !== 'stays') expired.add(line, owner, verdict === 'held' ? 'held' : 'stays')
-        return verdict
-      }
-      if (this.#trustsSummary(file, part)) this.#measureOldest(file, filtered, expiry.takeUnchanged(part), judge)
-      else this.#measure(file, filtered, judge)
-    }
-  }
-
-  /** How many of the bytes that a part's summary has for these owners are in the log of pieces, and not in the part. */
-  #bytesInPieces(log: string, { last }: LogPart, owners: readonly ChannelSummary[]): number {
-    return log === this.catalog.publications ? this.uploads.bytesIn(owners, last) : 0
-  }
-
-  /** Whether a part's summary is exact, so that lines which expire can be subtracted from it. */
-  #trustsSummary({ log }: FilteredLog, { held, owners }: LogPart): boolean {
-    const { catalog, level, eager } = this.#options
-    const isRoutine = avoidsCopies(level) && !eager && this.#erasing === null
-    // These logs expire only by their channels' policies, never by one for the whole file.
-    const isOfChannels = log === catalog.publications || log === catalog.jobs.log
-    return isRoutine && isOfChannels && held === 0 && owners.every(({ last }) => last !== undefined)
-  }
-
-  /** Gives what `#measure` would, but reads only from these owners' first lines to their first ones that stay (K26). */
-  #measureOldest(file: FilteredLog, filtered: FilteredPart, losing: readonly ChannelSummary[], judge: Judge): void {
-    const { part } = filtered
-    const tally = new Tally(this.uploads.bytesOf, part)
-    const open = new Map(losing.map(({ name, last }) => [name, last!]))
-    for (const line of this.#linesBetween(file, filtered, ...spanOf(losing, part))) {
-      const owner = this.ownerOf(file.log, line)
-      if (!open.has(owner) || this.verdictOf(file, line, owner) !== 'stays') continue
-      const verdict = judge(line, owner, 'stays')
-      tally.judgeOldest(line, owner, verdict)
-      if (verdict === 'stays' || line.n === open.get(owner)) open.delete(owner)
-      if (open.size === 0) break
-    }
-    const owners = tally.owners.sort((a, b) => a.first - b.first)
-    filtered.part = this.withPins(file.log, this.#withDead({ ...part, owners, held: tally.held }, tally.dead))
-  }
-
-  /** After a change of its pinned positions, a part is read only when it may be due for a rewrite (K17). */
-  #reviewPinned(file: FilteredLog, filtered: FilteredPart): void {
-    const { holds, eager, now, level } = this.#options
-    const { name, part } = filtered
-    if (part.pins === sumOfPins(holds, file.log, part)) return
-    const deadAt = part.deadAt || now
-    const inPieces = countsPiecesInSegments(level) ? this.#bytesInPieces(file.log, part, part.owners) : 0
-    const maxDeadBytes = Math.max(
-      part.dead,
-      part.owners.reduce((rest, { bytes }) => rest - bytes, part.bytes + inPieces),
-    )
-    const mayBeDue = eager || name === null || 2 * maxDeadBytes >= part.bytes || now - deadAt >= DAY_MS
-    if (mayBeDue) this.#measure(file, filtered, (_, __, same) => same)
-    else filtered.part = { ...withoutPins(part), deadAt }
   }
 
   /** Adds the checksum of the pinned positions to a part whose pinned lines have just been counted. */
@@ -482,25 +335,26 @@ export class LineFilter {
     const file = this.logs.get(this.catalog.pieces.log)
     if (file === undefined) return
     for (const [upload, log, n, channel] of this.uploads.named)
-      if (this.#verdictOfMarks(this.logs.get(log)!, n, channel) === 'expired') this.uploads.drop(upload)
+      if (this.verdictOfMarks(this.logs.get(log)!, n, channel) === 'expired') this.uploads.drop(upload)
     for (const filtered of file.parts) {
       const owners = filtered.part.owners.filter(({ name }) => this.uploads.keeps(name))
       const dead = owners.reduce((rest, { bytes }) => rest - bytes, filtered.part.bytes)
-      filtered.part = this.#withDead({ ...filtered.part, owners }, dead)
-      if (this.#erasing !== null && dead > 0 && owners.length > 0) this.#measure(file, filtered, (_, __, same) => same)
+      filtered.part = this.withDead({ ...filtered.part, owners }, dead)
+      if (this.#erasing !== null && dead > 0 && owners.length > 0) this.measure(file, filtered, (_, __, same) => same)
     }
   }
 
-  #withDead(part: LogPart, dead: number): LogPart {
+  withDead(part: LogPart, dead: number): LogPart {
     return { ...part, dead, deadAt: dead === 0 ? 0 : part.deadAt || this.#options.now }
   }
 
-  #measure(file: FilteredLog, filtered: FilteredPart, judge: Judge): void {
+  /** Reads a whole part, and gives it a new summary. */
+  measure(file: FilteredLog, filtered: FilteredPart, judge: Judge): void {
     const { part } = filtered
     const tally = new Tally(this.uploads.bytesOf)
     this.readPart(file, filtered, 0, (line, owner, verdict) => tally.add(line, owner, judge(line, owner, verdict)))
     const { owners, dead, held, erased } = tally
-    filtered.part = this.withPins(file.log, this.#withDead({ ...part, owners, held }, dead))
+    filtered.part = this.withPins(file.log, this.withDead({ ...part, owners, held }, dead))
     filtered.erased = erased
   }
 }

@@ -8,7 +8,7 @@ import { isLimit, type Proposal } from '../../protocol/storage.ts'
 import { avoidsCopies } from '../../upgrade/stored-rules.ts'
 import { dependentLogs } from './erasing.ts'
 import { ALL, DAY_MS, policyFor, type RetentionLimits } from './expiry.ts'
-import type { FilteredLog, FilteredPart } from './filter.ts'
+import type { FilteredLog, FilteredPart } from './parts.ts'
 import type { Tally } from './tally.ts'
 
 export type PlanOptions = RetentionLimits &

@@ -6,7 +6,7 @@
 import { NEWLINE } from '../../core/records/lines.ts'
 import { BlockSums } from '../../core/records/sums.ts'
 import { asBuffer, BORROWED, CHUNK_BYTES, checksumsUpTo, type FileAccess, type Line, linesIn } from './file-access.ts'
-import type { FilteredLog, FilteredPart, LineFilter } from './filter.ts'
+import type { LineFilter } from './filter.ts'
 import {
   type ArchivedLog,
   type ChannelSummary,
@@ -15,6 +15,7 @@ import {
   type Segment,
   segmentName,
 } from './manifest.ts'
+import type { FilteredLog, FilteredPart } from './parts.ts'
 import { keptBytes, type RewritePlan } from './plan.ts'
 import { Tally, type Verdict } from './tally.ts'
 

@@ -35,7 +35,7 @@ export type Survey = {
 
 export function survey(access: FileAccess, options: SurveyOptions): Survey {
   const filter = new LineFilter(access, { ...options, ownLogPolicy: null, eager: true })
-  const held = filter.expired.get(options.catalog.publications)?.held ?? 0
+  const held = filter.expiring.expired.get(options.catalog.publications)?.held ?? 0
   const result: Survey = {
     files: {},
     erasures: [...filter.counts],
@@ -53,7 +53,7 @@ export function survey(access: FileAccess, options: SurveyOptions): Survey {
       if (filtered.part.dead > 0) result.room += keptBytes(filtered)
       for (const owner of filtered.part.owners) stays.addAll(owner)
     }
-    const goes = filter.expired.get(log)?.owners ?? []
+    const goes = filter.expiring.expired.get(log)?.owners ?? []
     result.files[log] = { bytes, stays: stays.owners, goes, floors: [...floors] }
   }
   return result
