@@ -123,7 +123,10 @@ async function eraseLateResult(node: AgeingNode): Promise<void> {
   if (!hasRecords()) node.failures.push('K37: no file has the lineages of the jobs')
   for (const index of [20, 10]) {
     const [erased] = jobs.splice(index, 1)
-    await askStorage(node.tools, 'erase', { kind: 'key', channel: 'q', key: `customer-${index}` })
+    const key = `customer-${index}`
+    await node.expect(`the erasure of ${key}`, () =>
+      askStorage(node.tools, 'erase', { kind: 'key', channel: 'q', key }),
+    )
     // The erasure may still be open, and hide the job.
     const state = await stateOf(node, 'q', erased!)
     if (state !== 'not_found' && state !== 'expired') node.failures.push(`K8: an erased job is ${state}`)
