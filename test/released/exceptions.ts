@@ -208,7 +208,12 @@ export const EXCEPTIONS: readonly Exception[] = [
     message: /_fp/,
     step: 'request-ids-and-names',
   },
-  { file: 'e2e/operating/logs', test: /^each process logs its own work/, message: null, step: 'logs-and-exports' },
+  {
+    file: 'e2e/operating/logs',
+    test: /^each process logs its own work/,
+    message: /waiting for \/clock .+: \/ in the log of server-1/,
+    step: 'logs-and-exports',
+  },
   // Each line has the fingerprint of its request.
   { file: 'e2e/storage/sizing', test: /^a single job writes/, message: /6[01]\d bytes/, step: 'request-ids-and-names' },
   {
