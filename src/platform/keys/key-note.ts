@@ -4,7 +4,18 @@
  * the monitoring token, and the rest is the folder of keys. scripts/container/bin/rabbitmqctl reads notes too.
  */
 import { randomBytes } from 'node:crypto'
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  lstatSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  type Stats,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
@@ -14,25 +25,53 @@ export type KeyNote = { token: string; keysDir: string }
 const pathsOf = (port: number, id: string): string[] =>
   ['/dev/shm', '/tmp', tmpdir()].map((folder) => join(folder, `compasso-${port}-${id}`))
 
+/** Every user may write to these folders. With a link, one could make a command send the start of another file. */
+const isPrivate = (stats: Stats): boolean => stats.isFile() && stats.nlink === 1 && (stats.mode & 0o077) === 0
+
+function isOwn(path: string): boolean {
+  const stats = lstatSync(path, { throwIfNoEntry: false })
+  return stats !== undefined && isPrivate(stats) && stats.uid === process.geteuid?.()
+}
+
+/** @returns whether it has succeeded; otherwise it leaves no file, as on a full disk */
+function writeNote(path: string, { token, keysDir }: KeyNote): boolean {
+  try {
+    writeFileSync(path, `${token}\n${keysDir}`, { mode: 0o600, flag: 'wx' })
+    if (isOwn(path)) return true
+  } catch {
+    // The folder is missing, read-only or full.
+  }
+  if (existsSync(path)) rmSync(path, { force: true })
+  return false
+}
+
 /** @returns a function that gives the note's id, and first writes it if it is missing; null if that fails */
-export function offerKeyNote(port: number, { token, keysDir }: KeyNote): () => string | null {
+export function offerKeyNote(port: number, note: KeyNote): () => string | null {
   let left: { id: string; path: string } | undefined
-  const remove = (): void => rmSync(left!.path, { force: true })
+  const remove = (): void => void (isOwn(left!.path) && rmSync(left!.path, { force: true }))
   return () => {
-    if (left !== undefined && existsSync(left.path)) return left.id
+    if (left !== undefined && isOwn(left.path)) return left.id
     // Others know the old id, and could have taken its name.
     const id = randomBytes(16).toString('hex')
-    for (const path of pathsOf(port, id)) {
-      try {
-        writeFileSync(path, `${token}\n${keysDir}`, { mode: 0o600, flag: 'wx' })
-      } catch {
-        continue
-      }
-      if (left === undefined) process.once('exit', remove)
-      left = { id, path }
-      return id
+    const path = pathsOf(port, id).find((one) => writeNote(one, note))
+    if (path === undefined) return null
+    if (left === undefined) process.once('exit', remove)
+    left = { id, path }
+    return id
+  }
+}
+
+/** @returns nothing if the file is missing, belongs to another user, or is no note */
+function readPrivate(path: string): string {
+  try {
+    const descriptor = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
+    try {
+      return isPrivate(fstatSync(descriptor)) ? readFileSync(descriptor, 'utf8') : ''
+    } finally {
+      closeSync(descriptor)
     }
-    return null
+  } catch {
+    return ''
   }
 }
 
@@ -40,12 +79,8 @@ export function offerKeyNote(port: number, { token, keysDir }: KeyNote): () => s
 export function readKeyNote(port: number, id: unknown): KeyNote | undefined {
   if (typeof id !== 'string' || !/^[0-9a-f]{32}$/.test(id)) return undefined
   for (const path of pathsOf(port, id)) {
-    try {
-      const [, token, keysDir] = /^(\w+)\n(.+)$/s.exec(readFileSync(path, 'utf8')) ?? []
-      if (keysDir !== undefined) return { token: token!, keysDir }
-    } catch {
-      // It is in another place, or belongs to another user.
-    }
+    const [, token, keysDir] = /^(\w+)\n(.+)$/s.exec(readPrivate(path)) ?? []
+    if (keysDir !== undefined) return { token: token!, keysDir }
   }
   return undefined
 }
