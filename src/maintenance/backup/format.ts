@@ -14,7 +14,8 @@ import { INVENTORY, type Inventory } from '../../server/storage/inventory.ts'
 import { type StoredManifest, storedManifestOf } from '../../store/archive/archive.ts'
 import { ARCHIVE, archivedOf, filesOf, isArchiveName, manifestName } from '../../store/compaction/manifest.ts'
 
-export const BACKUP_FORMAT = 1
+/** Only a backup with `withoutKey` has format 2, so that older programs read all others. */
+export const BACKUP_FORMAT = 2
 export const HEAD_FILE = 'backup.json'
 export const FILES = 'files'
 
@@ -77,7 +78,7 @@ export function listFiles(inventory: Inventory, stored: StoredManifest | null): 
 export const damaged = (folder: string, what: string): StartError =>
   new StartError(`the backup in ${folder} is damaged: ${what}`)
 
-export const showHead = (head: Head): string => showChecked({ format: BACKUP_FORMAT, ...head })
+export const showHead = (head: Head): string => showChecked({ format: head.withoutKey ? 2 : 1, ...head })
 
 export const writeHead = (folder: string, head: Head): void =>
   replaceFileSync(join(folder, HEAD_FILE), showHead(head), 0o600)

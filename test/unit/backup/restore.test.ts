@@ -5,7 +5,7 @@ import fs from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { checkBackup, type Stage } from '../../../src/maintenance/backup/check.ts'
-import { BACKUP_FORMAT, openBackup } from '../../../src/maintenance/backup/format.ts'
+import { BACKUP_FORMAT, openBackup, showHead } from '../../../src/maintenance/backup/format.ts'
 import { restoreBackup } from '../../../src/maintenance/backup/restore.ts'
 import { readChecked, showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { lockDirectory } from '../../../src/platform/disk/lock.ts'
@@ -24,7 +24,7 @@ import { temporaryFolder } from '../../support/temporary.ts'
 
 const SILENT: Stage = () => () => {}
 
-function prepare(t: TestContext, format = BACKUP_FORMAT) {
+function prepare(t: TestContext, format = 1) {
   const [folder, dataDir] = [unpackBackup(format, temporaryFolder(t)), temporaryFolder(t)]
   const keysDir = join(dataDir, 'keys')
   const restore = async (stage = SILENT, choice = {}) =>
@@ -48,7 +48,7 @@ for (let format = 1; format <= BACKUP_FORMAT; format++)
     fs.mkdirSync(join(dataDir, 'lost+found'))
     for (const place of [dataDir, folder, join(folder, 'files')])
       for (const name of ['.gitkeep', '.DS_Store']) fs.writeFileSync(join(place, name), '')
-    await restore()
+    await restore(SILENT, { isNewSecret: (await openBackup(folder)).head.secret === undefined })
     assert.throws(() => take(4), /needs one of the first 3 servers/)
     assert.deepEqual([take(3), take(1)], [true, false])
     const { files, damages, recovery } = await loadDirectory(
@@ -62,6 +62,13 @@ for (let format = 1; format <= BACKUP_FORMAT; format++)
     const { position, level } = (await openBackup(folder)).head
     assert.deepEqual([checkpoint.position, levelOf(state), installed], [position, level, null])
   })
+
+test('only a backup without the key gets the format that older programs refuse', async (t) => {
+  for (const format of [1, 2]) {
+    const { head } = await openBackup(prepare(t, format).folder)
+    assert.deepEqual([JSON.parse(showHead(head)).format, 'withoutKey' in head], [format, format === 2])
+  }
+})
 
 test('each file that is changed, cut or missing is named', async (t) => {
   const { folder, check } = prepare(t)
