@@ -176,6 +176,7 @@ export const lowWaterMarkIn = (manifest: Manifest | null, log: string, channel: 
 export const manifestName = (compaction: number): string => `manifest-${compaction}.json`
 export const stateFileName = (compaction: number): string => `snapshot-${compaction}`
 export const lineageFileName = (compaction: number, index: number): string => `lineages-${compaction}-${index}`
+export const isLineagePath = (path: string): boolean => path.startsWith(`${ARCHIVE}/lineages-`)
 
 const POSITION_DIGITS = 15
 const padded = (n: number): string => String(n).padStart(POSITION_DIGITS, '0')

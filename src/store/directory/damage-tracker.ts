@@ -11,7 +11,7 @@ import type { Logger } from '../../platform/logger/logger.ts'
 import { isSingleNodeFolder } from '../../platform/process/node-mark.ts'
 import { KEEP_IT } from '../../protocol/advice.ts'
 import type { FileChange } from '../../protocol/changes.ts'
-import type { Manifest } from '../compaction/manifest.ts'
+import { isLineagePath, type Manifest } from '../compaction/manifest.ts'
 import { fileName } from '../files/lines.ts'
 
 /** How long the other servers get to start and answer before a file counts as lost. */
@@ -57,7 +57,7 @@ export type DamageTracker = {
   /** Call this when bytes have arrived. */
   advanced(log: string): void
   repaired(log: string): void
-  /** Call this when a snapshot has replaced a damaged file. One that has lost lines was not repaired. */
+  /** Call this when a snapshot has replaced a damaged file. One that has lost lines or lineages was not repaired. */
   replaced(log: string, by: Manifest | null): void
 }
 
@@ -92,8 +92,9 @@ export function createDamageTracker(
     advanced: (log) => setState(log, 'repairing'),
     repaired: (log) => setState(log, 'repaired'),
     replaced(log, by) {
-      const hasLostLines = by?.loss?.lost.some(({ path }) => path === fileName(log) && path.endsWith('.jsonl'))
-      if (hasLostLines) changes.delete(log)
+      const path = fileName(log)
+      const isGivenUp = by?.loss?.lost.some((lost) => lost.path === path)
+      if (isGivenUp && (path.endsWith('.jsonl') || isLineagePath(path))) changes.delete(log)
       else setState(log, 'repaired')
     },
   }
