@@ -3,6 +3,7 @@
 import { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CallError } from '../../client/client.ts'
+import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { type ErrorCode, isRetriable, type Reason } from '../../protocol/errors.ts'
 import { checkId } from '../../protocol/names.ts'
 import { type BeginWait, refusal } from '../rpc/calls.ts'
@@ -11,12 +12,16 @@ import { ABOVE_LARGE, LONGEST_BODY_BYTES, readAnyMessage } from '../rpc/large/bo
 import { NO_MEMORY } from '../rpc/large/memory.ts'
 import type { Reserve } from '../rpc/large/replies.ts'
 import type { Semaphore } from '../rpc/semaphore.ts'
+import { confirmations } from './access/caller.ts'
 import { busy, HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import { slicesOf, watchPace } from './pace.ts'
 import { readBody } from './rpc-body.ts'
 import { noAmounts, Ticket } from './ticket.ts'
 import type { Waits } from './waits.ts'
+
+/** While the servers are in trouble, a long poll gets its answer without a confirmation of its login. */
+const CONFIRM_MS = 2000
 
 export type RpcRouteOptions = {
   /**
@@ -69,11 +74,17 @@ export function addRpcRoute(app: FastifyInstance, { invokeFor, largeMemory, wait
       if (request.socket.destroyed) throw NO_MEMORY
     }
     const wantsWhole = !request.headers.prefer?.includes('large=preview')
-    const beginWait: BeginWait = (waitMs) => waits.beginWait(reply.raw, waitMs)
+    let confirm: (() => Promise<boolean>) | undefined
+    const beginWait: BeginWait = (waitMs) => {
+      confirm = confirmations.get(request)
+      return waits.beginWait(reply.raw, waitMs)
+    }
     const invoke = invokeFor(key, () => ticket.noRoom, request, beginWait, wantsWhole ? reserve : undefined)
     const { response, done } = answer(message, invoke, (bytes) => admitResult(ticket, bytes))
     void done.then(() => ticket.release())
     const text = await response
+    // The login may have ended on another console during the wait. That cuts the response.
+    if (confirm !== undefined) await isDoneWithin(confirm(), CONFIRM_MS)
     if (text === null) return reply.code(204).send()
     reply.type('application/json; charset=utf-8')
     if (ticket.taken.largeRequests === 0 || request.socket.destroyed) return reply.send(`${text}\n`)

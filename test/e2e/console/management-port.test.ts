@@ -219,7 +219,7 @@ test('a logout ends only its session, for every copy, in every process and after
   }
 })
 
-test('a stream on any node gets nothing that is published after its logout, or after its user has lost the right', async (t) => {
+test('a stream or long poll on any node gets nothing that is published after its logout, or after its user has lost the right', async (t) => {
   const env = { ACCESS: 'passwords', AMQP_MANAGEMENT_PORT: '5673', RABBITMQ_DEFAULT_USER: 'admin' }
   const { nodes, start, remove } = await planNodes(2, { ...env, RABBITMQ_DEFAULT_PASS: 'admin' })
   t.after(remove)
@@ -249,12 +249,15 @@ test('a stream on any node gets nothing that is published after its logout, or a
     const streams = await Promise.all(pages.map(({ begin }) => begin('/events?channel=news')))
     const got = streams.map(() => '')
     for (const [at, stream] of streams.entries()) stream.on('data', (part) => (got[at] += part)).on('error', () => {})
+    const queue = `${port}-${user}-${ending}`
+    await admin.call('queue.set', { queue })
+    const poll = pages[1]!.call('queue.take', { queue, worker: 'w', wait_ms: 30_000 }).catch(String)
     await admin.call('publish', { channel: 'news', payload: 'before' })
     await waitFor(() => got.every((one) => one.includes('before')), 'the streams to begin')
     assert.match(await endings[ending](pages[0]!), /^20[04]/)
-    await admin.call('publish', { channel: 'news', payload: 'afterwards' })
+    await Promise.all(['news', queue].map((channel) => admin.call('publish', { channel, payload: 'afterwards' })))
     await waitFor(() => streams.every(({ destroyed }) => destroyed), 'the streams to end')
-    assert.doesNotMatch(got.join(), /afterwards/, `${ending} of ${user} at ${port}`)
+    assert.doesNotMatch([...got, await poll].join(), /afterwards/, `${ending} of ${user} at ${port}`)
   }
 })
 
