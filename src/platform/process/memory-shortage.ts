@@ -19,7 +19,9 @@ const LOOK_MS = 25
 
 const HAS_LIMIT = CONTAINER_BYTES >= SMALLEST_BYTES && CONTAINER_BYTES < 2 ** 53
 
-export const SHORT_OF_MEMORY = 'the process is near its limit of memory; raise the limit if this lasts'
+/** The lower of the two limits counts. */
+export const SHORT_OF_MEMORY =
+  'the process is near its limit of memory; if this lasts, raise that limit, and MEMORY_LIMIT if it is set'
 
 /** It leaves out files, such as Node's own code, which the kernel takes back from a full container. */
 function ownBytes(): number {

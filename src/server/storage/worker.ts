@@ -19,7 +19,7 @@ import { type SurveySummary, summarise } from './summary.ts'
 import type { BuildTask, FromThread, SurveyTask, ThreadResult, ThreadTask, ToThread } from './threads.ts'
 
 /** The main thread watches the memory too, but it may be busy for longer than this one needs to fill it. */
-function fitMemory(): void {
+function requireMemory(): void {
   freeBuffersIfTight()
   if (isShortOfMemory()) throw new Error(SHORT_OF_MEMORY)
 }
@@ -31,11 +31,11 @@ function paced(access: FileAccess, pace: Pace): FileAccess {
     logs: access.logs,
     read(path, from, to, isBorrowed) {
       rest()
-      fitMemory()
+      requireMemory()
       return access.read(path, from, to, isBorrowed)
     },
     write(name, bytes) {
-      fitMemory()
+      requireMemory()
       access.write(name, bytes)
     },
     rename: (name, to) => access.rename(name, to),
@@ -43,7 +43,7 @@ function paced(access: FileAccess, pace: Pace): FileAccess {
   }
 }
 
-/** A short part may share its buffer with another. */
+/** Frees the part's whole buffer, unless that may be Node's pool of short ones. */
 function discard({ buffer, length }: Uint8Array): void {
   if (length > Buffer.poolSize) (buffer as ArrayBuffer).transfer(0)
 }

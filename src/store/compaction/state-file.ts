@@ -119,7 +119,7 @@ export type FoldOptions = {
   windowPositions: number
   /** The server's live state. If it is that at `position`, it can replace the fold (K16). */
   captured?: CapturedState | null
-  /** Gets each part of `captured` or of the last state file that will not be read again, so that its memory can be freed at once. */
+  /** Gets each part of `captured` or of the last state file that will not be read again, to free its memory at once. */
   discard?(bytes: Uint8Array): void
 }
 

@@ -1,7 +1,7 @@
 /**
  * The cluster's list of keys, for a command. On a host of the cluster it works on the files, so the cluster need not
- * run. A host that has only the secret or a login uses no files: without the cluster's key beside it, a stored list could be that
- * of another cluster, whose clients the exchange would admit to this one.
+ * run. A host that has only the secret or a login uses no files: without the cluster's key beside it, a stored list
+ * could be that of another cluster, whose clients the exchange would admit to this one.
  */
 
 import { createHash } from 'node:crypto'

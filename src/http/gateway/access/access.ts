@@ -31,7 +31,7 @@ import { type DefinedUser, type DefinedUsers, mayVisit, type Visitor, visitors }
 const FILE_ROUTES = ['/', '/page/*']
 /** Every other route needs a token, also one that is added later. */
 const OPEN_ROUTES = [...FILE_ROUTES, '/healthz', '/openrpc.json', '/session']
-/** Nothing that the cluster's key has made opens these. */
+/** No token or pass opens these, so a key that was made from the Erlang cookie gives nothing here. */
 const WITHOUT_TOKENS = ['/healthz', '/command']
 const MONITORING_ROUTES = ['/metrics', '/summary', '/audit', '/logs', '/amqp']
 const NO_TOKEN =
