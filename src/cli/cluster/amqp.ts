@@ -10,7 +10,7 @@ import { EXIT, Failure, misuse } from '../failure.ts'
 import { callConsole } from './console.ts'
 import { findClusterKey, findClusterKeyIfAny } from './keys.ts'
 import { readListenerHealth } from './listeners.ts'
-import { usesLogin } from './login.ts'
+import { AN_ADMINISTRATORS_LOGIN, usesLogin } from './login.ts'
 
 async function findUrls(config: Config): Promise<string[]> {
   if (config.keyFile !== null)
@@ -22,7 +22,10 @@ async function findUrls(config: Config): Promise<string[]> {
 
 function asFailure(error: unknown): never {
   if (!(error instanceof ListenerError)) throw error
-  if (error.status === 401) throw new Failure("the listener asks for its cluster's key — set the cluster's DATA_DIR")
+  if (error.status === 401)
+    throw new Failure(
+      `the listener asks for its cluster's key — set the cluster's DATA_DIR, or ${AN_ADMINISTRATORS_LOGIN}`,
+    )
   throw new Failure(error.message, error.status === 503 ? EXIT.unreachable : EXIT.failed)
 }
 

@@ -5,6 +5,7 @@ import { serverFolders } from '../../platform/disk/marks.ts'
 import { shellWord } from '../../protocol/shell.ts'
 import { EXIT, Failure } from '../failure.ts'
 import { type Container, findContainers, findNodeContainer, findSilentContainers, isRunning } from './containers.ts'
+import { AN_ADMINISTRATORS_LOGIN } from './login.ts'
 import { type Absence, type Cause, describeAbsence, inOneLine, isLocal, type Presence, probeAny } from './probe.ts'
 import { hasNodes, starterOf } from './starting.ts'
 
@@ -34,7 +35,10 @@ export async function whyAbsent(who: Process, presence: Absence, config: Config)
   if (cause !== null) return cause
   // In Docker, only containers can reach ref.
   if (who === 'ref' && presence === 'refused' && (await presenceOf('broker', config)) === 'there')
-    return { what: `no ref at ${where}, although the broker answers`, advice: `set REF_URL; ${IN_A_CONTAINER}` }
+    return {
+      what: `no ref at ${where}, although the broker answers`,
+      advice: `set REF_URL, or ${AN_ADMINISTRATORS_LOGIN}; ${IN_A_CONTAINER}`,
+    }
   return { ...describeAbsence(presence, who, where, config), ...(await adviceForDocker(config)) }
 }
 

@@ -11,6 +11,7 @@ import type { Credentials } from '../../platform/keys/pair.ts'
 import { AskError, ask } from '../../platform/net/ask.ts'
 import { type ClientCredentials, fitsLogin, LOGIN_BYTES, type SpareKey } from '../../platform/net/credentials.ts'
 import type { Whereabouts } from '../../protocol/status.ts'
+import { AN_ADMINISTRATORS_LOGIN } from './login.ts'
 import { isLocal, probe } from './probe.ts'
 
 /** For the broker and the proxy. */
@@ -48,6 +49,10 @@ function createSpareKey(config: Config): SpareKey {
   return key
 }
 
+/** For a command that a login could run too. @throws {StartError} */
+export const readOperatorsKey = ({ access, login, keysDir }: Config, directory = keysDir): ClusterKey =>
+  readClusterKey(directory, access !== 'keys' && login === null ? AN_ADMINISTRATORS_LOGIN : undefined)
+
 /** Undefined if this user cannot read it. */
 export const findClusterKeyIfAny = (config: Config): Promise<ClusterKey | undefined> =>
   findClusterKey(config).catch((error: unknown) =>
@@ -68,20 +73,20 @@ const isToldWhere = ({ refUrl, access }: Config): boolean => access !== 'keys' &
 
 /** For a caller that knows that ref is there. */
 export async function keyOfRef(config: Config): Promise<ClusterKey> {
-  const { refUrl, keysDir } = config
-  if (!isToldWhere(config)) return readClusterKey(keysDir)
+  const { refUrl } = config
+  if (!isToldWhere(config)) return readOperatorsKey(config)
   const { directory, note } = await ask({ url: refUrl, port: 'ref' }, 'keys').catch((error: unknown) => {
     if (error instanceof AskError && error.code !== 'timeout') return { directory: null, note: null }
     throw error
   })
   const told = typeof directory === 'string' ? directory : readKeyNote(Number(new URL(refUrl).port), note)?.keysDir
-  return readClusterKey(told ?? keysDir)
+  return readOperatorsKey(config, told)
 }
 
 /** For a caller that has found the servers. */
 export function keyOfServers(config: Config, found: readonly Whereabouts[]): ClusterKey {
   const told = isToldWhere(config) ? found.find(({ keys }) => keys !== null)?.keys : null
-  return readClusterKey(told ?? config.keysDir)
+  return readOperatorsKey(config, told ?? undefined)
 }
 
 /** In a container, the keys belong to root. The entry point lets only `reset` and `restore` become root again. */

@@ -1,8 +1,8 @@
 /** `compasso monitoring-token`: prints the token for Prometheus. */
 import type { Command } from 'commander'
 import { loadConfig } from '../../platform/config/config.ts'
-import { readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { derive } from '../cluster/derive.ts'
+import { readOperatorsKey } from '../cluster/keys.ts'
 import { usesLogin } from '../cluster/login.ts'
 import { print, printJson } from '../terminal/output.ts'
 
@@ -23,7 +23,7 @@ export function addMonitoringToken(program: Command): void {
     .addHelpText('after', HELP)
     .action(async ({ json }: { json?: true }) => {
       const config = loadConfig()
-      const key = usesLogin(config) ? undefined : readClusterKey(config.keysDir)
+      const key = usesLogin(config) ? undefined : readOperatorsKey(config)
       const token = await derive(config, 'monitoringToken', '', key)
       if (json === true) printJson({ token })
       else print(token)

@@ -27,7 +27,7 @@ export type KeyChoice = {
 const ADVICE = 'add --new-secret to keep the present one, or'
 
 const NO_KEY =
-  "the backup was made with a login, and lacks the cluster's key — set CLUSTER_SECRET to that key, or add --new-secret"
+  "the backup was made with a login, and lacks the cluster's key — set CLUSTER_SECRET to the secret in the cluster's keys/cluster.json, or add --new-secret, which retires the clients' keys"
 
 /** @param key as hex */
 export const isKeyOf = (

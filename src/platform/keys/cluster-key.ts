@@ -72,8 +72,11 @@ export function keepClusterKey(directory: string, key: ClusterKey = readClusterK
   kept.set(directory, key)
 }
 
-/** @throws {StartError} if the file is missing, unreadable or damaged */
-export function readClusterKey(directory: string): ClusterKey {
+/**
+ * @param instead what the caller takes in place of a missing key
+ * @throws {StartError} if the file is missing, unreadable or damaged
+ */
+export function readClusterKey(directory: string, instead?: string): ClusterKey {
   if (kept.has(directory)) return kept.get(directory)!
   const path = clusterKeyFile(directory)
   let text: string
@@ -83,7 +86,7 @@ export function readClusterKey(directory: string): ClusterKey {
     if (error instanceof TextError) throw damagedKey(path, ` (${error.message})`)
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw unusable(path, error)
     throw new StartError(
-      `there is no cluster key at ${path}; set DATA_DIR or KEYS_DIR as for the cluster, or see "In Docker" in ${packageFile('docs/operate/keys.md')}`,
+      `there is no cluster key at ${path}; set DATA_DIR or KEYS_DIR as for the cluster, ${instead ? `or ${instead}, ` : ''}or see "In Docker" in ${packageFile('docs/operate/keys.md')}`,
     )
   }
   const key = parseClusterKey(text, readFormerSecrets(directory))

@@ -144,6 +144,14 @@ test("a login's backup lacks the cluster's key, and is restored with that key or
   assert.ok(readFileSync(join(folder, 'backup.json')).includes(secret), 'a further run keeps the key of the first')
 })
 
+test('a command without the key and without a login names the login', async () => {
+  const { COMPASSO_PASSWORD: _, ...nobody } = afar
+  for (const words of ['monitoring-token', 'keys list']) {
+    const { errors } = await compasso(words.split(' '), nobody)
+    assert.match(errors, /an administrator's COMPASSO_USER and COMPASSO_PASSWORD/, words)
+  }
+})
+
 test('a lesser user is told what it lacks', async () => {
   for (const words of ['status', 'amqp queues'])
     assert.match((await run('ana', words)).errors, /user "ana" needs the tag administrator for this/, words)

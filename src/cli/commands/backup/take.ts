@@ -62,7 +62,7 @@ export async function take(typed: string, asksForTar: boolean, json: boolean): P
       say(`the backup still has the lines of erasure ${listed(erasing)} — run it again when that is complete`)
     if (silentBrokers.length > 0) say(`the list of keys may lack the changes of ${silentBrokers.join(', ')}`)
     if (backup.head.secret === undefined)
-      say("a login's backup lacks the cluster's key, so its restore needs that in CLUSTER_SECRET, or --new-secret")
+      say("a login's backup lacks the cluster's key, so keep a copy of keys/cluster.json, or restore with --new-secret")
     const earlier = isTar ? [] : (await earlierIn(path)).map((name) => join(path, name))
     for (const folder of earlier)
       say(`${folder} is kept, with any lines that were erased since, because it may have writes that the cluster lacks`)

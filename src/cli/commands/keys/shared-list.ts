@@ -20,7 +20,7 @@ import {
   storeEntry,
   storeOrWithdraw,
 } from '../../../platform/keys/client-keys.ts'
-import { clusterKeyFile, readClusterKey } from '../../../platform/keys/cluster-key.ts'
+import { clusterKeyFile } from '../../../platform/keys/cluster-key.ts'
 import type { Derived } from '../../../platform/keys/derived.ts'
 import { KeyList } from '../../../platform/keys/list.ts'
 import { fingerprint } from '../../../platform/keys/pair.ts'
@@ -33,6 +33,7 @@ import { ownerOf } from '../../../protocol/forwarding.ts'
 import { isClusterClosed } from '../../cluster/closed.ts'
 import { relayOf } from '../../cluster/console.ts'
 import { derive } from '../../cluster/derive.ts'
+import { readOperatorsKey } from '../../cluster/keys.ts'
 import { usesLogin } from '../../cluster/login.ts'
 import { hostOf, isLocal } from '../../cluster/probe.ts'
 import { Failure } from '../../failure.ts'
@@ -75,7 +76,7 @@ export type SharedList = {
 export async function openList(): Promise<SharedList> {
   const { brokerExchanges, readList } = await import('../../../platform/net/share-keys.ts')
   const config = loadConfig()
-  const clusterKey = usesLogin(config) ? undefined : readClusterKey(config.keysDir)
+  const clusterKey = usesLogin(config) ? undefined : readOperatorsKey(config)
   const hasFiles = clusterKey !== undefined && (config.secret === null || existsSync(clusterKeyFile(config.keysDir)))
   const list = hasFiles ? readList(config.keysDir) : new KeyList(null)
   const areInUse = await isClusterClosed(config)

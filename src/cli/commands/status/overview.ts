@@ -16,6 +16,7 @@ import { isLimit } from '../../../protocol/storage.ts'
 import type { StorageReport } from '../../../protocol/storage-tools.ts'
 import type { JudgedQueue } from '../../../services/queues/troubles/list.ts'
 import { readReport } from '../../cluster/amqp.ts'
+import { hasLogin } from '../../cluster/rights.ts'
 import { withClient } from '../../cluster/session.ts'
 import { peerPortsOf, type Status } from '../../cluster/status.ts'
 import { readTroubles } from '../queues/list.ts'
@@ -58,7 +59,7 @@ const readQueuesInTime = (): Promise<JudgedQueue[]> =>
   )
 
 export function describeQueues(queues: readonly JudgedQueue[]): string {
-  if (queues.length === 0) return 'there are no queues yet'
+  if (queues.length === 0) return `there are no queues ${hasLogin() ? 'that this user may list' : 'yet'}`
   const sums = (['waiting', 'delayed', 'leased', 'dead'] as const).map((state) =>
     count(
       queues.reduce((sum, queue) => sum + queue[state], 0),
