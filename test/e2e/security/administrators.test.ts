@@ -164,6 +164,12 @@ test('a lesser user is told what it lacks', async () => {
   assert.match((await run('root', 'status', { COMPASSO_PASSWORD: 'wrong' })).errors, /wrong name or password/)
 })
 
+test('doctor says that it cannot check the queues which a user may not list', async () => {
+  const scope = /only those that your rights cover were checked/
+  assert.match((await run('watcher', 'doctor')).out, scope)
+  assert.doesNotMatch((await run('root', 'doctor')).out, scope)
+})
+
 test('the console relays only the requests of commands, and only to its own cluster', async () => {
   const { config } = planned.nodes[0]!
   const post = async (body: object, authorization = basic('root:secret')): Promise<number> => {

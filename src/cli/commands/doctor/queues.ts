@@ -5,9 +5,10 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { DAMAGED_GROUP } from '../../../protocol/losses.ts'
 import { byNeed } from '../../../services/queues/troubles/list.ts'
 import type { Trouble } from '../../../services/queues/view.ts'
+import { ownRights } from '../../cluster/rights.ts'
 import { shownName, typedName } from '../../terminal/queue-names.ts'
 import { describeTrouble, readTroubles } from '../queues/list.ts'
-import { type Finding, firstOf, START_A_WORKER, warning } from './finding.ts'
+import { type Finding, fine, firstOf, START_A_WORKER, warning } from './finding.ts'
 
 export async function checkQueues(client: Client): Promise<Finding[]> {
   // A plug-in may have taken the service's name, and the other checks say why the servers do not answer.
@@ -39,7 +40,9 @@ export async function checkQueues(client: Client): Promise<Finding[]> {
     const advised = troubles.filter(({ kind }) => !(hasDamaged && kind === 'dead_jobs'))
     return warning('queues', found, ...advised.map((one) => remedyFor(one, queue, workflow)))
   })
-  return firstOf([...held, ...untaken, ...troubled], 'queues')
+  const isLimited = list !== null && (await ownRights(client).catch(() => null)) !== null
+  const scope = isLimited ? [fine('queues', 'only those that your rights cover were checked')] : []
+  return [...firstOf([...held, ...untaken, ...troubled], 'queues'), ...scope]
 }
 
 /** In a queue of workflows, a command would take the number for an id. */
