@@ -1,10 +1,13 @@
 /** A node's id window, names, jobs and buffers are full at once. No kernel enforces the limit here. */
 import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
 import { globSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { type CallError, connect } from '../../../src/client/client.ts'
 import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
+import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { askStorage } from '../../../src/platform/net/ask-storage.ts'
 import { SHORT_OF_MEMORY } from '../../../src/platform/process/memory-shortage.ts'
 import { MALLOC_ENV, V8_FLAGS } from '../../../src/run/launcher/launch.ts'
 import { compasso } from '../../support/clients/command.ts'
@@ -34,6 +37,10 @@ test('256 MiB hold everything at once through a compaction, and a start after a 
   const client = connect({ broker: node.broker })
   t.after(() => client.close(0))
 
+  const { servers } = JSON.parse((await compasso(['status', '--json'], node.env)).out)
+  const { credentials } = readClusterKey(node.config.keysDir)
+  const server = { url: servers[0].endpoint.peer, port: 'peers', credentials } as const
+
   await client.call('queue.set', { queue: 'jobs' })
   for (let sent = 0; sent < WINDOW_POSITIONS;) {
     const next = () => (sent++ < NAMES ? { dedupe: `job ${sent}` } : {})
@@ -56,12 +63,13 @@ test('256 MiB hold everything at once through a compaction, and a start after a 
   const logged = node.log().length
   const pressure = await press(node, client, 'jobs', LIMIT_MIB)
   t.after(pressure.stop)
-  const { code, errors } = await compasso(['keep', 'jobs', '30d', '--yes'], node.env)
-  assert.equal(code, 0, errors)
+  // A new policy begins a compaction. The command would first ask for a preview, which gives way too.
+  await askStorage(server, 'keep', { channel: 'jobs', ms: 30 * 86_400_000 }, { id: randomUUID() })
   const hasCut = (): boolean => snapshots().some((name) => !before.includes(name))
   const hasGivenWay = (): boolean => node.log().includes(SHORT_OF_MEMORY, logged)
   await waitFor(() => hasCut() || hasGivenWay(), 'a compaction that ends or gives way', CUT_MS, 200)
-  await waitFor(() => Object.values(pressure.served).every(Boolean), 'an answer to each client', CUT_MS, 200)
+  for (const kind of Object.keys(pressure.served))
+    await waitFor(() => pressure.served[kind]! > 0, `an answer to the client ${kind}`, PATIENT.deadlineMs, 200)
   await pressure.stop()
   assertFits('with full buffers')
   await waitFor(hasCut, 'the compaction', CUT_MS, 200)
