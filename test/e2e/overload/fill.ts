@@ -21,9 +21,10 @@ export function addMany(client: Client, next: () => Fields) {
   return client.call('enqueue', { channel: all[0]!.channel ?? 'jobs', jobs }, PATIENT)
 }
 
-type Options = { prepare?: (client: Client) => unknown; maySend?: (sent: number) => boolean }
+type Options = { prepare?: (client: Client) => unknown; maySend?: (sent: number) => boolean; boundMib?: number }
 
-export async function fill(t: TestContext, fieldsOf: (i: number) => Fields, { prepare, maySend }: Options = {}) {
+export async function fill(t: TestContext, fieldsOf: (i: number) => Fields, options: Options = {}) {
+  const { prepare, maySend, boundMib } = options
   const cluster = await startCluster({ servers: 1, asShipped: true })
   const client = connect({ broker: `tcp://127.0.0.1:${cluster.config.brokerPort}` })
   t.after(() => client.close(0).then(() => cluster.stop()))
@@ -42,7 +43,7 @@ export async function fill(t: TestContext, fieldsOf: (i: number) => Fields, { pr
     }
   }
   await Promise.all(Array.from({ length: 4 }, send))
-  assertPeak(t, cluster, `after ${sent} jobs`)
+  assertPeak(t, cluster, `after ${sent} jobs`, boundMib)
   assert.match(String(refusal?.message), /^full: the servers have no memory/)
 
   // The second compaction begins with the snapshot of the first.
@@ -50,7 +51,7 @@ export async function fill(t: TestContext, fieldsOf: (i: number) => Fields, { pr
     const { position } = await reportOf(cluster)
     await useTool(cluster, 'keep', { default: true, bytes: 1_000_000 })
     await waitFor(async () => ((await reportOf(cluster)).base?.position ?? 0) > position, cut, CUT_MS, 1000)
-    assertPeak(t, cluster, `after ${cut}`)
+    assertPeak(t, cluster, `after ${cut}`, boundMib)
   }
 
   cluster.kill('server-1')
