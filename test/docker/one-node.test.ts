@@ -118,7 +118,7 @@ test('the page leads through a start, an upgrade, a backup, a salvage and a rest
   await follow('docker exec compasso compasso backup --tar')
   await follow('compasso:previous')
   await follow('docker stop compasso && docker rm compasso')
-  assert.match(await start(), /keeps 7 days/)
+  assert.match(await start(), /keep finished jobs for up to 7 days/)
   await publish(MESSAGES.slice(200))
   await follow('docker exec compasso compasso backup --tar')
 
