@@ -83,6 +83,8 @@ export const EXCEPTIONS: readonly Exception[] = [
   { file: 'e2e/queues/handover', test: /^a handover shows/, message: /'hello',\s+\+ +true/, step: 'subscriptions' },
   // The subscription of a removed key ends with an error, instead of falling silent.
   { file: 'e2e/security/keys', test: /^a removed key loses/, message: /key_refused/, step: 'subscriptions' },
+  // That error ends the test above before it has removed its second key, on which this one relies.
+  { file: 'e2e/security/keys', test: /^each port accepts only/, message: null, step: 'subscriptions' },
   { file: 'e2e/clients/many-topics', test: /^100,000 topics/, message: null, step: 'subscriptions' },
   { file: 'e2e/security/passwords', isWhole: true, step: 'one-login-for-every-port' },
   { file: 'docker/passwords', isWhole: true, step: 'one-login-for-every-port' },
