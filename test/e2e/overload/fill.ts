@@ -21,10 +21,9 @@ export function addMany(client: Client, next: () => Fields) {
   return client.call('enqueue', { channel: all[0]!.channel ?? 'jobs', jobs }, PATIENT)
 }
 
-type Options = { prepare?: (client: Client) => unknown; maySend?: (sent: number) => boolean; boundMib?: number }
+type Options = { prepare?: (client: Client) => unknown; maySend?: (sent: number) => boolean }
 
-export async function fill(t: TestContext, fieldsOf: (i: number) => Fields, options: Options = {}) {
-  const { prepare, maySend, boundMib } = options
+export async function fill(t: TestContext, fieldsOf: (i: number) => Fields, { prepare, maySend }: Options = {}) {
   const cluster = await startCluster({ servers: 1, asShipped: true })
   const client = connect({ broker: `tcp://127.0.0.1:${cluster.config.brokerPort}` })
   t.after(() => client.close(0).then(() => cluster.stop()))
@@ -43,7 +42,7 @@ export async function fill(t: TestContext, fieldsOf: (i: number) => Fields, opti
     }
   }
   await Promise.all(Array.from({ length: 4 }, send))
-  assertPeak(t, cluster, `after ${sent} jobs`, boundMib)
+  assertPeak(t, cluster, `after ${sent} jobs`)
   assert.match(String(refusal?.message), /^full: the servers have no memory/)
 
   // The second compaction begins with the snapshot of the first.
@@ -51,7 +50,7 @@ export async function fill(t: TestContext, fieldsOf: (i: number) => Fields, opti
     const { position } = await reportOf(cluster)
     await useTool(cluster, 'keep', { default: true, bytes: 1_000_000 })
     await waitFor(async () => ((await reportOf(cluster)).base?.position ?? 0) > position, cut, CUT_MS, 1000)
-    assertPeak(t, cluster, `after ${cut}`, boundMib)
+    assertPeak(t, cluster, `after ${cut}`)
   }
 
   cluster.kill('server-1')

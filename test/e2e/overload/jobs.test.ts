@@ -31,6 +31,5 @@ test('jobs in a thousand queues', async (t) => {
     channel: names[(2 * Math.floor(i / AT_ONCE) + Number(isDelayed)) % names.length],
     delay_ms: isDelayed ? 3_600_000 : 0,
   })
-  // This is the container's limit. The peak includes Node's own code, which the kernel would take back.
-  await fill(t, (i) => fieldsOf(i, i >= 750_000), { prepare: make, boundMib: 512 })
+  await fill(t, (i) => fieldsOf(i, i >= 750_000), { prepare: make })
 })
