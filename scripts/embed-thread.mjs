@@ -1,5 +1,5 @@
 /**
- * Bundles the library's thread (src/client/queues/keeper/thread.ts) into the text that `source.js` beside it exports.
+ * Bundles the library's thread (src/client/queues/renewer/thread.ts) into the text that `source.js` beside it exports.
  * This is the last step of each compilation, also in the Dockerfile, so it imports no other script.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { build } from 'esbuild'
 
 const root = join(import.meta.dirname, '..')
-const folder = join(root, 'dist', 'src', 'client', 'queues', 'keeper')
+const folder = join(root, 'dist', 'src', 'client', 'queues', 'renewer')
 
 const { outputFiles, metafile } = await build({
   absWorkingDir: root,

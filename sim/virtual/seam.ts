@@ -7,7 +7,7 @@ import { createRequire, syncBuiltinESMExports } from 'node:module'
 import net from 'node:net'
 import timers from 'node:timers/promises'
 import v8 from 'node:v8'
-import { keepers } from '../../src/client/queues/keeper/keeper.ts'
+import { renewers } from '../../src/client/queues/renewer/renewer.ts'
 import { VirtualServer, VirtualSocket } from './network.ts'
 import { EPOCH, type Planned, type Process, running } from './scheduler.ts'
 
@@ -95,8 +95,8 @@ replace(net, 'createServer', (_: object, onConnection: Callback) => new VirtualS
 // These would act on all processes.
 replace(v8, 'setFlagsFromString', () => {})
 replace(v8, 'getHeapStatistics', () => ({ external_memory: 0 }))
-// The keeper acts for handlers that compute for long, which none does in virtual time.
-replace(keepers, 'open', () => null)
+// The renewer acts for handlers that compute for long, which none does in virtual time.
+replace(renewers, 'open', () => null)
 syncBuiltinESMExports()
 
 /** amqplib keeps the `setImmediate` that it finds, so the simulator loads a copy of its own. */

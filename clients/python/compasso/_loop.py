@@ -1,7 +1,7 @@
 """The event loop: one thread in each process, which owns the connections to brokers and the state of all workers.
 
 It runs no code of the program, not even a handler of the log, so only a handler that blocks the whole
-interpreter can delay it. The keeper then extends the leases.
+interpreter can delay it. The renewer then extends the leases.
 """
 
 import heapq

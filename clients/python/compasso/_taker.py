@@ -19,12 +19,12 @@ from ._calls import Brokers, Call, Pace
 from ._codec import Data, encode, encode_fields
 from ._errors import CallError
 from ._job import MakeJob
-from ._keeper.board import release_after
-from ._keeper.keeper import Keeping
 from ._lease.lease import Holder, Lease
 from ._lease.prefetch import plan_prefetch
 from ._loop import Loop, Timer
 from ._removed import UPGRADE_STEP
+from ._renewer.board import release_after
+from ._renewer.renewer import Renewals
 
 MOST_TAKES = 32
 OVERDUE_PAUSE_SECONDS = 0.1
@@ -74,7 +74,7 @@ class Taker:
         self._pass_on_warning = cache(partial(brokers.loop.warn, "queue %r: %s", self._queue))
         sequential = {"sequential": True} if self._batch > 1 else {}
         self._fields = encode_fields({**request, **sequential, "large": True})
-        self.keeping = Keeping(brokers, self._fields)
+        self.renewals = Renewals(brokers, self._fields)
         self._concurrency = concurrency
         self._on_lease = on_lease
         self._holder = Holder(
@@ -82,7 +82,7 @@ class Taker:
             queue=self._queue,
             batch=self._batch,
             make_job=make_job,
-            keeping=self.keeping,
+            renewals=self.renewals,
             on_overdue=self._end_polls,
             on_hold=self._hold_key,
             on_settled=on_settled,
@@ -108,7 +108,7 @@ class Taker:
         self._last_seconds: float | None = None
 
     def start(self) -> None:
-        self.keeping.open()
+        self.renewals.open()
         self.go_on()
 
     def go_on(self) -> None:
@@ -202,7 +202,7 @@ class Taker:
             self._brokers, "queue.take", fields, until_answered=True, is_held=is_held, final_reason="needs_waits"
         )
         self._takes.add(take)
-        take.start(partial(self._hear, take, self.keeping.add_take(take.id, more), time.monotonic()))
+        take.start(partial(self._hear, take, self.renewals.add_take(take.id, more), time.monotonic()))
 
     def _has_waited_enough(self) -> bool:
         return self._suspect_seen_at - self._suspect_since >= SUSPECT_WAIT_SECONDS
@@ -210,7 +210,7 @@ class Taker:
     def _hear(self, take: Call, slot: int, sent_at: float, reply: Data | CallError) -> None:
         self._takes.discard(take)
         if isinstance(reply, CallError) or not reply["jobs"]:
-            self.keeping.remove_take(slot)
+            self.renewals.remove_take(slot)
         if not isinstance(reply, CallError):
             if "warning" in reply:
                 self._pass_on_warning(reply["warning"])
@@ -257,7 +257,7 @@ class Taker:
         else:
             may_run = self._suspects.isdisjoint(self.leases)
         lease = Lease(self._holder, taken, self._linger_seconds)
-        may_be_released = self.keeping.remove_take(slot) >= release_after(taken)
+        may_be_released = self.renewals.remove_take(slot) >= release_after(taken)
         for key, delay_ms in self._holds.values():
             lease.postpone_key(key, delay_ms)
         self.leases.add(lease)

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type CallError, type Client, connect, type Job, JobError } from '../../../src/client/client.ts'
-import { keepers } from '../../../src/client/queues/keeper/keeper.ts'
+import { renewers } from '../../../src/client/queues/renewer/renewer.ts'
 import { withFreshReads } from '../../support/clients/patient-client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster/cluster.ts'
 
@@ -261,10 +261,10 @@ test('a stop does not give back a running job that has died with its lease', asy
   const isReported = (): boolean =>
     readFileSync(`${cluster.dataDir}/server-1/publications.jsonl`).includes('obituaries')
   let job: Job | undefined
-  t.mock.method(keepers, 'open', () => null)
+  t.mock.method(renewers, 'open', () => null)
   const worker = workerClient(t).work('blocking', {}, (given) => {
     job = given
-    // Without its keeper, a blocked worker is like a frozen one.
+    // Without its renewer, a blocked worker is like a frozen one.
     for (const end = Date.now() + 30_000; !isReported() && Date.now() < end;)
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100)
     return new Promise(() => {})

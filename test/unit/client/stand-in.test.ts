@@ -1,7 +1,7 @@
-/** What the keeper's thread sends for a blocked worker. e2e/queues/own-faults has real blocking handlers. */
+/** What the renewer's thread sends for a blocked worker. e2e/queues/own-faults has real blocking handlers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { StandIn } from '../../../src/client/queues/keeper/stand-in.ts'
+import { StandIn } from '../../../src/client/queues/renewer/stand-in.ts'
 import { waitFor } from '../../support/wait.ts'
 import { fakeBroker } from './fake-broker.ts'
 

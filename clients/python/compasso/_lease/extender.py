@@ -1,4 +1,4 @@
-"""Extends one lease, in the worker's loop, and in the keeper's while that one is blocked."""
+"""Extends one lease, in the worker's loop, and in the renewer's while that one is blocked."""
 
 import math
 import time

@@ -18,12 +18,12 @@ from .._errors import CallError, JobError
 from .._flag import Flag
 from .._interruption import Interruption, Signal, current_interruption
 from .._job import BaseJob, Deferral, MakeJob, Origin, attempt, deferred, failed, postponement
-from .._keeper.keeper import Keeping
 from .._large.read import fetch
 from .._large.transfer import Transfer
 from .._loop import Timer
 from .._plans import Ask, Plan, Until, give_way
 from .._progress import Progress
+from .._renewer.renewer import Renewals
 from .._threads import Task
 from .checker import Checker
 from .extender import Extender, first_term
@@ -47,7 +47,7 @@ class Holder(NamedTuple):
     queue: str
     batch: int
     make_job: MakeJob
-    keeping: Keeping
+    renewals: Renewals
     on_overdue: Task
     on_hold: Callable[["Lease", str, int], None]
     on_settled: Callable[["Lease"], None]
@@ -78,7 +78,7 @@ class Lease:
         names = encode_fields({"queue": queue, "lease": taken["lease"]})
         self._is_serial = taken.get("serial") is True
         self._holder = holder
-        self._keeper_start = holder.keeping.awaited_by(taken)
+        self._renewer_start = holder.renewals.awaited_by(taken)
         self.interruption = Interruption()
         self._signal = Signal(self.interruption)
         self._settling = Flag()
@@ -108,7 +108,7 @@ class Lease:
         self.outbox = Outbox(brokers, names, self._states, self._is_serial)
         on_reply = _weakly(self._keep_only)
         on_refusal = _weakly(self._lose)
-        on_term = partial(holder.keeping.keep, taken["lease"])
+        on_term = partial(holder.renewals.keep, taken["lease"])
         self.extender = Extender(brokers, names, first_term(taken), on_term, holder.on_overdue, on_reply, on_refusal)
         left: float = (taken.get("deadline", math.inf) - taken["timestamp"]) / 1000
         self._time_limit = Timer() if left == math.inf else self._loop.after(left, self._time_out)
@@ -129,8 +129,8 @@ class Lease:
         report: Callable[[BaseException, BaseJob], Plan[None]],
         stopping: threading.Event,
     ) -> Plan[None]:
-        if self._keeper_start is not None:
-            yield Until(self._keeper_start)
+        if self._renewer_start is not None:
+            yield Until(self._renewer_start)
         began_at = time.monotonic()
         current_interruption.set(self.interruption)
         if self.is_fetching and not (yield from self._fetch(self._no_more_begins, report)):

@@ -2,7 +2,7 @@
  * Keeps one lease alive. A lease reserves jobs for a worker for a limited time, so while the worker has those jobs,
  * this class extends the lease after each third of that time. It tells its owner if an extension is refused, or stays
  * unanswered for another third. Times are measured on this machine from the sending of each request, so they do not
- * depend on the servers' clocks. While handlers block the event loop, the keeper (../keeper) extends the lease.
+ * depend on the servers' clocks. While handlers block the event loop, the renewer (../renewer) extends the lease.
  */
 import type { Data } from '../../../protocol/envelope.ts'
 

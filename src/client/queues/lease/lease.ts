@@ -99,8 +99,8 @@ export class Lease {
           this.#checker.handleReply(reply)
           return reply
         }),
-      onRenewed: (leaseMs, leftMs) => worker.keeper?.keep({ queue: worker.queue, lease, leaseMs, leftMs, deadline }),
-      onStopped: () => worker.keeper?.forget(lease),
+      onRenewed: (leaseMs, leftMs) => worker.renewer?.keep({ queue: worker.queue, lease, leaseMs, leftMs, deadline }),
+      onStopped: () => worker.renewer?.forget(lease),
       onOverdue: worker.onOverdue,
       onRefused: this.#onJobsGone,
     })

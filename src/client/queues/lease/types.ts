@@ -8,7 +8,7 @@ import type { Requests } from '../../calls/requests.ts'
 import type { Warn } from '../../warnings.ts'
 import type { Finishing } from '../finish.ts'
 import type { Attempt } from '../job.ts'
-import type { Keeper } from '../keeper/keeper.ts'
+import type { Renewer } from '../renewer/renewer.ts'
 import type { WorkflowHandler } from '../types.ts'
 import type { Linger } from '../workflows/linger.ts'
 
@@ -47,7 +47,7 @@ export type LeaseOwner = {
   /** Gives a payload or result the form in which the worker's client reads it. */
   readPayload: ReadPayload
   linger: Linger
-  keeper: Keeper | null
+  renewer: Renewer | null
   /** Makes a request about the queue, and repeats it until it is answered or the signal is aborted. */
   ask(service: string, fields: Data, signal: AbortSignal): Promise<Data>
   /** Fetches a large payload, through any outage. */

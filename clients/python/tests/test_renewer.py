@@ -100,9 +100,9 @@ class Kept(Blocked):
         n = self.one_job()
         self.assert_kept(self.blocked(first=GEVENT), n)
 
-    def test_the_first_job_waits_for_a_keeper_that_starts_slowly(self) -> None:
+    def test_the_first_job_waits_for_a_renewer_that_starts_slowly(self) -> None:
         n = self.one_job()
-        slowly = "process = compasso._keeper.process; process.SOURCE = 'import time; time.sleep(3); ' + process.SOURCE"
+        slowly = "process = compasso._renewer.process; process.SOURCE = 'import time; time.sleep(3); ' + process.SOURCE"
         self.assert_kept(self.blocked(f"{slowly}\n{WORK}"), n)
 
     def test_more_leases_than_the_board_has_room_for_at_first(self) -> None:
@@ -156,7 +156,7 @@ class Kept(Blocked):
         self.assert_kept(child, n)
         self.assertEqual((folder / "runs").read_text(), "!")
 
-    def test_a_keeper_that_dies_is_replaced(self) -> None:
+    def test_a_renewer_that_dies_is_replaced(self) -> None:
         self.fill()
         child = self.program(BLOCK + WORK)
         self.until(lambda: children(child.pid))
@@ -231,7 +231,7 @@ class Process(Blocked):
     def test_all_workers_share_one_that_ends_after_the_last(self) -> None:
         self.fill()
         child = self.program("""
-            compasso._keeper.keeper.LINGER_SECONDS = 0
+            compasso._renewer.renewer.LINGER_SECONDS = 0
             workers = [compasso.Client(key=os.environ["KEY"]).work(NAME, lambda _: 1) for _ in range(3)]
             print(result(None))
             sys.stdin.readline()
@@ -239,10 +239,10 @@ class Process(Blocked):
             time.sleep(3600)
         """)
         self.assertEqual(self.line(child), "1")
-        [keeper] = children(child.pid)
+        [renewer] = children(child.pid)
         assert child.stdin is not None
         child.stdin.close()
-        self.until(lambda: status(keeper) == ("", 0))
+        self.until(lambda: status(renewer) == ("", 0))
 
     def test_a_worker_that_cannot_have_one_says_why_and_works(self) -> None:
         self.fill()

@@ -1,4 +1,4 @@
-"""Acts in the keeper for one worker whose loop is blocked, through a connection that it opens at the first need.
+"""Acts in the renewer for one worker whose loop is blocked, through a connection that it opens at the first need.
 
 - It extends the worker's leases. The worker learns of a refusal from its own next extension.
 - A take that was sent before the block may lease jobs, whose reply nobody reads. So it repeats the take with the same

@@ -1,7 +1,7 @@
 /**
- * The *keeper* is a thread that looks after leases while handlers block the event loop (`thread.ts`). This file starts
- * it, and tells it of each lease and take. All clients of the library share one keeper, which never keeps the process
- * alive, and ends with the last client that has had a worker.
+ * The *lease renewer* is a thread that looks after leases while handlers block the event loop (`thread.ts`). This file
+ * starts it, and tells it of each lease and take. All clients of the library share one renewer, which never keeps the
+ * process alive, and ends with the last client that has had a worker.
  */
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads'
 import { everySecond } from '../../../platform/base/every-second.ts'
@@ -13,7 +13,7 @@ import type { Warn } from '../../warnings.ts'
 import { BEATS, type Connection, type KeptLease, type Message, RELEASES, type ThreadData } from './messages.ts'
 import { THREAD_SOURCE } from './source.ts'
 
-export type Keeper = {
+export type Renewer = {
   /** Call this when a lease begins, and whenever it has been extended. */
   keep(lease: KeptLease): void
   forget(lease: number): void
@@ -33,12 +33,12 @@ let current: Thread | null = null
 let lastClient = 0
 
 /** The simulator replaces `open`, because no handler blocks in virtual time. */
-export const keepers = { open: openKeeper }
+export const renewers = { open: openRenewer }
 
 /**
  * @returns null in the cluster's own processes and commands, whose handlers do not block, and if no thread can start
  */
-function openKeeper(connection: Connection, warn: Warn): Keeper | null {
+function openRenewer(connection: Connection, warn: Warn): Renewer | null {
   if (hasOwnCluster()) return null
   const onError = (error: unknown): void => warn(NO_THREAD, { why: textOf(error) })
   try {
@@ -60,7 +60,7 @@ function openKeeper(connection: Connection, warn: Warn): Keeper | null {
       const releases = Atomics.load(thread.counters, RELEASES)
       post(['take', client, id, request])
       return (lease) => {
-        // The keeper counts first, and then reads its messages. So it sees this message, or this thread sees its count.
+        // The renewer counts before it reads its messages. So it sees this message, or this thread sees its count.
         post(['taken', client, id, lease])
         return Atomics.load(thread.counters, RELEASES) === releases
       }

@@ -1,4 +1,4 @@
-"""The keeper's program. It ends with its parent, and rests while that is stopped, so such a worker loses its leases."""
+"""The renewer's program. It ends with its parent, and rests while that is stopped, so the leases then expire."""
 
 import logging
 import os
@@ -25,7 +25,7 @@ NOTHING = Shown({}, {})
 
 
 class Watch:
-    """Only the keeper's loop uses it."""
+    """Only the renewer's loop uses it."""
 
     def __init__(self, parent: int) -> None:
         self._parent = parent
@@ -75,7 +75,7 @@ class Watch:
 
 
 def _is_stopped(pid: int) -> bool:
-    """By a signal or a debugger. Whatever freezes a whole container freezes the keeper too."""
+    """By a signal or a debugger. Whatever freezes a whole container freezes the renewer too."""
     state = b""
     with suppress(OSError):
         if sys.platform == "linux":

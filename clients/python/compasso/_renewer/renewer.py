@@ -1,4 +1,4 @@
-"""Runs one keeper while this process has workers, and tells it of their leases and takes. Only the loop uses it."""
+"""Runs one renewer while this process has workers, and tells it of their leases and takes. Only the loop uses it."""
 
 import itertools
 import math
@@ -12,26 +12,26 @@ from .._flag import Flag
 from .._lease.extender import Term
 from .._loop import Loop, Timer
 from .board import BEAT_SECONDS, BLOCKED_SECONDS, Board, Take
-from .process import KeeperProcess
+from .process import RenewerProcess
 
-# The keeper outlasts the last worker by this time, because another may follow.
+# The renewer outlasts the last worker by this time, because another may follow.
 LINGER_SECONDS = 5
-# The pause between two starts doubles up to this. A keeper that has lived so long is replaced at once.
+# The pause between two starts doubles up to this. A renewer that has lived so long is replaced at once.
 LONGEST_PAUSE_SECONDS = 60
-# A shorter lease might end before a new keeper is ready, so its handler waits for that, at most for this time.
+# A shorter lease might end before a new renewer is ready, so its handler waits for that, at most for this time.
 START_SECONDS = 10
 FAILED = "the process that keeps leases has failed, so a handler that blocks the interpreter may lose its job: %s"
 
 
-class Keeper:
+class Renewer:
     def __init__(self, loop: Loop) -> None:
         self.board = Board()
         self.started = Flag()
-        """Set when the newest keeper is ready, has failed, or has had its time."""
+        """Set when the newest renewer is ready, has failed, or has had its time."""
         self._loop = loop
         self._numbers = itertools.count(1)
         self._workers: dict[int, Data] = {}
-        self._process: KeeperProcess | None = None
+        self._process: RenewerProcess | None = None
         self._is_beating = False
         self._beat_at = 0.0
         self._takes: dict[int, tuple[float, float]] = {}
@@ -72,7 +72,7 @@ class Keeper:
     def remove_take(self, slot: int) -> float:
         """Returns the longest block during the take.
 
-        The keeper reads the clock before the board, and the loop reads it after changing the board. So the keeper
+        The renewer reads the clock before the board, and the loop reads it after changing the board. So the renewer
         cannot have seen a longer block.
         """
         self.board.clear(slot)
@@ -105,7 +105,7 @@ class Keeper:
         self.started = Flag()
         self._started_at = time.monotonic()
         try:
-            self._process = KeeperProcess(self.board.share())
+            self._process = RenewerProcess(self.board.share())
         except Exception as error:
             self._fail(text_of(error))
             return
@@ -132,43 +132,43 @@ class Keeper:
             self._reap(self._process)
             self._process = None
 
-    def _reap(self, process: KeeperProcess) -> None:
+    def _reap(self, process: RenewerProcess) -> None:
         if process.ending() is None:
             self._loop.after(BEAT_SECONDS, partial(self._reap, process))
 
 
-_keepers: dict[Loop, Keeper] = {}
+_renewers: dict[Loop, Renewer] = {}
 
 
-class Keeping:
-    """One worker's use of the keeper."""
+class Renewals:
+    """One worker's use of the renewer."""
 
     def __init__(self, brokers: Brokers, take: Fields) -> None:
         loop = brokers.loop
-        self._keeper = _keepers.get(loop) or _keepers.setdefault(loop, Keeper(loop))
+        self._renewer = _renewers.get(loop) or _renewers.setdefault(loop, Renewer(loop))
         self._description = {"endpoints": brokers.endpoints, "credentials": brokers.wire.credentials, "take": take}
         self._number = 0
         self._leases: dict[int, int] = {}
         """The slot of each lease."""
 
     def open(self) -> None:
-        self._number = self._keeper.add_worker(self._description)
+        self._number = self._renewer.add_worker(self._description)
 
     def close(self) -> None:
         if self._number:
-            self._keeper.remove_worker(self._number)
+            self._renewer.remove_worker(self._number)
             self._number = 0
 
     def awaited_by(self, taken: Data) -> Flag | None:
         """What the first handler of this lease waits for. The wait must not use up its time limit."""
-        started = self._keeper.started
+        started = self._renewer.started
         if started.is_set or taken["lease_ms"] >= START_SECONDS * 1000:
             return None
         return started if taken.get("deadline", math.inf) - taken["timestamp"] > 2 * START_SECONDS * 1000 else None
 
     def keep(self, lease: int, term: Term | None) -> None:
         """With None, the lease needs no more extensions."""
-        board = self._keeper.board
+        board = self._renewer.board
         if term is not None:
             if lease not in self._leases:
                 self._leases[lease] = board.reserve()
@@ -178,8 +178,8 @@ class Keeping:
 
     def add_take(self, id: str, more: Fields) -> int:
         """Call this before the take is sent. Returns its slot."""
-        return self._keeper.add_take(self._number, id, more)
+        return self._renewer.add_take(self._number, id, more)
 
     def remove_take(self, slot: int) -> float:
         """Call this after `keep` for the take's lease, and before its jobs begin. Returns the longest block."""
-        return self._keeper.remove_take(slot)
+        return self._renewer.remove_take(slot)

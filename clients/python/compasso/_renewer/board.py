@@ -1,4 +1,4 @@
-"""The memory in which the loop shows its leases and takes to the keeper. A job costs no system call, and wakes nobody.
+"""The memory in which the loop shows its leases and takes to the renewer. A job costs no system call, and wakes nobody.
 
 It has no secrets. Its first slot has the time of the loop's last beat, and each other slot a lease, a take or nothing.
 Times are those of `time.monotonic`, which all processes share. Neither side ever waits for the other.
@@ -20,15 +20,15 @@ BLOCKED_SECONDS = 0.35
 LONGEST_UNREAD_SECONDS = 3
 SLOT_BYTES = 128
 FIRST_SLOTS = 64
-# A slot begins with the checksum and the size of its content, because the keeper may read it during a change.
+# A slot begins with the checksum and the size of its content, because the renewer may read it during a change.
 HEAD = struct.Struct("<IB")
 EMPTY = bytes(HEAD.size)
-# The only byte that the keeper writes. It is 1 once that watches the board.
+# The only byte that the renewer writes. It is 1 once that watches the board.
 WATCHED = SLOT_BYTES - 1
 
 
 def release_after(taken: Data) -> float:
-    """After a block of so many seconds, the keeper may release the jobs of a reply that the loop has not read."""
+    """After a block of so many seconds, the renewer may release the jobs of a reply that the loop has not read."""
     seconds: float = taken["lease_ms"] / 1000
     return max(BLOCKED_SECONDS, min(seconds / 2, LONGEST_UNREAD_SECONDS))
 
@@ -56,7 +56,7 @@ class Board:
         self._free = list(range(FIRST_SLOTS - 1, 0, -1))
 
     def share(self) -> int:
-        """Returns the descriptor of a file without a name, for a new keeper. Raises OSError."""
+        """Returns the descriptor of a file without a name, for a new renewer. Raises OSError."""
         if self._file is None:
             file = _nameless_file()
             try:
@@ -104,7 +104,7 @@ class Torn(Exception):
 
 
 class BoardReader:
-    """The keeper's side. Its methods raise Torn."""
+    """The renewer's side. Its methods raise Torn."""
 
     def __init__(self, file: int) -> None:
         self._file = file

@@ -1,5 +1,5 @@
 /**
- * What the program's thread tells the keeper's thread, and the memory that they share. Neither ever waits for the
+ * What the program's thread tells the renewer's thread, and the memory that they share. Neither ever waits for the
  * other.
  */
 import type { MessagePort } from 'node:worker_threads'
@@ -30,7 +30,7 @@ export type Message =
 
 /** The index of a counter that the program's thread increments every second, unless it is blocked. */
 export const BEATS = 0
-/** The index of a counter that the keeper increments before it may release the jobs of an unanswered take. */
+/** The index of a counter that the renewer increments before it may release the jobs of an unanswered take. */
 export const RELEASES = 1
 
 export type ThreadData = {

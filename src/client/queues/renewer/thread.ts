@@ -1,5 +1,5 @@
 /**
- * The program of the keeper's thread. It reads what the workers have told it five times a second, so that a short job
+ * The program of the renewer's thread. It reads what the workers have told it five times a second, so that a short job
  * wakes nobody. A killed or frozen process stops this thread too, and so loses its leases. The thread ends when its
  * last client has disconnected.
  */

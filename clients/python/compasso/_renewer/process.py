@@ -1,4 +1,4 @@
-"""Starts the keeper's process. Its standard input is a pipe for messages, and its standard output is the board."""
+"""Starts the renewer's process. Its standard input is a pipe for messages, and its standard output is the board."""
 
 import importlib
 import os
@@ -17,10 +17,10 @@ _system = importlib.import_module(os.name)
 # Nothing of the program runs there: neither its main module, nor `sitecustomize`, nor a module in its folder.
 OPTIONS = ["-S", "-P", "-c"]
 DROPPED_VARIABLES = ("PYTHONPATH", "PYTHONINSPECT")
-# The empty package spares the keeper the rest of the library.
+# The empty package spares the renewer the rest of the library.
 SOURCE = (
     "import sys; sys.modules['compasso'] = package = type(sys)('compasso'); package.__path__ = sys.argv[2:3]; "
-    "sys.path += sys.argv[3:]; from compasso._keeper.main import main; main()"
+    "sys.path += sys.argv[3:]; from compasso._renewer.main import main; main()"
 )
 PACKAGE = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 # The program may have changed its path since it imported these.
@@ -28,7 +28,7 @@ ROOTS = [os.path.dirname(os.path.abspath(folder)) for folder in (*zmq.__path__, 
 _pipes: set[int] = set()
 
 
-class KeeperProcess:
+class RenewerProcess:
     def __init__(self, board: int) -> None:
         """Raises OSError."""
         if not hasattr(os, "set_blocking"):
@@ -97,7 +97,7 @@ def _interpreter() -> str:
 
 
 def _leave_pipes() -> None:
-    """If a child kept the pipe open, the keeper would not notice that its parent has called `exec`."""
+    """If a child kept the pipe open, the renewer would not notice that its parent has called `exec`."""
     while _pipes:
         with suppress(OSError):
             _system.close(_pipes.pop())

@@ -1,5 +1,0 @@
-"""The *keeper* is a process that looks after leases while a handler keeps the loop from running.
-
-A thread cannot do that: one call into C may hold the interpreter's lock, and under gevent the loop is only a greenlet.
-The worker's process runs keeper.py and process.py, the keeper runs main.py and stand_in.py, and board.py joins them.
-"""
