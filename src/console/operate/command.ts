@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
-import { addressOf, commanders } from '../../http/gateway/access/caller.ts'
+import { addressOf, commandUsers } from '../../http/gateway/access/caller.ts'
 import { HttpError } from '../../http/gateway/http-error.ts'
 import { readQuery } from '../../http/gateway/query.ts'
 import { DERIVED, type Derived } from '../../platform/keys/derived.ts'
@@ -57,9 +57,10 @@ const SERVICES: Readonly<Record<z.output<typeof ASK>['port'], readonly string[]>
   ],
   clients: [EXCHANGE_KEYS],
 }
-/** The tag alone allows the calls and services that show no message and change no data. */
-const LOOKS = ['roster', 'processes', 'listeners', 'amqp', 'status', 'storage']
-const FOR_TAG = [...LOOKS, 'amqp close', 'amqp accept']
+/** These calls and services show no message and change no data. */
+const READ_ONLY = ['roster', 'processes', 'listeners', 'amqp', 'status', 'storage']
+/** What the tag `administrator` allows without any permission. */
+const FOR_TAG = [...READ_ONLY, 'amqp close', 'amqp accept']
 
 type Parts = { processes: Processes; roster: KeptRoster }
 
@@ -89,7 +90,7 @@ export function addCommandRoute(http: FastifyInstance, { processes, roster }: Pa
   }
 
   http.post('/command', async (request) => {
-    const user = commanders.get(request)
+    const user = commandUsers.get(request)
     if (user === undefined)
       throw new HttpError(401, 'with ACCESS=open, the console takes no login of a defined user', 'wrong_password')
     const body = readQuery(CALL, request.body)
@@ -101,7 +102,7 @@ export function addCommandRoute(http: FastifyInstance, { processes, roster }: Pa
       }
       if (areDifferentClusters(body.cluster, ownCluster()))
         throw new HttpError(421, 'the console belongs to another cluster than the broker')
-      if (!LOOKS.includes(what) && !isFounded(body.cluster) && isFounded(ownCluster()))
+      if (!READ_ONLY.includes(what) && !isFounded(body.cluster) && isFounded(ownCluster()))
         throw new HttpError(421, 'no broker has confirmed that this console belongs to its cluster')
     }
     if (body.call === 'ask') {

@@ -83,7 +83,7 @@ export function addRpcRoute(app: FastifyInstance, { invokeFor, largeMemory, wait
     const { response, done } = answer(message, invoke, (bytes) => admitResult(ticket, bytes))
     void done.then(() => ticket.release())
     const text = await response
-    // The login may have ended on another console during the wait. That cuts the response.
+    // The login may have ended on another console during the wait. That closes the response.
     if (confirm !== undefined) await isDoneWithin(confirm(), CONFIRM_MS)
     if (text === null) return reply.code(204).send()
     reply.type('application/json; charset=utf-8')

@@ -1,5 +1,5 @@
 /** Ends sessions in the whole cluster, for the console's own port and for the management port. */
-import type { Client } from '../../client/client.ts'
+import { CallError, type Client, type Data } from '../../client/client.ts'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { pause } from '../../platform/base/waiting.ts'
 
@@ -23,8 +23,14 @@ export type Logouts = {
   hasEndedHere(session: string): boolean
   /** Like `hasEnded`, but it waits until a server with the newest state has answered. */
   hasSurelyEnded(session: string, signal: AbortSignal): Promise<boolean>
-  /** Cuts a response as soon as this process knows that its session has ended. */
-  cutAtEnd(session: string, response: OpenResponse): void
+  /** Closes a response as soon as this process knows that its session has ended. */
+  closeAtLogout(session: string, response: OpenResponse): void
+}
+
+/** While a rolling upgrade has left a server without this service, the cluster stores no logouts. */
+function unlessUpgrading(error: unknown): Data {
+  if (error instanceof CallError && error.code === 'unknown_service') return { ended: false }
+  throw error
 }
 
 export function createLogouts(client: Client): Logouts {
@@ -59,14 +65,14 @@ export function createLogouts(client: Client): Logouts {
     async hasSurelyEnded(session, signal) {
       const options = { builtIn: true, deadlineMs: Number.POSITIVE_INFINITY, signal }
       while (!known.has(session)) {
-        const { ended, stale } = await client.call('session:ended', { session }, options)
+        const { ended, stale } = await client.call('session:ended', { session }, options).catch(unlessUpgrading)
         if (ended) remember(session)
         else if (stale === true) await pause(STALE_MS, signal)
         else break
       }
       return known.has(session)
     },
-    cutAtEnd(session, response) {
+    closeAtLogout(session, response) {
       if (known.has(session) || response.destroyed) return void response.destroy()
       responses.set(response, session)
       response.once('close', () => responses.delete(response))

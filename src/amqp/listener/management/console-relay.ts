@@ -92,7 +92,7 @@ export class ConsoleRelay {
       else prolong()
     }, RECHECK_MS)
     const session = sessionOfCookie(this.#sessions.cookieOf(request)!)
-    this.#options.logouts.cutAtEnd(session, response)
+    this.#options.logouts.closeAtLogout(session, response)
     this.#requests++
     try {
       await this.#relay(request, response, {

@@ -21,7 +21,7 @@ import { isPasswordLogin } from '../../rpc/calls.ts'
 import type { PartOptions } from '../../rpc/large/replies.ts'
 import { createLogouts } from '../../rpc/logouts.ts'
 import { HttpError } from '../http-error.ts'
-import { basicTokens, commanders, confirmations, keyTokenOf, passes, tokenOf } from './caller.ts'
+import { basicTokens, commandUsers, confirmations, keyTokenOf, passes, tokenOf } from './caller.ts'
 import { createIdentify, type Identify } from './identify.ts'
 import { type KeyTokens, requireReading } from './key-tokens.ts'
 import { addSessionRoutes, type Credentials, throwAsHttp } from './session.ts'
@@ -133,7 +133,7 @@ export function createAccess(
       const now = await allDefined!.named(name)
       return now !== undefined && now.isUnlimited >= isUnlimited && now.isAdministrator >= isAdministrator
     }
-    const cutUnless = async (check: () => Promise<boolean>): Promise<boolean> => {
+    const closeUnless = async (check: () => Promise<boolean>): Promise<boolean> => {
       const holds = await check().catch(() => false)
       if (!holds && !response.writableEnded) response.destroy()
       return holds
@@ -152,14 +152,14 @@ export function createAccess(
     }
     const timer = setInterval(() => {
       if (request.socket.destroyed) clearInterval(timer)
-      else void cutUnless(holdsStill)
+      else void closeUnless(holdsStill)
     }, RECHECK_MS).unref()
     response.once('close', () => {
       clearInterval(timer)
       closed.abort()
     })
-    if (session !== undefined) logouts.cutAtEnd(session, response)
-    confirmations.set(request, () => cutUnless(holdsSurely))
+    if (session !== undefined) logouts.closeAtLogout(session, response)
+    confirmations.set(request, () => closeUnless(holdsSurely))
   }
 
   const admitPass = async (request: FastifyRequest, response: ServerResponse, { user }: Pass): Promise<void> => {
@@ -201,7 +201,7 @@ export function createAccess(
     const user = await users?.ofToken(basicTokens.get(request))
     if (user === undefined)
       throw new HttpError(401, request.headers.authorization ? WRONG_BASIC : NO_PASSWORD, 'wrong_password')
-    commanders.set(request, user)
+    commandUsers.set(request, user)
   }
 
   const requireToken = async (request: FastifyRequest, response: ServerResponse): Promise<void> => {

@@ -27,11 +27,11 @@ export function keyTokenOf(request: Headed): string | undefined {
 export const basicTokens = new WeakMap<Headed, string>()
 
 /** The defined users who have given their passwords with a request to `/command`. */
-export const commanders = new WeakMap<Headed, DefinedUser>()
+export const commandUsers = new WeakMap<Headed, DefinedUser>()
 
 /**
  * For each request with a login, a function that finds out whether that login still holds. It learns of every logout
- * and change of users that was confirmed before its call, and cuts the response if it resolves with false (A17).
+ * and change of users that was confirmed before its call, and closes the response if it resolves with false (A17).
  */
 export const confirmations = new WeakMap<Headed, () => Promise<boolean>>()
 
