@@ -11,13 +11,14 @@ import {
   fstatSync,
   lstatSync,
   openSync,
+  readdirSync,
   readFileSync,
   rmSync,
   type Stats,
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 
 export type KeyNote = { token: string; keysDir: string }
 
@@ -45,6 +46,17 @@ function writeNote(path: string, { token, keysDir }: KeyNote): boolean {
   return false
 }
 
+/** A killed process leaves its note. One that runs with this port at another address writes its own again. */
+function removeEarlierNotes(port: number, path: string): void {
+  const [folder, isNote] = [dirname(path), new RegExp(`^compasso-${port}-[0-9a-f]{32}$`)]
+  try {
+    for (const name of readdirSync(folder))
+      if (isNote.test(name) && name !== basename(path) && isOwn(join(folder, name))) rmSync(join(folder, name))
+  } catch {
+    // The folder cannot be listed, or another process was first.
+  }
+}
+
 /** @returns a function that gives the note's id, and first writes it if it is missing; null if that fails */
 export function offerKeyNote(port: number, note: KeyNote): () => string | null {
   let left: { id: string; path: string } | undefined
@@ -55,7 +67,10 @@ export function offerKeyNote(port: number, note: KeyNote): () => string | null {
     const id = randomBytes(16).toString('hex')
     const path = pathsOf(port, id).find((one) => writeNote(one, note))
     if (path === undefined) return null
-    if (left === undefined) process.once('exit', remove)
+    if (left === undefined) {
+      process.once('exit', remove)
+      removeEarlierNotes(port, path)
+    }
     left = { id, path }
     return id
   }

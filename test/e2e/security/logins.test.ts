@@ -1,6 +1,8 @@
 /** What the commands tell people in a cluster that has users. passwords.test.ts goes through all ports. */
 import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
+import { once } from 'node:events'
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
@@ -11,6 +13,8 @@ import { startProcess } from '../../support/child.ts'
 import { compasso, startCommand } from '../../support/clients/command.ts'
 import { type Nodes, planNodes } from '../../support/cluster/nodes.ts'
 import { freeOffset } from '../../support/cluster/ports.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
+import { BIN, shell } from '../nodes/tools.ts'
 
 const DEFINITIONS = {
   vhosts: [{ name: '/' }],
@@ -63,6 +67,31 @@ test('only those who can read the key learn where it is, and the tools of its ow
   assert.match(await rabbitmqctl('ping', '/usr/bin:/bin'), /Ping succeeded/)
   assert.match(await rabbitmqctl('status', '/usr/bin:/bin'), /OS PID/)
   assert.match(await rabbitmqctl('list_users', process.env.PATH!), /ana/)
+})
+
+test("a probe that cannot read the node's token asks a command once, and leaves no other file", async (t) => {
+  const { env, health } = planned.nodes[0]!
+  // The name of the node's file has its port, so the script finds none for this one.
+  const relay = createServer((socket) => socket.pipe(connect(Number(new URL(health).port), '127.0.0.1')).pipe(socket))
+  await once(relay.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => relay.close())
+  const port = (relay.address() as AddressInfo).port
+  const folder = temporaryFolder(t)
+  const token = (await compasso(['monitoring-token'], env)).out.trim()
+  writeFileSync(join(folder, 'compasso'), `#!/bin/sh\necho asked >&2; echo ${token}\n`, { mode: 0o755 })
+  const status = async (name: string): Promise<string> => {
+    const variables = { PATH: '/usr/bin:/bin', HEALTH_PORT: String(port - 10), TMPDIR: join(folder, name) }
+    const { code, stderr } = await shell(`${BIN}/rabbitmqctl status`, variables, folder, folder)
+    assert.equal(code, 0, stderr)
+    return stderr
+  }
+  mkdirSync(join(folder, 'usual'))
+  assert.deepEqual([await status('usual'), await status('usual')], ['asked\n', ''])
+  assert.equal(await status('missing'), 'asked\n')
+  const kept = `compasso-token-${process.geteuid!()}-${port}`
+  mkdirSync(join(folder, 'taken', kept), { recursive: true })
+  await status('taken')
+  for (const name of ['usual', 'taken']) assert.deepEqual(readdirSync(join(folder, name)), [kept], name)
 })
 
 test("tail with the cluster's key is not refused by the proxy", async (t) => {

@@ -45,3 +45,9 @@ test('a note that was removed gets a new id, also if another file has taken its 
   t.after(() => rmSync(path))
   assert.deepEqual(readKeyNote(PORT, offer()), NOTE)
 })
+
+test('the note of a killed process goes when the next one on its port writes its own', () => {
+  const [killed, other] = [offerKeyNote(PORT, NOTE)(), offerKeyNote(10 * PORT, NOTE)()]
+  offerKeyNote(PORT, NOTE)()
+  assert.deepEqual([readKeyNote(PORT, killed), readKeyNote(10 * PORT, other)], [undefined, NOTE])
+})
