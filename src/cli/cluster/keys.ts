@@ -2,6 +2,7 @@
 
 import { Door } from '../../platform/base/door.ts'
 import { StartError } from '../../platform/base/start-error.ts'
+import { followsGuest } from '../../platform/config/access.ts'
 import { readCompose } from '../../platform/config/compose.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
@@ -51,7 +52,7 @@ function createSpareKey(config: Config): SpareKey {
 
 /** For a command that a login could run too. @throws {StartError} */
 export const readOperatorsKey = ({ access, login, keysDir }: Config, directory = keysDir): ClusterKey =>
-  readClusterKey(directory, access !== 'keys' && login === null ? AN_ADMINISTRATORS_LOGIN : undefined)
+  readClusterKey(directory, followsGuest({ access }) && login === null ? AN_ADMINISTRATORS_LOGIN : undefined)
 
 /** Undefined if this user cannot read it. */
 export const findClusterKeyIfAny = (config: Config): Promise<ClusterKey | undefined> =>

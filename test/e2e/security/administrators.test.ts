@@ -8,6 +8,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import amqplib from 'amqplib'
+import type { Finding } from '../../../src/cli/commands/doctor/finding.ts'
 import { connect } from '../../../src/client/client.ts'
 import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { monitoringToken } from '../../../src/platform/keys/tokens.ts'
@@ -150,6 +151,8 @@ test('a command without the key and without a login names the login', async () =
     const { errors } = await compasso(words.split(' '), nobody)
     assert.match(errors, /an administrator's COMPASSO_USER and COMPASSO_PASSWORD/, words)
   }
+  // The console of such a cluster takes no login.
+  assert.match((await compasso(['keys', 'list'], { ...nobody, ACCESS: 'open' })).errors, /for the cluster, or see/)
 })
 
 test('a lesser user is told what it lacks', async () => {
@@ -168,6 +171,21 @@ test('doctor says that it cannot check the queues which a user may not list', as
   const scope = /only those that your rights cover were checked/
   assert.match((await run('watcher', 'doctor')).out, scope)
   assert.doesNotMatch((await run('root', 'doctor')).out, scope)
+})
+
+test('doctor gives the remedy for a login that cannot ask, and does not take the listener for missing', async () => {
+  const AMQP_PORT = portFromAfar(planned.nodes[0]!.config.amqpPort!)
+  const cases: [user: string, more: Variables, remedy: RegExp][] = [
+    ['ana', {}, /^run this as an administrator/],
+    ['root', { COMPASSO_PASSWORD: 'wrong' }, /^check COMPASSO_USER/],
+    ['root', { HTTP_PORT: '8080' }, /^set HTTP_PORT/],
+  ]
+  for (const [user, more, remedy] of cases) {
+    const findings: Finding[] = JSON.parse((await run(user, 'doctor --json', { AMQP_PORT, ...more })).out).findings
+    const about = (name: string): Finding[] => findings.filter(({ check }) => check === name)
+    assert.match(about('servers')[0]!.next, remedy)
+    assert.deepEqual(about('listener'), [])
+  }
 })
 
 test('the console relays only the requests of commands, and only to its own cluster', async () => {

@@ -27,6 +27,8 @@ import { checkQueues } from './queues.ts'
 import { checkRules } from './rules.ts'
 import { checkSchedules } from './schedules.ts'
 
+const WITHOUT_LOGIN = 'run this without COMPASSO_USER on a host of the cluster'
+
 /** @returns the findings, and which of broker, proxy, ref and gateway can be reached */
 export async function probeAll(config: Config): Promise<{ present: ReadonlySet<string>; findings: Finding[] }> {
   const places: [who: string, urls: readonly string[]][] = [['broker', config.brokerUrls]]
@@ -115,8 +117,9 @@ async function askServers(
     }
   } catch (error) {
     if (usesLogin(config) && error instanceof AskError) {
-      const finding = warning('servers', `not checked: ${error.message}`, 'run this as an administrator')
-      return { servers: [finding], clocks: [] }
+      const usual = error.code === 'unauthorised' ? 'run this as an administrator' : WITHOUT_LOGIN
+      const [why, next = usual] = error.message.split(' — ')
+      return { servers: [warning('servers', `not checked: ${why}`, next)], clocks: [] }
     }
     if (error instanceof Failure && !present.has('ref')) {
       const next = isSingleNode(config)

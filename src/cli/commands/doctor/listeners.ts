@@ -19,6 +19,7 @@ import {
 import { HEALTH_OFFSETS } from '../../../protocol/ports.ts'
 import { tryPort } from '../../../run/launcher/checks.ts'
 import { type FoundListener, findListeners } from '../../cluster/listeners.ts'
+import { usesLogin } from '../../cluster/login.ts'
 import { hasNodes, starterOf } from '../../cluster/starting.ts'
 import { describeListener } from '../status/listeners.ts'
 import { checkConsumers } from './consumers.ts'
@@ -33,10 +34,11 @@ const LIMIT_MS = 3000
 /** @param present the processes that can be reached */
 export async function checkListeners(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   if (config.keyFile !== null) return []
-  // The check of the servers says why a login is refused.
-  const unlessRefused = (error: unknown): Promise<FoundListener[]> | [] =>
-    error instanceof AskError && error.code === 'unauthorised' ? [] : Promise.reject(error)
-  const found = present.size === 0 ? [] : await findListeners(config).catch(unlessRefused)
+  // The check of the servers says why a login cannot ask the console.
+  const nullIfUnasked = (error: unknown): Promise<never> | null =>
+    usesLogin(config) && error instanceof AskError ? null : Promise.reject(error)
+  const found = present.size === 0 ? [] : await findListeners(config).catch(nullIfUnasked)
+  if (found === null) return []
   const findings = [...judgeListeners(found), ...(found.length === 0 ? [] : await checkConsumers(config))]
   findings.push(...checkNodeWithout(await askOwnNode(config)))
   const { amqpPort: port } = config
