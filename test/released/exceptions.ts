@@ -9,7 +9,7 @@ type Excused =
   /** No test of the file is run. */
   | { isWhole: true }
   /** The tests must fail with this message, so that the entry hides no other failure. With null, they are not run. */
-  | { test: RegExp; message: RegExp | null }
+  | { test: RegExp; message: RegExp | null /** It passes with the release's libraries. */; isOfNewLibraries?: true }
   /** These classes and methods of the files in clients/python/tests are not run. */
   | { cases: Readonly<Record<string, readonly string[]>> }
 
@@ -82,9 +82,11 @@ export const EXCEPTIONS: readonly Exception[] = [
   // A stored message has more fields than a live one.
   { file: 'e2e/queues/handover', test: /^a handover shows/, message: /'hello',\s+\+ +true/, step: 'subscriptions' },
   // The subscription of a removed key ends with an error, instead of falling silent.
-  { file: 'e2e/security/keys', test: /^a removed key loses/, message: /key_refused/, step: 'subscriptions' },
-  // That error ends the test above before it has removed its second key, on which this one relies.
-  { file: 'e2e/security/keys', test: /^each port accepts only/, message: null, step: 'subscriptions' },
+  ...[
+    { test: /^a removed key loses/, message: /key_refused/ },
+    // That error ends the test above before it has removed its second key, so this one would race with the removal.
+    { test: /^each port accepts only/, message: null },
+  ].map((one) => ({ ...one, file: 'e2e/security/keys', isOfNewLibraries: true as const, step: 'subscriptions' })),
   { file: 'e2e/clients/many-topics', test: /^100,000 topics/, message: null, step: 'subscriptions' },
   { file: 'e2e/security/passwords', isWhole: true, step: 'one-login-for-every-port' },
   { file: 'docker/passwords', isWhole: true, step: 'one-login-for-every-port' },
@@ -216,8 +218,12 @@ export const EXCEPTIONS: readonly Exception[] = [
     message: /waiting for \/clock .+: \/ in the log of server-1/,
     step: 'logs-and-exports',
   },
-  // Each line has the fingerprint of its request.
-  { file: 'e2e/storage/sizing', test: /^a single job writes/, message: /6[01]\d bytes/, step: 'request-ids-and-names' },
+  {
+    file: 'e2e/storage/sizing',
+    test: /^a single job writes/,
+    message: /^6[01]\d bytes$/,
+    reason: 'It takes "about 600 bytes" in the manual for a bound, which the fingerprint of a request just exceeds.',
+  },
   {
     file: 'e2e/queues/workflow-ids',
     test: /^whatever names a workflow gives its id/,

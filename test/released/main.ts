@@ -13,7 +13,6 @@ import { makeTree } from './tree.ts'
 const file = process.argv[2]!
 const exceptions = EXCEPTIONS.filter((one) => one.file === file)
 const ofTests = exceptions.filter((one) => 'test' in one)
-const notRun = ofTests.filter(({ message }) => message === null).map(({ test }) => test)
 const unused = new Set(ofTests.filter(({ message }) => message !== null))
 
 async function treeFor(t: TestContext, hasNewLibraries: boolean): Promise<string> {
@@ -23,10 +22,12 @@ async function treeFor(t: TestContext, hasNewLibraries: boolean): Promise<string
   return tree
 }
 
-async function assertPasses(t: TestContext, tree: string): Promise<void> {
+async function assertPasses(t: TestContext, hasNewLibraries: boolean, tree: string): Promise<void> {
+  const inForce = ofTests.filter(({ isOfNewLibraries }) => hasNewLibraries || !isOfNewLibraries)
+  const notRun = inForce.filter(({ message }) => message === null).map(({ test }) => test)
   const { passed, skipped, failed, output } = await runFile(tree, file, ROOT, notRun)
   const unexcused = failed.filter(({ test, message }) => {
-    const exception = ofTests.find((one) => one.test.test(test) && one.message?.test(message))
+    const exception = inForce.find((one) => one.test.test(test) && one.message?.test(message))
     if (exception !== undefined) unused.delete(exception)
     return exception === undefined
   })
@@ -39,8 +40,8 @@ async function assertPasses(t: TestContext, tree: string): Promise<void> {
 
 test(`${file} of ${NEWEST_RELEASE.name}`, async (t) => {
   const tree = await treeFor(t, false)
-  await t.test("with the release's libraries", (t) => assertPasses(t, tree))
+  await t.test("with the release's libraries", (t) => assertPasses(t, false, tree))
   if (usesLibraries(tree, file))
-    await t.test("with this build's libraries", async (t) => assertPasses(t, await treeFor(t, true)))
+    await t.test("with this build's libraries", async (t) => assertPasses(t, true, await treeFor(t, true)))
   assert.deepEqual([...unused], [], 'these entries of test/released/exceptions.ts excuse no failure')
 })
