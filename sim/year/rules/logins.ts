@@ -1,4 +1,4 @@
-/** Rule 6: a closed cluster stays closed, and a login gets what its permissions say (A11 to A15, and Q120). */
+/** Rule 7: a closed cluster stays closed, and a login gets what its permissions say (A11 to A15, and Q120). */
 import { rmSync } from 'node:fs'
 import type { FullClient } from '../../../src/client/client.ts'
 import { closedNoteOf } from '../../../src/platform/config/stored-marks.ts'

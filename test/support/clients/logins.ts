@@ -1,10 +1,10 @@
-/** What a defined user's name and password open. It needs the namespace of outsider.ts. */
+/** What a defined user's name and password open. It needs the namespace of anonymous.ts. */
 import assert from 'node:assert/strict'
 import { text } from 'node:stream/consumers'
 import { Request } from 'zeromq'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
 import { startProcess } from '../child.ts'
-import { FAR } from './outsider.ts'
+import { FAR } from './anonymous.ts'
 import { PYTHON, PYTHON_ENV } from './python-package.ts'
 
 const BROKER = `tcp://${FAR}:5555`

@@ -23,8 +23,6 @@ import { MARKS } from '../../../src/protocol/stored-definitions.ts'
 import { readMarkCopies } from '../../../src/store/directory/mark-copies.ts'
 import { ROOT } from '../../runner/files.ts'
 import { endProcess, hasEnded, startProcess } from '../child.ts'
-import { basic, checkFullLogin, checkLimitedLogin, connectAs, rpcAs } from '../clients/logins.ts'
-import { type Ability, type Ask, checkManagementRights, EVERYTHING, MANAGER } from '../clients/management-rights.ts'
 import {
   assertHidden,
   checkBroker,
@@ -38,7 +36,9 @@ import {
   http,
   rpc,
   SECRET,
-} from '../clients/outsider.ts'
+} from '../clients/anonymous.ts'
+import { basic, checkFullLogin, checkLimitedLogin, connectAs, rpcAs } from '../clients/logins.ts'
+import { type Ability, type Ask, checkManagementRights, EVERYTHING, MANAGER } from '../clients/management-rights.ts'
 import { packageIsMissing } from '../clients/python-package.ts'
 import { unpackData } from '../fixtures/old-data.ts'
 import { tool } from '../hostile/tools.ts'

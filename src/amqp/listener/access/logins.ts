@@ -92,7 +92,7 @@ export function createLogins(options: LoginOptions): Admit {
     if (admitsOnlyDefined || (user === 'guest' && defined === undefined)) return null
     const account = await checkAccount(user, password)
     if (account === null) return null
-    if (account === 'outsider') {
+    if (account === 'guest') {
       // A14: such an account has no more rights than the built-in `guest`, and ends with it.
       if (door.isClosed || !all.get('guest')?.isBuiltIn) return null
       login.revoked = closing.signal
@@ -129,8 +129,8 @@ function withoutClaims(client: Client, door: Door): Client {
   return Object.create(client, { call: { value: call } })
 }
 
-/** `outsider` is an account that opens no closed cluster, and null a wrong password. */
-type Account = 'full' | 'outsider' | null
+/** `guest` is an account that a guest has made, which opens no closed cluster. Null is a wrong password. */
+type Account = 'full' | 'guest' | null
 
 /** The token ends with the password (A3), so it tells without a hash whether that is still right. */
 type Checked = { account: Account; token?: string | undefined }
@@ -143,7 +143,7 @@ function createPasswordCheck(client: Client, door: Door): (user: string, passwor
   const ask = async (service: string, data: Data): Promise<Checked> => {
     try {
       const { outsider, token } = await client.call(service, data, { deadlineMs: LISTENER_LIMITS.loginMs })
-      return { account: outsider ? 'outsider' : 'full', token: token as string | undefined }
+      return { account: outsider ? 'guest' : 'full', token: token as string | undefined }
     } catch (error) {
       if (!(error instanceof CallError)) throw error
       if (!error.retriable) return { account: null }
