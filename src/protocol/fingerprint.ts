@@ -7,6 +7,7 @@
 import { crc32 } from 'node:zlib'
 import type { Data } from './envelope.ts'
 import { type Refusal, refuse } from './errors.ts'
+import { MetaBytes } from './payload/meta.ts'
 import { Payload, PayloadBytes } from './payload/payload.ts'
 
 export const ID_REUSED: Refusal = refuse(
@@ -53,6 +54,7 @@ function hashValue(value: unknown): number {
   if (typeof value === 'string') return hashString(value)
   if (value === null || value === undefined) return 0
   if (typeof value !== 'object') return ~hashString(String(value))
+  if (value instanceof MetaBytes) return hashValue(value.toJSON())
   if (value instanceof PayloadBytes) return hashJson(value.bytes)
   // A payload that stands for an upload says itself what identifies it.
   if (value instanceof Payload)

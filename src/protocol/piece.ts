@@ -6,9 +6,9 @@ import { GROWTH, putText } from './json-text.ts'
 import { LIMITS } from './limits.ts'
 import { packJson } from './msgpack/from-json.ts'
 import { contentAt } from './msgpack/values.ts'
-import { BIN, PayloadBytes } from './payload/payload.ts'
+import { binaryIn, binaryPayload } from './payload/binary.ts'
+import { PayloadBytes } from './payload/payload.ts'
 
-const [BEFORE, AFTER] = [`{"${BIN}":"`, '"}']
 const PAYLOAD_KEY = ',"payload":'
 const [QUOTE, BACKSLASH] = [0x22, 0x5c]
 /** Escapes can make a text six times as long. With this limit, its line is still shorter than the longest chain. */
@@ -23,11 +23,7 @@ export function storePiece(data: Buffer): PayloadBytes {
     for (const at of [0, end]) scratch[at] = QUOTE
     if (end < MOST_TEXT_BYTES) return new PayloadBytes(Buffer.from(scratch.subarray(0, end + 1)))
   }
-  const base64 = data.toString('base64')
-  const json = Buffer.allocUnsafe(BEFORE.length + base64.length + AFTER.length)
-  let at = 0
-  for (const part of [BEFORE, base64, AFTER]) at += json.write(part, at, 'latin1')
-  return new PayloadBytes(json)
+  return binaryPayload(data)
 }
 
 /** @param line without its newline */
@@ -35,8 +31,7 @@ export const pieceIn = (line: Buffer): Buffer =>
   restorePiece(line.subarray(line.indexOf(PAYLOAD_KEY) + PAYLOAD_KEY.length, -1))
 
 export function restorePiece(json: Buffer): Buffer {
-  if (json[0] !== QUOTE)
-    return Buffer.from(json.toString('latin1', BEFORE.length, json.length - AFTER.length), 'base64')
+  if (json[0] !== QUOTE) return binaryIn(json) ?? Buffer.alloc(0)
   if (!json.includes(BACKSLASH)) return json.subarray(1, -1)
   const packed = packJson(json)
   return Buffer.from(packed.subarray(contentAt(packed, 0)))

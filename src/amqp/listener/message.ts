@@ -53,7 +53,7 @@ export const headerIn = ({ properties: { headers } }: Message, name: string): Fi
   headers && findField(headers, name)
 
 export function withProperties(message: Message, changes: Properties): Message {
-  const raw = writeProperties({ ...message.properties, ...changes })
+  const raw = writeProperties(message.properties, changes)
   // The old properties would keep the old bytes in memory.
   return { ...message, properties: readProperties(raw), raw }
 }

@@ -60,7 +60,7 @@ export function expandLines(reply: Data, readPayload: ReadPayload): void {
     const split = staysBytes ? splitLines(bytes) : bytes.toString().split('\n')
     reply.jobs = (attempts as number[]).map((attempt, index) => {
       const line = split[index]!
-      return jobOf(typeof line === 'string' ? readLine(line) : readLongLine(line), attempt)
+      return jobOfLine(typeof line === 'string' ? readLine(line) : readLongLine(line), attempt)
     })
     delete reply.lines
     delete reply.attempts
@@ -69,7 +69,7 @@ export function expandLines(reply: Data, readPayload: ReadPayload): void {
   }
 }
 
-function splitLines(bytes: Buffer): Buffer[] {
+export function splitLines(bytes: Buffer): Buffer[] {
   const lines: Buffer[] = []
   let start = 0
   for (let end = bytes.indexOf('\n'); end !== -1; end = bytes.indexOf('\n', start)) {
@@ -83,7 +83,7 @@ function splitLines(bytes: Buffer): Buffer[] {
  * Builds a job from a stored line. The fields up to `time` describe the stored event, such as its number `n`. The
  * fields after `time` are the message, and are copied as they are.
  */
-function jobOf(line: Data, attempt: number): Data {
+export function jobOfLine(line: Data, attempt: number): Data {
   const { n, clock, origin, seq, time: timestamp, channel } = line
   const id = sentId(line.id as string)
   const job: Data =

@@ -7,6 +7,7 @@
  */
 import { Encoder } from '@msgpack/msgpack'
 import { LIMITS } from '../limits.ts'
+import { MetaBytes } from '../payload/meta.ts'
 import { Payload, PayloadBytes } from '../payload/payload.ts'
 import { packJson } from './from-json.ts'
 import { ARRAY, BYTES, headerBytes, insertHeader, MAP, TEXT, writeFloat, writeHeader, writeInteger } from './headers.ts'
@@ -97,6 +98,7 @@ function write(value: unknown, at: number, depth: number): number {
   if (value.constructor === Object) return writeMap(value as Record<string, unknown>, at, depth)
   if (Array.isArray(value)) return writeArray(value, at, depth)
   if (value instanceof Encoded) return value.pieces.reduce((end, piece) => writeEncoded(piece, end), at)
+  if (value instanceof MetaBytes) return writeMap(value.toJSON(), at, depth)
   if (value instanceof Payload)
     return writeEncoded(packJson(value instanceof PayloadBytes ? value.bytes : value.text), at)
   if (value instanceof Uint8Array) return writeBytes(value, at)

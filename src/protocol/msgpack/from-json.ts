@@ -2,6 +2,7 @@
 import { bytesBeforeEscape, hasEscape, viewOf } from '../bytes.ts'
 import { type ErrorCode, quote } from '../errors.ts'
 import { FROZEN } from '../frozen.ts'
+import { codePointAt, isSurrogate, putCodePoint, UNESCAPED } from '../json-text.ts'
 import { LIMITS } from '../limits.ts'
 import { BIN, MSGPACK } from '../payload/payload.ts'
 import { ARRAY, BYTES, insertHeader, MAP, TEXT, writeFloat, writeInteger } from './headers.ts'
@@ -164,37 +165,15 @@ function convertText(): void {
     if (byte !== BACKSLASH) to[written++] = byte
     else if (from[++i] !== 0x75) to[written++] = UNESCAPED[from[i]!]!
     else {
-      const first = unitAt(i + 1)
-      const second = first >> 10 === 0x36 && from[i + 5] === BACKSLASH && from[i + 6] === 0x75 ? unitAt(i + 7) : 0
-      const isPair = second >> 10 === 0x37
-      if (!isPair && first >> 11 === 0x1b) throw new PayloadError('has a text that is not well-formed Unicode')
-      written = putCodePoint(written, isPair ? 0x10000 + ((first & 0x3ff) << 10) + (second & 0x3ff) : first)
-      i += isPair ? 10 : 4
+      const point = codePointAt(source, i - 1)
+      if (isSurrogate(point)) throw new PayloadError('has a text that is not well-formed Unicode')
+      written = putCodePoint(target, written, point)
+      i += point > 0xffff ? 10 : 4
     }
   }
   at = i + 1
   used = insertHeader(to, head, written, TEXT, written - head - 1)
 }
-
-function unitAt(start: number): number {
-  let unit = 0
-  for (let i = start; i < start + 4; i++) unit = (unit << 4) | ((input[i]! & 0xf) + (input[i]! > 0x39 ? 9 : 0))
-  return unit
-}
-
-/** Writes UTF-8 without making a string, because a large text may have millions of escapes. @returns where it ends */
-function putCodePoint(start: number, point: number): number {
-  const further = point < 0x80 ? 0 : point < 0x800 ? 1 : point < 0x10000 ? 2 : 3
-  out[start] = further === 0 ? point : (0xff80 >> further) | (point >> (6 * further))
-  for (let i = 1; i <= further; i++) out[start + i] = 0x80 | ((point >> (6 * (further - i))) & 0x3f)
-  return start + further + 1
-}
-
-/** What the byte after a backslash stands for. */
-const UNESCAPED = Uint8Array.from({ length: 256 }, (_, byte) => {
-  const index = 'bfnrt'.indexOf(String.fromCharCode(byte))
-  return index === -1 ? byte : '\b\f\n\r\t'.charCodeAt(index)
-})
 
 /** Up to this many digits, a double represents an integer exactly, and division by a power of ten rounds correctly. */
 const EXACT_DIGITS = 15

@@ -53,7 +53,7 @@ export const toPayloadBytes = (bytes: Buffer, start: number, end: number): Paylo
   convertAll(bytes, start, end, true, asBytes)
 
 /** Gives what `toPayloadBytes` makes of a text's MessagePack. @param text must be valid UTF-8 */
-export function textToPayloadBytes(text: Buffer): Payload {
+export function textToPayloadBytes(text: Buffer): PayloadBytes {
   const to = roomFor(text.length) > SCRATCH.length ? Buffer.allocUnsafeSlow(roomFor(text.length)) : SCRATCH
   const end = putText(to === SCRATCH ? SCRATCH_VIEW : viewOf(to), 1, viewOf(text), 0, text.length)
   to[0] = to[end] = QUOTE
@@ -64,7 +64,7 @@ const asText = (): Payload => new Payload(out.toString('utf8', 0, used))
 
 const asBytes = (): Payload => copyOf(out, used)
 
-function copyOf(scratch: Buffer, length: number): Payload {
+function copyOf(scratch: Buffer, length: number): PayloadBytes {
   const json = Buffer.allocUnsafe(length)
   scratch.copy(json, 0, 0, length)
   return new PayloadBytes(json)

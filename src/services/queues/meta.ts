@@ -7,6 +7,7 @@ import { type Data, isMap } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { checkJson, type JsonLimits } from '../../protocol/json-values.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { escapeReservedKeys, MetaBytes } from '../../protocol/payload/meta.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { refusing, shown } from '../schema.ts'
@@ -17,6 +18,8 @@ const metaWithin = (limits: JsonLimits) =>
     .check(
       refusing((meta) => {
         if (meta == null) return null
+        if (meta instanceof MetaBytes)
+          return meta.bytes.length <= limits.bytes ? null : checkJson('meta', meta.toJSON(), limits)
         return isMap(meta)
           ? checkJson('meta', meta, limits)
           : refuse('bad_request', `must be a map, got ${shown(meta)}`)
@@ -32,16 +35,5 @@ export const metaField = metaWithin(LIMITS.meta)
 /** The AMQP listener keeps a message's properties in `meta`. They may fill a frame, so its limit is higher. */
 export const listenerMetaField = metaWithin(LIMITS.listenerMeta)
 
-/** The first letter of a key `payload`, `message` or `result`. No text matches, because its quotes are escaped. */
-const RESERVED_KEY_START = /(?<=[{,]")[pmr](?=(?:ayload|essage|esult)":)/g
-
-/**
- * Readers find the payload of a line by searching for the first such key, without parsing the line
- * (store/files/item.ts). A key of that name inside `meta` would mislead them. So its first letter is written as a
- * Unicode escape, which a JSON parser reads as the same key.
- */
-export function metaInLine(meta: Data): Payload {
-  const text = stringify(meta)
-  const escaped = text.replace(RESERVED_KEY_START, (letter) => `\\u00${letter.charCodeAt(0).toString(16)}`)
-  return new Payload(escaped)
-}
+export const metaInLine = (meta: Data | MetaBytes): Payload =>
+  meta instanceof MetaBytes ? meta : new Payload(escapeReservedKeys(stringify(meta)))

@@ -11,9 +11,10 @@ import {
   PROTOCOL_HEADER,
   readContentHeader,
 } from '../../../src/amqp/listener/wire/frames.ts'
+import { propertiesOf } from '../../../src/amqp/listener/wire/from-json.ts'
 import { methodFrame } from '../../../src/amqp/listener/wire/methods.ts'
-import { propertiesOf, readProperties, writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
-import { plainProperties } from '../../support/plain-properties.ts'
+import { writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
+import { plainPropertiesOf } from '../../../src/amqp/listener/wire/to-json.ts'
 import {
   AT_LEAST_ONCE,
   deadTo,
@@ -65,7 +66,7 @@ virtualTest('properties that fill a frame arrive whole, also as a dead letter', 
   for (let frame = frames.next(1 << 20); frame !== null; frame = frames.next(1 << 20)) {
     if (frame.type !== FRAME.header) continue
     const { size, properties } = readContentHeader(frame.payload)
-    const headers = plainProperties(readProperties(properties)).headers as Record<string, unknown>
+    const headers = plainPropertiesOf(properties).headers as Record<string, unknown>
     got.push([size, headers.trace === trace, headers['x-first-death-queue']])
   }
   assert.deepEqual(got, [

@@ -2,16 +2,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { jobOf, messageOf } from '../../../src/amqp/listener/queues/jobs.ts'
+import { fieldOf } from '../../../src/amqp/listener/wire/from-json.ts'
 import { methodFrame, readMethod } from '../../../src/amqp/listener/wire/methods.ts'
-import { fieldOf } from '../../../src/amqp/listener/wire/plain-writer.ts'
-import { type Properties, writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
+import { type Properties, readProperties, writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
 import { type Table, tableField } from '../../../src/amqp/listener/wire/tables.ts'
+import { plainPropertiesOf } from '../../../src/amqp/listener/wire/to-json.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
-import { plainProperties } from '../../support/plain-properties.ts'
 
 function messageWith(properties: Properties, body: Buffer = Buffer.from('x')) {
-  return { exchange: 'e', routingKey: 'k', properties, raw: writeProperties(properties), body }
+  const raw = writeProperties(properties)
+  return { exchange: 'e', routingKey: 'k', properties: readProperties(raw), raw, body }
 }
 const headers = (table: Table): Properties => ({ headers: tableField(table).bytes })
 const field = (type: string, hex: string) => ({ type, bytes: Buffer.from(hex, 'hex') })
@@ -52,7 +53,7 @@ test('a message gets nothing of a similar one that was converted just before it'
     { ...first, routingKey: 'l' },
     messageWith(headers(['b', 'a'].map((name) => [name, fieldOf([1])]))),
     messageWith(headers(['a', 'b'].map((name) => [name, fieldOf([1, 2])]))),
-    messageWith({ ...first.properties, type: Buffer.from('t') }),
+    messageWith({ headers: first.properties.headers, type: Buffer.from('t') }),
   ]
   for (const message of similar.flatMap((one) => [first, one]))
     assert.deepEqual(messageOf(decode(encode(jobOf(message))) as Data, 'q'), message)
@@ -75,8 +76,8 @@ test('a body is text if it is UTF-8 and fits as JSON, and a message just above a
 
 test("a native job's meta becomes the headers, and a payload that is no text becomes JSON", () => {
   const seen = (job: Data) => {
-    const { properties, body, routingKey } = messageOf(job, 'q')
-    return [routingKey, plainProperties(properties), `${body}`]
+    const { raw, body, routingKey } = messageOf(job, 'q')
+    return [routingKey, plainPropertiesOf(raw), `${body}`]
   }
   assert.deepEqual(seen({ payload: { id: 2n ** 60n }, meta: { trace: 'a' } }), [
     'q',

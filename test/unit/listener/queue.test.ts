@@ -6,7 +6,8 @@ import { MessageMemory } from '../../../src/amqp/listener/message-memory.ts'
 import { MemoryStore } from '../../../src/amqp/listener/queues/memory-store.ts'
 import { Queue } from '../../../src/amqp/listener/queues/queue.ts'
 import { Unread } from '../../../src/amqp/listener/unread.ts'
-import { propertiesOf, writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
+import { propertiesOf } from '../../../src/amqp/listener/wire/from-json.ts'
+import { writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
 import { waitFor } from '../../support/wait.ts'
 
 function inMemory(budget = new MessageMemory(1 << 20), given = {}, retire = async () => {}) {

@@ -5,8 +5,8 @@ import * as fc from 'fast-check'
 import type { Binding } from '../../../src/amqp/listener/routing/exchange.ts'
 import { BUILT_IN, Exchanges } from '../../../src/amqp/listener/routing/exchanges.ts'
 import { type Destination, Trie } from '../../../src/amqp/listener/routing/trie.ts'
+import { propertiesOf } from '../../../src/amqp/listener/wire/from-json.ts'
 import type { Arguments } from '../../../src/amqp/listener/wire/methods.ts'
-import { propertiesOf } from '../../../src/amqp/listener/wire/properties.ts'
 
 const bindingOf = (source: string, destination: string, key: string, given: Arguments = {}): Binding => ({
   source,

@@ -1,8 +1,8 @@
 /** Routing looks at names and values as the client has sent them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { fieldOf } from '../../../src/amqp/listener/wire/from-json.ts'
 import { methodFrame } from '../../../src/amqp/listener/wire/methods.ts'
-import { fieldOf } from '../../../src/amqp/listener/wire/plain-writer.ts'
 import { type Field, lengthOf, listField, type Table, tableField } from '../../../src/amqp/listener/wire/tables.ts'
 import { connectInMemory } from './in-memory.ts'
 
@@ -23,21 +23,11 @@ const GROUPS: Field[][] = [
   [fieldOf(1), field('b', '01'), field('T', '0000000000000001'), field('f', '3f800000')],
   [field('l', '1000000000000000'), fieldOf(2 ** 60)],
   ...[
-    ...[
-      'YQ==',
-      '\ufffd',
-      '1',
-      'NaN',
-      'a.b',
-      true,
-      Number.NaN,
-      [1],
-      { a: 1, b: 1 },
-      { b: 1, a: 1 },
-      { type: 'Buffer' },
-    ].map(fieldOf),
+    ...['YQ==', '\ufffd', '1', 'NaN', 'a.b', true, [1], { a: 1, b: 1 }, { b: 1, a: 1 }, { type: 'Buffer' }].map(
+      fieldOf,
+    ),
     ...[field('S', 'fe'), field('l', '1000000000000001'), field('l', 'ff'.repeat(8)), field('T', 'ff'.repeat(8))],
-    ...[field('D', '0000000001'), field('D', '010000000a'), field('A', '6201')],
+    ...[field('D', '0000000001'), field('D', '010000000a'), field('A', '6201'), field('d', '7ff8000000000000')],
   ].map((one) => [one]),
 ]
 const TABLES: Table[][] = [

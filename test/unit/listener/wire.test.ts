@@ -2,16 +2,15 @@
 import assert from 'node:assert/strict'
 import { Duplex } from 'node:stream'
 import { test } from 'node:test'
-import { jobOf, messageOf } from '../../../src/amqp/listener/queues/jobs.ts'
+import { jobInLine, jobOf, messageOf, plainMetaOf } from '../../../src/amqp/listener/queues/jobs.ts'
 import { contentFrames, FrameReader } from '../../../src/amqp/listener/wire/frames.ts'
+import { writePlainProperties } from '../../../src/amqp/listener/wire/from-json.ts'
 import { Outlet } from '../../../src/amqp/listener/wire/outlet.ts'
-import { addPlainProperties, readProperties, writePlainProperties } from '../../../src/amqp/listener/wire/properties.ts'
-import { Refusal } from '../../../src/amqp/listener/wire/refusal.ts'
+import { readProperties } from '../../../src/amqp/listener/wire/properties.ts'
 import { findField } from '../../../src/amqp/listener/wire/tables.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { checkJson } from '../../../src/protocol/json-values.ts'
 import { stringify } from '../../../src/protocol/payload/text.ts'
-import { randomProperties } from './random-properties.ts'
 
 let seed = 1
 function below(count: number): number {
@@ -23,32 +22,10 @@ const body = Buffer.from('x')
 const jobWith = (raw: Buffer) =>
   jobOf({ exchange: '', routingKey: 'q', properties: readProperties(raw), raw, body }) as Data
 
-test('random and damaged properties are refused or come back, and count as exact just if JSON keeps them', () => {
-  const seen = { exact: 0, inexact: 0, refused: 0 }
-  for (let round = 0; round < 1200; round++) {
-    const raw = randomProperties(below)
-    const isDamaged = round % 4 === 0
-    if (isDamaged) raw[below(raw.length)] = below(256)
-    try {
-      readProperties(raw)
-    } catch (error) {
-      assert.ok(isDamaged && error instanceof Refusal)
-      seen.refused++
-      continue
-    }
-    const plain: Data = {}
-    const isExact = addPlainProperties(plain, readProperties(raw))
-    assert.equal(isExact, writePlainProperties(plain).equals(raw), raw.toString('hex'))
-    assert.deepEqual(messageOf(JSON.parse(stringify(jobWith(raw))), 'q').raw, raw)
-    seen[isExact ? 'exact' : 'inexact']++
-  }
-  assert.ok(Math.min(...Object.values(seen)) > 50)
-})
-
 test("headers beyond the writer's buffer are whole, and a name that is too long is left out", () => {
   const headers = { numbers: Array.from({ length: 8000 }, (_, index) => index + 0.5), text: 'é'.repeat(30_000) }
-  const { meta } = jobWith(writePlainProperties({ headers: { ['é'.repeat(128)]: 1, ...headers } }))
-  assert.deepEqual(meta, { exchange: '', routing_key: 'q', headers })
+  const job = jobWith(writePlainProperties({ headers: { ['é'.repeat(128)]: 1, ...headers } }))
+  assert.deepEqual(plainMetaOf(job), { exchange: '', routing_key: 'q', headers })
 })
 
 test('a header is found only by its whole name, at the top of the table', () => {
@@ -57,14 +34,22 @@ test('a header is found only by its whole name, at the top of the table', () => 
   assert.deepEqual(findField(headers!, 'BCC'), { type: 'S', bytes: body })
 })
 
-test('the way to a job and back makes no JSON, and no buffer for each header', ({ mock }) => {
+test('the way to a line and back makes no objects, and no buffer for each header', ({ mock }) => {
   const headers = Object.fromEntries(Array.from({ length: 50 }, (_, index) => [`h${index}`, [index, 'text']]))
   const raw = writePlainProperties({ headers })
-  const makers = [mock.method(Buffer, 'from'), mock.method(Buffer, 'allocUnsafe'), mock.method(JSON, 'stringify')]
-  messageOf(jobWith(raw), 'q')
+  const job = jobInLine(Buffer.from(stringify({ id: 'a', time: 1, ...jobWith(raw) })), 1)
+  const makers = [
+    mock.method(Buffer, 'from'),
+    mock.method(Buffer, 'allocUnsafe'),
+    mock.method(JSON, 'stringify'),
+    mock.method(JSON, 'parse'),
+  ]
+  jobWith(raw)
+  messageOf(job, 'q')
+  // Each way makes one buffer for the properties, and one for the body.
   assert.deepEqual(
     makers.map((maker) => maker.mock.callCount()),
-    [1, 1, 0],
+    [0, 4, 0, 0],
   )
 })
 

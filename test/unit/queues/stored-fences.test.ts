@@ -7,9 +7,10 @@ import { acceptedAtOf, jobOf, messageOf, withNotes } from '../../../src/amqp/lis
 import { ReplicatedQueues } from '../../../src/amqp/listener/queues/replicated.ts'
 import { SavedRoutes } from '../../../src/amqp/listener/saved.ts'
 import type { Term } from '../../../src/amqp/listener/term.ts'
+import { plainPropertiesOf } from '../../../src/amqp/listener/wire/to-json.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { stringify } from '../../../src/protocol/payload/text.ts'
 import { restoreState, stateBytes } from '../../../src/services/snapshot.ts'
-import { plainProperties } from '../../support/plain-properties.ts'
 import { createBench, START } from './harness.ts'
 
 const read = (name: string): Buffer => readFileSync(join(import.meta.dirname, '../../../../test/vectors', name))
@@ -52,18 +53,21 @@ test('the stored jobs of a listener give their messages, and are written alike',
   const messages = jobs.map((job) => messageOf(job, 'q'))
   assert.deepEqual([acceptedAtOf(jobs[0]), messages[0]!.hiddenKeys], [START, ['audit', 'é']])
   assert.deepEqual(
-    messages.map(({ properties }) => plainProperties(properties).headers),
+    messages.map(({ raw }) => plainPropertiesOf(raw).headers),
     [{ note: 'x' }, { note: 'x'.repeat(17_000) }, { note: '\u0001'.repeat(35_000) }],
   )
   for (const [index, message] of messages.entries())
-    assert.deepEqual(withNotes(jobOf(message) as Data, acceptedAtOf(jobs[index]), message), jobs[index])
+    assert.equal(
+      stringify(withNotes(jobOf(message) as Data, acceptedAtOf(jobs[index]), message)),
+      stringify(jobs[index]),
+    )
 })
 
 test('a stored job says how many deaths its publisher has sent', () => {
   const [job] = linesOf('listener-jobs-2.jsonl')
   const message = messageOf(job, 'q')
   assert.equal(message.oldDeaths, 1)
-  assert.deepEqual(withNotes(jobOf(message) as Data, undefined, message), job)
+  assert.equal(stringify(withNotes(jobOf(message) as Data, undefined, message)), stringify(job))
 })
 
 test('a stored route of a queue that is gone is removed, and that of a deleted queue is read', async () => {

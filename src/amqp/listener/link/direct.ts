@@ -3,7 +3,7 @@
  * thread. Unless that gives a prompt and final answer, the request *falls back*: the brokers get it with the same id,
  * so it has one effect, and its caller gets one answer (D35).
  */
-import { expandLines } from '../../../client/calls/job-lines.ts'
+import { splitLines } from '../../../client/calls/job-lines.ts'
 import { createUlids } from '../../../client/calls/ulid.ts'
 import { errorIn } from '../../../client/error.ts'
 import { LargeValue } from '../../../client/large/value.ts'
@@ -16,7 +16,10 @@ import { decode, encodeExactly } from '../../../protocol/msgpack/codec.ts'
 import { decodeAround, type ReadPayload } from '../../../protocol/msgpack/split-payloads.ts'
 import { textToPayloadBytes, toPayloadBytes } from '../../../protocol/msgpack/to-json.ts'
 import { Utf8Text } from '../../../protocol/msgpack/utf8-text.ts'
+import { asBuffer } from '../../../protocol/msgpack/values.ts'
 import { IN_REQUESTS, mapHolders, placesOf, REPLIES } from '../../../protocol/payload/fields.ts'
+import { PayloadBytes } from '../../../protocol/payload/payload.ts'
+import { jobInLine } from '../queues/jobs.ts'
 import type { ClusterLink, LinkOptions } from './link.ts'
 
 /** The requests that each message or each second causes. All others are rare, and gain nothing by the shortcut. */
@@ -116,8 +119,10 @@ export class DirectLink implements ClusterLink {
   #decode(envelope: Uint8Array): Data {
     const { readPayload } = this.#options
     const { data } = decodeAround(envelope, REPLIES, readPayload, decode) as { data: Data }
-    if (data.lines instanceof Uint8Array) expandLines(data, readPayload)
-    return data
+    if (!(data.lines instanceof Uint8Array)) return data
+    const { lines, attempts, ...rest } = data as { lines: Buffer; attempts: number[] }
+    const split = splitLines(asBuffer(lines))
+    return { ...rest, jobs: attempts.map((attempt, index) => jobInLine(split[index]!, attempt)) }
   }
 
   /** A server that does not answer may also lack the newest jobs, so the consumers must not wait for its watches. */
@@ -153,6 +158,7 @@ function asStored(service: string, data: Data): Data | null {
 }
 
 function storedPayloadOf(value: unknown): unknown {
+  if (value instanceof PayloadBytes) return value
   if (value instanceof Utf8Text) return textToPayloadBytes(value.bytes)
   const packed = encodeExactly(value)
   return toPayloadBytes(packed, 0, packed.length)

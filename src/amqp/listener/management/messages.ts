@@ -7,15 +7,15 @@
 import { isUtf8 } from 'node:buffer'
 import { z } from 'zod'
 import { onAbort } from '../../../platform/base/waiting.ts'
-import type { Data } from '../../../protocol/envelope.ts'
 import { Consuming, type Verdict } from '../channels/consuming.ts'
 import { hasShare, publish, readPublication } from '../channels/publishing.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
 import { OVERFLOW } from '../queues/store.ts'
 import { nextSlice, noteWork } from '../slices.ts'
-import { addPlainProperties, writePlainProperties } from '../wire/properties.ts'
+import { writePlainProperties } from '../wire/from-json.ts'
 import { Refusal } from '../wire/refusal.ts'
+import { plainPropertiesOf } from '../wire/to-json.ts'
 import { map, readBody, shortText, table, text, wholeNumber } from './bodies.ts'
 import { badRequest, IN_DOUBT, missing, unavailable } from './errors.ts'
 import { exchangeNamed } from './objects.ts'
@@ -118,9 +118,8 @@ const GETTING = z.object({
 type Got = { fields: { redelivered: boolean; messageCount: number }; message: Message }
 
 function describe({ fields, message }: Got, { encoding, truncate }: z.output<typeof GETTING>): string {
-  const [properties, payload] = [{} as Data, message.body.subarray(0, truncate)]
+  const [properties, payload] = [plainPropertiesOf(message.raw), message.body.subarray(0, truncate)]
   const isText = encoding === 'auto' && isUtf8(payload)
-  addPlainProperties(properties, message.properties)
   return JSON.stringify({
     payload_bytes: message.body.length,
     redelivered: fields.redelivered,

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import * as methods from '../channels/declaring.ts'
 import { readBindingArguments } from '../routing/headers.ts'
-import { fieldOf } from '../wire/plain-writer.ts'
+import { fieldOf } from '../wire/from-json.ts'
 import { checkName, flag, readBody, shortText, table } from './bodies.ts'
 import { notFound } from './errors.ts'
 import { type Ends, exchangeNamed, findBinding, propertiesKeyOf } from './objects.ts'

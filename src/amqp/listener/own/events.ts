@@ -19,7 +19,8 @@ import { isFromListener } from '../queues/jobs.ts'
 import type { Queue } from '../queues/queue.ts'
 import type { Saved, SavedRoutes } from '../saved.ts'
 import type { Term } from '../term.ts'
-import { propertiesOf, writeProperties } from '../wire/properties.ts'
+import { propertiesOf } from '../wire/from-json.ts'
+import { writeProperties } from '../wire/properties.ts'
 import type { OwnHost } from './host.ts'
 
 /** After a listener's death, the events of about this time come again. */

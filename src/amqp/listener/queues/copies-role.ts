@@ -1,6 +1,5 @@
 /** The name and the settings of a queue of copies (lost-keys/copies.ts). */
-import type { Data } from '../../../protocol/envelope.ts'
-import { withNotes } from './jobs.ts'
+import { plainMetaOf, withNotes } from './jobs.ts'
 import { CLIENT_ROLE, type Role } from './role.ts'
 import type { QueueSettings } from './settings.ts'
 
@@ -24,8 +23,8 @@ export function copiesRoleOf(name: string): Role | undefined {
     forwardsAll: true,
     copiesFor: targetIn(name),
     completeJob(job, { hiddenKeys, orphanedAt }) {
-      const { meta, payload } = withNotes(job, undefined, { hiddenKeys })
-      return { meta: { ...(meta as Data), orphaned_at: orphanedAt }, payload }
+      const meta = plainMetaOf(withNotes(job, undefined, { hiddenKeys }))
+      return { meta: { ...meta, orphaned_at: orphanedAt }, payload: job.payload }
     },
   }
 }

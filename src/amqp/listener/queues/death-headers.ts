@@ -7,8 +7,7 @@
  * RabbitMQ 3.10 reorders the older entries, so there a letter that was once rejected may go round a cycle more often.
  */
 import { headersOf, keysIn, type Message, withProperties } from '../message.ts'
-import { plainOf } from '../wire/plain-reader.ts'
-import { fieldOf } from '../wire/plain-writer.ts'
+import { fieldOf } from '../wire/from-json.ts'
 import { Refusal } from '../wire/refusal.ts'
 import {
   type Field,
@@ -21,6 +20,7 @@ import {
   tableField,
   without,
 } from '../wire/tables.ts'
+import { plainOf } from '../wire/to-json.ts'
 import type { QueueArguments } from './settings.ts'
 
 /** Why a message leaves its queue for others. `due` is only for the listener's hidden queues, which forward all. */

@@ -13,11 +13,12 @@ import { isAtLeast } from '../../../protocol/rabbitmq-version.ts'
 import { counts } from '../counts.ts'
 import { headerIn, headersOf, type Message, withHeaders } from '../message.ts'
 import { countUnroutable } from '../unroutable.ts'
-import { plainOf } from '../wire/plain-reader.ts'
-import { fieldOf } from '../wire/plain-writer.ts'
+import { fieldOf } from '../wire/from-json.ts'
 import { refuse } from '../wire/refusal.ts'
 import { type Field, without } from '../wire/tables.ts'
+import { plainOf } from '../wire/to-json.ts'
 import { ccKeysOf, type ForwardedMessage } from './death-headers.ts'
+import { plainMetaOf } from './jobs.ts'
 import { CLIENT_ROLE, FORWARDING_CONSUMER, type Role } from './role.ts'
 import { isQuorum, type QueueSettings } from './settings.ts'
 
@@ -76,10 +77,10 @@ function delayOf(message: Message): number {
   return ms <= LIMITS.delayMs ? ms : 0
 }
 
-const withDelay = ({ meta, payload }: Data, message: Message): Data => ({
+const withDelay = (job: Data, message: Message): Data => ({
   delay_ms: delayOf(message),
-  meta: { ...(meta as Data), delayed_by: message.delayedBy },
-  payload,
+  meta: { ...plainMetaOf(job), delayed_by: message.delayedBy },
+  payload: job.payload,
 })
 
 /** As in the plug-in, the header becomes negative, so that no exchange delays the message again. */

@@ -9,11 +9,11 @@ import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { isDeeper, isMap } from '../../../protocol/envelope.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
+import { fieldOf } from '../wire/from-json.ts'
 import type { Arguments } from '../wire/methods.ts'
-import { plainOf } from '../wire/plain-reader.ts'
-import { fieldOf } from '../wire/plain-writer.ts'
 import { refuse } from '../wire/refusal.ts'
 import { type Field, readTable, type Table } from '../wire/tables.ts'
+import { plainOf } from '../wire/to-json.ts'
 import type { Automaton } from './trie.ts'
 
 export type BindingArguments = {

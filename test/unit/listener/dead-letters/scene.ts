@@ -20,6 +20,7 @@ import type { Entry, SharedStore, Store } from '../../../../src/amqp/listener/qu
 import type { Term } from '../../../../src/amqp/listener/term.ts'
 import { writeProperties } from '../../../../src/amqp/listener/wire/properties.ts'
 import type { Data } from '../../../../src/protocol/envelope.ts'
+import { decode, encode } from '../../../../src/protocol/msgpack/codec.ts'
 
 export const AT_MOST_ONCE: QueueArguments = { 'x-dead-letter-exchange': 'dlx' }
 export const AT_LEAST_ONCE: QueueArguments = { ...AT_MOST_ONCE, 'x-dead-letter-strategy': 'at-least-once' }
@@ -165,7 +166,9 @@ export class Scene {
 
   /** The bodies that the cluster has stored in a replicated queue. */
   storedIn(name: string): unknown[] {
-    return this.requests.flatMap(({ send }) => send.flatMap((copy) => (copy.channel === name ? [copy.payload] : [])))
+    return this.requests.flatMap(({ send }) =>
+      send.flatMap((copy) => (copy.channel === name ? [decode(encode(copy.payload))] : [])),
+    )
   }
 
   get closedJobs(): number[] {

@@ -13,7 +13,7 @@ import type { LargeBodies } from '../../large/bodies.ts'
 import type { Message } from '../../message.ts'
 import type { Term } from '../../term.ts'
 import { type Finisher, type Outcome, REQUEST_BYTES } from '../finisher.ts'
-import { bytesOfPayloadIn, LINE_BYTES, REFERENCE_BYTES } from '../jobs.ts'
+import { bytesOfPayloadIn, LINE_BYTES, plainMetaOf, REFERENCE_BYTES } from '../jobs.ts'
 import { isMissing } from '../native-queue.ts'
 import type { Entry, Fate, ForwardTarget, Sender, Store } from '../store.ts'
 
@@ -147,7 +147,7 @@ function countCopiesPerRequest(bytesPerCopy: number, isUploaded: boolean): numbe
 function setDedupe(copy: Data, name: string | undefined, inherited: string | undefined): void {
   const firstName = inherited ?? name
   if (firstName === undefined) return
-  const meta = copy.meta as Data
+  const meta = plainMetaOf(copy)
   if (isMap(meta.waiting)) copy.meta = { ...meta, waiting: { ...meta.waiting, dedupe: firstName } }
   copy.dedupe = isMap(meta.waiting) ? name : firstName
 }

@@ -5,10 +5,11 @@
  * messages are in the servers' files, so they take little memory, and the source goes on. A waiting queue has no
  * clients, and forwards each message as soon as it can.
  */
-import type { Data } from '../../../../protocol/envelope.ts'
+
 import type { Message } from '../../message.ts'
 import { ccKeysOf, cycleCheckOf, type ForwardedMessage } from '../death-headers.ts'
 import { roleOf } from '../delays.ts'
+import { plainMetaOf } from '../jobs.ts'
 import { FORWARDING_CONSUMER, type Role } from '../role.ts'
 
 /** No client can give a queue a name with this character. */
@@ -32,7 +33,7 @@ export function waitingRoleOf(name: string): Role | undefined {
     ordersByDue: false,
     consumer: FORWARDING_CONSUMER,
     logFields: () => sourceRole.logFields(source),
-    completeJob: ({ meta, payload }, { waiting }) => ({ meta: { ...(meta as Data), waiting }, payload }),
+    completeJob: (job, { waiting }) => ({ meta: { ...plainMetaOf(job), waiting }, payload: job.payload }),
     toForwarded: forwardUnchanged,
   }
 }
