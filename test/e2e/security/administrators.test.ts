@@ -12,6 +12,7 @@ import type { Finding } from '../../../src/cli/commands/doctor/finding.ts'
 import { connect } from '../../../src/client/client.ts'
 import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { monitoringToken } from '../../../src/platform/keys/tokens.ts'
+import { PORTS } from '../../../src/protocol/ports.ts'
 import { compasso } from '../../support/clients/command.ts'
 import { basic } from '../../support/clients/logins.ts'
 import { type Nodes, planNodes } from '../../support/cluster/nodes.ts'
@@ -48,7 +49,8 @@ before(async () => {
   planned = await planWithUsers()
   await planned.start()
   afar = {
-    PORT_OFFSET: String(await freeOffset({})),
+    // It is subtracted from the ports of the nodes.
+    PORT_OFFSET: String(await freeOffset({}, PORTS.amqp)),
     BROKER_URL: planned.nodes[0]!.broker,
     DATA_DIR: join(planned.folder, 'none'),
     COMPASSO_PASSWORD: 'secret',

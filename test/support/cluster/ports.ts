@@ -14,11 +14,11 @@ const GUARD = 5554
 const BLOCKED_HTTP_PORT = 10_080
 
 /** Returns a PORT_OFFSET at which every port of such a cluster is free. It stays reserved until this process ends. */
-export async function freeOffset(env: Record<string, string>): Promise<number> {
+export async function freeOffset(env: Record<string, string>, below = HIGHEST_OFFSET): Promise<number> {
   if (Number(env.AMQP_MANAGEMENT_PORT) % STEP === PORTS.amqp % STEP)
     throw new Error(`${env.AMQP_MANAGEMENT_PORT} is the AMQP port of another offset; take 5673 as the management port`)
   for (let attempt = 0; attempt < 500; attempt++) {
-    const offset = randomInt(1, HIGHEST_OFFSET / STEP) * STEP
+    const offset = randomInt(1, Math.floor(below / STEP)) * STEP
     const variables = { ...env, PORT_OFFSET: String(offset) }
     const config = loadConfig(variables)
     if (config.httpPort === BLOCKED_HTTP_PORT) continue
