@@ -24,15 +24,7 @@ import { Pending } from './pending.ts'
 import { nextSlice, noteWork } from './slices.ts'
 import type { Vhost } from './vhost.ts'
 import type { Vhosts } from './vhosts.ts'
-import {
-  announcedBytes,
-  contentFrames,
-  FRAME,
-  type Frame,
-  FrameReader,
-  HEARTBEAT_FRAME,
-  PROTOCOL_HEADER,
-} from './wire/frames.ts'
+import { announcedBytes, FRAME, type Frame, FrameReader, HEARTBEAT_FRAME, PROTOCOL_HEADER } from './wire/frames.ts'
 import { closing, type Method, methodFrame, readMethod } from './wire/methods.ts'
 import { Outlet } from './wire/outlet.ts'
 import { Refusal, refuse } from './wire/refusal.ts'
@@ -181,8 +173,7 @@ export class Connection implements Link, Holder {
     this.#outlet.add(methodFrame(channel, name, fields))
     if (message === undefined) return
     noteWork(2 + (message.raw.length + message.body.length) / STEP_BYTES)
-    for (const piece of contentFrames(channel, message.raw, message.body, this.#handshake.frameBytes))
-      this.#outlet.add(piece)
+    this.#outlet.addContent(channel, message.raw, message.body, this.#handshake.frameBytes)
     this.#account()
   }
 

@@ -58,10 +58,13 @@ export function withProperties(message: Message, changes: Properties): Message {
   return { ...message, properties: readProperties(raw), raw }
 }
 
-/** A small buffer is a part of Node's pool, and keeps all of that in memory. A message that may stay gets its own. */
+/**
+ * A small buffer is a part of Node's pool or of a socket's chunk, and keeps all of that in memory. A message that may
+ * stay gets its own.
+ */
 export function unpooled(message: Message): Message {
   const { raw, body } = message
-  const isShort = body.length < Buffer.poolSize
+  const isShort = body.length < Math.max(Buffer.poolSize, body.buffer.byteLength / 2)
   const bytes = Buffer.allocUnsafeSlow(raw.length + (isShort ? body.length : 0))
   const own = bytes.subarray(0, raw.copy(bytes))
   body.copy(bytes, raw.length)

@@ -4,17 +4,12 @@ import { connect } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { askServer } from '../../../sim/amqp/cluster/compaction.ts'
 import { LISTENER_LIMITS } from '../../../src/amqp/listener/limits.ts'
-import {
-  contentFrames,
-  FRAME,
-  FrameReader,
-  PROTOCOL_HEADER,
-  readContentHeader,
-} from '../../../src/amqp/listener/wire/frames.ts'
+import { FRAME, FrameReader, PROTOCOL_HEADER, readContentHeader } from '../../../src/amqp/listener/wire/frames.ts'
 import { propertiesOf } from '../../../src/amqp/listener/wire/from-json.ts'
 import { methodFrame } from '../../../src/amqp/listener/wire/methods.ts'
 import { writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
 import { plainPropertiesOf } from '../../../src/amqp/listener/wire/to-json.ts'
+import { contentFrames } from '../../support/content-frames.ts'
 import {
   AT_LEAST_ONCE,
   deadTo,

@@ -6,9 +6,9 @@ import '../../../sim/virtual/seam.ts'
 import { callTx } from '../../../sim/amqp/channel.ts'
 import { askServer } from '../../../sim/amqp/cluster/compaction.ts'
 import { SMALL_PIECES } from '../../../sim/amqp/pieces.ts'
-import { contentFrames } from '../../../src/amqp/listener/wire/frames.ts'
 import { methodFrame } from '../../../src/amqp/listener/wire/methods.ts'
 import { CallError } from '../../../src/client/error.ts'
+import { contentFrames } from '../../support/content-frames.ts'
 import { deadTo, IN_MEMORY, KINDS, range, type Scene, SETTLE_MS, textsOf, virtualTest } from '../../support/virtual.ts'
 
 const LARGE = range(600, 1000).join(' ')

@@ -8,10 +8,11 @@ import { DiskWait } from '../../../src/amqp/listener/disk-wait.ts'
 import type { Term } from '../../../src/amqp/listener/term.ts'
 import { createUnknownLog } from '../../../src/amqp/listener/unknown-arguments.ts'
 import { Vhosts } from '../../../src/amqp/listener/vhosts.ts'
-import { contentFrames, FRAME, FrameReader, PROTOCOL_HEADER } from '../../../src/amqp/listener/wire/frames.ts'
+import { FRAME, FrameReader, PROTOCOL_HEADER } from '../../../src/amqp/listener/wire/frames.ts'
 import { methodFrame, readMethod } from '../../../src/amqp/listener/wire/methods.ts'
 import { writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
 import { type Table, tableField } from '../../../src/amqp/listener/wire/tables.ts'
+import { contentFrames } from '../../support/content-frames.ts'
 
 type Options = { admit?: Admit; channelMax?: number; product?: string }
 

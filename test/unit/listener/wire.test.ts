@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict'
 import { Duplex } from 'node:stream'
 import { test } from 'node:test'
+import { Content } from '../../../src/amqp/listener/channels/content.ts'
+import { unpooled } from '../../../src/amqp/listener/message.ts'
 import { jobInLine, jobOf, messageOf, plainMetaOf } from '../../../src/amqp/listener/queues/jobs.ts'
-import { contentFrames, FrameReader } from '../../../src/amqp/listener/wire/frames.ts'
+import { FrameReader } from '../../../src/amqp/listener/wire/frames.ts'
 import { writePlainProperties } from '../../../src/amqp/listener/wire/from-json.ts'
 import { Outlet } from '../../../src/amqp/listener/wire/outlet.ts'
 import { readProperties } from '../../../src/amqp/listener/wire/properties.ts'
@@ -11,6 +13,7 @@ import { findField } from '../../../src/amqp/listener/wire/tables.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { checkJson } from '../../../src/protocol/json-values.ts'
 import { stringify } from '../../../src/protocol/payload/text.ts'
+import { contentFrames } from '../../support/content-frames.ts'
 
 let seed = 1
 function below(count: number): number {
@@ -85,8 +88,60 @@ test('a long body reaches the socket without a copy, between the joined pieces a
   const outlet = new Outlet(socket, () => {})
   const long = Buffer.alloc(16_384, 'b')
   const pieces = contentFrames(1, Buffer.alloc(2), long, 131_072)
-  for (const piece of pieces) outlet.add(piece)
+  outlet.addContent(1, Buffer.alloc(2), long, 131_072)
   outlet.flush()
   assert.ok(written[1]?.buffer === long.buffer)
   assert.deepEqual(Buffer.concat(written), Buffer.concat(pieces))
+})
+
+test('memory is written again only when its socket has called back, however many clients are slow', () => {
+  const memories = new Set<ArrayBufferLike>()
+  const clients = Array.from({ length: 12 }, () => {
+    const client = { isSlow: false, sent: [] as Buffer[], got: [] as Buffer[], read: null as (() => void) | null }
+    const writev = (chunks: { chunk: Buffer }[], done: () => void): void => {
+      memories.add(chunks[0]!.chunk.buffer)
+      client.read = () => {
+        client.read = null
+        client.got.push(Buffer.concat(chunks.map(({ chunk }) => chunk)))
+        done()
+      }
+      if (!client.isSlow) client.read()
+    }
+    return Object.assign(client, { outlet: new Outlet(new Duplex({ writev }), () => {}) })
+  })
+  const send = (client: (typeof clients)[number], bytes: number): void => {
+    const content = [1 + below(500), Buffer.alloc(2), Buffer.alloc(bytes, below(256)), 8192] as const
+    client.sent.push(...contentFrames(...content))
+    client.outlet.addContent(...content)
+    client.outlet.flush()
+  }
+  for (const client of clients) send(client, 3000)
+  assert.equal(memories.size, 1)
+  for (let step = 0; step < 2000; step++) {
+    const client = clients[below(clients.length)]!
+    client.isSlow = below(2) === 0
+    if (below(3) === 0) client.read?.()
+    else send(client, below(2) === 0 ? below(100) : below(20_000))
+  }
+  for (const client of clients) {
+    while (client.read !== null) client.read()
+    assert.ok(Buffer.concat(client.got).equals(Buffer.concat(client.sent)))
+  }
+})
+
+test('a body of one frame is not copied, unless its message stays', () => {
+  const frames = contentFrames(1, Buffer.alloc(2), Buffer.from('body'), 4096)
+  const [chunk, reader, content] = [
+    Buffer.from(Uint8Array.from(Buffer.concat(frames)).buffer),
+    new FrameReader(),
+    new Content(null!),
+  ]
+  reader.add(chunk)
+  assert.deepEqual(
+    [1, 2].map(() => content.add(reader.next(4096)!, 100)),
+    [false, true],
+  )
+  assert.ok(content.body.buffer === chunk.buffer)
+  const kept = unpooled({ exchange: '', routingKey: '', properties: {}, raw: content.properties!, body: content.body })
+  assert.deepEqual([`${kept.body}`, kept.body.buffer.byteLength, kept.raw.buffer.byteLength], ['body', 6, 6])
 })

@@ -1,4 +1,5 @@
 /** One channel: which frame may come next, which method waits for what, and transactions. */
+import { unpooled } from '../message.ts'
 import { OVERFLOW, type Stored } from '../queues/store.ts'
 import { nextSlice } from '../slices.ts'
 import { FRAME, type Frame, readContentHeader } from '../wire/frames.ts'
@@ -92,7 +93,7 @@ export class Channel {
     const publication = readPublication(this.#context, content.fields, content.properties!, content.body)
     if (this.#transaction === null)
       return publish(this.#context, publication, this.#confirms !== null, this.#answerPublish())
-    this.#transaction.publications.push(publication)
+    this.#transaction.publications.push({ ...publication, message: unpooled(publication.message) })
     this.#context.link.holdUnfinished(bytesOf(publication))
   }
 

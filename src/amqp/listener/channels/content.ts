@@ -1,4 +1,7 @@
-/** Puts a published message together from its frames. */
+/**
+ * Puts a published message together from its frames. The properties, and a body of one frame, stay views of the chunk in
+ * which they have arrived. Whoever may keep a message for long copies it (`unpooled`).
+ */
 import { MORE_MEMORY } from '../../../platform/base/budgets.ts'
 import { fitBodyBytes, LISTENER_LIMITS } from '../limits.ts'
 import { FRAME, type Frame, readContentHeader } from '../wire/frames.ts'
@@ -11,6 +14,7 @@ export class Content {
   readonly fields: Methods['BasicPublish']
   properties: Buffer | null = null
   body: Buffer = NO_BODY
+  #size = 0
   #filled = 0
 
   constructor(fields: Methods['BasicPublish']) {
@@ -18,7 +22,7 @@ export class Content {
   }
 
   get bytes(): number {
-    return (this.properties?.length ?? 0) + this.body.length
+    return (this.properties?.length ?? 0) + this.#size
   }
 
   /** @returns whether the message is complete  @throws {Refusal} */
@@ -33,10 +37,16 @@ export class Content {
         refuse('PRECONDITION_FAILED', `message size ${size} is larger than max size ${maxBytes}${remedy}`)
       }
       this.properties = properties
-      this.body = Buffer.allocUnsafe(size)
-    } else if (this.#filled + payload.length > this.body.length)
-      refuse('FRAME_ERROR', 'a body is longer than its header says')
-    else this.#filled += payload.copy(this.body, this.#filled)
-    return this.#filled === this.body.length
+      this.#size = size
+      return size === 0
+    }
+    if (this.#filled + payload.length > this.#size) refuse('FRAME_ERROR', 'a body is longer than its header says')
+    if (payload.length === this.#size) this.body = payload
+    else {
+      if (this.body === NO_BODY) this.body = Buffer.allocUnsafe(this.#size)
+      this.body.set(payload, this.#filled)
+    }
+    this.#filled += payload.length
+    return this.#filled === this.#size
   }
 }

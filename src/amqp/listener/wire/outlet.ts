@@ -1,17 +1,25 @@
 /** Writes the frames of one tick to a socket together, and says how much the client has not read. */
 import type { Duplex } from 'node:stream'
+import { bytesOfFrame, type ContentFrame, FRAME, FRAME_END, FRAMING_BYTES, putHead } from './frames.ts'
+import { borrowSlab, returnSlab } from './slabs.ts'
 
-/** Smaller pieces are joined, because each write costs more than copying them. */
+/** Smaller payloads are joined, because each write costs more than copying them. */
 const JOINED_BYTES = 4096
 /** About what a write that has not left takes besides its bytes. */
 const WRITE_BYTES = 1024
 /** TLS encrypts a whole write at once. So more than this is written in parts, one in each turn (D40). */
 const PART_BYTES = 1 << 20
 
+/** Bytes that are written as they are, or a frame that is put together only when it is written. */
+type Piece = Buffer | ContentFrame
+
+const bytesOf = (piece: Piece): number => (piece instanceof Uint8Array ? piece.length : bytesOfFrame(piece))
+
+/** The socket must be done with a chunk when it calls back, because the chunk's memory is used again. */
 export class Outlet {
   readonly #socket: Duplex
   readonly #onWritten: () => void
-  #pieces: Buffer[] = []
+  #pieces: Piece[] = []
   #bytes = 0
   #writes = 0
 
@@ -28,9 +36,22 @@ export class Outlet {
     return this.#bytes + this.#socket.writableLength + this.#writes * WRITE_BYTES
   }
 
-  add(piece: Buffer): void {
-    if (this.#pieces.push(piece) === 1) process.nextTick(() => this.#writePart())
-    this.#bytes += piece.length
+  add(piece: Piece): void {
+    if (this.#pieces.push(piece) === 1) process.nextTick(this.#writePart)
+    this.#bytes += bytesOf(piece)
+  }
+
+  /** Adds the frames that follow a method with content. @param frameBytes the agreed size of a frame */
+  addContent(channel: number, properties: Buffer, body: Buffer, frameBytes: number): void {
+    const [bodyBytes, most] = [body.length, frameBytes - FRAMING_BYTES]
+    this.add({ type: FRAME.header, channel, payload: properties, bodyBytes })
+    for (let at = 0; at < bodyBytes; at += most)
+      this.add({
+        type: FRAME.body,
+        channel,
+        payload: bodyBytes > most ? body.subarray(at, at + most) : body,
+        bodyBytes,
+      })
   }
 
   /** Writes all at once, as before the socket is closed. */
@@ -42,41 +63,67 @@ export class Outlet {
   }
 
   /** It leaves at least one piece, so that `add` starts no second series of parts. */
-  #writePart(): void {
+  readonly #writePart = (): void => {
     if (this.#bytes <= PART_BYTES || !this.#socket.writable) return this.flush()
     let bytes = 0
     const count = this.#pieces.findIndex((piece) => {
       if (bytes >= PART_BYTES) return true
-      bytes += piece.length
+      bytes += bytesOf(piece)
       return false
     })
     if (count === -1) return this.flush()
     this.#bytes -= bytes
     this.#write(this.#pieces.splice(0, count), bytes, () => {
-      setImmediate(() => this.#writePart())
+      setImmediate(this.#writePart)
       this.#onWritten()
     })
   }
 
-  #write(pieces: readonly Buffer[], bytes: number, onWritten: () => void): void {
-    if (bytes === 0 || !this.#socket.writable) return
-    const all = joinSmall(pieces)
+  #write(pieces: readonly Piece[], bytes: number, onWritten: () => void): void {
+    const socket = this.#socket
+    if (bytes === 0 || !socket.writable) return
+    let joinedBytes = bytes
+    for (const piece of pieces)
+      if (!(piece instanceof Uint8Array) && piece.payload.length >= JOINED_BYTES) joinedBytes -= piece.payload.length
+    // Behind an earlier write, a slab might be kept for long.
+    let slab = socket.writableLength === 0 ? borrowSlab(joinedBytes) : null
+    const giveBack = (): void => {
+      if (slab !== null) returnSlab(slab)
+      slab = null
+    }
     this.#writes++
-    this.#socket.cork()
-    for (const piece of all.slice(0, -1)) this.#socket.write(piece)
-    this.#socket.write(all.at(-1)!, onWritten)
-    this.#socket.uncork()
+    socket.cork()
+    socket.write(writeAllButLast(socket, pieces, slab ?? Buffer.allocUnsafe(joinedBytes)), () => {
+      giveBack()
+      onWritten()
+    })
+    socket.uncork()
+    // Usually the kernel has taken all, and the next connection can have the slab before the callback comes.
+    if (socket.writableLength === 0) giveBack()
   }
 }
 
-function joinSmall(pieces: readonly Buffer[]): Buffer[] {
-  const all: Buffer[] = []
-  const small: Buffer[] = []
+/** Joins the pieces, except for long payloads, which the socket gets without a copy. @returns the last chunk */
+function writeAllButLast(socket: Duplex, pieces: readonly Piece[], joined: Buffer): Buffer {
+  let start = 0
+  let at = 0
   for (const piece of pieces) {
-    if (piece.length < JOINED_BYTES) small.push(piece)
-    else if (small.length === 0) all.push(piece)
-    else all.push(Buffer.concat(small.splice(0)), piece)
+    if (piece instanceof Uint8Array) {
+      joined.set(piece, at)
+      at += piece.length
+      continue
+    }
+    const { payload } = piece
+    at = putHead(joined, at, piece)
+    if (payload.length < JOINED_BYTES) {
+      joined.set(payload, at)
+      at += payload.length
+    } else {
+      socket.write(joined.subarray(start, at))
+      socket.write(payload)
+      start = at
+    }
+    joined[at++] = FRAME_END
   }
-  if (small.length > 0) all.push(Buffer.concat(small))
-  return all
+  return joined.subarray(start, at)
 }
