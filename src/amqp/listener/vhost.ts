@@ -278,7 +278,11 @@ export class Vhost {
     noteWork(this.exchanges.steps - before)
     if (names.has(DELAY_QUEUE) && !this.queues.has(DELAY_QUEUE))
       this.declareHidden(DELAY_QUEUE).catch(({ message: why }: Error) => this.warn('cannot delay messages', { why }))
-    const queues = [...names].flatMap((name) => this.queues.get(name) ?? [])
+    const queues: Queue[] = []
+    for (const name of names) {
+      const queue = this.queues.get(name)
+      if (queue !== undefined) queues.push(queue)
+    }
     if (queues.length < 2) return queues
     const byChannel = new Map<unknown, Queue>()
     for (const queue of queues) {

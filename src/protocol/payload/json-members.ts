@@ -20,15 +20,17 @@ const HASH = 2 ** 30 - 1
 
 export class JsonMembers {
   readonly json: Buffer
+  /** For each of the names, where its value begins, or -1. Of equal keys, the last one counts. */
+  readonly starts: number[]
+  readonly #ends: number[]
   readonly #names: MemberNames
-  /** Where the value of each name begins and ends, or -1. Of equal keys, the last one counts. */
-  readonly #places: number[]
 
   /** @param json one valid object */
   constructor(json: Buffer, names: MemberNames) {
     this.json = json
     this.#names = names
-    this.#places = new Array(2 * names.list.length).fill(-1)
+    this.starts = new Array(names.list.length).fill(-1)
+    this.#ends = this.starts.slice()
     const { length } = json
     for (let at = 1; at < length;) {
       if (json[at++] !== QUOTE) continue
@@ -44,22 +46,22 @@ export class JsonMembers {
       const start = at
       at = endOfValue(json, start)
       if (!isKnown) continue
-      this.#places[2 * index] = start
-      this.#places[2 * index + 1] = at
+      this.starts[index] = start
+      this.#ends[index] = at
     }
   }
 
-  /** Where the value of a member begins; -1 if there is none. */
-  startOf(name: string): number {
-    return this.#places[2 * this.#names.byName.get(name)!]!
+  has(name: string): boolean {
+    return this.starts[this.#names.byName.get(name)!] !== -1
   }
 
   /** @returns undefined if there is no such member */
   get(name: string): unknown {
-    const index = 2 * this.#names.byName.get(name)!
-    const [{ json }, start, end] = [this, this.#places[index]!, this.#places[index + 1]!]
+    const { json } = this
+    const index = this.#names.byName.get(name)!
+    const start = this.starts[index]!
     if (start === -1) return undefined
-    const text = json.toString('utf8', start, end)
+    const text = json.toString('utf8', start, this.#ends[index])
     return json[start] === QUOTE && !text.includes('\\') ? text.slice(1, -1) : JSON.parse(text)
   }
 }

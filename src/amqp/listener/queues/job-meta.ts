@@ -17,7 +17,7 @@ import { JsonWriter } from '../wire/to-json.ts'
 /** Up to this size, `meta` has the headers as a map. The rest of its limit is for notes. */
 const PLAIN_LIMITS = { ...LIMITS.listenerMeta, bytes: Math.min(LIMITS.listenerMeta.bytes, 200 * 1024) }
 const NOTES = ['accepted_at', 'bcc', 'old_deaths', 'delayed_by', 'orphaned_at', 'waiting']
-const NAMES = memberNames(['exchange', 'routing_key', ...PROPERTY_NAMES, 'raw', ...NOTES])
+const NAMES = memberNames([...PROPERTY_NAMES, 'exchange', 'routing_key', 'raw', ...NOTES])
 const JSON_TYPE = '"content_type":"application/json",'
 
 /** The `meta` that this listener has made of a message. */
@@ -45,7 +45,7 @@ export class LineMeta extends MetaBytes {
 export const plainMetaOf = ({ meta }: Data): Data => (meta instanceof MetaBytes ? meta.toJSON() : (meta as Data))
 
 export function isFromListener({ meta }: Data): boolean {
-  if (meta instanceof LineMeta) return meta.members.startOf('exchange') >= 0 && meta.members.startOf('routing_key') >= 0
+  if (meta instanceof LineMeta) return meta.members.has('exchange') && meta.members.has('routing_key')
   return meta instanceof OwnMeta || (isMap(meta) && 'exchange' in meta && 'routing_key' in meta)
 }
 
@@ -84,7 +84,8 @@ export function metaOf(message: Message, withHeaders = true): OwnMeta | null {
  */
 export function messageWith(meta: unknown, body: Buffer, isJson: boolean, queue: string): Message {
   const members = membersOf(meta)
-  const [exchange, routingKey] = [members?.get('exchange'), members?.get('routing_key')]
+  const exchange = members?.get('exchange')
+  const routingKey = members?.get('routing_key')
   if (members === null || !isShort(exchange) || !isShort(routingKey)) {
     const raw = propertiesIn(`{${isJson ? JSON_TYPE : ''}"delivery_mode":2,"headers":${members?.json ?? null}}`)
     return { exchange: '', routingKey: queue, properties: splitProperties(raw), raw, body }

@@ -225,7 +225,8 @@ export class Exchanges {
     from: readonly string[] = [message.exchange],
     extend?: Extend,
   ): Set<string> {
-    const [address, queues] = [new Address(message, keys), new Set<string>()]
+    const address = new Address(message, keys)
+    const queues = new Set<string>()
     const reached = new Set(from)
     let delayedBy: string[] | undefined
     for (const name of reached) {

@@ -50,8 +50,8 @@ class FieldWriter {
     let flags = 0
     this.#used = FLAGS_BYTES
     for (let index = 0; index < PROPERTIES.length; index++) {
-      const { name, kind, flag } = PROPERTIES[index]!
-      this.#next = members.startOf(name)
+      const { kind, flag } = PROPERTIES[index]!
+      this.#next = members.starts[index]!
       if (this.#next === -1) continue
       const first = this.#json[this.#next]!
       if (kind === 'text' && first === QUOTE) flags |= this.#text(1) ? flag : 0
@@ -107,7 +107,9 @@ class FieldWriter {
 
   /** Writes a text after its length. @returns whether the length fits; if not, nothing is written */
   #text(lengthBytes: 1 | 4): boolean {
-    const [json, bytes, start] = [this.#json, this.#bytes, this.#used + lengthBytes]
+    const json = this.#json
+    const bytes = this.#bytes
+    const start = this.#used + lengthBytes
     let at = start
     let next = this.#next + 1
     while (next < json.length && json[next] !== QUOTE && json[next] !== BACKSLASH) bytes[at++] = json[next++]!
@@ -151,7 +153,8 @@ class FieldWriter {
   }
 
   #readNumber(): number {
-    const [json, start] = [this.#json, this.#next]
+    const json = this.#json
+    const start = this.#next
     let next = start
     let whole = 0
     for (; json[next]! >= 0x30 && json[next]! <= 0x39; next++) whole = 10 * whole + (json[next]! - 0x30)
@@ -167,7 +170,7 @@ const beginsNumber = (byte: number): boolean => byte === MINUS || (byte >= 0x30 
 export const PROPERTY_NAMES: readonly string[] = PROPERTIES.map(({ name }) => name)
 const NAMES = memberNames(PROPERTY_NAMES)
 
-/** Writes the members of an object that are named like properties. @param members must know `PROPERTY_NAMES` */
+/** Writes the members of an object that are named like properties. @param members their first names must be `PROPERTY_NAMES` */
 export function writeJsonProperties(members: JsonMembers): Buffer {
   const writer = new FieldWriter(members.json)
   writer.properties(members)

@@ -43,7 +43,8 @@ export class Outlet {
 
   /** Adds the frames that follow a method with content. @param frameBytes the agreed size of a frame */
   addContent(channel: number, properties: Buffer, body: Buffer, frameBytes: number): void {
-    const [bodyBytes, most] = [body.length, frameBytes - FRAMING_BYTES]
+    const bodyBytes = body.length
+    const most = frameBytes - FRAMING_BYTES
     this.add({ type: FRAME.header, channel, payload: properties, bodyBytes })
     for (let at = 0; at < bodyBytes; at += most)
       this.add({
@@ -56,7 +57,8 @@ export class Outlet {
 
   /** Writes all at once, as before the socket is closed. */
   flush(): void {
-    const [pieces, bytes] = [this.#pieces, this.#bytes]
+    const pieces = this.#pieces
+    const bytes = this.#bytes
     this.#pieces = []
     this.#bytes = 0
     this.#write(pieces, bytes, this.#onWritten)

@@ -9,7 +9,7 @@ import { GROWTH, putText } from '../../../protocol/json-text.ts'
 import { escapeReservedKeys, RESERVED_KEYS } from '../../../protocol/payload/meta.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import { FLAGS_BYTES, PROPERTIES } from './properties.ts'
-import { endOfField, type Field, SIZES, STATED, TYPES } from './tables.ts'
+import { type Field, SIZES, STATED, TYPES } from './tables.ts'
 
 const [QUOTE, COMMA, COLON, BACKSLASH] = [0x22, 0x2c, 0x3a, 0x5c]
 const SCRATCH = Buffer.allocUnsafeSlow(64 * 1024)
@@ -20,6 +20,7 @@ const KEYS_BYTES = 512
 const PLAIN = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number(byte >= 0x20 && byte < 0x7f && byte !== QUOTE && byte !== BACKSLASH),
 )
+const NULL = Buffer.from('null').readInt32BE()
 const KEYS = PROPERTIES.map(({ name }) => `,"${name}":`)
 
 /** V8 needs no object for a number of these bits. */
@@ -61,7 +62,8 @@ export class JsonWriter {
 
   /** Writes a short piece of JSON that is ASCII. */
   put(json: string): void {
-    const [bytes, at] = [this.#bytes, this.#used]
+    const bytes = this.#bytes
+    const at = this.#used
     for (let i = 0; i < json.length; i++) bytes[at + i] = json.charCodeAt(i)
     this.#used = at + json.length
   }
@@ -115,22 +117,26 @@ export class JsonWriter {
   }
 
   #fields(from: Buffer, start: number, end: number, haveNames: boolean, depth: number): void {
-    const [bytes, first, outerNames] = [this.#bytes, this.#used + 1, this.#openNames]
+    const bytes = this.#bytes
+    const first = this.#used + 1
+    const outerNames = this.#openNames
     this.depth = Math.max(this.depth, depth)
     bytes[this.#used++] = haveNames ? 0x7b : 0x5b
     for (let next = start; next < end;) {
-      const [before, nameAt] = [this.#used, next + 1]
+      const before = this.#used
+      const nameAt = next + 1
       const fieldAt = haveNames ? nameAt + from[next]! : next
-      next = endOfField(from, fieldAt, end)
+      const type = from[fieldAt]!
+      const size = SIZES[type]!
+      const content = fieldAt + (size === STATED ? 5 : 1)
+      next = content + (size === STATED ? from.readUInt32BE(fieldAt + 1) : size)
       if (before > first) bytes[this.#used++] = COMMA
       if (haveNames && !this.#name(from, nameAt, fieldAt, outerNames)) {
         this.#used = before
         continue
       }
-      const type = from[fieldAt]!
-      const content = fieldAt + (SIZES[type] === STATED ? 5 : 1)
       if (type === TYPES.text) this.#text(from, content, next)
-      else if (type === TYPES.void) this.put('null')
+      else if (type === TYPES.void) this.#used = bytes.writeInt32BE(NULL, this.#used)
       else if (type === TYPES.table || type === TYPES.list)
         this.#fields(from, content, next, type === TYPES.table, depth + 1)
       else this.#scalar(type, from, content, next)
