@@ -1,6 +1,6 @@
 /**
- * Puts a published message together from its frames. The properties, and a body of one frame, stay views of the chunk in
- * which they have arrived. Whoever may keep a message for long copies it (`unpooled`).
+ * Puts a published message together from its frames. The properties, and a body of one frame, stay views of the chunk
+ * in which they have arrived. Whoever may keep a message for long copies it (`unpooled`).
  */
 import { MORE_MEMORY } from '../../../platform/base/budgets.ts'
 import { fitBodyBytes, LISTENER_LIMITS } from '../limits.ts'

@@ -170,7 +170,10 @@ const beginsNumber = (byte: number): boolean => byte === MINUS || (byte >= 0x30 
 export const PROPERTY_NAMES: readonly string[] = PROPERTIES.map(({ name }) => name)
 const NAMES = memberNames(PROPERTY_NAMES)
 
-/** Writes the members of an object that are named like properties. @param members their first names must be `PROPERTY_NAMES` */
+/**
+ * Writes the members of an object that are named like properties.
+ * @param members their first names must be `PROPERTY_NAMES`
+ */
 export function writeJsonProperties(members: JsonMembers): Buffer {
   const writer = new FieldWriter(members.json)
   writer.properties(members)
