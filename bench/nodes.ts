@@ -11,6 +11,7 @@ import { areFilesEqual, type Cluster, type Version } from './cluster.ts'
 import { until } from './until.ts'
 
 export type NodeCluster = Cluster & {
+  nodes: readonly TestNode[]
   /** How many the first node has applied. */
   compactions(): number
 }
@@ -50,6 +51,7 @@ export async function createNodes(
       key: undefined,
     },
     dataDir,
+    nodes,
     servers,
     pids: () => Object.fromEntries(servers.map((server) => [server, nodeOf(server).pid()])),
     async start() {
