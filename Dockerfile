@@ -12,8 +12,8 @@ RUN npm ci --ignore-scripts --omit=dev && mv node_modules production
 RUN npm ci --ignore-scripts
 COPY tsconfig.json ./
 COPY src src
-COPY scripts/embed-thread.mjs scripts/
-RUN npx tsc && npx tsc -p src/console/page && node scripts/embed-thread.mjs \
+COPY scripts/bundle.mjs scripts/
+RUN npx tsc && npx tsc -p src/console/page && node scripts/bundle.mjs \
   && find src/console/page \( -name '*.css' -o -name '*.svg' \) -exec cp --parents -t dist {} +
 
 FROM $BASE_IMAGE

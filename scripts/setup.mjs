@@ -18,7 +18,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { dirname, join, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { nodeProblem } from './machine.mjs'
 import { withSetupLock } from './setup-lock.mjs'
@@ -30,6 +30,7 @@ const PRODUCT = { project: 'src', folders: ['src'] }
 const EVERYTHING = { project: '.', folders: ['src', 'sim', 'test', 'bench', 'chaos', 'fuzz'] }
 /** The console's page has compiler options of its own, and files that are only copied. */
 const PAGE = join('src', 'console', 'page')
+const BUNDLER = join(root, 'scripts', 'bundle.mjs')
 const modulesStamp = join(root, 'node_modules', '.compasso-stamp')
 const distStamp = join(root, 'dist', '.stamp')
 
@@ -88,13 +89,12 @@ function modulesKey() {
 
 /** Identifies the sources of dist/: each file with its size and time, the compiler and its options. */
 function distKey({ folders }) {
-  const hash = createHash('sha256').update(modulesKey())
   const files = [join(root, 'tsconfig.json'), ...folders.flatMap((folder) => filesBelow(join(root, folder), '.ts'))]
-  for (const path of [...files, ...filesBelow(join(root, PAGE), '')]) {
+  const lines = [...files, BUNDLER, ...filesBelow(join(root, PAGE), '')].map((path) => {
     const { size, mtimeMs } = statSync(path)
-    hash.update(`${path} ${size} ${mtimeMs}\n`)
-  }
-  return hash.digest('hex')
+    return `${path} ${size} ${mtimeMs}\n`
+  })
+  return createHash('sha256').update(modulesKey()).update(lines.join('')).digest('hex')
 }
 
 /** Whether node_modules already has exactly the versions of package-lock.json, by the record that npm keeps. */
@@ -144,8 +144,9 @@ function compile(scope) {
     const done = spawnSync(process.execPath, [compiler, '-p', project], { cwd: root, stdio: ['ignore', 2, 2] })
     if (done.status !== 0) throw new SetupError('the sources do not compile; the errors are above')
   }
-  const embedded = spawnSync(process.execPath, [join(root, 'scripts', 'embed-thread.mjs')], { stdio: ['ignore', 2, 2] })
-  if (embedded.status !== 0) throw new SetupError("the library's thread cannot be bundled; the errors are above")
+  const embedded = spawnSync(process.execPath, [BUNDLER], { stdio: ['ignore', 2, 2] })
+  if (embedded.status !== 0)
+    throw new SetupError("the library's thread or the commands cannot be bundled; the errors are above")
   const assetsIn = (folder) => ['.css', '.svg'].flatMap((ending) => filesBelow(join(folder, PAGE), ending))
   for (const old of assetsIn(join(root, 'dist'))) rmSync(old)
   for (const path of assetsIn(root)) cpSync(path, join(root, 'dist', relative(root, path)))
@@ -163,13 +164,17 @@ function removeOrphans() {
 /** All files below a folder with a given ending, sorted, without node_modules. Empty if the folder does not exist. */
 export function filesBelow(folder, ending) {
   if (!existsSync(folder)) return []
-  return readdirSync(folder, { withFileTypes: true })
-    .flatMap((entry) => {
-      const path = join(folder, entry.name)
-      if (entry.isDirectory()) return entry.name === 'node_modules' ? [] : filesBelow(path, ending)
-      return entry.name.endsWith(ending) ? [path] : []
-    })
-    .sort()
+  const found = []
+  const folders = [join(folder)]
+  for (const parent of folders)
+    for (const entry of readdirSync(parent, { withFileTypes: true })) {
+      // Each command lists all sources, and `join` would take longer than reading the folders.
+      const path = parent + sep + entry.name
+      if (!entry.isDirectory()) {
+        if (entry.name.endsWith(ending)) found.push(path)
+      } else if (entry.name !== 'node_modules') folders.push(path)
+    }
+  return found.sort()
 }
 
 function read(path) {

@@ -24,7 +24,8 @@ let hasWarned = false
 
 /** Sets `process.exitCode`. @param words the command line, without `compasso` */
 export async function runCommand(words: readonly string[]): Promise<void> {
-  const program = await createProgram(words[0])
+  // The version and the short help need no command, so the smallest one is loaded instead of all.
+  const program = await createProgram(/^(-V|--version|-h|--help)$/.test(words.join(' ')) ? 'version' : words[0])
   try {
     const garbled = findGarbled(words)
     if (garbled !== -1) throw misuse(`argument ${garbled + 1} ${NOT_UTF8}`)

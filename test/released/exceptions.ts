@@ -242,6 +242,12 @@ export const EXCEPTIONS: readonly Exception[] = [
     message: /list_queues needs the cluster's key/,
     step: 'one-login-for-every-port',
   },
+  {
+    file: 'e2e/commands/cli',
+    test: /^everyday commands load none/,
+    message: /Node says what it loads/,
+    reason: "It looks for a package in Node's debug output, and that package is now a part of the commands' bundle.",
+  },
   { file: 'e2e/clients/payloads', test: /^every way in stores/, message: /timed out/, step: 'subscriptions' },
   {
     file: 'e2e/commands/clocks',

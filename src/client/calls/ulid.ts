@@ -6,8 +6,8 @@ import { randomFillSync } from 'node:crypto'
 import { perProcess } from '../../platform/base/per-process.ts'
 
 const DIGITS = '0123456789ABCDEFGHJKMNPQRSTVWXYZ'
-/** All 32,768 groups of three digits, so that the counter is converted with two look-ups. */
-const GROUPS = Array.from({ length: 32 ** 3 }, (_, i) => DIGITS[i >> 10]! + DIGITS[(i >> 5) & 31]! + DIGITS[i & 31]!)
+/** All 1,024 pairs of digits, so that the counter is converted with three look-ups. */
+const PAIRS = Array.from({ length: 32 ** 2 }, (_, i) => DIGITS[i >> 5]! + DIGITS[i & 31]!)
 const COUNTER_END = 2 ** 30
 const RANDOM_BYTES = 14
 const POOL_BYTES = 1024 * RANDOM_BYTES
@@ -35,7 +35,7 @@ export function createUlids(): (now: number) => string {
       counter = 0
       prefix = timeDigits(time) + prefix.slice(10)
     }
-    return prefix + GROUPS[counter >> 15] + GROUPS[counter & 32767]
+    return prefix + (PAIRS[counter >> 20]! + PAIRS[(counter >> 10) & 1023] + PAIRS[counter & 1023])
   }
 }
 

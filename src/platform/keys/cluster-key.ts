@@ -6,6 +6,7 @@
 import { createHmac, randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { sharedByCopies } from '../base/copies.ts'
 import { packageFile, salvageCommand } from '../base/installation.ts'
 import { StartError, unusable } from '../base/start-error.ts'
 import { placeOnce, syncPathSync } from '../disk/atomic.ts'
@@ -65,7 +66,8 @@ export class ClusterKey {
 
 export const clusterKeyFile = (directory: string): string => join(directory, 'cluster.json')
 
-const kept = new Map<string, ClusterKey>()
+/** A container's entry point has another copy of this module than the commands' bundle. */
+const kept = sharedByCopies('kept cluster keys', () => new Map<string, ClusterKey>())
 
 /** Reads the key now for all later readers. A container does this before it gives up the right to read the file. */
 export function keepClusterKey(directory: string, key: ClusterKey = readClusterKey(directory)): void {

@@ -429,10 +429,11 @@ test('without a majority, publish says so while it waits, and then how to try ag
   assert.deepEqual(messages, ['once'])
 })
 
-test('everyday commands load none of the modules that are slow to load', async () => {
-  for (const line of ['--help', 'status', 'channels']) {
+test('everyday commands load their bundle, and none of the modules that are slow to load', async () => {
+  for (const line of ['--help', 'status', 'channels', 'queues']) {
     const { errors } = await compasso(words(line), { ...env, NODE_DEBUG: 'esm,module' })
-    assert.ok(errors.includes('node_modules/commander/'), 'Node says what it loads')
+    const modules = new Set(errors.match(/(?<=Translating \w+ file:\S*\/dist\/src\/)\S+/g))
+    assert.deepEqual([...modules].sort(), ['cli/bundle.js', 'cli/main.js', 'platform/process/script.js'], line)
     const slow = /node_modules\/(zod\/v4|zeromq|pino|fastify|amqplib)|src\/services/.exec(errors)
     assert.equal(slow?.[0], undefined, line)
   }
