@@ -18,7 +18,7 @@ import { toPayload } from './msgpack/to-json.ts'
 import { asBuffer } from './msgpack/values.ts'
 import { REPLIES } from './payload/fields.ts'
 import { Payload } from './payload/payload.ts'
-import { elementsAt, memberAt, nextToken, stringify, valueAt } from './payload/text.ts'
+import { elementsAt, nextToken, stringify } from './payload/text.ts'
 
 const BLANKS = Buffer.from(' \t\r\n')
 const OPENERS = Buffer.from('{[')
@@ -71,7 +71,7 @@ function keepPayloads(body: unknown, json: string): Refusal | null {
     if (!isMap(envelope) || typeof envelope.service !== 'string') continue
     if (!hasPayloads(envelope.service, envelope.data)) continue
     starts ??= isBatch ? elementsAt(json, nextToken(json, 0)) : [nextToken(json, 0)]
-    const refusal = makeExact(envelope.service, envelope.data, valueAt(json, memberAt(json, starts[index]!, 'data')))
+    const refusal = makeExact(envelope.service, envelope.data, json, { start: starts[index]!, field: 'data' })
     if (refusal !== null)
       return isBatch ? { ...refusal, description: `request ${index + 1}: ${refusal.description}` } : refusal
   }

@@ -7,6 +7,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { Encoded, encodeExactly } from '../../protocol/msgpack/codec.ts'
+import { PackedPayload } from '../../protocol/msgpack/packed-payload.ts'
 import { CallError } from '../error.ts'
 import type { Call } from './call.ts'
 
@@ -64,6 +65,7 @@ function lengthOf(data: Data): number {
     const value = data[key]
     if (typeof value === 'string' || value instanceof Uint8Array) length += value.length
     else if (value instanceof Encoded) length += value.length
+    else if (value instanceof PackedPayload) length += value.packed.length
   }
   return length
 }

@@ -16,6 +16,7 @@ import type { Reason } from '../../protocol/errors.ts'
 import { Semaphore } from '../rpc/semaphore.ts'
 import { passes } from './access/caller.ts'
 import { shareConnections } from './access/shares.ts'
+import { addCheck } from './checks.ts'
 import { addEventsRoute, askToReconnect, isEventSource, STOPPING } from './events/events-route.ts'
 import { addFrontPage, type PageFiles } from './front-page.ts'
 import type { HeldPort } from './held-port.ts'
@@ -65,7 +66,7 @@ export function createGateway(options: GatewayOptions): Gateway {
   let calls = 0
   let isStopping = false
   addGuard(app, guard, options.passSeal)
-  app.addHook('onRequest', async () => {
+  addCheck(app, () => {
     if (isStopping) throw new HttpError(503, STOPPING)
   })
   decodeRequests(app)
@@ -185,7 +186,7 @@ function createApp(logger: Logger, trustedProxy: string | undefined): FastifyIns
 
 /** Checks whether a request is allowed (see http-guard.ts), before anything else in it is processed. */
 function addGuard(app: FastifyInstance, guard: GuardOptions, passSeal: Seal<Pass> | undefined): void {
-  app.addHook('onRequest', async (request, reply) => {
+  addCheck(app, (request, reply) => {
     reply.headers({
       'cache-control': 'no-store',
       'x-content-type-options': 'nosniff',
@@ -210,7 +211,7 @@ function addGuard(app: FastifyInstance, guard: GuardOptions, passSeal: Seal<Pass
     if (origin !== guard.corsOrigin) return
     reply.header('access-control-allow-origin', origin)
     if (request.method !== 'OPTIONS') return
-    return reply
+    void reply
       .code(204)
       .headers({
         'access-control-allow-methods': 'GET, HEAD, POST',

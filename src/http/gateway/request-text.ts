@@ -2,10 +2,11 @@
 import { parse } from 'node:querystring'
 import type { FastifyInstance } from 'fastify'
 import { decodeBody, describeNotUtf8 } from '../../protocol/body-text.ts'
+import { addCheck } from './checks.ts'
 import { HttpError } from './http-error.ts'
 
 export function decodeRequests(app: FastifyInstance): void {
-  app.addHook('onRequest', async (request) => {
+  addCheck(app, (request) => {
     const start = request.url.indexOf('?')
     if (start !== -1) request.query = decodeQuery(request.url.slice(start + 1))
   })

@@ -18,6 +18,13 @@ export const isSendingLarge = (socket: Socket): boolean => sendingLarge.has(sock
 export async function readBody(request: IncomingMessage, ticket: Ticket): Promise<Buffer> {
   const announced = Number(request.headers['content-length'] ?? 0)
   if (announced > LIMITS.frameBytes) return readLarge(request, ticket, [], announced)
+  // Most bodies come with their headers. An iterator for them would cost as much as all checks of the request.
+  if (announced > 0 && request.readableLength === announced) {
+    if (!ticket.take('bodyBytes', announced)) throw busy('bodies')
+    const body: Buffer = request.read(announced)
+    request.resume()
+    return body
+  }
   const chunks: Buffer[] = []
   const arriving: AsyncIterableIterator<Buffer> = request[Symbol.asyncIterator]()
   for await (const chunk of arriving) {

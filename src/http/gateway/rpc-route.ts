@@ -48,12 +48,13 @@ export function addRpcRoute(app: FastifyInstance, { invokeFor, largeMemory, wait
   const used = noAmounts()
   const tickets = new WeakMap<FastifyRequest, Ticket>()
 
-  const admit = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
+  const admit = (request: FastifyRequest, reply: FastifyReply, next: () => void): void => {
     checkBodyHeaders(request)
     const ticket = new Ticket(used, largeMemory)
     if (!ticket.take('requests', 1)) throw busy('requests')
     tickets.set(request, ticket)
     reply.raw.once('close', () => ticket.release())
+    next()
   }
   const read = (request: FastifyRequest): Promise<Buffer> => readBody(request.raw, tickets.get(request)!)
 

@@ -9,7 +9,7 @@ import { valueToJson } from '../../protocol/json.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { hasLongNumber } from '../../protocol/msgpack/json-input.ts'
 import { IN_REQUESTS, placesOf } from '../../protocol/payload/fields.ts'
-import { elementsAt, memberAt, nextToken, valueAt } from '../../protocol/payload/text.ts'
+import { elementsAt, nextToken } from '../../protocol/payload/text.ts'
 import { RPC_ERRORS } from '../../protocol/rpc-errors.ts'
 import { firstOf, scanJson } from './json-scan.ts'
 
@@ -21,8 +21,8 @@ export type Invocation = {
   params: Params | undefined
   /** Its place in the batch, or null if it is not in a batch. */
   index: number | null
-  /** Finds the text of `params`. Only calls that may have payloads or long integers have it. */
-  paramsText?: () => string
+  /** Finds the call's object in the body's text. Only calls that may have payloads or long integers have it. */
+  source?: () => { json: string; start: number }
   /** The JSON of the payloads that were cut out of the body, by their paths, such as `jobs.0.payload`. */
   large?: Map<string, Buffer>
 }
@@ -76,14 +76,14 @@ export function readMessage(body: Uint8Array, hasRoom = (_: number): boolean => 
   // The body is valid UTF-8, so only an escape such as \ud800 can produce half a character.
   const isWhole = HALF_ESCAPED.test(text) ? isWellFormed : () => true
   let starts: number[] | undefined
-  const paramsOf = (index: number | null): string => {
+  const startOf = (index: number | null): number => {
     starts ??= index === null ? [nextToken(text, 0)] : elementsAt(text, nextToken(text, 0))
-    return valueAt(text, memberAt(text, starts[index ?? 0]!, 'params'))
+    return starts[index ?? 0]!
   }
   const read = (value: unknown, index: number | null): Entry => {
     const entry = readEntry(value, index, isWhole)
     if ('method' in entry && (placesOf(IN_REQUESTS, entry.method).length > 0 || hasLongNumber(entry.params)))
-      entry.paramsText = () => paramsOf(index)
+      entry.source = () => ({ json: text, start: startOf(index) })
     return entry
   }
   if (!Array.isArray(message)) return { entries: [read(message, null)], batch: false }

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { hasLongNumber, hasPayloads, keepDigits, makeExact } from '../../protocol/msgpack/json-input.ts'
-import { elementsAt, valueAt } from '../../protocol/payload/text.ts'
+import { elementsAt, memberAt, valueAt } from '../../protocol/payload/text.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'
 import { describedBy, type Schema } from '../../protocol/service.ts'
 import type { Invocation, Params } from './json-rpc.ts'
@@ -86,10 +86,12 @@ export function dataOf(methods: Methods, name: string, params: Params | undefine
  * Makes the payloads in the result of `dataOf` exact, or else its integers.
  * @returns why a value cannot arrive unchanged, or null
  */
-export function keepPayloads(methods: Methods, { method, paramsText }: Invocation, data: Data): Refusal | null {
-  if (paramsText === undefined || methods.get(method)?.isOfPlugin) return null
+export function keepPayloads(methods: Methods, { method, params, source }: Invocation, data: Data): Refusal | null {
+  if (source === undefined || methods.get(method)?.isOfPlugin) return null
   if (!hasPayloads(method, data) && !hasLongNumber(data)) return null
-  const json = byName(paramsText(), methods.get(method))
+  const { json: body, start } = source()
+  if (hasPayloads(method, data) && !Array.isArray(params)) return makeExact(method, data, body, { start, field: 'params' })
+  const json = byName(valueAt(body, memberAt(body, start, 'params')), methods.get(method))
   if (hasPayloads(method, data)) return makeExact(method, data, json)
   const changed = keepDigits(data, json)
   // The servers' own services take floats, and check their range.

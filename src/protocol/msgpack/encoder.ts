@@ -11,6 +11,7 @@ import { MetaBytes } from '../payload/meta.ts'
 import { Payload, PayloadBytes } from '../payload/payload.ts'
 import { packJson } from './from-json.ts'
 import { ARRAY, BYTES, headerBytes, insertHeader, MAP, TEXT, writeFloat, writeHeader, writeInteger } from './headers.ts'
+import { PackedPayload } from './packed-payload.ts'
 import { FALSE, NIL, TRUE } from './values.ts'
 
 const library = new Encoder({ ignoreUndefined: true })
@@ -99,8 +100,7 @@ function write(value: unknown, at: number, depth: number): number {
   if (Array.isArray(value)) return writeArray(value, at, depth)
   if (value instanceof Encoded) return value.pieces.reduce((end, piece) => writeEncoded(piece, end), at)
   if (value instanceof MetaBytes) return writeMap(value.toJSON(), at, depth)
-  if (value instanceof Payload)
-    return writeEncoded(packJson(value instanceof PayloadBytes ? value.bytes : value.text), at)
+  if (value instanceof Payload) return writeEncoded(packedOf(value), at)
   if (value instanceof Uint8Array) return writeBytes(value, at)
   if (!isExact || value instanceof Date || ArrayBuffer.isView(value)) return writeOther(value, at)
   if (typeof value === 'bigint') return writeBigInt(value, at)
@@ -108,6 +108,11 @@ function write(value: unknown, at: number, depth: number): number {
   const kind = Object.prototype.toString.call(value).slice('[object '.length, -1)
   if (kind !== 'Object') throw new TypeError(`MessagePack has no value for a ${kind}`)
   return writeMap(value as Record<string, unknown>, at, depth)
+}
+
+function packedOf(payload: Payload): Buffer {
+  if (payload instanceof PackedPayload) return payload.packed
+  return packJson(payload instanceof PayloadBytes ? payload.bytes : payload.text)
 }
 
 const writeOther = (value: unknown, at: number): number => writeEncoded(library.encodeSharedRef(value), at)

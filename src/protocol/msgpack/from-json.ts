@@ -36,6 +36,7 @@ let at = 0
 let out: Buffer = OUTPUT
 let used = 0
 let views = VIEWS
+let isDoubtful = false
 
 /**
  * @param json must be valid JSON
@@ -52,6 +53,7 @@ export function packJson(json: string | Buffer): Buffer {
   input[typeof json === 'string' ? input.write(json) : json.length] = 0
   at = 0
   used = 0
+  isDoubtful = false
   try {
     convert(0)
     return out.subarray(0, used)
@@ -61,6 +63,9 @@ export function packJson(json: string | Buffer): Buffer {
     views = VIEWS
   }
 }
+
+/** Whether `toPayload` might refuse the last result of `packJson`, for its depth or for what a `$msgpack` has in it. */
+export const wasDoubtful = (): boolean => isDoubtful
 
 /** Skips white space, commas and colons. @returns the byte after them */
 function next(): number {
@@ -76,6 +81,7 @@ function convert(depth: number): void {
   if (byte === 0x7b || byte === 0x5b) {
     if (depth > FROZEN.payloadDepth)
       throw new PayloadError(`must be nested at most ${FROZEN.payloadDepth} deep`, 'too_large')
+    if (depth >= LIMITS.payloadDepth) isDoubtful = true
     return byte === 0x7b ? convertObject(depth + 1) : convertArray(depth + 1)
   }
   if (byte !== 0x6e && byte !== 0x66 && byte !== 0x74) throw new PayloadError('is not valid JSON')
@@ -116,6 +122,7 @@ function convertTagged(tag: string, head: number, value: number): void {
   // Node's decoder skips what it does not understand.
   if (bytes === null || bytes.toString('base64') !== text)
     throw new PayloadError(`has a ${tag} that is not Base64 with padding: ${quote(text)}`)
+  if (tag === MSGPACK) isDoubtful = true
   const wrong = tag === MSGPACK ? scan(bytes) : null
   if (wrong !== null) throw new PayloadError(`has a ${tag} that is not one MessagePack value: ${wrong}`)
   used = tag === BIN ? head + 1 : head

@@ -1,10 +1,11 @@
 /** Reads the payloads in JSON that people and programs send. */
 import { type Data, isMap } from '../envelope.ts'
 import { quote, type Refusal, refuse } from '../errors.ts'
-import { IN_REQUESTS, placesOf } from '../payload/fields.ts'
-import { Payload } from '../payload/payload.ts'
+import { IN_REQUESTS, placesOf, within } from '../payload/fields.ts'
+import { BadPayload, Payload } from '../payload/payload.ts'
 import { membersAt, nextToken, restorePayloads, valueAt } from '../payload/text.ts'
-import { PayloadError, packJson } from './from-json.ts'
+import { PayloadError, packJson, wasDoubtful } from './from-json.ts'
+import { PackedPayload } from './packed-payload.ts'
 import { toPayload } from './to-json.ts'
 
 /**
@@ -19,15 +20,15 @@ export function parsePayload(json: string, field = 'the payload'): Payload {
     throw new PayloadError(`${field} is not valid JSON: ${(error as Error).message}`)
   }
   if (!json.isWellFormed()) throw new PayloadError(`${field} has a text that is not well-formed Unicode`)
-  return fromValidJson(json, field)
+  return new Payload(fromValidJson(json, field).text)
 }
 
 function fromValidJson(json: string, field: string): Payload {
   try {
     const bytes = packJson(json)
-    const payload = toPayload(bytes, 0, bytes.length, true)
-    if (payload instanceof Payload) return payload
-    throw new PayloadError(payload.refusal.description, payload.refusal.code)
+    const checked = wasDoubtful() ? toPayload(bytes, 0, bytes.length, true) : null
+    if (checked instanceof BadPayload) throw new PayloadError(checked.refusal.description, checked.refusal.code)
+    return new PackedPayload(Buffer.from(bytes))
   } catch (error) {
     throw error instanceof PayloadError ? new PayloadError(`${field} ${error.message}`, error.code) : error
   }
@@ -42,12 +43,15 @@ export const hasPayloads = (service: string, data: unknown): data is Data =>
 /**
  * Replaces the payloads in the data of a request by exact ones.
  * @param json the text that `JSON.parse` has made the data of
+ * @param holder where the text has the object whose `field` is the data; without it, the whole text is the data
  * @returns why one cannot be a payload, or null
  */
-export function makeExact(service: string, data: Data, json: string): Refusal | null {
+export function makeExact(service: string, data: Data, json: string, holder?: { start: number; field: string }): Refusal | null {
   if (!hasPayloads(service, data)) return null
+  const places = placesOf(IN_REQUESTS, service)
   try {
-    restorePayloads(data, json, nextToken(json, 0), placesOf(IN_REQUESTS, service), fromValidJson)
+    if (holder === undefined) restorePayloads(data, json, nextToken(json, 0), places, fromValidJson)
+    else restorePayloads({ [holder.field]: data }, json, holder.start, [within(holder.field, places)], fromValidJson)
     return null
   } catch (error) {
     if (error instanceof PayloadError) return refuse(error.code, error.message)

@@ -96,24 +96,53 @@ export function elementsAt(json: string, start: number): number[] {
 export function membersAt(json: string, start: number): Map<string, number> {
   const members = new Map<string, number>()
   for (let at = nextToken(json, start + 1); json[at] === '"';) {
-    const value = nextToken(json, endOfJson(json, at))
-    members.set(JSON.parse(valueAt(json, at)), value)
+    const keyEnd = endOfJson(json, at)
+    const value = nextToken(json, keyEnd)
+    members.set(keyAt(json, at, keyEnd), value)
     at = nextToken(json, endOfJson(json, value))
   }
   return members
 }
 
+/** The key whose text begins at `start` and ends at `end`. */
+function keyAt(json: string, start: number, end: number): string {
+  const key = json.slice(start + 1, end - 1)
+  return key.includes('\\') ? JSON.parse(`"${key}"`) : key
+}
+
 /** Where the value of a key begins in the object at `start`, or -1. Of equal keys, the last one counts. */
-export function memberAt(json: string, start: number, name: string): number {
-  let found = -1
-  for (let at = nextToken(json, start + 1); json[at] === '"';) {
+export const memberAt = (json: string, start: number, name: string): number =>
+  locateInMap(json, start, [{ name, inner: null, isList: false }]).inner[0]?.start ?? -1
+
+/** A value in the text. `inner` has the value for each place of a map, or each element of a list. */
+type Located = { start: number; end: number; inner: readonly (Located | undefined)[] }
+
+const locateWhole = (json: string, start: number): Located => ({ start, end: endOfJson(json, start), inner: [] })
+
+/** Finds all places in one pass, so that a long payload is read only once, however deep it lies. */
+function locateInMap(json: string, start: number, places: readonly PayloadField[]): Located {
+  if (json[start] !== '{') return locateWhole(json, start)
+  const inner: Located[] = []
+  let at = nextToken(json, start + 1)
+  while (json[at] === '"') {
     const keyEnd = endOfJson(json, at)
-    const key = json.slice(at + 1, keyEnd - 1)
+    const key = keyAt(json, at, keyEnd)
+    const index = places.findIndex(({ name }) => name === key)
     const value = nextToken(json, keyEnd)
-    if (key === name || (key.includes('\\') && JSON.parse(`"${key}"`) === name)) found = value
-    at = nextToken(json, endOfJson(json, value))
+    if (index !== -1) inner[index] = locateInPlace(json, value, places[index]!)
+    at = nextToken(json, index === -1 ? endOfJson(json, value) : inner[index]!.end)
   }
-  return found
+  return { start, end: at + 1, inner }
+}
+
+function locateInPlace(json: string, start: number, { inner: places, isList }: PayloadField): Located {
+  if (places === null || (isList && json[start] !== '[')) return locateWhole(json, start)
+  if (!isList) return locateInMap(json, start, places)
+  const inner: Located[] = []
+  let at = nextToken(json, start + 1)
+  for (; at < json.length && json[at] !== ']'; at = nextToken(json, inner.at(-1)!.end))
+    inner.push(locateInMap(json, at, places))
+  return { start, end: at + 1, inner }
 }
 
 /**
@@ -126,17 +155,18 @@ export function restorePayloads(
   start: number,
   places: readonly PayloadField[],
   read: (json: string, field: string) => unknown,
-  prefix = '',
 ): void {
-  if (json[start] !== '{') return
-  const map = value as Record<string, unknown>
-  for (const { name, inner, isList } of places) {
-    if (map[name] === undefined) continue
-    const at = memberAt(json, start, name)
-    if (inner === null) map[name] = read(valueAt(json, at), prefix + name)
-    else if (!isList) restorePayloads(map[name], json, at, inner, read, prefix)
-    else if (json[at] === '[')
-      for (const [index, one] of elementsAt(json, at).entries())
-        restorePayloads((map[name] as unknown[])[index], json, one, inner, read, `${prefix}${name}.${index}.`)
+  const restore = (holder: unknown, located: Located, own: readonly PayloadField[], prefix: string): void => {
+    const map = holder as Record<string, unknown>
+    own.forEach(({ name, inner, isList }, place) => {
+      const found = located.inner[place]
+      if (found === undefined || map[name] === undefined) return
+      if (inner === null) map[name] = read(json.slice(found.start, found.end), prefix + name)
+      else if (!isList) restore(map[name], found, inner, prefix)
+      else
+        for (const [index, one] of found.inner.entries())
+          restore((map[name] as unknown[])[index], one!, inner, `${prefix}${name}.${index}.`)
+    })
   }
+  restore(value, locateInMap(json, start, places), places, '')
 }

@@ -20,6 +20,7 @@ import type { Application } from '../../../protocol/service.ts'
 import { isPasswordLogin } from '../../rpc/calls.ts'
 import type { PartOptions } from '../../rpc/large/replies.ts'
 import { createLogouts } from '../../rpc/logouts.ts'
+import { addCheck } from '../checks.ts'
 import { HttpError } from '../http-error.ts'
 import { basicTokens, commandUsers, confirmations, keyTokenOf, passes, tokenOf } from './caller.ts'
 import { createIdentify, type Identify } from './identify.ts'
@@ -286,7 +287,7 @@ export function createAccess(
     addTo(http) {
       if (hasKeyOfCookie())
         http.addHook('onRequest', async (request) => void (door.isClosed && (await requireThisHost(request))))
-      http.addHook('onRequest', async (request, reply) => throttle.admit(request, reply))
+      addCheck(http, (request, reply) => void throttle.admit(request, reply))
       http.addHook('onRequest', async (request, reply) => {
         const pass = passes.get(request)
         if (pass !== undefined) await admitPass(request, reply.raw, pass)
