@@ -10,6 +10,8 @@ import {
   contentAt,
   endOfValue,
   FALSE,
+  FIXED,
+  FLOAT64,
   isArrayType,
   isBytesType,
   isFloatType,
@@ -31,6 +33,8 @@ const roomFor = (bytes: number): number => GROWTH * bytes + 32
 const SCRATCH = Buffer.allocUnsafeSlow(roomFor(LIMITS.payloadBytes))
 const SCRATCH_VIEW = viewOf(SCRATCH)
 const QUOTE = 0x22
+/** 1 for each byte that `plainUpTo` passes. */
+const IS_PLAIN = Uint8Array.from({ length: 256 }, (_, byte) => plainUpTo(viewOf(Uint8Array.of(byte)), 0, 1))
 
 /** It stays between calls, because the next payload is usually in the same message. */
 let input: Buffer = Buffer.alloc(0)
@@ -112,7 +116,8 @@ function convert(depth: number): void {
   if (isMapType(type)) return convertMap(depth + 1)
   if (isArrayType(type)) return convertArray(depth + 1)
   const start = at
-  at = endOfValue(input, start)
+  const fixed = type >= 0xe0 ? 0 : FIXED[type - 0xc0]!
+  at = fixed >= 0 ? start + 1 + fixed : endOfValue(input, start)
   if (isIntegerType(type)) return convertInteger(start)
   if (isFloatType(type)) return convertFloat(start)
   if (type === NIL || type === FALSE || type === TRUE) return put(type === NIL ? 'null' : String(type === TRUE))
@@ -122,15 +127,26 @@ function convert(depth: number): void {
   putTagged(MSGPACK, start)
 }
 
+/** Most texts are short and plain, so they are checked and copied in one loop that calls nothing. */
 function convertText(): void {
-  const start = contentAt(input, at)
-  const end = start + sizeAt(input, at)
-  const plain = plainUpTo(inputView, start, end)
-  if (plain < end && !isUtf8(input.subarray(plain, end)))
-    throw bad('bad_request', 'has a text that is not UTF-8; send it as bytes')
-  out[used] = QUOTE
-  used = putText(outView, copy(outView, used + 1, inputView, start, plain), inputView, plain, end)
-  out[used++] = QUOTE
+  const from = input
+  const to = out
+  const type = from[at]!
+  let next = type < 0xc0 ? at + 1 : contentAt(from, at)
+  const end = next + (type < 0xc0 ? type & 0x1f : sizeAt(from, at))
+  let written = used
+  to[written++] = QUOTE
+  if (type >= 0xc0) {
+    const plain = plainUpTo(inputView, next, end)
+    written = copy(outView, written, inputView, next, plain)
+    next = plain
+  } else for (; next < end && IS_PLAIN[from[next]!] === 1; next++) to[written++] = from[next]!
+  if (next < end) {
+    if (!isUtf8(from.subarray(next, end))) throw bad('bad_request', 'has a text that is not UTF-8; send it as bytes')
+    written = putText(outView, written, inputView, next, end)
+  }
+  to[written] = QUOTE
+  used = written + 1
   at = end
 }
 
@@ -159,9 +175,12 @@ function convertMap(depth: number): void {
   out[used++] = 0x7b
   for (let i = 0; i < count; i++) {
     if (i > 0) out[used++] = 0x2c
-    if (!isTextType(input[at]!)) isObject = false
     const key = used + 1
-    convert(depth)
+    if (isTextType(input[at]!)) convertText()
+    else {
+      isObject = false
+      convert(depth)
+    }
     if (out[key] === 0x24) {
       if (isText(out, key, used - 1, BIN)) bins++
       if (isText(out, key, used - 1, MSGPACK)) packs++
@@ -183,7 +202,7 @@ function convertInteger(start: number): void {
 }
 
 function convertFloat(start: number): void {
-  const value = numberAt(input, start)
+  const value = input[start] === FLOAT64 ? inputView.getFloat64(start + 1) : numberAt(input, start)
   if (!Number.isFinite(value)) return putTagged(MSGPACK, start)
   put(Object.is(value, -0) ? '-0' : String(value))
   // From 1e21 on, the text has an exponent.
