@@ -90,7 +90,8 @@ export function keepPayloads(methods: Methods, { method, params, source }: Invoc
   if (source === undefined || methods.get(method)?.isOfPlugin) return null
   if (!hasPayloads(method, data) && !hasLongNumber(data)) return null
   const { json: body, start } = source()
-  if (hasPayloads(method, data) && !Array.isArray(params)) return makeExact(method, data, body, { start, field: 'params' })
+  if (hasPayloads(method, data) && !Array.isArray(params))
+    return makeExact(method, data, body, { start, field: 'params' })
   const json = byName(valueAt(body, memberAt(body, start, 'params')), methods.get(method))
   if (hasPayloads(method, data)) return makeExact(method, data, json)
   const changed = keepDigits(data, json)

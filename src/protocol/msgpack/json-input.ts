@@ -46,7 +46,12 @@ export const hasPayloads = (service: string, data: unknown): data is Data =>
  * @param holder where the text has the object whose `field` is the data; without it, the whole text is the data
  * @returns why one cannot be a payload, or null
  */
-export function makeExact(service: string, data: Data, json: string, holder?: { start: number; field: string }): Refusal | null {
+export function makeExact(
+  service: string,
+  data: Data,
+  json: string,
+  holder?: { start: number; field: string },
+): Refusal | null {
   if (!hasPayloads(service, data)) return null
   const places = placesOf(IN_REQUESTS, service)
   try {

@@ -7,6 +7,8 @@ import { createInvoke } from '../../../src/http/rpc/calls.ts'
 import { answer, readMessage } from '../../../src/http/rpc/json-rpc.ts'
 import { createMethods } from '../../../src/http/rpc/methods.ts'
 import { Semaphore } from '../../../src/http/rpc/semaphore.ts'
+import { LIMITS } from '../../../src/protocol/limits.ts'
+import { PackedPayload } from '../../../src/protocol/msgpack/packed-payload.ts'
 import { createApplication } from '../../../src/services/index.ts'
 
 const methods = createMethods(createApplication().services)
@@ -161,4 +163,37 @@ test('a number that would reach a worker changed is refused', async () => {
   for (const number of [long, '1e400']) assert.match(await send('echo', number), /"bad_request".*"a has .* fit/)
   assert.match(await send('echo', String(1e20)), /"result"/)
   assert.match(await send('sum', long), /"result"/)
+})
+
+/** @returns the data that the cluster gets, or the description of the refusal */
+async function enqueued(params: string): Promise<Data | string> {
+  let sent: Data | undefined
+  const call = async (_: string, data: Data): Promise<Data> => {
+    sent = data
+    return {}
+  }
+  const client = { call } as Pick<Client, 'call'>
+  const invoke = createInvoke({ client, methods, discover: () => ({}), semaphore: new Semaphore(1) }, null, () => null)
+  const body = Buffer.from(`{"params":{"payload":0},"jsonrpc":"2.0","id":1,"method":"enqueue","params":${params}}`)
+  const response = await answer(readMessage(body), invoke).response
+  return sent ?? JSON.parse(response!).error.data.description
+}
+
+test('a payload is packed once and exactly, and of equal keys the last one counts', async () => {
+  const params = String.raw`{"jobs":[{"payload":1}],"jobs": [ 7, {"payload":2,"p\u0061yload" : {"b":1.0, "1":"]"} }, {} ] }`
+  const { jobs } = (await enqueued(params)) as { jobs: [number, { payload: PackedPayload }, Data] }
+  assert.deepEqual([jobs[0], jobs[2]], [7, {}])
+  assert.ok(jobs[1].payload instanceof PackedPayload)
+  assert.equal(jobs[1].payload.text, '{"b":1.0,"1":"]"}')
+})
+
+test('a payload that no server would store is refused before it joins the calls of others', async () => {
+  const nested = (depth: number, inner: string): string =>
+    `{"payload":${'['.repeat(depth)}${inner}${']'.repeat(depth)}}`
+  const depth = LIMITS.payloadDepth
+  for (const inner of ['1', '{"$bin":"AA=="}']) assert.equal(typeof (await enqueued(nested(depth, inner))), 'object')
+  // The second has `[[]]` in it.
+  for (const params of [nested(depth, '{}'), nested(depth - 1, '{"$msgpack":"kZA="}')])
+    assert.equal(await enqueued(params), `payload must be nested at most ${depth} deep`)
+  assert.match(String(await enqueued(nested(0, '{"$msgpack":"1////////////w=="}'))), /nanoseconds/)
 })
