@@ -28,7 +28,7 @@ import { visitLinks } from './queues/waits/step-packing.ts'
 
 /** The names of closed jobs end with a compaction too, or with a server's event about its memory. */
 export { expireClosedNames } from './queues/name-keeping.ts'
-export { applyNames } from './queues/name-limits.ts'
+export { applyLimits } from './queues/stated-limits.ts'
 
 /**
  * Tells a compaction which channels exist and which are in use, and the oldest step that each must keep. A step is a

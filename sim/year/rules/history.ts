@@ -7,9 +7,10 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { askStorage } from '../../../src/platform/net/ask-storage.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import type { Queues } from '../../../src/services/queues/types.ts'
 import { bytesIn, disk } from '../../virtual/disk.ts'
 import { type AgeingNode, DAY_MS, type Rule } from '../node.ts'
-import { add, call, DIES, declare, finish, kB, overAmqp, relay, run, times } from '../work.ts'
+import { add, call, DIES, declare, finish, kB, overAmqp, relay, run, take, times } from '../work.ts'
 
 const DISK_BYTES = 4 << 20
 const [ROUNDS, JOBS, PAUSE_MS] = [60, 5, 700]
@@ -141,6 +142,13 @@ async function eraseLateResult(node: AgeingNode): Promise<void> {
 /** Q121. With this memory, the ring has 8 names, and the tables 15. */
 const LITTLE_MEMORY = { memoryBytes: 5400, memoryShare: 0.5 }
 
+/** The server sets these fields after each step. */
+async function shrinkMemory(node: AgeingNode, fields: Partial<Queues>): Promise<void> {
+  for (const [field, value] of Object.entries(fields))
+    Object.defineProperty(node.state.queues, field, { get: () => value, set() {} })
+  await node.settle()
+}
+
 async function fillSmallMemory(node: AgeingNode): Promise<void> {
   for (const queue of ['quiet', 'open', 'busy']) await set(node, queue)
   const runNamed = async (prefix: string): Promise<string[]> => {
@@ -158,10 +166,7 @@ async function fillSmallMemory(node: AgeingNode): Promise<void> {
   await run(node, 'quiet', { dedupe: 'only' })
   await add(node, 'open', { dedupe: 'only' })
   const early = await runNamed('early')
-  // The server sets these after each step.
-  for (const [field, value] of Object.entries(LITTLE_MEMORY))
-    Object.defineProperty(node.state.queues, field, { get: () => value, set() {} })
-  await node.settle()
+  await shrinkMemory(node, LITTLE_MEMORY)
   await expectHeld('busy', [...early, ...(await runNamed('small'))], 8, 13)
   await node.pass(DAY_MS)
   await node.restart()
@@ -169,10 +174,35 @@ async function fillSmallMemory(node: AgeingNode): Promise<void> {
   for (const queue of ['quiet', 'open']) await expectHeld(queue, ['only'], 1)
 }
 
+/** Q10. With this memory, the queues load about 60 jobs, and pack 120. */
+const FEW_JOBS = { memoryBytes: 25_000, memoryShare: 0.1, accepted: 10 }
+
+/** Publications and follow-ups are never refused, so they must wait on disk, and still all run. */
+async function floodSmallMemory(node: AgeingNode): Promise<void> {
+  const queues = times(8, (index) => `q${index}`)
+  for (const queue of [...queues, 'source', 'later']) await set(node, queue)
+  await call(node, 'login', { user: 'ana' })
+  await shrinkMemory(node, FEW_JOBS)
+  await node.pass(1000)
+  for (const channel of queues)
+    for (const message of times(30, String)) await call(node, 'publish', { user: 'ana', channel, message })
+  if (node.state.queues.entries > 80) node.failures.push(`Q10: ${node.state.queues.entries} jobs are in memory`)
+  for (const queue of queues.toReversed()) await finish(node, queue, {}, 30)
+  const send = times(30, () => ({ channel: 'later', payload: 'x', delay_ms: DAY_MS }))
+  for (const n of await add(node, 'source', {}, 10)) {
+    const { lease } = await take(node, 'source')
+    await call(node, 'queue.finish', { queue: 'source', lease, done: [{ n }], send })
+  }
+  if (node.state.queues.packed > 130) node.failures.push(`Q10: ${node.state.queues.packed} jobs are packed`)
+  await node.pass(2 * DAY_MS)
+  await finish(node, 'later', {}, 300)
+}
+
 const OTHERS: Readonly<Record<string, (node: AgeingNode) => Promise<void>>> = {
   week: waitForWeek,
   erasure: eraseLateResult,
   names: fillSmallMemory,
+  flood: floodSmallMemory,
 }
 
 export const history: Rule = {

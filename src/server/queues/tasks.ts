@@ -24,8 +24,8 @@ import { watchDeadExpiry } from './dead-expiry.ts'
 import { createLoader, type QueueHost } from './loader.ts'
 import { createMemoryFitter, createRingFitter, createRingRelease, hasManyJobs } from './memory.ts'
 import { measureQueues } from './metrics.ts'
-import { stateNameLimits } from './name-limits.ts'
 import { probe } from './probe.ts'
+import { stateOwnLimits } from './stated-limits.ts'
 import { createSweeper } from './sweeper.ts'
 import { watchTroubles } from './troubles.ts'
 
@@ -110,7 +110,7 @@ export function startQueueTasks(
     { tick: loader.review },
     ...tasksOfFeatures,
     { stepDone: () => fitToMemory(state.queues) },
-    stateNameLimits(host, now),
+    stateOwnLimits(host, now),
     { stepDone: () => fitHeapGrowth(hasManyJobs(state.queues)) },
     { stepDone: () => fitRing(state.queues) },
     { stepDone: () => releaseRingIfIdle(position(), performance.now()) },

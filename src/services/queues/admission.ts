@@ -23,14 +23,14 @@ import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { FROZEN } from '../../protocol/frozen.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { isWithinShare, TOO_MANY_WAITS } from './feed-hooks.ts'
-import { describeByteExcess } from './job-bytes.ts'
+import { describeByteExcess, fitPacked } from './job-bytes.ts'
 import { hasJobOfKey } from './job-hooks.ts'
 import type { LineFields } from './job-request.ts'
 import {
   hasCapacityToPack,
   type MemoryState,
+  maxPacked,
   OVERDRAFT,
-  packedBudget,
   SHARE_OF_FREE,
   urgentFullAt,
 } from './memory-limits.ts'
@@ -63,10 +63,8 @@ export const noneEarlier = (): Earlier => ({ delayed: 0, urgent: 0 })
 const guaranteedOf = ({ byName }: Queues, limit: number): number =>
   limit * GUARANTEED_FRACTION * Math.min(1, 1000 / byName.size)
 
-/** The budget in packed jobs. It is smaller on a server with little memory, and grows with JOBS_IN_MEMORY. */
-function budgetOf(allQueues: Queues): number {
-  return allQueues.sizes.packed ?? Math.max(packedBudget(allQueues) * allQueues.memoryShare, 1.5 * allQueues.accepted)
-}
+/** The budget in packed jobs: this server's own, or a lower one that another has stated. */
+const budgetOf = (allQueues: Queues): number => Math.min(fitPacked(allQueues), maxPacked(allQueues))
 
 /** How much of the budget is in use. A packed job counts for more than one if the rows take more bytes than planned. */
 function usedOf(allQueues: Queues, budget: number): number {

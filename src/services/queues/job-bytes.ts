@@ -6,7 +6,14 @@
  */
 import { quote } from '../../protocol/errors.ts'
 import { backlogSize } from './backlog.ts'
-import { type MemoryState, mayLoadMore, SHARE_OF_FREE } from './memory-limits.ts'
+import {
+  type JobLimits,
+  type MemoryState,
+  mayLoadMore,
+  SHARE_OF_FREE,
+  usualJobs,
+  WITH_SHORT_QUEUES,
+} from './memory-limits.ts'
 import { type NameLimits, usualNames } from './name-keeping.ts'
 import type { Queue, Queues } from './types.ts'
 
@@ -40,6 +47,18 @@ export function maxNameBytes(allQueues: Queues): number {
 
 export const maxJobBytes = (allQueues: Queues): number =>
   Math.floor((1 - RESERVE) * (allQueues.memoryBytes - maxNameBytes(allQueues)))
+
+/** How many packed jobs this server can hold. It is fewer with little memory, unless JOBS_IN_MEMORY is raised. */
+export function fitPacked(allQueues: Queues): number {
+  const { packed } = usualJobs(allQueues)
+  return Math.ceil(Math.min(packed, Math.max(packed * allQueues.memoryShare, 1.5 * allQueues.accepted)))
+}
+
+/** How many jobs this server can load. Backlogs, publications and follow-ups are not refused, so they need a limit. */
+export function fitJobs(allQueues: Queues): JobLimits {
+  const fitting = Math.ceil(maxJobBytes(allQueues) / BYTES.object / WITH_SHORT_QUEUES)
+  return { entries: Math.min(usualJobs(allQueues).entries, fitting), packed: fitPacked(allQueues) }
+}
 
 const bytesOf = ({ bytesPerPackedJob }: Queues, objects: number, packed: number, rows: number): number =>
   Math.ceil(BYTES.object * objects + COPIES * bytesPerPackedJob * packed + BYTES.row * rows)

@@ -11,8 +11,8 @@
  * 5. `urgentFullAt`: at `accepted` unpacked jobs, this server's setting JOBS_IN_MEMORY (200,000), it begins to refuse
  *    jobs with a priority, which cannot wait on disk. admission.ts makes that decision.
  *
- * Limits 1 to 4 decide what replicated events do, so they may change only with a new feature level. Tests in
- * `e2e/overload` measure the cost.
+ * Limits 1 to 4 decide what replicated events do, so they may change only with a new feature level. A server
+ * with little memory lowers the first three for all servers (stated-limits.ts). Tests in `e2e/overload` measure the cost.
  */
 
 import { FROZEN } from '../../protocol/frozen.ts'
@@ -20,7 +20,7 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { SERVED_LEVEL } from '../../upgrade/levels.ts'
 import { hasSmallLimits, packsJobs } from '../../upgrade/stored-rules.ts'
 import { countExhausted } from './job-hooks.ts'
-import type { Job, Queue, QueueState, Queues } from './types.ts'
+import type { Job, Queue, QueueState, Queues, StatedLimits } from './types.ts'
 
 export type MemoryState = Pick<QueueState, 'queues' | 'level'>
 
@@ -44,6 +44,28 @@ const PACKED_BUDGET = 3_000_000
 export const SHARE_OF_FREE = 4
 /** Jobs that cannot be refused, such as plain publications, may fill this multiple of the budget for packed jobs. */
 export const OVERDRAFT = 1.05
+
+export const packedBudget = ({ sizes }: Queues): number => sizes.packed ?? PACKED_BUDGET
+
+export type JobLimits = Pick<StatedLimits, 'entries' | 'packed'>
+
+const USUAL_ENTRIES = USUAL_LIMIT + HEADROOM
+/** By this factor, the guarantees of short queues exceed the limit of unpacked jobs. */
+export const WITH_SHORT_QUEUES: number = 1 + SHORT_QUEUES_EXTRA / USUAL_ENTRIES
+
+export const usualJobs = (allQueues: Queues): JobLimits => ({ entries: USUAL_ENTRIES, packed: packedBudget(allQueues) })
+
+export const leastStated = ({ sizes }: Queues, limit: keyof StatedLimits, usual: number): number =>
+  sizes.stated?.reduce((least, [, limits]) => Math.min(least, limits[limit]), usual) ?? usual
+
+export const maxPacked = (allQueues: Queues): number => leastStated(allQueues, 'packed', packedBudget(allQueues))
+
+/** Lowers a number of unpacked jobs in proportion to the smallest server's limit. It rounds up, so no queue starves. */
+const scaled = (allQueues: Queues, usual: number): number =>
+  Math.ceil((usual * leastStated(allQueues, 'entries', USUAL_ENTRIES)) / USUAL_ENTRIES)
+
+/** The limit of unpacked jobs without its headroom. */
+const nearlyFullAt = (allQueues: Queues): number => Math.min(scaled(allQueues, USUAL_LIMIT), allQueues.sizes.entries)
 
 export const hasManyQueues = ({ queues }: MemoryState): boolean => queues.byName.size > 1000
 
@@ -87,10 +109,11 @@ export const countReady = (queue: Queue): number => (queue.settings.serial ? que
  */
 export function maxReady(state: MemoryState, isBusy: boolean): number {
   const { sizes, entries, byName } = state.queues
-  const used = entries / Math.min(USUAL_LIMIT, sizes.entries)
+  const used = entries / nearlyFullAt(state.queues)
   if (!hasSmallLimits(state.level) || used <= 1 / 2) return sizes.ready
   const getsShare = used > 3 / 4 || (!isBusy && hasManyQueues(state))
-  return Math.min(sizes.ready, sizes.load, getsShare ? Math.floor(SHARED_READY / byName.size) : sizes.load)
+  const share = getsShare ? scaled(state.queues, Math.floor(SHARED_READY / byName.size)) : sizes.load
+  return Math.min(sizes.ready, sizes.load, share)
 }
 
 /** The jobs in memory that could be packed. */
@@ -100,18 +123,17 @@ export const idleInMemory = ({ jobs, ready, leased, urgentTimers }: Queue): numb
 /** How many more jobs the queue may load: what is left of the common limit, or of its own guarantee if that is more. */
 export function freeCapacityFor(state: MemoryState, queue: Queue): number {
   const { sizes, entries, byName } = state.queues
-  const isExtraUsedUp = hasSmallLimits(state.level) && entries >= sizes.entries + SHORT_QUEUES_EXTRA
+  const limit = Math.min(sizes.entries, scaled(state.queues, Math.max(sizes.entries, USUAL_ENTRIES)))
+  const isExtraUsedUp = hasSmallLimits(state.level) && entries >= limit + scaled(state.queues, SHORT_QUEUES_EXTRA)
   const guaranteed = isExtraUsedUp
-    ? Math.min(MAX_SHORT_SHARE, Math.floor(SHORT_QUEUES_EXTRA / byName.size))
+    ? Math.min(MAX_SHORT_SHARE, scaled(state.queues, Math.floor(SHORT_QUEUES_EXTRA / byName.size)))
     : sizes.load
   const { jobs, ready, leased, settings } = queue
   // Jobs that cannot run must not keep a queue from loading those that can.
   const counted =
     !packsJobs(state.level) || settings.serial ? jobs.loaded.size : Math.min(jobs.loaded.size, ready.size + leased)
-  return Math.max(sizes.entries - entries, guaranteed - counted)
+  return Math.max(limit - entries, guaranteed - counted)
 }
-
-export const packedBudget = ({ sizes }: Queues): number => sizes.packed ?? PACKED_BUDGET
 
 /**
  * Whether a queue may pack more jobs. Plain publications and the messages of a `queue.finish` are never refused for
@@ -122,7 +144,7 @@ export const packedBudget = ({ sizes }: Queues): number => sizes.packed ?? PACKE
 export function hasCapacityToPack(allQueues: Queues, queue: Queue, uncounted = 0): boolean {
   const { packed } = queue.jobs
   if (packed === undefined) return true
-  const budget = packedBudget(allQueues)
+  const budget = maxPacked(allQueues)
   const share = Math.max(budget / 10_000, SHARE_OF_FREE * (OVERDRAFT * budget - allQueues.packed))
   return packed.size - uncounted < share
 }
@@ -134,7 +156,7 @@ export function hasCapacityToPack(allQueues: Queues, queue: Queue, uncounted = 0
 export function hasCapacityToUnpack(allQueues: Queues, queue: Queue, { priority }: Job): boolean {
   const state = { queues: allQueues, level: SERVED_LEVEL }
   // A job with a priority must overtake the ready jobs, so their number does not keep it packed.
-  if (priority > 0 && allQueues.entries < Math.min(USUAL_LIMIT, allQueues.sizes.entries)) return true
+  if (priority > 0 && allQueues.entries < nearlyFullAt(allQueues)) return true
   return queue.ready.size < 2 * maxReady(state, true) && freeCapacityFor(state, queue) > 0
 }
 

@@ -6,7 +6,7 @@
  *
  * A *backlog*, the jobs that are only on disk, has no limit, and its names take memory. So admission.ts refuses further
  * named jobs in time. Closed jobs must stop no producer, so a queue that has used its share for those forgets its own
- * oldest ones. Stored events depend on that share, and on the ring's size. name-limits.ts lowers both for small servers.
+ * oldest ones. Stored events depend on that share, and on the ring's size. Small servers lower both (stated-limits.ts).
  */
 import { hashOf } from '../../protocol/hash.ts'
 import { LEVELS } from '../../protocol/levels.ts'
@@ -16,8 +16,8 @@ import { backlogSize, mayBeInBacklog } from './backlog.ts'
 import { ClosedNames } from './closed-names.ts'
 import { Dedupe } from './dedupe.ts'
 import { flagsOf, type JobName, JobNames, URGENT } from './job-names.ts'
-import { packedBudget, SHARE_OF_FREE } from './memory-limits.ts'
-import type { Queue, QueueState, Queues } from './types.ts'
+import { leastStated, packedBudget, SHARE_OF_FREE } from './memory-limits.ts'
+import type { Queue, QueueState, Queues, StatedLimits } from './types.ts'
 
 /** It has 32 bits, and is never 0. If two channels have one tag, a queue merely keeps some names in vain. */
 export const tagOf = (channel: string): number => (hashOf(channel) % (2 ** 32 - 1)) + 1
@@ -30,21 +30,17 @@ const countNames = ({ names }: Queue): number => names?.size ?? 0
 
 const capacityOf = ({ closedNames }: Queue): number => closedNames?.capacity ?? 0
 
-/** How many names the ring may have, and how many all `closedNames` together. */
-export type NameLimits = { recent: number; closed: number }
+export type NameLimits = Pick<StatedLimits, 'recent' | 'closed'>
 
 export const usualNames = (allQueues: Queues): NameLimits => ({
   recent: allQueues.sizes.dedupe,
   closed: Math.ceil(packedBudget(allQueues) / 2),
 })
 
-const maxRecentNames = ({ sizes: { dedupe, names } }: Queues): number =>
-  names?.reduce((least, [, recent]) => Math.min(least, recent), dedupe) ?? dedupe
+const maxRecentNames = (allQueues: Queues): number => leastStated(allQueues, 'recent', allQueues.sizes.dedupe)
 
-export function maxClosedNames(allQueues: Queues): number {
-  const usual = packedBudget(allQueues) / 2
-  return allQueues.sizes.names?.reduce((least, [, , closed]) => Math.min(least, closed), usual) ?? usual
-}
+export const maxClosedNames = (allQueues: Queues): number =>
+  leastStated(allQueues, 'closed', packedBudget(allQueues) / 2)
 
 /** Usually 1,000,000 for all queues of workflows, and 500,000 for all others. */
 const closedBudgetOf = (allQueues: Queues, kind: Kind): number =>

@@ -233,6 +233,9 @@ export type Channel = {
   tailAfter: number
 }
 
+/** How many names the ring and all tables of closed jobs may have, and how many unpacked and packed jobs all queues. */
+export type StatedLimits = { recent: number; closed: number; entries: number; packed: number }
+
 /** How much is kept in memory. The simulator uses small numbers. */
 export type Sizes = {
   /** A queue loads messages until this many jobs are ready. */
@@ -245,8 +248,8 @@ export type Sizes = {
   entries: number
   /** How many `dedupe` names the ring may have at most. */
   dedupe: number
-  /** What the servers with little memory have stated, by rank (name-limits.ts). */
-  names?: [rank: number, recent: number, closed: number][]
+  /** What the servers with little memory have stated, by rank (stated-limits.ts). */
+  stated?: [rank: number, limits: StatedLimits][]
   /** The budget for the packed jobs of all queues, if it differs from the usual one. */
   packed?: number
 }

@@ -7,7 +7,7 @@
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
-import { applyNames } from '../ends.ts'
+import { applyLimits } from '../ends.ts'
 import type { ErasableState } from '../forget.ts'
 import { eraseAccount } from './account.ts'
 import { applyBackup, markBackup } from './backup.ts'
@@ -45,8 +45,8 @@ function apply({ n, origin, body, time }: AppliedEvent, state: ErasableState): E
       return applyClean(rank, body, state)
     case 'acknowledge':
       return applyAcknowledge(body, state)
-    case 'names':
-      return applyNames(rank, body, state)
+    case 'limits':
+      return applyLimits(rank, body, state)
     default:
       return 'bad_request'
   }

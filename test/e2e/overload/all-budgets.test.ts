@@ -20,6 +20,9 @@ import { press } from './pressure.ts'
 const LIMIT_MIB = 256
 /** More than such a node keeps. */
 const NAMES = 150_000
+/** These would fill the memory, if the node loaded as many jobs as a large one. */
+const BACKLOGS = 30
+const FOLLOW_UPS = 500_000
 const CUT_MS = 600_000
 
 test('256 MiB hold everything at once through a compaction, and a start after a kill', async (t) => {
@@ -47,14 +50,26 @@ test('256 MiB hold everything at once through a compaction, and a start after a 
     await Promise.all(Array.from({ length: 16 }, () => addMany(client, next)))
     await client.call('queue.purge', { queue: 'jobs' }, PATIENT)
   }
-  let refusal: CallError | undefined
-  for (let count = 0; refusal === undefined; count++) {
+  // Ready jobs are never refused, because they can wait on disk.
+  for (let count = 0; count < BACKLOGS; count++) {
     const channel = `ready-${count}`
     await client.call('queue.set', { queue: channel }, PATIENT)
-    for (let sent = 0; sent < 10_000 && refusal === undefined; sent += AT_ONCE)
-      await addMany(client, () => ({ channel })).catch((error) => (refusal = error))
+    for (let sent = 0; sent < 10_000; sent += AT_ONCE) await addMany(client, () => ({ channel }))
   }
-  assert.match(refusal.message, /^full: .* raise the servers' limit of memory/)
+  await client.call('queue.set', { queue: 'urgent' }, PATIENT)
+  let refusal: CallError | undefined
+  while (refusal === undefined)
+    await addMany(client, () => ({ channel: 'urgent', priority: 1 })).catch((error) => (refusal = error))
+  assert.match(refusal.message, /^full: the servers have no memory/)
+  // Follow-ups are never refused either.
+  await client.call('queue.set', { queue: 'later' }, PATIENT)
+  const send = Array.from({ length: 100 }, () => ({ channel: 'later', payload: 0, delay_ms: 86_400_000 }))
+  for (let sent = 0; sent < FOLLOW_UPS; sent += 50 * send.length) {
+    const { lease, jobs } = await client.call('queue.take', { queue: 'ready-1', max: 50, wait_ms: 10_000 }, PATIENT)
+    const finish = ({ n }: { n: number }) =>
+      client.call('queue.finish', { queue: 'ready-1', lease, done: [{ n }], send }, PATIENT)
+    await Promise.all(jobs.map(finish))
+  }
   assertFits('with all names and jobs')
 
   const archive = join(node.config.dataDir, 'server-1', 'archive')

@@ -11,7 +11,7 @@ const MOST_JOBS = 5_000_000
 const CUT_MS = 600_000
 export const PATIENT = { deadlineMs: 120_000 }
 
-type Fields = { channel?: string | undefined; key?: string; dedupe?: string; delay_ms?: number }
+type Fields = { channel?: string | undefined; key?: string; dedupe?: string; delay_ms?: number; priority?: number }
 
 export const AT_ONCE = 500
 

@@ -1,6 +1,6 @@
-/** Tells the cluster how many names of finished jobs this server can hold (Q121). */
+/** Tells the cluster how many jobs and names of finished jobs this server can hold (Q10, Q121). */
 import type { Application } from '../../protocol/service.ts'
-import { namesToState } from '../../services/queues/name-limits.ts'
+import { limitsToState } from '../../services/queues/stated-limits.ts'
 import { compact } from '../../services/storage/compactions.ts'
 import { Refused } from '../own-request.ts'
 import type { QueueHost } from './loader.ts'
@@ -10,14 +10,14 @@ type Host = QueueHost & { app: Application; rank: number; ranks(): readonly numb
 /** The least time between two looks, and so between two attempts. */
 const PAUSE_MS = 500
 
-export function stateNameLimits(host: Host, now: () => number): { stepDone(): void } {
+export function stateOwnLimits(host: Host, now: () => number): { stepDone(): void } {
   const { app, state, rank, ranks, canWrite, ask, onError } = host
   let dueAt = 0
   return {
     stepDone() {
-      if (state.queues.dedupe === null || performance.now() < dueAt) return
+      if (performance.now() < dueAt) return
       dueAt = performance.now() + PAUSE_MS
-      const event = app.compactable && canWrite() && namesToState(state, rank, ranks())
+      const event = app.compactable && canWrite() && limitsToState(state, rank, ranks())
       if (!event) return
       dueAt = Number.POSITIVE_INFINITY
       ask(compact.name, { ...event, now: now() })

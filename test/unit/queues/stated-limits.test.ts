@@ -1,10 +1,11 @@
-/** Q121: the names of finished jobs follow the memory of the smallest server. */
+/** Q10 and Q121: loaded jobs and the names of finished jobs follow the memory of the smallest server. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findDedupe } from '../../../src/services/queues/dedupe-names.ts'
+import { usualJobs } from '../../../src/services/queues/memory-limits.ts'
 import { followLevel } from '../../../src/services/queues/name-keeping.ts'
-import { applyNames, namesToState } from '../../../src/services/queues/name-limits.ts'
 import { encodeQueues, readQueues } from '../../../src/services/queues/snapshot.ts'
+import { applyLimits, limitsToState } from '../../../src/services/queues/stated-limits.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
 import { createBench } from './harness.ts'
 
@@ -26,7 +27,7 @@ function setUp(sizes: Partial<Sizes> = {}, level?: number) {
   const known = (queue: string, names: string[]): string[] =>
     names.filter((name) => findDedupe(state.queues, queue, name) > 0)
   const limit = (rank: number, recent: number, closed: number, ranks = RANKS): void =>
-    assert.equal(applyNames(rank, { recent, closed, ranks }, state), null)
+    assert.equal(applyLimits(rank, { ...usualJobs(state.queues), recent, closed, ranks }, state), null)
   return { state, add, known, limit }
 }
 
@@ -58,25 +59,25 @@ test('the smallest server decides, until it has more memory or has left', () => 
   limit(2, 10, 600)
   limit(3, 30, 600)
   assert.equal(sizeOfRing(), 10)
-  assert.equal(namesToState(state, 1, RANKS), null)
-  assert.equal(applyNames(2, namesToState(state, 2, RANKS)!, state), null)
+  assert.equal(limitsToState(state, 1, RANKS), null)
+  assert.equal(applyLimits(2, limitsToState(state, 2, RANKS)!, state), null)
   assert.equal(sizeOfRing(), 30)
-  assert.equal(namesToState(state, 3, [1, 2]), null)
-  assert.equal(applyNames(1, namesToState(state, 1, [1, 2])!, state), null)
-  assert.deepEqual([sizeOfRing(), state.queues.sizes.names], [100, undefined])
+  assert.equal(limitsToState(state, 3, [1, 2]), null)
+  assert.equal(applyLimits(1, limitsToState(state, 1, [1, 2])!, state), null)
+  assert.deepEqual([sizeOfRing(), state.queues.sizes.stated], [100, undefined])
 })
 
 test('a server states its numbers once, and only from level 19 on', () => {
   const { state, add } = setUp({}, 18)
   add('busy', 1)
   Object.assign(state.queues, { memoryBytes: 7040, memoryShare: 0.1 })
-  assert.equal(namesToState(state, 1, RANKS), null)
-  assert.equal(applyNames(1, { recent: 1, closed: 1, ranks: RANKS }, state), 'bad_request')
+  assert.equal(limitsToState(state, 1, RANKS), null)
+  assert.equal(applyLimits(1, { recent: 1, closed: 1, entries: 1, packed: 1, ranks: RANKS }, state), 'bad_request')
   state.level = 19
-  const event = namesToState(state, 1, RANKS)!
-  assert.deepEqual(event, { op: 'names', recent: 10, closed: 20, ranks: RANKS })
-  assert.equal(applyNames(1, { ...event, recent: 0 }, state), 'bad_request')
-  assert.deepEqual([applyNames(1, event, state), namesToState(state, 1, RANKS)], [null, null])
+  const event = limitsToState(state, 1, RANKS)!
+  assert.deepEqual(event, { op: 'limits', recent: 10, closed: 20, entries: 14, packed: 1200, ranks: RANKS })
+  assert.equal(applyLimits(1, { ...event, recent: 0 }, state), 'bad_request')
+  assert.deepEqual([applyLimits(1, event, state), limitsToState(state, 1, RANKS)], [null, null])
 })
 
 test('a name without a tag stays in the ring while its job may be in a backlog', () => {
