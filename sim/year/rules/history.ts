@@ -174,8 +174,8 @@ async function fillSmallMemory(node: AgeingNode): Promise<void> {
   for (const queue of ['quiet', 'open']) await expectHeld(queue, ['only'], 1)
 }
 
-/** Q10. With this memory, the queues load about 60 jobs, and pack 120. */
-const FEW_JOBS = { memoryBytes: 25_000, memoryShare: 0.1, accepted: 10 }
+/** Q10. With this memory, the queues load about 50 jobs, and pack 120. */
+const FEW_JOBS = { memoryBytes: 20_000, memoryShare: 0.1, accepted: 10 }
 
 /** Publications and follow-ups are never refused, so they must wait on disk, and still all run. */
 async function floodSmallMemory(node: AgeingNode): Promise<void> {
