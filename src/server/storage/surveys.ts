@@ -1,6 +1,7 @@
 /** Reads the files for the tools, in a thread: what is there, or what a policy or an erasure would remove. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DamageError } from '../../platform/disk/damage.ts'
+import { SHORT_OF_MEMORY } from '../../platform/process/memory-shortage.ts'
 import { agesAtMost } from '../../protocol/calendar.ts'
 import { createStorage, type Erasure, type RetentionPolicies, type Storage } from '../../protocol/storage.ts'
 import { pinnedLinesOf } from '../../services/queues/pinned-lines.ts'
@@ -28,9 +29,15 @@ export type SurveyQuestion = {
   dates?: Pick<Storage, 'calendar' | 'agedAt'>
 }
 
-/** A survey that meets damage waits this long for the file to be repaired, or its lost lines to be given up. */
-const DAMAGE_MS = 45_000
-const AGAIN_MS = 1000
+/** How long a survey is tried again, and with which pause. */
+type Patience = { ms: number; pauseMs: number }
+/** The file may be repaired, or its lost lines given up. */
+const FOR_DAMAGE: Patience = { ms: 45_000, pauseMs: 1000 }
+/** A policy is the remedy for a full disk, and needs its preview. The clients' buffers stop growing on such a disk. */
+const FOR_MEMORY: Patience = { ms: 120_000, pauseMs: 5000 }
+
+const patienceFor = (error: unknown): Patience | null =>
+  error instanceof DamageError ? FOR_DAMAGE : (error as Error).message === SHORT_OF_MEMORY ? FOR_MEMORY : null
 
 /** @throws if the files cannot be read, or the signal is aborted */
 export async function surveyFiles(
@@ -38,11 +45,13 @@ export async function surveyFiles(
   question: SurveyQuestion,
   signal?: AbortSignal,
 ): Promise<SurveySummary> {
-  for (const until = performance.now() + DAMAGE_MS; ; await sleep(AGAIN_MS, undefined, { signal, ref: false })) {
+  for (const began = performance.now(); ;) {
     try {
       return await surveyOnce(host, question, signal)
     } catch (error) {
-      if (!(error instanceof DamageError) || performance.now() > until) throw error
+      const patience = patienceFor(error)
+      if (patience === null || performance.now() > began + patience.ms) throw error
+      await sleep(patience.pauseMs, undefined, { signal, ref: false })
     }
   }
 }

@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto'
 import { globSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type CallError, connect } from '../../../src/client/client.ts'
 import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
 import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
@@ -24,6 +25,8 @@ const NAMES = 150_000
 const BACKLOGS = 30
 const FOLLOW_UPS = 500_000
 const CUT_MS = 600_000
+/** For this long, a preview meets the full buffers. */
+const PRESSED_MS = 15_000
 
 test('256 MiB hold everything at once through a compaction, and a start after a kill', async (t) => {
   const planned = await planNodes(1, { ...MALLOC_ENV, MEMORY_LIMIT: `${LIMIT_MIB}M` }, V8_FLAGS)
@@ -78,16 +81,20 @@ test('256 MiB hold everything at once through a compaction, and a start after a 
   const logged = node.log().length
   const pressure = await press(node, client, 'jobs', LIMIT_MIB)
   t.after(pressure.stop)
-  // A new policy begins a compaction. The command would first ask for a preview, which gives way too.
+  // A new policy begins a compaction. The command would first wait for its preview.
   await askStorage(server, 'keep', { channel: 'jobs', ms: 30 * 86_400_000 }, { id: randomUUID() })
   const hasCut = (): boolean => snapshots().some((name) => !before.includes(name))
   const hasGivenWay = (): boolean => node.log().includes(SHORT_OF_MEMORY, logged)
   await waitFor(() => hasCut() || hasGivenWay(), 'a compaction that ends or gives way', CUT_MS, 200)
+  const keeping = compasso(['keep', 'later', '30d', '--yes'], node.env)
+  await Promise.race([keeping, sleep(PRESSED_MS)])
   for (const kind of Object.keys(pressure.served))
     await waitFor(() => pressure.served[kind]! > 0, `an answer to the client ${kind}`, PATIENT.deadlineMs, 200)
   await pressure.stop()
   assertFits('with full buffers')
   await waitFor(hasCut, 'the compaction', CUT_MS, 200)
+  const { code, errors } = await keeping
+  assert.equal(code, 0, errors)
   assertFits('in the compaction')
 
   await node.end('SIGKILL')
