@@ -40,12 +40,14 @@ export const small = <T>(): Codec<T> => ({
   read: ([piece]) => JSON.parse(piece!.toString()),
 })
 
-/** Splits each long buffer into pieces, and joins the short buffers of each list into pieces. */
+/** Splits each long buffer into pieces and frees it, and joins the short buffers of each list into pieces. */
 function* piecesOf(parts: readonly (Uint8Array | Uint8Array[])[]): Generator<Uint8Array> {
   for (const part of parts)
-    if (!Array.isArray(part))
+    if (!Array.isArray(part)) {
       for (let at = 0; at < part.length; at += PIECE_LENGTH) yield part.subarray(at, at + PIECE_LENGTH)
-    else
+      // The next full collection may be minutes away, and a compaction needs the memory sooner.
+      if (part.length > PIECE_LENGTH) (part.buffer as ArrayBuffer).transfer(0)
+    } else
       for (let from = 0, to = 0; from < part.length; from = to) {
         let bytes = 0
         while (to < part.length && bytes < PIECE_LENGTH) bytes += part[to++]!.length
@@ -53,7 +55,11 @@ function* piecesOf(parts: readonly (Uint8Array | Uint8Array[])[]): Generator<Uin
       }
 }
 
-/** A value that has its own encoding. @param encode must return bytes that later changes of the value do not affect */
+/**
+ * A value that has its own encoding. Each piece must be copied before the next is asked for.
+ * @param encode must return bytes that later changes of the value do not affect; a part outside the nested lists must
+ *   be a copy with a buffer of its own
+ */
 export const encoded = <T>(
   encode: (value: T) => (Uint8Array | Uint8Array[])[],
   read: (pieces: Buffer[]) => T,

@@ -131,6 +131,8 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
   const files = new Map(filtered.map((file): [string, ArchivedLog] => [file.log, rewriteFile(rewriting, file)]))
 
   const lineages = filter.writeLineages({ cut, segmentBytes, room: plan.freeBytes, keepsErased: rewriting.hasErased })
+  // All lines are judged now, and encoding the state needs the memory of these positions.
+  for (const { buffer } of holds.pinned.values()) options.discard?.(new Uint8Array(buffer))
   const hasMore = filter.expiring.allowance.isExceeded || !lineages.isWhole
 
   const isErased = erasures.length > 0 && !rewriting.hasErased && lineages.isWhole

@@ -119,7 +119,7 @@ export type FoldOptions = {
   windowPositions: number
   /** The server's live state. If it is that at `position`, it can replace the fold (K16). */
   captured?: CapturedState | null
-  /** Gets each part of `captured` or of the last state file that will not be read again, to free its memory at once. */
+  /** Gets each long buffer that will not be read again, such as a part of `captured`, to free its memory at once. */
   discard?(bytes: Uint8Array): void
 }
 
@@ -234,6 +234,7 @@ export function foldUpTo(whole: Application, access: FileAccess, options: FoldOp
       else applyCopiedPlainLine(ordering, line)
     }
   }
+  options.discard?.(new Uint8Array(window.table.buffer))
   // K30: the live state has other leftovers in the id window than a fold, and both must give the same state file.
   if (app.compactable?.storage(state).pending?.lost !== undefined) copyUnusedSlots(window)
   return ordering

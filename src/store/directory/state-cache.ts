@@ -40,6 +40,8 @@ import {
 const CACHE_AFTER_BYTES = 16 << 20
 /** The lines since a state cache must also be this many times its size, so that a large state is written rarely. */
 const GROWTH_FACTOR = 3
+/** A compaction stores the state too, and needs the memory. So a state cache is due this much later beside one. */
+const WHILE_COMPACTING = 4
 /** How long a stop waits for a state cache. The whole process has 5 s. */
 const STOP_MS = 1000
 const DROPPED = new Error('the snapshot is no longer wanted')
@@ -178,15 +180,12 @@ export async function startStateCache(
         if (grownBytes > 0 && (app.folds.has(log) || isWatched({ app, state }, log))) bytesSinceCache += grownBytes
         lengths.set(log, bytes)
       }
-      if (
-        capture !== null ||
-        pendingDrops > 0 ||
-        bytesSinceCache < Math.max(cacheAfterBytes, GROWTH_FACTOR * cacheBytes)
-      )
-        return () => {}
+      const storage = app.compactable?.storage(state)
+      const dueBytes = Math.max(cacheAfterBytes, GROWTH_FACTOR * cacheBytes) * (storage?.pending ? WHILE_COMPACTING : 1)
+      if (capture !== null || pendingDrops > 0 || bytesSinceCache < dueBytes) return () => {}
       // `lingering` lists the erasures whose lines are still in this server's files. A state cache cannot store them,
       // so a start from it would show the erased lines again.
-      if (app.compactable?.storage(state).lingering.length) return () => {}
+      if (storage?.lingering.length) return () => {}
       bytesSinceCache = 0
       try {
         capture = app.stateCodec.capture(state)
