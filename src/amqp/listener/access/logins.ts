@@ -74,7 +74,7 @@ const isGuest = (user: string, password: string): boolean => user === 'guest' &&
 export function createLogins(options: LoginOptions): Admit {
   const { client, audit, users, keys, access = null, admitsOnlyDefined, refusesGuest } = options
   const door = options.door ?? new Door(access === 'keys' ? 'closed' : 'open')
-  const checkAccount = createPasswordCheck(client, door)
+  const checkAccount = createPasswordCheck(client, door, access !== 'open')
   const admitKey = keys && createKeyLogins(keys, audit)
   const forPasswords = withoutClaims(client, door)
   const closing = new AbortController()
@@ -135,7 +135,12 @@ type Account = 'full' | 'guest' | null
 /** The token ends with the password (A3), so it tells without a hash whether that is still right. */
 type Checked = { account: Account; token?: string | undefined }
 
-function createPasswordCheck(client: Client, door: Door): (user: string, password: string) => Promise<Account> {
+/** @param mayClose whether a password for `guest` closes the door. Otherwise nothing tells the listener of it. */
+function createPasswordCheck(
+  client: Client,
+  door: Door,
+  mayClose: boolean,
+): (user: string, password: string) => Promise<Account> {
   const secret = randomBytes(32)
   const checks = new Map<string, { until: number; checked: Promise<Checked> }>()
   // The password of `guest` may have changed.
@@ -153,6 +158,7 @@ function createPasswordCheck(client: Client, door: Door): (user: string, passwor
   return async (user, password) => {
     // For `login`, an empty password is none, and it would create the user.
     if (password === '') return null
+    if (!mayClose && isGuest(user, password)) return (await ask('account', { user })).account
     const id = createHmac('sha256', secret)
       .update(JSON.stringify([user, password]))
       .digest('base64')
