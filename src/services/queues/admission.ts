@@ -216,7 +216,7 @@ export function refuseForMemory(
       shortage ??= describeExcess(state.queues, queue, keyOf(line.key), isDelayed ? earlier.delayed : null, isStep)
   if (line.dedupe !== undefined && !isStep) for (const queue of queues) shortage ??= describeNameExcess(state, queue)
   // Open jobs may need their steps in order to finish.
-  if (!isStep) for (const queue of queues) shortage ??= describeByteExcess(state, queue)
+  if (!isStep) for (const queue of queues) shortage ??= describeByteExcess(state.queues, queue)
   if (shortage !== null) return refuse('full', `the servers have no memory for ${shortage}`, 'no_memory')
   earlier.delayed += Number(isDelayed)
   earlier.urgent += Number(isUrgent)

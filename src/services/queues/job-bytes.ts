@@ -5,15 +5,7 @@
  * The part of the jobs does not depend on how many names there are, so finished work never refuses a job.
  */
 import { quote } from '../../protocol/errors.ts'
-import { backlogSize } from './backlog.ts'
-import {
-  type JobLimits,
-  type MemoryState,
-  mayLoadMore,
-  SHARE_OF_FREE,
-  usualJobs,
-  WITH_SHORT_QUEUES,
-} from './memory-limits.ts'
+import { type JobLimits, SHARE_OF_FREE, usualJobs, WITH_SHORT_QUEUES } from './memory-limits.ts'
 import { type NameLimits, usualNames } from './name-keeping.ts'
 import type { Queue, Queues } from './types.ts'
 
@@ -72,14 +64,11 @@ export const jobBytesOf = (allQueues: Queues, { jobs, steps, waits, names }: Que
   bytesOf(allQueues, jobs.sizeInMemory + steps.size, jobs.packed?.size ?? 0, (waits?.size ?? 0) + (names?.size ?? 0))
 
 /** Says why the memory has no room for another job of a queue, or returns null. The largest queue is refused first. */
-export function describeByteExcess(state: MemoryState, queue: Queue): string | null {
-  const allQueues = state.queues
+export function describeByteExcess(allQueues: Queues, queue: Queue): string | null {
   const free = maxJobBytes(allQueues) - countJobBytes(allQueues)
   const share = Math.max(SHARE_OF_FREE * free, (RESERVE * allQueues.memoryBytes) / allQueues.byName.size)
-  const bytes = jobBytesOf(allQueues, queue)
-  if (bytes < share) return null
-  // Further ready jobs of such a queue wait on disk, so those in memory are no reason to refuse them.
-  const hasBacklog = backlogSize(queue) > 0 || !mayLoadMore(state, queue)
-  if (hasBacklog && bytes - BYTES.object * Math.min(queue.ready.size, allQueues.sizes.ready) < share) return null
+  // Further ready jobs wait on disk when the queues have loaded enough, so those in memory are no reason for a refusal.
+  const loaded = Math.max(0, queue.ready.size + queue.leased - queue.jobs.urgent)
+  if (jobBytesOf(allQueues, queue) - BYTES.object * loaded < share) return null
   return `another job in queue ${quote(queue.name)}: it has ${queue.jobs.size} in memory; run or drop some, or ${RAISE}`
 }

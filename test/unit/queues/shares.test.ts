@@ -13,6 +13,7 @@ import { STATE_CAPS } from '../../../src/services/caps.ts'
 import { maxDelayed, maxIdle } from '../../../src/services/queues/admission.ts'
 import { countJobBytes, fitNames, maxJobBytes, maxNameBytes } from '../../../src/services/queues/job-bytes.ts'
 import { SIZES } from '../../../src/services/queues/snapshot.ts'
+import { applyLimits, limitsToState } from '../../../src/services/queues/stated-limits.ts'
 import type { Queues } from '../../../src/services/queues/types.ts'
 import { LastLines } from '../../../src/store/files/last-lines.ts'
 import { createBench } from './harness.ts'
@@ -60,21 +61,25 @@ for (const [queue, more, most, text, cap] of HOGS)
     assert.equal(add(queue, more).status, 'OK')
   })
 
-test('ready jobs of many queues share the bytes of a small server, and a backlog takes none', () => {
+test('urgent jobs of many queues share the bytes of a small server, and ordinary ones are never refused', () => {
   const { bench, add, run, fill } = setUp()
   const { queues } = bench.state
   bench.call('queue.set', { queue: 'backlog' })
   for (let i = 0; i < 30; i++) add('backlog')
   queues.memoryBytes = 12_000
-  const [count, refusal] = fill('first')
+  const [count, refusal] = fill('first', { priority: 1 })
   assert.ok(count > 1 && count < 20, `${count} jobs`)
   assert.match(refusal, /queue "first": it has \d+ in memory; run or drop some, or raise the servers' limit of memory/)
-  assert.ok(fill('second')[0] > 0)
+  assert.ok(fill('second', { priority: 1 })[0] > 0)
   assert.ok(countJobBytes(queues) <= queues.memoryBytes)
   assert.ok(fillingCaps(STATE_CAPS, bench.state).some(({ name }) => name === 'job_bytes'))
-  assert.equal(add('backlog').status, 'OK')
+  assert.equal(applyLimits(1, limitsToState(bench.state, 1, [1])!, bench.state), null)
+  const { entries } = queues
+  bench.call('queue.set', { queue: 'new' })
+  for (let i = 0; i < 100; i++) assert.deepEqual([add('backlog').status, add('new').status], ['OK', 'OK'])
+  assert.ok(queues.entries <= entries + 2, `${queues.entries} jobs are in memory`)
   run('first')
-  assert.equal(add('first').status, 'OK')
+  assert.equal(add('first', { priority: 1 }).status, 'OK')
 })
 
 test('the names of finished jobs refuse no job, and take none of the bytes for jobs', () => {
