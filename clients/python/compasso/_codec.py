@@ -5,7 +5,6 @@ import io
 import re
 from collections import deque
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
@@ -60,9 +59,12 @@ def encode_fields(data: Mapping[str, Any]) -> Fields:
     return {name: encode(value) for name, value in data.items()}
 
 
-def join_map(fields: Fields, more: int = 0) -> bytes:
-    """The caller appends `more` entries."""
-    return _head(0x80, 0xDF, len(fields) + more) + b"".join(encode(name) + value for name, value in fields.items())
+def join_map(fields: Fields) -> bytes:
+    return map_head(len(fields)) + b"".join([encode(name) + value for name, value in fields.items()])
+
+
+def map_head(count: int) -> bytes:
+    return _head(0x80, 0xDF, count)
 
 
 def join_list(items: Sequence[bytes]) -> bytes:
@@ -102,9 +104,11 @@ def _head(short: int, long: int, count: int) -> bytes:
 def decode(body: bytes) -> Any:
     """Reads whatever a cluster stores, because one payload must not stop the readers of its channel."""
     if not MAYBE_TIMESTAMP.search(body):
-        # msgpack refuses a list or a map as a key.
-        with suppress(TypeError):
+        try:
             return msgpack.unpackb(body, strict_map_key=False)
+        except TypeError:
+            # msgpack refuses a list or a map as a key.
+            pass
     unpacker = msgpack.Unpacker()
     unpacker.feed(body)
     return _read(unpacker, body)

@@ -20,6 +20,8 @@ OnReply = Callable[[Data | CallError], None]
 CONNECT_SECONDS = 3
 # After so many replies, the loop's timers get their turn.
 REPLIES_AT_ONCE = 200
+# `send_multipart` combines these enums for each frame, which takes longer than sending it.
+MORE_FRAMES, LAST_FRAME = int(zmq.NOBLOCK | zmq.SNDMORE), int(zmq.NOBLOCK)
 EVENTS = (
     zmq.EVENT_CONNECTED
     | zmq.EVENT_HANDSHAKE_SUCCEEDED
@@ -72,11 +74,15 @@ class Connection:
         return frame
 
     def send(self, frame: bytes, body: bytes) -> None:
-        if self.ended_by is None:
+        if self._wire.held is not None:
+            self._wire.held.append(partial(self.send, frame, body))
+        elif self.ended_by is None:
+            self._loop.touched.add(self._file)
             # ZeroMQ refuses only if the connection has ended, and an event will say why.
             with suppress(zmq.Again):
-                self._socket.send_multipart([frame, b"", body], zmq.NOBLOCK)
-            self._loop.touched.add(self._file)
+                self._socket.send(frame, MORE_FRAMES)
+                self._socket.send(b"", MORE_FRAMES)
+                self._socket.send(body, LAST_FRAME)
 
     def is_behind_others(self, frame: bytes, seconds: float) -> bool:
         """Whether the last reply has come within so many seconds, and was to a request before this one."""

@@ -99,12 +99,13 @@ class Pool:
         # gevent replaces `queue.Queue` with one that does not work between real threads.
         self._tasks: deque[Task] = deque()
         self._wakes = threading.Semaphore(0)
-        self._ends = threading.Semaphore(0)
+        self._ends: deque[None] = deque()
         self._open = 0
 
     def run(self, task: Task) -> None:
         """Raises RuntimeError if the system allows no further thread."""
-        while self._ends.acquire(blocking=False):
+        while self._ends:
+            self._ends.pop()
             self._open -= 1
         if len(self.threads) < min(self.size, self._open + 1):
             thread = threading.Thread(target=self._work, name="compasso", daemon=True)
@@ -126,4 +127,4 @@ class Pool:
         with suppress(IndexError):
             while self._wakes.acquire():
                 run_guarded(self._tasks.popleft())
-                self._ends.release()
+                self._ends.append(None)

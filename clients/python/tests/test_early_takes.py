@@ -5,10 +5,12 @@ import time
 from typing import Any
 from unittest.mock import patch
 
+import zmq
 from gate import Gate
 from support import LIMIT_SECONDS, Case
 
 from compasso import Client, Job, Worker
+from compasso._connection import Connection
 
 
 class EarlyTakes(Case):
@@ -39,6 +41,29 @@ class EarlyTakes(Case):
         self.until(lambda: any(n in data.get("released", []) for data in self.gate.sent("queue.finish")))
         self.until(lambda: self.job(n)["state"] == "waiting")
         self.assertEqual(self.job(n)["attempt"], 0)
+
+    def test_a_finish_leaves_only_when_its_take_is_made_so_that_they_can_share_a_commit(self) -> None:
+        [n] = self.fill(1)
+        steps: list[str] = []
+
+        def noting(step: str, method: Any) -> Any:
+            def call(owner: object, body: bytes, *rest: Any, **options: Any) -> Any:
+                if threading.current_thread().name == "compasso-loop":
+                    steps.extend(f"{step} {name}" for name in ("finish", "take") if f"queue.{name}".encode() in body)
+                return method(owner, body, *rest, **options)
+
+            return call
+
+        with (
+            patch.object(Connection, "ask", noting("make", Connection.ask)),
+            patch.object(zmq.Socket, "send", noting("send", zmq.Socket.send)),
+        ):
+            self.work()
+            self.result(n)
+            self.until(lambda: "send take" in steps[steps.index("make finish") :])
+        self.assertEqual(
+            steps[steps.index("make finish") :][:4], ["make finish", "make take", "send finish", "send take"]
+        )
 
     @patch("compasso._taker.SLOT_WAIT_SECONDS", 600)
     def test_the_next_job_is_taken_and_extended_but_waits_for_the_answer_to_the_finish(self) -> None:
