@@ -30,8 +30,8 @@ export type Replay = {
 
 type Job = { body: string; isLarge: boolean; attempt: number; lease: { n: number; handout: Handout } | null }
 
-/** `open` is in the order of positions. `lastTake` is the position of the last take. */
-type Queue = QueueStory & { open: Map<number, Job>; lastTake: number }
+/** `open` is in the order of positions. `lastTake` is the position of the last take, and `turn` its number. */
+type Queue = QueueStory & { open: Map<number, Job>; lastTake: number; turn: number }
 
 type Term = { n: number; name: unknown; challengedAt: number | null }
 
@@ -40,7 +40,7 @@ const NO_TERM: Term = { n: 0, name: null, challengedAt: null }
 /** @param lines those of all files, in their order */
 export function replay(lines: readonly Line[], names: readonly string[]): Replay {
   const queues = new Map<string, Queue>(
-    names.map((name) => [name, { stored: [], handouts: [], done: new Map(), open: new Map(), lastTake: 0 }]),
+    names.map((name) => [name, { stored: [], handouts: [], done: new Map(), open: new Map(), lastTake: 0, turn: 0 }]),
   )
   const replayed: Replay = { queues, terms: 0, late: { skipped: 0, effective: [] }, unexplained: [] }
   /** The term of each request. The messages that it adds name it in `with`. */
@@ -57,22 +57,24 @@ export function replay(lines: readonly Line[], names: readonly string[]): Replay
 
     const before = term.n
     term = termAfter(line, term)
-    if (term.n !== before) for (const queue of queues.values()) endLeases(queue, line.n, () => true)
+    for (const queue of term.n === before ? [] : queues.values()) {
+      endLeases(queue, line.n, () => true)
+      queue.turn = 0
+    }
     if (term.n === line.n) replayed.terms++
 
     const queue = queues.get(String(line.queue ?? line.channel))
     if (queue === undefined) continue
     if (Array.isArray(line.ends)) endLeases(queue, line.n, (lease) => (line.ends as number[]).includes(lease))
-    if (line.op === 'take') queue.lastTake = line.n
-    if (line.op === 'take') take(queue, line, term.n)
-    else if (line.op === 'finish') replayed.unexplained.push(...finish(queue, line))
+    if (line.op === 'finish') replayed.unexplained.push(...finish(queue, line))
     else if (line.op === 'piece') pieces.set(line.n, line.payload)
     else if (typeof line.payload === 'string' || line.large !== undefined) {
       const body = ((line.large as Large | undefined)?.pieces.map((n) => pieces.get(n)) ?? [line.payload]).join('')
       queue.stored.push({ n: line.n, body, term: term.n })
       queue.open.set(line.n, { body, isLarge: line.large !== undefined, attempt: 0, lease: null })
-      if (line.holder !== undefined) handOver(queue, line, term.n)
+      if (line.holder !== undefined && line.max === undefined) handOver(queue, line, term.n)
     }
+    if (line.max !== undefined && beginTurn(queue, line)) take(queue, line, term.n)
   }
   return replayed
 }
@@ -93,6 +95,19 @@ function endLease(job: Job, at: number): void {
 
 function endLeases({ open }: Queue, at: number, ends: (lease: number) => boolean): void {
   for (const job of open.values()) if (job.lease !== null && ends(job.lease.n)) endLease(job, at)
+}
+
+/** Q23: a take first ends the lease that its listener has not received. @returns false if a later one has come first */
+function beginTurn(queue: Queue, { n, turn, known }: Line): boolean {
+  if (typeof turn !== 'number') return true
+  if (turn <= queue.turn) return false
+  for (const job of queue.open.values()) {
+    if (job.lease?.n !== queue.lastTake || queue.lastTake <= (known as number)) continue
+    endLease(job, n)
+    job.attempt--
+  }
+  Object.assign(queue, { lastTake: n, turn })
+  return true
 }
 
 /** Q40: a lease has more than `max` jobs only if all are in their first attempt. H6: a large job is alone. */

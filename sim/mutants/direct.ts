@@ -19,7 +19,11 @@ const OF_BROKER: readonly Mutant[] = ROWS.map(([name, program, find, replace]) =
 }))
 
 const LINK = 'amqp/listener/link/direct.js'
-const TAKES = 'amqp/listener/queues/direct-takes.js'
+const TURNS = 'amqp/listener/turns.js'
+const TAKES = 'amqp/listener/queues/takes.js'
+const ADDITIONS = 'amqp/listener/queues/additions.js'
+const OUTCOMES = 'amqp/listener/queues/outcomes.js'
+const MEMORY = 'amqp/listener/queues/queue-memory.js'
 const RECENT = 'amqp/listener/queues/recent-messages.js'
 const WATCHES = 'server/queues/listeners/watches.js'
 
@@ -29,11 +33,26 @@ const linked = (name: string, file: string, find: string, replace: string): Muta
 
 export const DIRECT_MUTANTS: readonly Mutant[] = [
   ...OF_BROKER,
-  linked('D35: a request falls back with a new id', LINK, '{ ...options, id }', 'options'),
-  linked('D35: a request without an answer never falls back', LINK, 'end(null)', 'void 0'),
+  linked('D35: a request falls back with a new id', TURNS, '{ id, isCopy', '{ isCopy'),
+  linked('D35: a request without an answer never falls back', LINK, 'this.#end(attempt, null)', 'void 0'),
   linked('D36: a watch never finds work', WATCHES, 'waitMs <= 0', 'false'),
-  linked('D37: a late handover keeps its lease', TAKES, '!isTaken', 'false'),
-  linked('D38: a job is delivered with the message of another', TAKES, 'found[index]', 'found[0]'),
+  linked('D37: a take ignores the lease of its line', TAKES, 'this.known = lease || this.known', 'this.known = 0'),
+  linked(
+    'D53: a list is sent in the wrong order',
+    ADDITIONS,
+    'gathered.splice(0, count)',
+    'gathered.splice(0, count).reverse()',
+  ),
+  linked('D53: the next list is never sent', ADDITIONS, 'this.#again.length + this.#gathered.length > 0', 'false'),
+  linked('D53: the next outcomes are never sent', OUTCOMES, 'this.isDue || this.#halves.length > 0', 'false'),
+  linked('D54: a take waits for a line that has fallen back', TURNS, 'onTaken?.(undefined)', ''),
+  linked(
+    'D54: a lease without its messages becomes known',
+    TAKES,
+    'if (this.#memory.completeRide(',
+    'this.known = taken?.lease ?? this.known; if (this.#memory.completeRide(',
+  ),
+  linked('D38: a job is delivered with the message of another', MEMORY, 'list[index]', 'list[0]'),
   linked('D38: recent messages have no limit', RECENT, 'this.bytes + bytes > this.#limit', 'false'),
   linked('D38: recent messages never leave the memory', RECENT, 'until <= now', 'false'),
 ]

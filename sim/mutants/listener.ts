@@ -29,8 +29,8 @@ const ROWS: readonly Row[] = [
     'a long text is stored without its last byte',
     'largeMessages',
     `${QUEUES}/jobs.js`,
-    'new Utf8Text(body)',
-    'new Utf8Text(body.subarray(0, -1))',
+    'textToPayloadBytes(body)',
+    'textToPayloadBytes(body.length > 1000 ? body.subarray(0, -1) : body)',
   ],
   [
     'D29: the limit allows one delivery less',
@@ -82,9 +82,9 @@ const ROWS: readonly Row[] = [
   [
     'expiry stops at a message with a priority',
     'priorities',
-    `${QUEUES}/native-queue.js`,
-    '...fences,\n',
-    '...fences, upto: fences.peek && this.made + 30,\n',
+    `${QUEUES}/takes.js`,
+    'data.peek = true',
+    'Object.assign(data, { peek, upto: made + 30 })',
   ],
   [
     'the clock that is furthest ahead decides a TTL',
@@ -106,8 +106,8 @@ const ROWS: readonly Row[] = [
     'a busy consumer switches TTL and length off',
     'backlog',
     `${QUEUES}/queue.js`,
-    'if (hasMore)',
-    'if (this.consumers.credit(1) === 0)',
+    'if (hasMore &&',
+    'if (this.consumers.credit(1) === 0 &&',
   ],
   ['the copies of a large dead letter have no dedupe', 'largeMessages', SENDER, 'copy.dedupe =', 'void'],
   [
@@ -131,7 +131,7 @@ const ROWS: readonly Row[] = [
     'true',
   ],
   ['a count overtakes a reject', 'readBack', `${CHANNELS}/channel.js`, 'work.others.settled', 'null'],
-  ['a message is refused for its priority', 'priorities', `${QUEUES}/outbox.js`, "=== 'no_memory'", "=== 'never'"],
+  ['a message is refused for its priority', 'priorities', `${QUEUES}/additions.js`, "=== 'no_memory'", "=== 'never'"],
   [
     'an erased job gets a dead letter',
     'retries',
@@ -154,7 +154,7 @@ const ROWS: readonly Row[] = [
     '!beforePublished.has(death)',
     'true',
   ],
-  ['a new term looks for no spent messages', 'poison', `${QUEUES}/queue.js`, 'await this.#deaths.dropSpent()', ''],
+  ['a new term looks for no spent messages', 'poison', `${QUEUES}/queue.js`, 'yield this.#deaths.dropSpent()', ';'],
   ['a prefetched job overtakes a requeue', 'soleGetter', STORE, 'this.#prefetched.noteReturn(answered)', ''],
   ['a prefetched job is not counted', 'soleGetter', STORE, 'return this.#prefetched.release()', 'return null'],
   [
@@ -164,8 +164,14 @@ const ROWS: readonly Row[] = [
     "{ how: 'released' }",
     "{ how: 'requeued' }",
   ],
-  ['a prefetched job hides new messages from a count', 'soleGetter', STORE, 'this.#prefetched.noteAdded(numbers)', ''],
-  ['a prefetched job is overtaken on its way back', 'soleGetter', PREFETCH, 'await this.#releases.settled', ''],
+  [
+    'a prefetched job hides new messages from a count',
+    'soleGetter',
+    STORE,
+    'this.#prefetched.noteAdded(stored.numbers)',
+    '',
+  ],
+  ['a prefetched job is overtaken on its way back', 'soleGetter', PREFETCH, 'returned === null', 'true'],
   ['a prefetched job outlives a native purge', 'soleGetter', 'services/queues/purge.js', '= lease.isOfTerm', '= false'],
   [
     'a prefetched job outlasts the answer to a purge',
@@ -187,7 +193,7 @@ const ROWS: readonly Row[] = [
   ],
   ['drops are not counted', 'delays', `${QUEUES}/queue.js`, 'counts.dropped[reason]++', ''],
   ['a large body is overtaken on its channel', 'delays, pieces', STORE, 'this.#lanes.isBusy(sender)', 'false'],
-  ['a large body is confirmed after its upload has ended', 'polling, pieces', STORE, 'reject(error)', 'resolve()'],
+  ['a large body is confirmed after its upload has ended', 'polling, pieces', STORE, ': reject(error)', ': resolve()'],
   [
     'a large body is missing in a dead letter in memory',
     'readBack, pieces',
@@ -250,13 +256,7 @@ const ROWS: readonly Row[] = [
   ['x-delay: it ends early', 'delayedExchange', DELAYS, 'delay_ms: delayOf(message)', 'delay_ms: 1'],
   ['x-delay: BCC is forgotten', 'delayedExchange', DELAYS, ', ...hiddenKeys]', ']'],
   ['x-delay: a full queue drops the message', 'delayedExchange', DELAYS, "'at-least-once'", "'at-most-once'"],
-  [
-    'x-delay: a lease leaves by number',
-    'delayedExchange',
-    `${QUEUES}/native-queue.js`,
-    '(a.due ?? 0) - (b.due ?? 0)',
-    '0',
-  ],
+  ['x-delay: a lease leaves by number', 'delayedExchange', `${QUEUES}/takes.js`, '(a.due ?? 0) - (b.due ?? 0)', '0'],
   ['waiting letters: all targets wait for one', 'delayedExchange', ROUTER, 'late.size === 0', 'true'],
   ['waiting letters: a new one overtakes', 'fullTarget', ROUTER, 'isBehindOthers ||', ''],
   ['waiting letters: all targets get them', 'fullTarget', ROUTER, 'return [own]', 'return routed'],

@@ -10,11 +10,11 @@ import { CONVERSION_MUTANTS } from './conversion.ts'
 import { CUT_MUTANTS } from './cuts.ts'
 import { DIRECT_MUTANTS } from './direct.ts'
 import { DISK_MUTANTS } from './disk.ts'
-import { HANDOVER_MUTANTS } from './handovers.ts'
 import { ISSUER_MUTANTS } from './issuers.ts'
 import { JOB_MUTANTS } from './jobs.ts'
 import { LARGE_VALUE_MUTANTS } from './large-values.ts'
 import { LEVEL_MUTANTS } from './levels.ts'
+import { LINE_TAKE_MUTANTS } from './line-takes.ts'
 import { LISTENER_MUTANTS } from './listener.ts'
 import { LIST_MUTANTS } from './lists.ts'
 import { LOSS_MUTANTS } from './losses.ts'
@@ -358,7 +358,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LEVEL_MUTANTS,
   ...TIME_MUTANTS,
   ...QUEUE_MUTANTS,
-  ...HANDOVER_MUTANTS,
+  ...LINE_TAKE_MUTANTS,
   ...UPLOAD_MUTANTS,
   ...LIST_MUTANTS,
   ...LOSS_MUTANTS,

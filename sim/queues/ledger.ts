@@ -74,6 +74,15 @@ export class Ledger {
     return until === null && (isFinal || attempt >= this.rules.attempts)
   }
 
+  /** Q122. @param handed what the lease with the number of this line has got */
+  takeInLine(line: ParsedLine, handed: readonly Handed[], isOfOldTerm: boolean): void {
+    const { made, term, now, turn, max, op } = line.body
+    if (made !== this.#since || isOfOldTerm)
+      return void (handed.length > 0 && this.#fail(`Q19, Q22: line ${line.n} takes for another term or queue`))
+    if (handed.length > 0) this.#judge.count(op === 'finish' ? 'finish takes jobs' : 'message takes jobs')
+    this.take({ ...line, body: { now, term, turn, max } }, handed)
+  }
+
   /** Q95. @param handed what the lease with the number of this message has got */
   handOver(line: ParsedLine, handed: readonly Handed[]): void {
     const { term, made, known } = line.body

@@ -1,6 +1,6 @@
 /**
  * Listeners compete for the term while the faults last. They crash, and pause for longer than a challenge. The active
- * one holds jobs of several leases, adds jobs, hands messages over, and sets routes. Afterwards they leave their jobs to
+ * one holds jobs of several leases, adds jobs, takes jobs with its lines, and sets routes. Afterwards they leave their jobs to
  * the workers.
  */
 import type { Data } from '../../src/protocol/envelope.ts'
@@ -38,11 +38,20 @@ export function startListener(world: World, callers: Callers, name: string, fact
     const failed = done.map((job) => ({ ...job, error: 'requeued', delay_ms: 0 }))
     return random.pick<Data>([{ done }, { done }, { failed }, { released: jobs }])
   }
+  /** The fields with which a line takes jobs of SECOND. They end no lease, because `known` is beyond all. */
+  const lineTake = (): Data => {
+    const made = madeOf(SECOND.queue) ?? 0
+    return { holder: name, made, known: Number.MAX_SAFE_INTEGER, turn: ++count, max: 1 + (count % 3) }
+  }
   /** Only the jobs of SECOND are finished. Those of the other queues come back when their leases or the term end. */
   const handOver = (): Request => {
     const { queue, channel } = random.pick([SECOND, SECOND, SECOND, SECOND, FIRST, SERIAL])
     const options = random.pick<Data>([{}, {}, {}, { delay_ms: THINK_MS }, { priority: 1 }])
     const message = { channel, payload: { of: `${name}/${++count}` }, ...options }
+    const { channel: _, ...job } = message
+    const jobs = [{ payload: { of: `${name}/${count}/first` } }, job]
+    if (queue === SECOND.queue && count % 3 === 0)
+      return ['enqueue', { ...(count % 2 === 0 ? message : { channel, jobs }), ...lineTake() }]
     // It may mean an earlier queue, or have been sent before the reply to the last take came.
     const made = (madeOf(queue) ?? 0) - Number(random.chance(0.1))
     const fences = { holder: name, made: Math.max(0, made), known: random.chance(0.3) ? 0 : known }
@@ -59,7 +68,8 @@ export function startListener(world: World, callers: Callers, name: string, fact
       const route = () => ({ name: `route ${random.between(1, 5)}`, value: random.pick([null, { by: ++count }]) })
       return ['routes.set', { routes: [route(), route()] }]
     }
-    if (kind < 0.6 && held.length > 0) return ['queue.finish', { queue, ...finish() }]
+    if (kind < 0.6 && held.length > 0)
+      return ['queue.finish', { queue, ...finish(), ...(hasHandovers && count % 2 === 0 && lineTake()) }]
     // A real listener names a worker's job if its own lease of that job has run out.
     const [foreign] = kind > 0.9 ? jobsOfWorkers(queue) : []
     if (foreign !== undefined) return ['queue.finish', { queue, done: [{ n: foreign }] }]
@@ -75,7 +85,8 @@ export function startListener(world: World, callers: Callers, name: string, fact
       rest(term === null ? STANDBY_MS : THINK_MS)
     })
   const work = ([service, data]: Request = draw()): void => {
-    caller.call(service, { ...data, term }, ({ code, lease, jobs = [] }) => {
+    caller.call(service, { ...data, term }, (reply) => {
+      const { code, lease, jobs = (reply.taken as Data | undefined)?.jobs ?? [] } = reply
       if (typeof lease === 'number' && service === 'queue.take') known = lease
       else if (typeof lease === 'number' && data.channel === SECOND.channel) held.push(lease)
       // A lease that ran out may have come back.

@@ -93,7 +93,8 @@ export class Oracle {
       if (this.#witness.state.level > level) this.#names.noteRise()
       for (let left = this.#witness.state.channels.size; left < size; left++) this.#names.add(null)
       if (line.skipped !== null) this.#skipped(line)
-      else if (this.terms.isOld(line.body.term)) this.#judge.fail(`Q19: ${line.id} counts, although its term is over`)
+      else if (this.terms.isOld(line.body.term) && line.body.with === undefined)
+        this.#judge.fail(`Q19: ${line.id} counts, although its term is over`)
       else if (line.log === ROUTES_LOG) this.#ofListener(line)
       else if (line.log === 'publications') this.#published(line)
       else if (line.log === 'queues') this.#changed(line)
@@ -153,15 +154,16 @@ export class Oracle {
       fail(`Q4: the follow-ups of ${line.body.with} are not in their order`)
   }
 
-  /** Takes a listener's single message, which the ledgers have already. */
+  /** Takes a listener's single message, or the last of a list, which the ledgers have already. */
   #ofListenerAlone(line: ParsedLine): void {
     const { n, id, body } = line
-    if (this.#isFull(body.channel, 0)) this.#judge.fail(`${id} exceeds the limit of a queue`)
+    if (body.with === undefined && this.#isFull(body.channel, 0)) this.#judge.fail(`${id} exceeds the limit of a queue`)
     for (const ledger of this.#ledgersOf(body.channel)) {
       const queue = this.queues.byName.get(ledger.name)!
       const handed = handedBy(queue, n)
       if (handed.length > 0) this.leases.set(n, handed)
-      ledger.handOver(line, handed)
+      if (body.max === undefined) ledger.handOver(line, handed)
+      else ledger.takeInLine(line, handed, this.terms.isOld(body.term))
       this.#compare(ledger, queue)
     }
   }
@@ -239,6 +241,7 @@ export class Oracle {
     else if (op === 'purge') ledger.purge(body)
     else if (op === 'finish') {
       ledger.finish(body)
+      if (body.max !== undefined) ledger.takeInLine(line, handedBy(queue, n), false)
       this.owed.set(id, [...((this.#calls.get(id)!.data.send as Data[] | undefined) ?? [])])
     } else if (op === 'take') {
       const handed = handedBy(queue, n)

@@ -74,4 +74,5 @@ export const TERM_CASES: readonly string[] = [
     'lease of a term renewed',
   ],
   ...['finish of several leases', 'message handed over', 'message not handed over', 'handover behind a stray lease'],
+  ...['finish takes jobs', 'message takes jobs'],
 ]

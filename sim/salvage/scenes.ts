@@ -234,6 +234,20 @@ export const SCENES: Readonly<Record<string, (folder: Folder) => Promise<void>>>
     assert.ok(channels.has('news'))
   },
 
+  async "N3, N4: a listener's finishes count if the finish that has taken their jobs is lost"(folder) {
+    const term = folder.add('routes', { op: 'hold', now: NOW, name: 'listener', address: '' })
+    const jobs = withJobs(folder)
+    const take = { term, holder: 'listener', max: 1 }
+    folder.event('take', 'q', { ...take, turn: 1 })
+    const [lost] = jobs
+      .slice(0, 3)
+      .map((n, at) => folder.event('finish', 'q', { done: [{ n }], ...take, turn: at + 2 }))
+    await folder.stop()
+    folder.zero(lost!)
+    await folder.salvage()
+    assert.deepEqual((await folder.jobs('q')).waiting, without(jobs, jobs.slice(1, 3)))
+  },
+
   async 'N3, N4: after a lost finish its jobs run again, and later finishes count'(folder) {
     const jobs = withJobs(folder)
     const lost = folder.work('q', jobs.slice(0, 3))

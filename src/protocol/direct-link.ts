@@ -2,8 +2,8 @@
  * The *direct link* joins an AMQP listener to the server in its own thread. It is a shortcut beside the brokers, and
  * never the only way: whenever the server cannot serve it, the listener asks through a broker.
  *
- * The server calls the listener's functions in the middle of a step. They may only resolve a promise, so that no error
- * of the listener can interrupt the server.
+ * The server calls the listener's functions in the middle of a step. They may only note what has happened, and
+ * schedule the rest, so that no error of the listener can interrupt the server.
  */
 import type { Data } from './envelope.ts'
 
@@ -18,6 +18,8 @@ export type DirectRequest = {
   bytes: number
   /** For a take: whether the listener expects to have the messages in memory, and needs only the jobs' numbers. */
   hasMessages: boolean
+  /** Whether `data` is exactly what the service's schema would return, so that the server need not read it by that. */
+  isChecked: boolean
 }
 
 /**
@@ -38,8 +40,8 @@ export type WatchEnd = 'already' | 'now' | 'poll'
 export type DirectServer = {
   /** Whether the server is in a view, is not stopping, and has no slower disk than the others. */
   readonly isOpen: boolean
-  /** Calls `onAnswer` once. The request passes the same checks as one from a broker. */
-  submit(request: DirectRequest, onAnswer: (answer: DirectAnswer) => void): void
+  /** Calls `onAnswer` once for each request, as soon as that has its answer. */
+  submit(requests: readonly DirectRequest[], onAnswer: (index: number, answer: DirectAnswer) => void): void
   /** Calls `onEnd` at most once. @returns a function that cancels the watch */
   watchQueue(queue: WatchedQueue, onEnd: (why: WatchEnd) => void): () => void
   /**

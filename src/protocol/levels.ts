@@ -40,6 +40,8 @@ export const LEVELS = {
   logins: 19,
   /** A new cluster follows RabbitMQ 4, and exhausted jobs stay like other dead ones. */
   rabbitmq4: 19,
+  /** The last line of an `enqueue` or a `queue.finish` may take jobs. */
+  lineTakes: 19,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

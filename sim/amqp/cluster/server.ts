@@ -21,7 +21,7 @@ import type { ServerParts } from '../../../src/server/engine.ts'
 import { connectOutcomes } from '../../../src/server/outcomes.ts'
 import { createSteps } from '../../../src/server/steps.ts'
 import { createApplication, type State, withInternal } from '../../../src/services/index.ts'
-import { queueOfHolder } from '../../../src/services/queues/handover-request.ts'
+import { queueOfHolder } from '../../../src/services/queues/line-take-request.ts'
 import { QUEUES_LOG } from '../../../src/services/queues/logs.ts'
 import { createQueues } from '../../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
@@ -72,7 +72,7 @@ export function startServer(role: RoleContext, options: ServerOptions): Server {
     services,
     rules,
     folds: notingLeases(leased),
-    watch: notingHandovers(leased),
+    watch: notingLineTakes(leased),
   } as Application
   const state = { ...APP.create(), level: options.level, queues: createQueues(options.sizes) }
   const follower = createFollower(
@@ -162,8 +162,8 @@ function notingLeases(leased: Map<number, Leases>): Application<State>['folds'] 
       const deadSteps = [...state.queues.workflows.steps.values()].filter((step) => step.state === 'dead')
       const code = service.apply!(event, state)
       const jobs = leases?.get(event.n)?.jobs.map(({ n }) => n) ?? []
-      if (['take', 'purge', 'report'].includes(event.body.op as string))
-        leased.set(event.n, { leased: jobs, stillLeased: new Set(leases?.keys()) })
+      if (['take', 'purge', 'report'].includes(event.body.op as string) || event.body.max !== undefined)
+        leased.set(event.n, { ...leased.get(event.n), leased: jobs, stillLeased: new Set(leases?.keys()) })
       const closedSteps = deadSteps.filter((step) => step.state === 'failed').map(({ n }) => n)
       if (closedSteps.length > 0) leased.set(event.n, { ...leased.get(event.n), closedSteps })
       return code
@@ -171,16 +171,18 @@ function notingLeases(leased: Map<number, Leases>): Application<State>['folds'] 
   })
 }
 
-/** @param leased gets the result of each message that leases its job */
-function notingHandovers(leased: Map<number, Leases>): Application<State>['watch'] {
+/** @param leased gets the result of each message that takes jobs */
+function notingLineTakes(leased: Map<number, Leases>): Application<State>['watch'] {
   const watch = APP.watch!
   return {
     ...watch,
     apply(line, state) {
       const code = watch.apply(line, state)
       const queue = queueOfHolder(state.queues.channels.get(line.fields.channel as string), line.fields)
-      const jobs = queue?.leases.get(line.n)?.jobs.map(({ n }) => n)
-      if (jobs !== undefined) leased.set(line.n, { leased: jobs, stillLeased: new Set(queue!.leases.keys()) })
+      // A take without jobs may still end a stray lease.
+      const jobs = queue?.leases.get(line.n)?.jobs.map(({ n }) => n) ?? (line.fields.max ? [] : undefined)
+      if (queue !== undefined && jobs !== undefined)
+        leased.set(line.n, { leased: jobs, stillLeased: new Set(queue!.leases.keys()) })
       return code
     },
   }

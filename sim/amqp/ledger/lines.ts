@@ -49,8 +49,10 @@ export class LineJudge {
       fail('lost', `the listener's ${line.op} reaches a native queue that has only the name of ${queue.plan.name}`)
     this.#exhausted.take(queue, line)
     if (line.op === 'take') this.#lease(queue, line, isOfListener)
-    else if (line.op === 'finish') this.#finish(queue, line)
-    else if (line.op === 'purge') this.#purge(queue, line)
+    else if (line.op === 'finish') {
+      this.#finish(queue, line)
+      if (line.max !== undefined) this.#takeInLine(queue, line)
+    } else if (line.op === 'purge') this.#purge(queue, line)
     else if (line.op === 'delete') {
       if (isOfListener) this.#checkDeletion(queue)
       this.#ledger.deleted(queue)
@@ -81,7 +83,7 @@ export class LineJudge {
       if (copy.n > 0) fail('doubled', `${copy} is stored again as job ${n}`)
       queue.jobs.set(n, Object.assign(copy, { n, priority, isOwed: true, storedAt: performance.now() }))
       this.#letters.check(copy)
-      if (line.leased !== undefined) this.#handOver(queue, line)
+      if (line.leased !== undefined) this.#takeInLine(queue, line)
       const [{ publisher }, number] = [copy.message, Number(id.slice(1))]
       if (publisher !== undefined && !body.equals(copy.message.body))
         fail('wrong', `${copy} is stored with other bytes`)
@@ -91,14 +93,13 @@ export class LineJudge {
     }
   }
 
-  /** Q95: a message that leases its own job overtakes no other. */
-  #handOver(queue: QueueRecord, line: Line): void {
-    this.#ledger.count('message handed over')
-    const overtaken = queue.ready.find(
-      ({ n, countedReturns, attempts }) => n !== line.n && countedReturns + attempts === 0,
-    )
-    if (overtaken !== undefined) fail('wrong', `message ${line.n} is handed over before ${overtaken}`)
-    this.#lease(queue, { ...line, max: 1 }, true)
+  /** Q122: a line takes jobs like a take behind it, so its jobs overtake no other. */
+  #takeInLine(queue: QueueRecord, line: Line): void {
+    const { n, op, max, made, leased = [] } = line
+    this.#ledger.count(op === 'finish' ? 'ack takes jobs' : 'message takes jobs')
+    if (leased.length > (max as number)) fail('wrong', `line ${n} takes ${leased.length} jobs, and its max is ${max}`)
+    if (made === undefined) fail('wrong', `line ${n} takes jobs from no certain queue`)
+    this.#lease(queue, line, true)
   }
 
   #lease(queue: QueueRecord, { n, max, known, leased = [], stillLeased }: Line, isOfListener: boolean): void {

@@ -204,7 +204,7 @@ export class Listener {
         this.#mayBeCopy = false
         if (typeof outcome !== 'number') continue
         this.#failing = new AbortController()
-        await this.#serve(new Term(this.#options.link, outcome, this.#options.isOfNode))
+        await this.#serve(new Term(this.#options.link, outcome, this.#options.isOfNode, Number(known.level)))
         // The same error may end each term as soon as it begins.
         if (this.#failing.signal.aborted) await this.#wait(FAILED, PAUSE_MS.failed)
       } catch (error) {

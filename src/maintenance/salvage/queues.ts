@@ -138,7 +138,8 @@ export class QueueRepair {
 
   /** @returns false if the event has had no effect */
   applyEvent(line: ParsedLine): boolean {
-    const { made: _, dead_since: __, ...body } = line.body
+    // Without `max`, a `finish` takes no jobs.
+    const { made: _, dead_since: __, max: ___, ...body } = line.body
     const { op, queue: name, channel } = body
     if (op === 'set') return this.#applySet(line)
     if (typeof name !== 'string') {

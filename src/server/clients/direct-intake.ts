@@ -1,6 +1,6 @@
 /**
  * The server's end of the direct link (protocol/direct-link.ts). It is open while the connections to the brokers are,
- * and its requests are checked, counted and traced like theirs.
+ * and its requests are admitted, counted and traced like theirs.
  */
 import type { ClientRequest } from '../../core/types.ts'
 import { trace } from '../../platform/logger/trace.ts'
@@ -23,7 +23,7 @@ export type DirectIntakeOptions = {
   tally(batch: Batch, ms: number): void
 }
 
-type Asked = { request: DirectRequest; onAnswer(answer: DirectAnswer): void }
+type Asked = { request: DirectRequest; index: number; onAnswer(index: number, answer: DirectAnswer): void }
 
 export class DirectIntake implements DirectServer {
   isOpen = false
@@ -54,15 +54,16 @@ export class DirectIntake implements DirectServer {
     const closes = this.isOpen && !isOpen
     this.isOpen = isOpen
     if (!closes) return
-    for (const { onAnswer } of [...this.#admitted, ...this.#waiting.splice(0)]) onAnswer(null)
+    for (const { index, onAnswer } of [...this.#admitted, ...this.#waiting.splice(0)]) onAnswer(index, null)
     this.#admitted.clear()
     this.#watches?.endAll()
   }
 
-  submit(request: DirectRequest, onAnswer: Asked['onAnswer']): void {
-    if (!this.isOpen) onAnswer(null)
-    else if (this.#waiting.length === 0 && this.#hasRoom) this.#admit({ request, onAnswer })
-    else this.#waiting.push({ request, onAnswer })
+  submit(requests: readonly DirectRequest[], onAnswer: Asked['onAnswer']): void {
+    for (let index = 0; index < requests.length; index++)
+      if (this.isOpen) this.#waiting.push({ request: requests[index]!, index, onAnswer })
+      else onAnswer(index, null)
+    this.#admitWaiting()
   }
 
   watchQueue(...[queue, onEnd]: Parameters<DirectServer['watchQueue']>): () => void {
@@ -80,10 +81,23 @@ export class DirectIntake implements DirectServer {
     return this.unanswered < limits.requests && this.bytes < limits.bytes
   }
 
-  #admit(asked: Asked): void {
-    const { service, id, data, clock: carried, bytes, hasMessages } = asked.request
-    const { clock, messages } = this.#context
+  #admitWaiting(): void {
     const cameAt = performance.now()
+    const requests: ClientRequest[] = []
+    for (const asked of this.#waiting) {
+      if (!this.#hasRoom) break
+      requests.push(this.#admit(asked, cameAt))
+    }
+    if (requests.length === 0) return
+    this.#waiting.splice(0, requests.length)
+    trace.tag(trace.idsOf(requests))
+    this.#options.onExchange(2 * requests.length)
+    this.#options.onRequests(requests)
+  }
+
+  #admit(asked: Asked, cameAt: number): ClientRequest {
+    const { service, id, data, clock: carried, bytes, hasMessages, isChecked } = asked.request
+    const { clock, messages } = this.#context
     const batch: Batch = {
       requests: [{ service, id, data, clock: carried, wrong: null, isBuiltIn: true }],
       isArray: false,
@@ -100,9 +114,8 @@ export class DirectIntake implements DirectServer {
     this.bytes += bytes
     clock.merge(carried)
     messages?.received('client>server', id, carried, clock.now)
-    trace.tag(trace.idsOf(batch.requests))
-    this.#options.onExchange(2)
-    this.#options.onRequests([{ replyTo: { batch, index: 0 }, service, id, data, clock: carried, stamp: carried }])
+    const checked = isChecked ? data : undefined
+    return { replyTo: { batch, index: 0 }, service, id, data, checked, clock: carried, stamp: carried }
   }
 
   #reply(asked: Asked, batch: Batch, cameAt: number): void {
@@ -113,13 +126,13 @@ export class DirectIntake implements DirectServer {
     const answer = answerOf(batch, time.now(), clock.tick())
     messages?.sent('server>client', asked.request.id, clock.now)
     trace.tag(trace.idsOf(batch.requests))
-    if (this.#admitted.delete(asked)) asked.onAnswer(answer)
+    if (this.#admitted.delete(asked)) asked.onAnswer(asked.index, answer)
     if (this.#waiting.length === 0 || this.#isResuming) return
     this.#isResuming = true
     // The engine is in the middle of a step.
     queueMicrotask(() => {
       this.#isResuming = false
-      while (this.#waiting.length > 0 && this.#hasRoom) this.#admit(this.#waiting.shift()!)
+      this.#admitWaiting()
     })
   }
 }

@@ -55,7 +55,7 @@ function addsJob(state: QueueState, { channel, key, due = 0, dedupe, made }: Dat
   if (channel !== queue.channel.name || (due as number) > now) return false
   // A message whose `dedupe` name is in use is a duplicate, and adds no job.
   if (typeof dedupe === 'string' && jobUsingName(state, channel, dedupe) !== 0) return false
-  // A handover, whose `made` names this queue, will probably lease the job itself.
+  // A line whose `made` names this queue will probably take the job itself.
   if (made === queue.since || isKeyHeld(queue, keyOf(key))) return false
   // The job's key must let it run: by a free slot with the setting `per_key`, and otherwise by having no earlier job.
   return handsOutAtOnce(queue, now) && (queue.keySlots?.hasFree(keyOf(key)) ?? !hasJobOfKey(queue, keyOf(key)))

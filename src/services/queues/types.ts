@@ -30,8 +30,8 @@ export type { Settings } from '../../protocol/queue-settings.ts'
 export { BLOCKED, CLOSED, DEAD, DETACHED, EXPIRED, type Job, type JobState, LEASED, READY, TIMED } from './job.ts'
 
 /**
- * A lease lasts until the time `until`. `n` is the position of its take, or of its job's message
- * if that has leased the job (handover.ts). No extension reaches beyond `deadline`, the time limit of its attempts.
+ * A lease lasts until the time `until`. `n` is the position of its take, or of the line
+ * that has taken its jobs (line-takes.ts). No extension reaches beyond `deadline`, the time limit of its attempts.
  */
 export type Lease = {
   n: number

@@ -367,8 +367,8 @@ for (const method of ['checkQueue', 'purgeQueue', 'deleteQueue'] as const)
     await sleep(SETTLE_MS)
     // The release is slow, so a count that did not wait for it would overtake it.
     const { term } = scene.vhost()
-    const write = term.writeMessages.bind(term)
-    term.writeMessages = (...given) => sleep(50).then(() => write(...given))
+    const write = term.write.bind(term)
+    term.write = (...given) => (given[0] === 'queue.finish' ? sleep(50).then(() => write(...given)) : write(...given))
     // While a slow count keeps the queue busy, the credit and the method arrive. So one pass sees both.
     scene.cluster.servers[0]!.process.pause(50)
     const slow = first.checkQueue('q')

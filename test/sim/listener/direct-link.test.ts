@@ -72,8 +72,8 @@ linkedTest('messages that come together are delivered from memory', {}, async (s
   await scene.send(queue, ...range(20))
   await sleep(SETTLE_MS / 2)
   assert.deepEqual(textsOf(messages), range(20))
-  assert.ok(scene.asked('queue.take').length > 0)
-  assert.ok(scene.asked('queue.take').every(({ hasMessages }) => hasMessages))
+  assert.deepEqual(scene.asked('queue.take'), [])
+  assert.ok(scene.asked('enqueue').every(({ data }) => data.max))
   assert.equal(scene.vhost().term.recent.bytes, 0)
 })
 
@@ -167,7 +167,7 @@ for (const [what, [remove, left]] of Object.entries(REMOVALS))
     assert.equal(recent.bytes, 0)
   })
 
-linkedTest('a late handover does not deliver a message that was erased meanwhile', {}, async (scene) => {
+linkedTest('a late answer does not deliver a message that was erased meanwhile', {}, async (scene) => {
   const messages = await scene.consume()
   scene.holdUp('enqueue', { answer: 450 })
   const sent = scene.send(queue, 'secret')
@@ -191,18 +191,18 @@ linkedTest('the messages in memory share one limit', { limits: { recentBytes: 10
   assert.deepEqual(lists.map(textsOf), [range(8), range(8)])
 })
 
-linkedTest('a message stays new if its consumer leaves during the handover', {}, async (scene) => {
+linkedTest('a message stays new if its consumer leaves while its take rides', {}, async (scene) => {
   const { channel } = await scene.open()
-  const { consumerTag } = await channel.consume(queue, () => assert.fail('the consumer has left'))
+  await channel.consume(queue, () => assert.fail('the consumer has left'))
   await sleep(SETTLE_MS)
   scene.holdUp('enqueue', { request: 100 })
   const sent = scene.send(queue, 'one')
   await sleep(10)
-  await Promise.all([channel.cancel(consumerTag), sent])
+  await Promise.all([channel.close(), sent])
   assert.deepEqual(await scene.drain(queue), ['one'])
 })
 
-linkedTest('a stored message is confirmed if its queue is deleted during a late handover', {}, async (scene) => {
+linkedTest('a stored message is confirmed if its queue is deleted before the late answer', {}, async (scene) => {
   await scene.consume()
   scene.holdUp('enqueue', { answer: 300 })
   const answer = new Promise((resolve) => scene.channel.sendToQueue(queue, Buffer.from('one'), {}, resolve))
@@ -211,7 +211,7 @@ linkedTest('a stored message is confirmed if its queue is deleted during a late 
   assert.equal(await answer, null)
 })
 
-linkedTest('while commits are too slow for handovers, a message needs only one commit', {}, async (scene) => {
+linkedTest('while commits are too slow for a delivery from memory, a message needs only one commit', {}, async (scene) => {
   const { log } = scene.cluster
   const [messages, usualMs] = [await scene.consume(), log.commitMs]
   const sendEach = async (texts: string[]): Promise<void> => {
@@ -220,14 +220,14 @@ linkedTest('while commits are too slow for handovers, a message needs only one c
   log.commitMs = 450
   await sendEach(range(5))
   assert.deepEqual(textsOf(messages), range(5))
-  assert.equal(scene.asked('queue.finish').length, 1, 'only the first message is given back')
+  assert.equal(scene.asked('enqueue').filter(({ data }) => data.max).length, 1, 'only the first take rides in vain')
   log.commitMs = usualMs
   await sleep(BACK_MS)
-  await sendEach(['prompt', 'handed over'])
+  await sendEach(['prompt', 'ridden on'])
   assert.ok(scene.asked('enqueue').at(-1)!.data.holder)
 })
 
-linkedTest('a handover that waits for room on the disks holds up no other message', {}, async (scene) => {
+linkedTest('a take that rides on a message without room on the disks holds up no other message', {}, async (scene) => {
   const [messages, publisher] = [await scene.consume(), await scene.open()]
   await publisher.send(queue, 'first')
   scene.cluster.servers[0]!.setDisk('full')

@@ -111,10 +111,10 @@ virtualTest('a stop waits for the rest of a long multiple ack', {}, async (scene
   shorten(scene, 100)
   const queue = scene.vhost().queues.get('q')!
   const ack = queue.ack.bind(queue)
-  queue.ack = (entry) => {
+  queue.ack = (entry, then) => {
     queue.ack = ack
     scene.cluster.active!.stop()
-    return ack(entry)
+    ack(entry, then)
   }
   // With a ready message, the acks are not held.
   await scene.channel.prefetch(1, true)

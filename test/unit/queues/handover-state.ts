@@ -1,5 +1,6 @@
 /** A listener that hands messages over, for the tests of handovers, the digests of the rules and the fixtures. */
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { LEVELS } from '../../../src/protocol/levels.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
 import { createBench } from './harness.ts'
 
@@ -36,5 +37,16 @@ export function createHandoverBench(level = 18) {
   const second = take(2, first)
   hand({ known: second })
   hand({ known: second })
+  return bench
+}
+
+/** Each kind of line takes jobs, and one of them ends a stray lease. */
+export function createLineTakeBench() {
+  const bench = createListenerBench({}, {}, LEVELS.lineTakes)
+  const { hand, finish, queue } = bench
+  const first = hand({ turn: 1, max: 5, lineup: 'fair', meta: { type: 'text' } }).taken
+  const jobs = [{ payload: 1 }, { payload: 2 }, { payload: 3 }]
+  hand({ payload: undefined, jobs, turn: 2, max: 2, known: first.lease })
+  finish({ done: [{ n: first.lease }], holder: 'listener', made: queue.since, turn: 3, max: 1, known: first.lease })
   return bench
 }

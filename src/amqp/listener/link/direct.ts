@@ -4,12 +4,19 @@
  * so it has one effect, and its caller gets one answer (D35).
  */
 import { splitLines } from '../../../client/calls/job-lines.ts'
+import type { WaitOptions } from '../../../client/calls/requests.ts'
 import { createUlids } from '../../../client/calls/ulid.ts'
-import { errorIn } from '../../../client/error.ts'
+import { CallError, errorIn } from '../../../client/error.ts'
 import { LargeValue } from '../../../client/large/value.ts'
 import { slackMs } from '../../../platform/base/own-slack.ts'
 import type { MessageLog } from '../../../platform/logger/message-log.ts'
-import type { DirectAnswer, DirectServer, WatchEnd, WatchedQueue } from '../../../protocol/direct-link.ts'
+import type {
+  DirectAnswer,
+  DirectRequest,
+  DirectServer,
+  WatchEnd,
+  WatchedQueue,
+} from '../../../protocol/direct-link.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Clock } from '../../../protocol/lamport.ts'
 import { decode, encodeExactly } from '../../../protocol/msgpack/codec.ts'
@@ -17,20 +24,13 @@ import { decodeAround, type ReadPayload } from '../../../protocol/msgpack/split-
 import { textToPayloadBytes, toPayloadBytes } from '../../../protocol/msgpack/to-json.ts'
 import { Utf8Text } from '../../../protocol/msgpack/utf8-text.ts'
 import { asBuffer } from '../../../protocol/msgpack/values.ts'
-import { IN_REQUESTS, mapHolders, placesOf, REPLIES } from '../../../protocol/payload/fields.ts'
+import { REPLIES } from '../../../protocol/payload/fields.ts'
 import { PayloadBytes } from '../../../protocol/payload/payload.ts'
 import { jobInLine } from '../queues/jobs.ts'
-import type { ClusterLink, LinkOptions } from './link.ts'
+import type { ClusterLink, LinkRequest, OnAttempt } from './link.ts'
 
-/** The requests that each message or each second causes. All others are rare, and gain nothing by the shortcut. */
-const FREQUENT: ReadonlySet<string> = new Set([
-  'enqueue',
-  'queue.take',
-  'queue.finish',
-  'listener',
-  'listener.hold',
-  'listener:queues',
-])
+/** The calls that each second causes. All others are rare, and gain nothing by the shortcut. */
+const FREQUENT: ReadonlySet<string> = new Set(['listener', 'listener.hold', 'listener:queues'])
 /** Another server may be able to answer what this one has not answered for so long. */
 const PATIENCE_MS = 500
 /** After a fallback, all requests go through the brokers for this long. */
@@ -45,13 +45,15 @@ export type DirectLinkOptions = {
   readPayload: ReadPayload
 }
 
-type Attempt = { sentAt: number; end(answer: DirectAnswer): void }
+type Attempt = { request: LinkRequest; onAttempt: OnAttempt<LinkRequest>; sentAt: number; answer: DirectAnswer }
 
 export class DirectLink implements ClusterLink {
   readonly #options: DirectLinkOptions
   readonly #nextUlid = createUlids()
   /** The oldest comes first. */
   readonly #attempts = new Set<Attempt>()
+  /** The attempts that have ended during the server's step. */
+  #ended: Attempt[] = []
   /** The function that ends each watch of a queue. */
   readonly #watches = new Set<(why: WatchEnd) => void>()
   /** One timer serves all attempts. It runs on after an answer, because the next request usually follows soon. */
@@ -66,12 +68,44 @@ export class DirectLink implements ClusterLink {
     return this.#options.server()?.isOpen === true && performance.now() >= this.#avoidedUntil
   }
 
-  call(service: string, data: Data, options: LinkOptions = {}): Promise<Data> {
-    // Only a broker keeps a long poll, and only its client keeps a deadline.
-    const isSimple = FREQUENT.has(service) && !data.wait_ms && options.deadlineMs === Number.POSITIVE_INFINITY
-    const stored = isSimple && this.isDirect && !options.signal?.aborted ? asStored(service, data) : null
-    if (stored === null) return this.#options.brokers.call(service, data, options)
-    return this.#callDirectly(service, data, stored, options)
+  async call(service: string, data: Data, options: WaitOptions = {}): Promise<Data> {
+    const { brokers } = this.#options
+    // Only a broker's client keeps a deadline.
+    const isSimple = FREQUENT.has(service) && options.deadlineMs === Number.POSITIVE_INFINITY
+    if (!isSimple || options.signal?.aborted) return brokers.call(service, data, options)
+    const id = options.id ?? this.#nextUlid(Date.now())
+    const request = { service, id, data, take: null, bytes: 0, hasMessages: false, isChecked: false }
+    const answer = await new Promise<Data | CallError | null>((end) => this.submit([request], (_, got) => end(got)))
+    options.signal?.throwIfAborted()
+    if (answer instanceof CallError) throw answer
+    return answer ?? brokers.call(service, data, { ...options, id })
+  }
+
+  submit<Request extends LinkRequest>(requests: readonly Request[], onAttempt: OnAttempt<Request>): void {
+    const { server, brokers, clock, messages } = this.#options
+    if (!this.isDirect) return brokers.submit(requests, onAttempt)
+    const sentAt = performance.now()
+    const ticked = clock.tick()
+    const attempts: Attempt[] = []
+    const sent: DirectRequest[] = []
+    const others: Request[] = []
+    for (const request of requests) {
+      const { service, id, bytes, hasMessages, isChecked } = request
+      // Only a broker keeps a long poll.
+      const data = request.data.wait_ms ? null : asStored(request)
+      if (data === null) {
+        others.push(request)
+        continue
+      }
+      const attempt = { request, onAttempt, sentAt, answer: null } as Attempt
+      this.#attempts.add(attempt)
+      attempts.push(attempt)
+      sent.push({ service, id, data, clock: ticked, bytes, hasMessages, isChecked })
+      messages?.sent('client>server', id, ticked)
+    }
+    this.#timer ??= setTimeout(this.#endOverdue, PATIENCE_MS)
+    server()!.submit(sent, (index, answer) => this.#end(attempts[index]!, answer))
+    if (others.length > 0) brokers.submit(others, onAttempt)
   }
 
   watchQueue(queue: WatchedQueue, onEnd: (why: WatchEnd) => void): () => void {
@@ -88,32 +122,33 @@ export class DirectLink implements ClusterLink {
     return (this.#options.server() ?? this.#options.brokers).watchTerm(onChange)
   }
 
-  async #callDirectly(service: string, data: Data, stored: Data, options: LinkOptions): Promise<Data> {
-    const { server, brokers, clock, messages } = this.#options
-    const { id = this.#nextUlid(Date.now()), bytes = 0, hasMessages = false } = options
-    const request = { service, id, data: stored, clock: clock.tick(), bytes, hasMessages }
-    const attempt = { sentAt: performance.now() } as Attempt
-    const answered = new Promise<DirectAnswer>((resolve) => {
-      attempt.end = resolve
-    })
-    messages?.sent('client>server', id, request.clock)
-    server()!.submit(request, attempt.end)
-    this.#attempts.add(attempt)
-    this.#timer ??= setTimeout(this.#endOverdue, PATIENCE_MS)
-    const answer = await answered
-    this.#attempts.delete(attempt)
+  /** The server calls this in the middle of a step. */
+  #end(attempt: Attempt, answer: DirectAnswer): void {
+    if (!this.#attempts.delete(attempt)) return
+    attempt.answer = answer
+    if (this.#ended.push(attempt) === 1) queueMicrotask(this.#tellEnded)
+  }
+
+  readonly #tellEnded = (): void => {
+    const ended = this.#ended
+    this.#ended = []
+    for (const { request, onAttempt, answer } of ended) onAttempt(request, this.#finalAnswerOf(request, answer))
+  }
+
+  #finalAnswerOf({ id }: LinkRequest, answer: DirectAnswer): Data | CallError | null {
+    const { clock, messages } = this.#options
     const reply = answer instanceof Uint8Array ? this.#decode(answer) : answer
     if (reply !== null) {
       clock.merge(reply.clock)
       messages?.received('server>client', id, reply.clock as number, clock.now)
     }
-    options.signal?.throwIfAborted()
     const error = reply === null ? null : errorIn(reply)
-    if (reply === null || reply.stale === true || error?.retriable) this.#avoid()
-    else if (error === null) return reply
-    // The brokers' client sends in pieces what is too large. Any other refusal would lose its reason if it were repeated.
-    else if (error.code !== 'too_large') throw error
-    return brokers.call(service, data, { ...options, id })
+    if (reply === null || reply.stale === true || error?.retriable) {
+      this.#avoid()
+      return null
+    }
+    // The brokers' client sends in pieces what is too large. Any other refusal would lose its reason if repeated.
+    return error?.code === 'too_large' ? null : (error ?? reply)
   }
 
   #decode(envelope: Uint8Array): Data {
@@ -134,27 +169,26 @@ export class DirectLink implements ClusterLink {
 
   readonly #endOverdue = (): void => {
     this.#timer = null
-    for (const { sentAt, end } of this.#attempts) {
-      const leftMs = sentAt + PATIENCE_MS + 2 * slackMs() - performance.now()
-      if (leftMs <= 0) end(null)
+    for (const attempt of this.#attempts) {
+      const leftMs = attempt.sentAt + PATIENCE_MS + 2 * slackMs() - performance.now()
+      if (leftMs <= 0) this.#end(attempt, null)
       else this.#timer ??= setTimeout(this.#endOverdue, leftMs)
     }
   }
 }
 
 /** @returns the request as a server would have decoded it, or null if it has a value that must be sent in pieces */
-function asStored(service: string, data: Data): Data | null {
+function asStored({ service, data, take, isChecked }: LinkRequest): Data | null {
   if (service === 'queue.take') return { lines: true, ...data }
-  let hasLarge = false
-  const stored = mapHolders(data, placesOf(IN_REQUESTS, service), (holder, field) => {
-    const value = holder[field]
-    hasLarge ||= value instanceof LargeValue
-    if (value === undefined || hasLarge) return holder
-    const copy = { ...holder }
-    copy[field] = storedPayloadOf(value)
-    return copy
-  })
-  return hasLarge ? null : stored
+  const stored: Data = { ...take, ...data }
+  const field = data.jobs === undefined ? 'send' : 'jobs'
+  const jobs = data[field] as Data[] | undefined
+  if (jobs === undefined || isChecked) return stored
+  if (jobs.some(({ payload }) => payload instanceof LargeValue)) return null
+  stored[field] = jobs.map((job) =>
+    job.payload === undefined ? job : { ...job, payload: storedPayloadOf(job.payload) },
+  )
+  return stored
 }
 
 function storedPayloadOf(value: unknown): unknown {

@@ -30,7 +30,7 @@ const depthsFrom =
   }
 
 export async function readDepth({ term, heldAcks }: Common, { store }: Queue): Promise<DepthOf> {
-  await isDoneWithin(heldAcks.release(), ACKS_MS)
+  await isDoneWithin(heldAcks.store(), ACKS_MS)
   const view = store instanceof ClusterStore ? await findNative(term, store.native.queue) : undefined
   return depthsFrom(new Map(view && [[view.n, view]]))
 }
@@ -41,7 +41,7 @@ export function readDepths({ term, heldAcks }: Common): Promise<DepthOf> {
   reads.set(term, read)
   read.next = read.over.then(async () => {
     read.next = null
-    await isDoneWithin(heldAcks.release(), ACKS_MS)
+    await isDoneWithin(heldAcks.store(), ACKS_MS)
     return depthsFrom(await readCounts(term))
   })
   read.over = Promise.allSettled([read.next]).then(() => pause(PAUSE_MS, term.ended))

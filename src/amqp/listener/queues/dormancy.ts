@@ -4,8 +4,7 @@
  * as due. They list a queue for as long as it is due, so no race or lost reply can strand a message (D19).
  */
 import { untilSecond } from '../../../platform/base/every-second.ts'
-import { onAbort, pause } from '../../../platform/base/waiting.ts'
-import { Quota, type Share } from '../large/quota.ts'
+import { pause } from '../../../platform/base/waiting.ts'
 import { LISTENER_LIMITS } from '../limits.ts'
 
 /** The term asks at the same moments, so the processes wake up only once for both. */
@@ -18,7 +17,6 @@ export class Dormancy {
   readonly #ended: AbortSignal
   /** By the `n` of the native queue. Two spellings of a name in AMQP may share one. */
   readonly #sleepers = new Map<number, Set<() => void>>()
-  readonly #takes = new Quota(LISTENER_LIMITS.takesAtOnce)
   #longPolls = 0
   #isPolling = false
 
@@ -33,36 +31,28 @@ export class Dormancy {
     if (!this.isOn) for (const n of this.#sleepers.keys()) this.wake(n)
   }
 
-  /** Resolves when the queue is woken, or the signal is aborted. */
-  async sleep(n: number, signal: AbortSignal): Promise<void> {
+  /** Calls `wake` whenever the queue is woken. @returns a function that ends the sleep */
+  sleep(n: number, wake: () => void): () => void {
     const sleepers = this.#sleepers.get(n) ?? new Set()
-    let wake = (): void => {}
-    const woken = new Promise<void>((resolve) => {
-      wake = resolve
-    })
-    const forget = onAbort(signal, wake)
     this.#sleepers.set(n, sleepers.add(wake))
     if (!this.#isPolling) void this.#poll()
-    await woken
-    forget()
-    if (sleepers.delete(wake) && sleepers.size === 0) this.#sleepers.delete(n)
+    return () => void (sleepers.delete(wake) && sleepers.size === 0 && this.#sleepers.delete(n))
   }
 
   wake(n: number): void {
-    for (const wake of this.#sleepers.get(n) ?? []) wake()
+    const sleepers = this.#sleepers.get(n)
+    if (sleepers !== undefined) for (const wake of sleepers) wake()
   }
 
-  /**
-   * Thousands of queues may wake together. Their takes would delay the term's own requests until a standby takes
-   * over, so only some run at once. A long poll that finds no place becomes a plain take.
-   */
-  async inTurn<Result>(wantsToWait: boolean, take: (waits: boolean) => Promise<Result>): Promise<Result> {
-    if (wantsToWait && this.#longPolls < LISTENER_LIMITS.takesAtOnce) {
-      this.#longPolls++
-      return take(true).finally(() => this.#longPolls--)
-    }
-    const share = await new Promise<Share>((resolve) => this.#takes.request(1, resolve))
-    return take(false).finally(() => share.resize(0))
+  /** Thousands of queues may wake together, so only some may wait in a broker. @returns whether this one may */
+  beginPoll(): boolean {
+    if (this.isOn && this.#longPolls >= LISTENER_LIMITS.takesAtOnce) return false
+    this.#longPolls++
+    return true
+  }
+
+  endPoll(): void {
+    this.#longPolls--
   }
 
   async #poll(): Promise<void> {

@@ -9,6 +9,7 @@ import {
   type Entry,
   type Head,
   type LocalStore,
+  type OnTaken,
   priorityOf,
   type Stored,
   type StoreEvents,
@@ -84,7 +85,7 @@ export class MemoryStore implements LocalStore {
     then(null)
   }
 
-  async take(max: number, { leave = 0 }: TakeOptions = {}): Promise<Entry[]> {
+  take(max: number, { leave = 0 }: TakeOptions, then: OnTaken): void {
     const entries: Entry[] = []
     while (this.length > leave && entries.length < max) {
       const next = this.#ready.first!
@@ -93,7 +94,7 @@ export class MemoryStore implements LocalStore {
       next.attempt++
       entries.push(next)
     }
-    return entries
+    then(null, entries)
   }
 
   /** Its entries always have their bodies. */
@@ -101,7 +102,16 @@ export class MemoryStore implements LocalStore {
     return work(async () => entry)
   }
 
-  async finish({ n }: Entry, ending: Ending): Promise<void> {
+  ack(entry: Entry, then: () => void): void {
+    this.#end(entry, { how: 'done' })
+    then()
+  }
+
+  async finish(entry: Entry, ending: Ending): Promise<void> {
+    this.#end(entry, ending)
+  }
+
+  #end({ n }: Entry, ending: Ending): void {
     const kept = this.#taken.get(n)
     if (kept === undefined) return
     this.#taken.delete(n)

@@ -21,9 +21,10 @@ export type NativeJob = Data & {
   failures?: number
   due?: number
   /** The message, if it comes from the listener's memory. The job has no payload then. */
-  original?: Message
+  original?: Message | undefined
 }
-export type NativeLease = { jobs: NativeJob[]; lease: number; leaseMs: number; backlog: Taken['backlog'] }
+/** `max` is how many jobs the consumers have wanted when the take was sent. */
+export type NativeLease = { jobs: NativeJob[]; max: number; lease: number; leaseMs: number; backlog: Taken['backlog'] }
 type Opened = { view: NativeView; isNew: boolean }
 
 const SETTINGS = { from: 'last', attempts: 0, backoff_ms: 0 }

@@ -14,21 +14,27 @@ import { PREFETCH_VALID_MS } from '../../../protocol/prefetch.ts'
 import type { Taken } from '../../../services/queues/take.ts'
 import { Pending } from '../pending.ts'
 import { Alarm } from './alarm.ts'
-import type { Entry, TakeOptions } from './store.ts'
+import type { Entry, OnTaken, TakeOptions } from './store.ts'
 
 /** The buffer is released after this time. Its size is planned for half of it. */
 const KEEP_MS = 40
+/** A taken message may wait this long for its consumer's socket. It is less than the sweep of recent-messages.ts. */
+export const DRAIN_MS = 40
 /** The buffer's largest size, by the number of takes in a row whose messages were wanted quickly. */
 const SIZES = [0, 0, 4, 16, 100]
 
 /** A long poll on a paused queue may see any number of additions. */
 const MAX_NOTED = 100
 
-/** `mayWait` is false if one of the messages must not stay in the buffer. All that are taken ahead have the `rank`. */
-export type Fetched = { entries: Entry[]; backlog: Taken['backlog']; mayWait: boolean; rank: number }
+/**
+ * The entries beyond `max` are taken ahead, and all of those have the `rank`. `mayWait` is false if one of the messages
+ * must not stay in the buffer.
+ */
+export type Fetched = { entries: Entry[]; max: number; backlog: Taken['backlog']; mayWait: boolean; rank: number }
 
 export type PrefetchSource = {
-  fetch(max: number, ahead: number, options: TakeOptions): Promise<Fetched>
+  /** With an error, nothing is fetched. */
+  fetch(max: number, ahead: number, options: TakeOptions, then: (error: Error | null, fetched: Fetched) => void): void
   /** It never rejects. */
   release(entry: Entry): Promise<void>
 }
@@ -73,14 +79,19 @@ export class PrefetchBuffer {
   }
 
   /** Only one call at a time. */
-  async take(max: number, { mayPrefetch = false, ...options }: TakeOptions): Promise<Entry[]> {
+  take(max: number, options: TakeOptions, mayPrefetch: boolean, then: OnTaken): void {
     // The alarm is late after a pause of the process.
     if (!mayPrefetch || performance.now() > this.#validUntil) void this.release()
-    if (this.isEmpty) return this.#fetch(max, options)
+    if (this.isEmpty) {
+      const { returned } = this
+      if (returned === null) this.#fetch(max, options, then)
+      else void returned.then(() => this.#fetch(max, options, then))
+      return
+    }
     const entries = this.#entries.splice(0, max)
     if (this.#count !== null) this.#count.ready -= entries.length
     if (this.isEmpty) this.#alarm.set(Number.POSITIVE_INFINITY)
-    return entries
+    then(null, entries)
   }
 
   /** @returns `returned` */
@@ -113,16 +124,17 @@ export class PrefetchBuffer {
     else if (rank > this.#rank && !this.isEmpty) void this.release()
   }
 
-  async #fetch(max: number, options: TakeOptions): Promise<Entry[]> {
-    await this.#releases.settled
-    if (options.endPoll?.aborted) return []
-    const meanwhile = { isOutdated: this.#returning > 0, rank: Number.NEGATIVE_INFINITY, added: [] }
-    this.#meanwhile = meanwhile
-    this.#validUntil = performance.now() + PREFETCH_VALID_MS
-    const fetched = this.#source.fetch(max, this.#planAhead(max), options)
-    const { entries, backlog, mayWait, rank } = await fetched.finally(() => {
-      this.#meanwhile = null
-    })
+  #fetch(max: number, options: TakeOptions, then: OnTaken): void {
+    if (options.wait?.isOver) return then(null, [])
+    this.#meanwhile = { isOutdated: this.#returning > 0, rank: Number.NEGATIVE_INFINITY, added: [] }
+    this.#validUntil = performance.now() + PREFETCH_VALID_MS - DRAIN_MS
+    this.#source.fetch(max, this.#planAhead(max), options, (error, fetched) => then(error, this.#noteFetched(fetched)))
+  }
+
+  /** @returns the entries that the take has asked for */
+  #noteFetched({ entries, max, backlog, mayWait, rank }: Fetched): Entry[] {
+    const meanwhile = this.#meanwhile!
+    this.#meanwhile = null
     this.#last = mayWait && backlog?.ready ? { at: performance.now(), count: entries.length } : null
     this.#entries = entries.splice(max)
     this.#count = backlog ? { ready: backlog.ready + this.#entries.length, position: backlog.changed } : null

@@ -32,10 +32,6 @@ export class RecentMessages {
     this.#timer ??= setTimeout(this.#sweep, SWEEP_MS).unref()
   }
 
-  has(n: number): boolean {
-    return this.#all.has(n)
-  }
-
   /** Takes a job out. @returns undefined if it is missing or too old */
   remove(n: number): RecentJob | undefined {
     const kept = this.#all.get(n)

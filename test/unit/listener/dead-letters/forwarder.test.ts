@@ -1,10 +1,11 @@
 /** A forwarder with its real router, dispatcher and sender loses no message, doubles none, and keeps their order. */
+
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { Forwarder } from '../../../../src/amqp/listener/queues/dead-letters/index.ts'
 import { UNROUTED } from '../../../../src/amqp/listener/queues/dead-letters/types.ts'
 import { waitingNameOf } from '../../../../src/amqp/listener/queues/dead-letters/waiting-role.ts'
-import type { Stored } from '../../../../src/amqp/listener/queues/store.ts'
+import type { Entry, Stored } from '../../../../src/amqp/listener/queues/store.ts'
 import { CallError } from '../../../../src/client/error.ts'
 import {
   AT_LEAST_ONCE,
@@ -31,8 +32,11 @@ function createGate() {
   return { promise, resolve, reject }
 }
 
+const take = (store: TestQueue['store'], max: number): Promise<Entry[]> =>
+  new Promise((resolve) => store.take(max, {}, (_, entries) => resolve(entries)))
+
 const takeBodies = async ({ store }: TestQueue): Promise<string[]> =>
-  (await store.take(Number.POSITIVE_INFINITY)).map(({ message }) => `${message.body}`)
+  (await take(store, Number.POSITIVE_INFINITY)).map(({ message }) => `${message.body}`)
 
 function createForwarder(
   t: TestContext,
@@ -189,7 +193,7 @@ test('a message from memory goes again only to the target that has refused it', 
   t.mock.method(refusing.store, 'put', (_: unknown, then: Stored) => then('refused'), { times: 1 })
   scene.bind(accepting, refusing)
   source.store.put(messageWith('body'), assert.ifError)
-  await forwarder.add((await source.store.take(1))[0]!, 'expired')
+  await forwarder.add((await take(source.store, 1))[0]!, 'expired')
   assert.equal(source.store.unfinished, 1)
   await retry()
   assert.deepEqual(await takeBodies(accepting), ['body'])

@@ -1,4 +1,4 @@
-/** The requests with which a replicated queue closes a job and stores its copies, through the real finisher. */
+/** The requests with which a replicated queue closes a job and stores its copies, through the real turns. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Message } from '../../../../src/amqp/listener/message.ts'

@@ -1,23 +1,25 @@
 /**
- * The queues of a virtual host, for tests of dead letters. Stores in memory, senders and finishers are the real ones.
+ * The queues of a virtual host, for tests of dead letters. Stores in memory, senders and turns are the real ones.
  * Only the cluster is replaced, by a list of the requests that it gets.
  */
 import type { TestContext } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { Budget } from '../../../../src/amqp/listener/budget.ts'
 import { LISTENER_LIMITS } from '../../../../src/amqp/listener/limits.ts'
+import { throughBrokers } from '../../../../src/amqp/listener/link/link.ts'
 import type { Message } from '../../../../src/amqp/listener/message.ts'
 import { MessageMemory } from '../../../../src/amqp/listener/message-memory.ts'
 import { JobSender } from '../../../../src/amqp/listener/queues/dead-letters/job-sender.ts'
 import type { ForwarderHost, Source, Target } from '../../../../src/amqp/listener/queues/dead-letters/types.ts'
 import { waitingNameOf, waitingRoleOf } from '../../../../src/amqp/listener/queues/dead-letters/waiting-role.ts'
 import { roleOf } from '../../../../src/amqp/listener/queues/delays.ts'
-import { Finisher } from '../../../../src/amqp/listener/queues/finisher.ts'
 import { jobOf } from '../../../../src/amqp/listener/queues/jobs.ts'
 import { MemoryStore } from '../../../../src/amqp/listener/queues/memory-store.ts'
+import { Outcomes } from '../../../../src/amqp/listener/queues/outcomes.ts'
 import type { QueueArguments } from '../../../../src/amqp/listener/queues/settings.ts'
 import type { Entry, SharedStore, Store } from '../../../../src/amqp/listener/queues/store.ts'
 import type { Term } from '../../../../src/amqp/listener/term.ts'
+import { Turns, type TurnTerm } from '../../../../src/amqp/listener/turns.ts'
 import { writeProperties } from '../../../../src/amqp/listener/wire/properties.ts'
 import type { Data } from '../../../../src/protocol/envelope.ts'
 import { decode, encode } from '../../../../src/protocol/msgpack/codec.ts'
@@ -85,8 +87,19 @@ export class Scene {
   whyStopped: string | null = null
   mayLackRoutes = false
   isAbandoned = false
+  readonly #finish = async (_: string, data: Data): Promise<Data> => {
+    const request = { done: [], send: [], ...data } as FinishRequest
+    await this.onRequest(request)
+    this.requests.push(request)
+    return {}
+  }
   readonly term = {
     n: TERM_BEGAN,
+    turns: new Turns({
+      link: throughBrokers(this.#finish),
+      ended: new AbortController().signal,
+      write: this.#finish,
+    } as Partial<TurnTerm> as TurnTerm),
   }
   readonly host: ForwarderHost
   #routingVersion = 0
@@ -131,13 +144,7 @@ export class Scene {
   }
 
   replicated(name: string, queueArguments: QueueArguments = {}, made = QUEUE_MADE): TestQueue<SharedStore> {
-    const finisher = new Finisher(
-      async (_, fields) => {
-        await this.onRequest(fields as FinishRequest)
-        this.requests.push(fields as FinishRequest)
-      },
-      () => {},
-    )
+    const outcomes = new Outcomes({ term: this.term, queue: name, onClosing() {}, onAnswered() {} })
     const store = {
       isShared: true,
       native: { queue: name, channel: name, made, hasLarge: false },
@@ -155,7 +162,7 @@ export class Scene {
     const upload = (jobs: Data[], commit: (uploaded: Data[]) => Promise<void>) =>
       commit(jobs.map(({ payload: _, ...job }) => ({ ...job, large: 'uploaded' })))
     const options = { term: this.term as unknown as Term, bodies: { upload } as never }
-    Object.assign(store, { sender: new JobSender(options, finisher, store) })
+    Object.assign(store, { sender: new JobSender(options, outcomes, store) })
     return queue
   }
 

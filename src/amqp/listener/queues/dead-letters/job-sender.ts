@@ -12,9 +12,9 @@ import { bytesOfJson } from '../../../../protocol/payload/text.ts'
 import type { LargeBodies } from '../../large/bodies.ts'
 import type { Message } from '../../message.ts'
 import type { Term } from '../../term.ts'
-import { type Finisher, type Outcome, REQUEST_BYTES } from '../finisher.ts'
 import { bytesOfPayloadIn, LINE_BYTES, plainMetaOf, REFERENCE_BYTES } from '../jobs.ts'
 import { isMissing } from '../native-queue.ts'
+import { type Outcome, type Outcomes, REQUEST_BYTES } from '../outcomes.ts'
 import type { Entry, Fate, ForwardTarget, Sender, Store } from '../store.ts'
 
 /** The copies of a large body in one request. The first upload must not time out while the others are made. */
@@ -24,17 +24,17 @@ type Options = { term: Term; bodies: LargeBodies }
 
 export class JobSender implements Sender {
   readonly #options: Options
-  readonly #finisher: Finisher
+  readonly #outcomes: Outcomes
   readonly #store: Pick<Store, 'withBody'>
   /** The jobs whose copies have been sent in several requests, so that some may be stored already. */
   readonly #sentInParts = new WeakSet<Entry>()
   /** Set while a message that needs several requests is under way. It resolves when the next message may be sent. */
   #lastInLine: Promise<unknown> | null = null
 
-  /** @param finisher sends the requests that close this queue's jobs, in the order of its calls */
-  constructor(options: Options, finisher: Finisher, store: Pick<Store, 'withBody'>) {
+  /** @param outcomes sends the requests that close this queue's jobs, in the order of its calls */
+  constructor(options: Options, outcomes: Outcomes, store: Pick<Store, 'withBody'>) {
     this.#options = options
-    this.#finisher = finisher
+    this.#outcomes = outcomes
     this.#store = store
   }
 
@@ -96,7 +96,7 @@ export class JobSender implements Sender {
     return error === undefined ? 'closed' : isRefusalOfCopies(error) ? 'refused' : 'lost'
   }
 
-  /** The finisher keeps the order of its calls, so a later message waits only for one that needs several requests. */
+  /** Outcomes with follow-ups keep their order, so a later message waits only for one that needs several requests. */
   async #inOrder(needsSeveralRequests: boolean, send: () => Promise<void>): Promise<void> {
     if (!needsSeveralRequests && this.#lastInLine === null) return send()
     let sent!: Promise<void>
@@ -113,8 +113,7 @@ export class JobSender implements Sender {
   /** Sends one request. @returns the error for which it was not stored, or undefined */
   async #report(outcome: Outcome): Promise<unknown> {
     if (outcome.followUps![0]?.payload instanceof LargeValue) return this.#uploadAndReport(outcome)
-    await this.#finisher.add(outcome)
-    return outcome.error
+    return (await this.#outcomes.report(outcome)) ?? undefined
   }
 
   #uploadAndReport(outcome: Outcome): Promise<unknown> {
