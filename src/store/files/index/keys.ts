@@ -142,10 +142,11 @@ function noteJobs(lists: readonly Buffer[], bytes: Buffer, start: number, end: n
   for (let at = start; at < end; at++) {
     const byte = bytes[at]
     if (byte === QUOTE) {
-      if (depth === 1) isInList = beginsList(lists, bytes, at)
+      const closing = closingQuote(bytes, at + 1, end)
+      if (depth === 1) isInList = bytes[closing + 2] === OPEN_BRACKET && beginsList(lists, bytes, at)
       else if (depth === 3 && isInList && isAt(bytes, at, JOB_NUMBER_FIELD))
         noteJob(bytes, at + JOB_NUMBER_FIELD.length, note)
-      at = closingQuote(bytes, at + 1, end)
+      at = closing
     } else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) depth++
     else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) depth--
     if (depth === 2 && isInList && (byte === OPEN_BRACKET || byte === COMMA)) noteJob(bytes, at + 1, note)
