@@ -36,7 +36,7 @@ export const DIRECT_MUTANTS: readonly Mutant[] = [
   linked('D35: a request falls back with a new id', TURNS, '{ id, isCopy', '{ isCopy'),
   linked('D35: a request without an answer never falls back', LINK, 'this.#end(attempt, null)', 'void 0'),
   linked('D36: a watch never finds work', WATCHES, 'waitMs <= 0', 'false'),
-  linked('D37: a take ignores the lease of its line', TAKES, 'this.known = lease || this.known', 'this.known = 0'),
+  linked('D54: a lease that is received stays unknown', TAKES, 'this.known = lease || this.known', 'this.known = 0'),
   linked(
     'D53: a list is sent in the wrong order',
     ADDITIONS,
