@@ -68,7 +68,7 @@ export function replay(lines: readonly Line[], names: readonly string[]): Replay
     if (Array.isArray(line.ends)) endLeases(queue, line.n, (lease) => (line.ends as number[]).includes(lease))
     if (line.op === 'finish') replayed.unexplained.push(...finish(queue, line))
     else if (line.op === 'piece') pieces.set(line.n, line.payload)
-    else if (typeof line.payload === 'string' || line.large !== undefined) {
+    else if (line.op === undefined && (typeof line.payload === 'string' || line.large !== undefined)) {
       const body = ((line.large as Large | undefined)?.pieces.map((n) => pieces.get(n)) ?? [line.payload]).join('')
       queue.stored.push({ n: line.n, body, term: term.n })
       queue.open.set(line.n, { body, isLarge: line.large !== undefined, attempt: 0, lease: null })

@@ -9,7 +9,7 @@ type Fields = Record<string, unknown>
 type Run = Ledger & { lines: Map<number, Fields> }
 
 const message = (channel: string, payload: string): Fields => ({ channel, payload, with: 'a request' })
-const take = (queue: string, max: number, term: number): Fields => ({ op: 'take', queue, max, term })
+const take = (queue: string, max: number, term: number): Fields => ({ op: 'take', queue, max, term, large: true })
 const finish = (queue: string, term: number, fields: Fields): Fields => ({ op: 'finish', queue, term, ...fields })
 
 /**
