@@ -188,6 +188,17 @@ export class Removals {
     if (leftBytes > (9 / 8) * (cut.history ?? leftBytes))
       check.fail(`K36: cut ${cut.cut} has a bound of ${cut.history}, and leaves ${leftBytes} bytes of default history`)
 
+    for (const channel of manifest.oversized ?? []) {
+      countFault(world, 'stream left above its size')
+      const { bytes: size, leastMs } = ruleOfChannel(cut.rules, channel)!
+      const messages = byFile.get('publications')!.filter((entry) => entry.channel === channel && counts(entry))
+      const kept = messages.reduce((sum, { bytes }) => sum + bytes.length, 0)
+      const mayWait = leastMs || cut.rules.get(`channel ${channel}`)?.yields || messages.some(isNeeded)
+      if (kept > 2 * size && !mayWait && manifest.next !== 'more')
+        check.fail(`K38: cut ${cut.cut} leaves ${kept} bytes of ${channel}, whose size is ${size}`)
+      if (manifest.next === 'settled') check.fail(`K38: no compaction follows cut ${cut.cut} for ${channel}`)
+    }
+
     this.#pieces.check(cut, entries, manifest, {
       mayGo: (entry, job) => erased.has(entry) || mayLose(entry, job),
       named: mustGo,

@@ -284,6 +284,14 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     seeds: 60,
   },
   {
+    name: 'K38: a stream keeps a segment of any length',
+    file: 'store/compaction/expiry.js',
+    find: 'bytes > cursor.indivisible || cursor.excess >= bytes',
+    replace: 'cursor.indivisible === 0',
+    profile: 'calm, cuts',
+    seeds: 60,
+  },
+  {
     name: 'K24: a shared size removes lines that fit',
     file: 'store/compaction/sizes.js',
     find: 'let left = size;',

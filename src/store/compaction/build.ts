@@ -108,14 +108,16 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
     open: storage.open,
     damage,
     room,
+    piece,
   })
   const erased = channelsOf(storage.open)
   const ending = facts === null ? [] : reviewChannels(filter, facts, erased, { ...limits, level })
   const filtered = [...filter.logs.values()]
   const changeable = filtered.filter(({ log }) => own.includes(log))
   const segmentBytes = growsSegments(level) ? piece * segmentFactor(filter) : piece
+  const { expired, streams } = filter.expiring
   const plan = planRewrites(
-    { ...limits, level, room, piece, segmentBytes, expired: filter.expiring.expired },
+    { ...limits, level, room, piece, segmentBytes, expired, hasOversized: streams.oversized.size > 0 },
     changeable,
   )
   const rewriting: Rewriting = {
@@ -157,7 +159,9 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
   if (plan.isWhole && hasMore) manifest.next = 'more'
   if (facts !== null) dropRemains(manifest, { access, filter, facts, previous, erased })
   if (ending.length > 0) manifest.ending = ending
-  if (manifest.next === 'settled' && (ending.length > 0 || policies.ended !== undefined)) manifest.next = 'aging'
+  if (streams.oversized.size > 0) manifest.oversized = [...streams.oversized].sort()
+  const isUnsettled = ending.length > 0 || policies.ended !== undefined || streams.oversized.size > 0
+  if (manifest.next === 'settled' && isUnsettled) manifest.next = 'aging'
   const queued = manifest.queues.map(([, channel]) => channel)
   if (manifest.format > 1) {
     const { shared = [], withheld = [] } = previous ?? {}

@@ -4,7 +4,6 @@
  */
 
 import { SKIPPED } from '../../core/records/lines.ts'
-import type { Erasure } from '../../protocol/storage.ts'
 import { avoidsCopies, countsPiecesInSegments, sumsPins } from '../../upgrade/stored-rules.ts'
 import { findHorizon, type Horizon, isOfDefaultHistory } from './default-history.ts'
 import { type Allowance, DAY_MS, Expiry, type RetentionLimits } from './expiry.ts'
@@ -13,9 +12,10 @@ import type { ChannelSummary, LogPart } from './manifest.ts'
 import type { FilteredLog, FilteredPart, Judge, JudgedFiles } from './parts.ts'
 import { sumOfPins, withoutPins } from './pins.ts'
 import { findOverflows, type SizedPart } from './sizes.ts'
+import { findStreams, type StreamOptions, type Streams } from './streams.ts'
 import { Tally } from './tally.ts'
 
-type ExpiringOptions = RetentionLimits & { level: number; erasures: readonly Erasure[]; room?: number }
+type ExpiringOptions = RetentionLimits & StreamOptions & { room?: number }
 
 /** The positions between which a part has the lines of some owners. */
 const spanOf = (owners: readonly ChannelSummary[], part: LogPart): [number, number] => [
@@ -30,6 +30,7 @@ export class Expiring {
   horizon: Horizon | null = null
   /** For the messages that may need a record. */
   readonly allowance: Allowance
+  readonly streams: Streams
   readonly #filter: JudgedFiles
   readonly #options: ExpiringOptions
 
@@ -37,6 +38,7 @@ export class Expiring {
   constructor(filter: JudgedFiles, options: ExpiringOptions, mayNeedRecords: (channel: string) => boolean) {
     this.#filter = filter
     this.#options = options
+    this.streams = findStreams(filter, options)
     const lines = options.room === undefined ? Number.POSITIVE_INFINITY : messagesWithin(options.room)
     this.allowance = { lines, isExceeded: false, counts: mayNeedRecords }
   }
@@ -73,7 +75,7 @@ export class Expiring {
     const { historyBound } = this.#options
     if (historyBound !== undefined)
       this.horizon = findHorizon(this.#options, historyBound, [...parts, ...partsOf(SKIPPED)], results)
-    return findOverflows(this.#options, parts, results)
+    return findOverflows(this.#options, parts, results, this.streams)
   }
 
   #expire(file: FilteredLog, overflows: ReadonlyMap<string, number>): void {
@@ -83,11 +85,11 @@ export class Expiring {
     const upTo = this.horizon?.upTo ?? 0
     const horizonOf = (owner: string): number => (upTo > 0 && isOfDefaultHistory(this.#options, owner) ? upTo : 0)
     const allowance = log === this.#filter.catalog.publications ? this.allowance : null
-    const expiry = new Expiry(this.#options, log, all, floors, published, overflows, horizonOf, allowance)
+    const expiry = new Expiry(this.#options, log, all, floors, published, overflows, horizonOf, allowance, this.streams)
     const expired = this.expired.set(log, new Tally(this.#filter.uploads.bytesOf)).get(log)!
     for (const filtered of parts) {
-      const { part } = filtered
-      const gone = part.held === 0 || sumsPins(this.#options.level) ? expiry.takeUnread(part) : null
+      const { name, part } = filtered
+      const gone = part.held === 0 || sumsPins(this.#options.level) ? expiry.takeUnread(part, name !== null) : null
       for (const owner of gone ?? []) expired.addAll(owner)
       if (gone !== null) {
         const dead = gone.reduce((sum, { bytes }) => sum + bytes, part.dead - this.#bytesInPieces(log, part, gone))

@@ -21,6 +21,7 @@ import { sumsPins } from '../../upgrade/stored-rules.ts'
 import { dependentLogs } from './erasing.ts'
 import type { ChannelSummary, LogPart } from './manifest.ts'
 import { pinsIn } from './pins.ts'
+import type { Streams } from './streams.ts'
 
 /** The owner of lines without a channel, and the name of the low-water mark for all lines of a file. */
 export const ALL = ''
@@ -66,6 +67,8 @@ type Cursor = {
   /** By how many bytes the lines exceed the limit by size. */
   excess: number
   tolerated: number
+  /** K38: up to so many bytes in a segment go together or stay. It is 0 for an owner that is no stream. */
+  indivisible: number
   /** No line after this position goes, because a queue has not loaded it (K6), or a program has asked to keep it. */
   maxPosition: number
   /** Whether its lines count against the allowance. */
@@ -116,6 +119,7 @@ export function bytesByOwner(parts: readonly LogPart[]): Map<string, number> {
 export class Expiry {
   readonly #lowWaterMarks: Map<string, number>
   readonly #allowance: Allowance | null
+  readonly #streams: Streams
   readonly #cursors = new Map<string, Cursor>()
   readonly #mayBePinned: (first: number, last: number) => boolean
 
@@ -134,7 +138,9 @@ export class Expiry {
     overflows: ReadonlyMap<string, number>,
     horizonOf: (owner: string) => number,
     allowance: Allowance | null,
+    streams: Streams,
   ) {
+    this.#streams = streams
     this.#lowWaterMarks = lowWaterMarks
     this.#allowance = allowance
     const { catalog, calendar, holds, now, undatedNow, eager } = limits
@@ -155,6 +161,7 @@ export class Expiry {
         time: undatedNow - age,
         excess: policy?.bytes ? bytes - policy.bytes : 0,
         tolerated: eager ? 0 : (policy?.bytes ?? 0) * TOLERANCE,
+        indivisible: log === catalog.publications && streams.channels.has(owner) ? (policy?.bytes ?? 0) : 0,
         maxPosition: policy?.leastMs ? Math.min(loaded, lastAsOldAs(policy.leastMs)) : loaded,
         isCounted: allowance?.counts(owner) === true,
       })
@@ -165,10 +172,12 @@ export class Expiry {
    * Decides on the next part from its summary, if each owner loses all its lines there or none.
    * @returns the owners whose lines expire; null if the part must be read, and then nothing has changed
    */
-  takeUnread({ owners }: LogPart): ChannelSummary[] | null {
+  takeUnread({ owners }: LogPart, isSegment: boolean): ChannelSummary[] | null {
     // A policy for the whole file knows no owners.
     if (owners.length > 1 && owners.some((owner) => this.#begins(ALL, owner))) return null
-    const gone = owners.filter((owner) => this.#begins(owner.name, owner) || this.#begins(ALL, owner))
+    const losing = owners.filter((owner) => this.#begins(owner.name, owner) || this.#begins(ALL, owner))
+    const waiting = new Set(isSegment ? losing.filter((owner) => this.#waits(owner)) : [])
+    const gone = losing.filter((owner) => !waiting.has(owner))
     if (!gone.every((owner) => this.#covers(owner))) return null
     const counted = gone.filter(({ name }) => this.#cursors.get(name)!.isCounted)
     const lines = counted.reduce((sum, owner) => sum + owner.lines, 0)
@@ -177,6 +186,7 @@ export class Expiry {
       this.#lowWaterMarks.set(name, last!)
       for (const key of new Set([name, ALL])) this.#shrink(key, bytes)
     }
+    for (const { name } of waiting) this.#streams.oversized.add(name)
     const goes = new Set(gone)
     for (const owner of owners) if (!goes.has(owner)) for (const key of [owner.name, ALL]) this.#cursors.delete(key)
     return gone
@@ -194,6 +204,13 @@ export class Expiry {
 
   #begins(key: string, { first, time }: ChannelSummary): boolean {
     return this.#passes(key, first, time, this.#cursors.get(key)?.tolerated)
+  }
+
+  /** K38: whether only the size would remove lines of a stream from a segment, and not all of them. */
+  #waits({ name, bytes, first, time }: ChannelSummary): boolean {
+    const cursor = this.#cursors.get(name)
+    if (cursor === undefined || bytes > cursor.indivisible || cursor.excess >= bytes) return false
+    return !this.#passes(name, first, time, Number.POSITIVE_INFINITY)
   }
 
   #covers({ name, bytes, first, last }: ChannelSummary): boolean {

@@ -54,6 +54,8 @@ export type FilterOptions = RetentionLimits & {
   damage?: Damage
   /** The bytes that the compaction may write. Without them, any number of messages may expire. */
   room?: number
+  /** The usual size of a segment. Without it, sizes are met line by line also under load (K38). */
+  piece?: number
 }
 
 export class LineFilter implements JudgedFiles {

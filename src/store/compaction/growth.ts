@@ -26,6 +26,8 @@ export class Growth {
   readonly #unjudged = new Set<string>()
   /** The channels with queues, but without a line about jobs since the snapshot. None of their jobs has ended. */
   readonly #unworked: Set<string>
+  /** K38: the channels that are above their sizes without a backlog. */
+  readonly #oversized: Set<string>
   /** The bytes of pieces for each queue whose first line has not been counted yet. */
   readonly #ofUnknownQueues = new Map<string, number>()
   /** Whether jobs may have ended in a channel that the last compaction had to leave above its limit. */
@@ -40,6 +42,7 @@ export class Growth {
     this.#catalog = catalog
     this.#aboutJobs = bytesAboutJobs(catalog, archivedOf(manifest, catalog.jobs.log), manifest?.uploads)
     this.#channelOfQueue = new Map(manifest?.queues.map(([queue, channel]) => [queue, channel]))
+    this.#oversized = new Set(manifest?.oversized)
     this.#unworked = new Set(manifest?.queues.flatMap(([, channel, , until]) => (until === 0 ? channel : [])))
     for (const [log, { pieces, head }] of Object.entries(manifest?.files ?? {}))
       this.#sizes.set(log, bytesByOwner([...pieces, head]))
@@ -96,7 +99,8 @@ export class Growth {
   #judge(channel: string, policy: RetentionPolicy | null): void {
     if (!policy?.bytes) return
     const aboutJobs = policy.countsJobs ? (this.#aboutJobs.get(channel) ?? 0) : 0
-    const size = this.#sizeOf(this.#catalog.publications, channel) + aboutJobs
+    const stored = this.#sizeOf(this.#catalog.publications, channel) + aboutJobs
+    const size = this.#oversized.has(channel) ? policy.bytes : stored
     const hasBacklog = size > OVERSHOOT * policy.bytes && !policy.leastMs
     if (hasBacklog && this.#unworked.has(channel)) return
     this.#isDraining ||= hasBacklog

@@ -144,6 +144,8 @@ export type Manifest = {
   lineages?: ChannelLineages[]
   /** Left out if empty. */
   lineageFiles?: LineageFile[]
+  /** The channels that stay above their sizes until a segment can go whole (K38). Left out if empty. */
+  oversized?: string[]
 }
 
 /** Adds later lines of a channel to its earlier ones, if it has any. The result has no `last`. */

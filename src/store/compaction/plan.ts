@@ -18,6 +18,8 @@ export type PlanOptions = RetentionLimits &
     segmentBytes: number
     /** What has expired in this compaction, by log. */
     expired: ReadonlyMap<string, Tally>
+    /** Whether messages wait until a segment can go whole (K38). */
+    hasOversized: boolean
   }
 
 /** A routine compaction links a live file of up to this many times `piece`. That is more than timing.ts lets gather. */
@@ -83,7 +85,8 @@ export function planRewrites(options: PlanOptions, files: readonly FilteredLog[]
   for (const { log, parts } of files) {
     const expiredBytes = options.expired.get(log)?.owners.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0
     // Where lines go as fast as they come, the new lines of one compaction become a segment that a later one drops.
-    const isStream = isRoutine && expiredBytes >= segmentBytes / 4
+    const willExpire = options.hasOversized && log === options.catalog.publications
+    const isStream = isRoutine && (willExpire || expiredBytes >= segmentBytes / 4)
     const shortestLinked = isStream ? segmentBytes / 2 : segmentBytes
     const expiringSoon = isStream ? findExpiringSoon(options, parts, expiredBytes) : null
     const hasPieces = log === options.catalog.pieces.log

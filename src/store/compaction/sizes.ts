@@ -7,6 +7,7 @@ import type { LogCatalog } from '../../protocol/logs.ts'
 import { policyOf } from '../../protocol/storage.ts'
 import { ALL, bytesByOwner, type RetentionLimits, TOLERANCE } from './expiry.ts'
 import type { ArchivedLog, ChannelSummary, LogPart, NamedUpload } from './manifest.ts'
+import type { Streams } from './streams.ts'
 
 /** A part of either log. `read` visits those lines of some owners that have not expired. */
 export type SizedPart = {
@@ -20,6 +21,9 @@ type Run = Required<Pick<ChannelSummary, 'first' | 'last' | 'bytes'>> & { log: s
 
 /** Lines that are read are joined into runs of this share of the size, which bounds the memory and the error. */
 const GRAIN = 1 / 256
+
+/** K38: a stream's lines about jobs may take this share beside its size. They then expire with its messages. */
+const BESIDE_STREAM = 1 / 4
 
 const sumOf = (runs: readonly Run[]): number => runs.reduce((sum, { bytes }) => sum + bytes, 0)
 
@@ -41,6 +45,7 @@ export function findOverflows(
   limits: RetentionLimits,
   parts: readonly SizedPart[],
   results: readonly NamedUpload[],
+  streams: Streams,
 ): Map<string, number> {
   const { catalog, policies, holds, eager } = limits
   const channels = new Map<string, { size: number; runs: Run[] }>()
@@ -65,6 +70,11 @@ export function findOverflows(
     const mayGo = ({ log, first }: Run): boolean => first <= latest && (log === catalog.jobs.log || first <= loaded)
     // Where the messages are nearly all, `Expiry` meets the size without a second reading.
     if (sumOf(runs) <= size + tolerated || 2 * sumOf(ofJobs) <= tolerated || !runs.some(mayGo)) {
+      channels.delete(name)
+      continue
+    }
+    if (streams.channels.has(name) && sumOf(ofJobs) <= BESIDE_STREAM * size) {
+      streams.oversized.add(name)
       channels.delete(name)
       continue
     }

@@ -1,10 +1,16 @@
 /** What routine compactions read and copy. Sizes have the proportions of an AMQP queue's limit and a real segment. */
 import assert from 'node:assert/strict'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
+import { LEVELS } from '../../../src/protocol/levels.ts'
+import { bytesByOwner } from '../../../src/store/compaction/expiry.ts'
 import { linesIn } from '../../../src/store/compaction/file-access.ts'
-import type { Segment } from '../../../src/store/compaction/manifest.ts'
+import { Growth } from '../../../src/store/compaction/growth.ts'
+import { encodeManifest, readManifest, type Segment } from '../../../src/store/compaction/manifest.ts'
 import { Tally } from '../../../src/store/compaction/tally.ts'
+import { ROOT } from '../../runner/files.ts'
 import { History } from './history.ts'
 
 const LIMIT = 100_000
@@ -23,6 +29,8 @@ function limited(level: number, bytes: number): History {
 }
 
 const segmentsOf = ({ base }: History): Segment[] => base?.files.publications?.pieces ?? []
+
+const hasReadSegment = ({ opened }: History): boolean => [...opened].some((path) => path.startsWith('archive/pub'))
 
 /** Keeps a channel at its limit. @returns how many segments were copied, and the most bytes after a compaction */
 function stream(history: History, terms: object = {}): { copies: number; most: number } {
@@ -61,6 +69,59 @@ test('a mostly expired segment is copied when the stream has ended, or the disk 
   assert.ok(!hasMostlyExpired())
   stream(history, { room: LIMIT / 2 })
   assert.ok(!hasMostlyExpired())
+})
+
+test('K38: under load no segment is read, and a channel keeps between its size and twice that', () => {
+  const history = limited(LEVELS.wholeSegments, LIMIT)
+  const random = createRandom(1)
+  const kept = (): number => bytesByOwner([...segmentsOf(history), history.base!.files.publications!.head]).get('a')!
+  publish(history, 100)
+  history.cut(ROUTINE)
+  for (let round = 0; round < 10 || history.base!.oversized === undefined; round++) {
+    publish(history, random.between(17, 80))
+    history.cut(ROUTINE)
+    assert.ok(!hasReadSegment(history), `round ${round}`)
+    assert.ok(round < 30 && kept() >= LIMIT && kept() <= 2 * LIMIT, `${kept()} bytes`)
+  }
+  assert.deepEqual([history.base!.oversized, history.base!.next], [['a'], 'aging'])
+  const { oversized, next } = history.cut(ROUTINE)
+  assert.ok(kept() <= LIMIT && oversized === undefined && next !== 'more')
+})
+
+test('K38: a stream that a stored manifest leaves above its size may still grow by a quarter', () => {
+  const history = limited(LEVELS.wholeSegments, LIMIT)
+  const fixture = join(ROOT, 'test/vectors/oversized-level-19.bin')
+  for (const lines of [80, 60]) {
+    publish(history, lines)
+    history.cut(ROUTINE)
+  }
+  if (process.env.UPDATE === '1' && !existsSync(fixture)) writeFileSync(fixture, encodeManifest(history.base!))
+  const growth = new Growth(history.app.catalog, readManifest(readFileSync(fixture)))
+  const exceedsAfter = (lines: number): boolean => {
+    history.files.delete('publications.jsonl')
+    publish(history, lines)
+    growth.add('publications', history.files.get('publications.jsonl')!)
+    return growth.exceeds(history.state.storage.policies)
+  }
+  assert.deepEqual([exceedsAfter(20), exceedsAfter(10)], [false, true])
+})
+
+test('K38: a stream is not read for the sake of a few lines about jobs', () => {
+  const history = new History(LEVELS.wholeSegments)
+  history.add('channels', { channel: 'a' })
+  history.event('keep', { channel: 'a', bytes: LIMIT })
+  let deletedAt = 0
+  for (let round = 0; round < 20; round++) {
+    publish(history, 20)
+    for (let index = 0; index < 7; index++) {
+      const queue = `q-${round}-${index}`
+      history.add('queues', { op: 'set', queue, channel: 'a', deleted_at: deletedAt, now: history.time })
+      deletedAt = history.add('queues', { op: 'delete', queue, now: history.time })
+    }
+    history.cut(ROUTINE)
+    assert.ok(round < 8 || !hasReadSegment(history), `round ${round}`)
+  }
+  assert.ok(segmentsOf(history).reduce((sum, { bytes }) => sum + bytes, 0) <= 2 * LIMIT)
 })
 
 test('the lines that have gathered become one segment, from level 17 on', () => {
