@@ -14,6 +14,8 @@ const COMMA = 0x2c
 const DIGIT_0 = 0x30
 const DIGIT_9 = 0x39
 const TIME = Buffer.from('","time":')
+/** Where its first letter is. No other key before it begins with that letter. */
+const TIME_LETTER = TIME.indexOf('t')
 const SHORTEST_START = '{"clock":1,"origin":"server-1@1","seq":1,"id":"'.length
 const LAST_KEYS = [',"message":', ',"payload":', ',"meta":'].map((key) => Buffer.from(key))
 
@@ -30,9 +32,9 @@ const lastFieldsByRank = new Map<number, Known>()
 /** Reads an event's line, with or without its position `n` in front. It must be valid JSON. */
 export function readHead(n: number, rank: number, blob: Uint8Array, start: number, end: number): WatchedLine {
   let at = start + SHORTEST_START
-  while (at < end && !(blob[at] === QUOTE && isAt(blob, at, TIME))) at++
+  while (at < end && !(blob[at] === QUOTE && blob[at + TIME_LETTER] === TIME[TIME_LETTER] && isAt(blob, at, TIME))) at++
   let time = 0
-  for (at += TIME.length; isDigit(blob[at]!); at++) time = time * 10 + blob[at]! - DIGIT_0
+  for (at += TIME.length; blob[at]! >= DIGIT_0 && blob[at]! <= DIGIT_9; at++) time = time * 10 + blob[at]! - DIGIT_0
   while (at < end && blob[at] !== COMMA) at++
   const fields = knownFields(lastFieldsByRank.get(rank), blob, at) ?? readFields(rank, blob, at, end)
   return { n, rank, time, bytes: Math.max(0, end - at), fields }
@@ -48,7 +50,7 @@ function knownFields(last: Known | undefined, blob: Uint8Array, start: number): 
 }
 
 function lastKeyAt(blob: Uint8Array, at: number): Buffer | undefined {
-  for (const key of LAST_KEYS) if (isAt(blob, at, key)) return key
+  for (const key of LAST_KEYS) if (blob[at + 2] === key[2] && isAt(blob, at, key)) return key
   return undefined
 }
 
