@@ -15,12 +15,16 @@ test("a server does not keep the journal's segments that it has read at its star
   await fill(first, 300)
   await first.close()
   const sizes = segmentsOf(directory).map((name) => statSync(join(directory, name)).size)
+  // This collects the garbage first. A table of the program may have the size of a segment too.
+  const countBuffers = (): number[] => {
+    const buffers = queryObjects(ArrayBuffer, { format: 'summary' })
+    assert.ok(sizes.length > 0 && buffers.length > 0)
+    return sizes.map((size) => buffers.filter((text) => new RegExp(`byteLength\\]?: ${size}\\b`).test(text)).length)
+  }
+  const before = countBuffers()
   const second = await start(directory, options)
   await nextTurn()
-  // This collects the garbage first.
-  const buffers = queryObjects(ArrayBuffer, { format: 'summary' })
-  const kept = sizes.filter((size) => buffers.some((text) => new RegExp(`byteLength\\]?: ${size}\\b`).test(text)))
+  const running = countBuffers()
   await second.close()
-  assert.ok(sizes.length > 0 && buffers.length > 0)
-  assert.deepEqual(kept, [])
+  assert.deepEqual(running, before)
 })
