@@ -37,6 +37,7 @@ import { fetchBase } from './fetch.ts'
 import type { Judge } from './judge.ts'
 import { Unreadable } from './losses.ts'
 import { purge, rebase, switchBase } from './switch.ts'
+import { writtenMessages } from './written.ts'
 
 const LOOK_MS = 50
 /** A build takes up to this long. Some are slower than the servers' patience. */
@@ -144,9 +145,11 @@ export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge
       if (!live.every((one) => one.equals(folded!)))
         check.fail(`K16: the live state of ${server.name} at cut ${cut} is not that of a fold`)
     }
+    // K39: the servers know different parts of the messages, and must still build the same files.
+    const written = writtenMessages(replica.app, access, options, (server.rank + cut) % 3)
     let manifest: Manifest
     try {
-      manifest = build(replica.app, judge.losses.guard(server, { ...access, share }), { ...options, captured })
+      manifest = build(replica.app, judge.losses.guard(server, { ...access, share }), { ...options, captured, written })
     } catch (error) {
       if (error instanceof Unreadable) return end(false)
       throw error

@@ -292,6 +292,14 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     seeds: 60,
   },
   {
+    name: 'K39: a summary takes the first message that it gets for the oldest',
+    file: 'store/compaction/summary.js',
+    find: 'n < messages.first',
+    replace: 'false',
+    profile: 'calm, cuts',
+    seeds: 60,
+  },
+  {
     name: 'K24: a shared size removes lines that fit',
     file: 'store/compaction/sizes.js',
     find: 'let left = size;',

@@ -13,6 +13,7 @@ import type { State } from '../../services/index.ts'
 import { giveReceipts } from '../../services/storage/receipts.ts'
 import type { SnapshotId } from '../../store/archive/archive.ts'
 import { archivePath } from '../../store/archive/paths.ts'
+import { authorsOf } from '../../store/compaction/authors.ts'
 import { ownLogs } from '../../store/compaction/build.ts'
 import { dependentLogs } from '../../store/compaction/erasing.ts'
 import { LineFilter } from '../../store/compaction/filter.ts'
@@ -181,7 +182,7 @@ function describeFiles(options: SnapshotOptions, manifest: Manifest): void {
       const owner = filter.ownerOf(log, line)
       const verdict = filter.verdictOf(file, line, owner)
       if (log === catalog.publications)
-        filter.authors.note(owner, authorIn(catalog.of(log), line.fields), line.fields.lineage)
+        filter.authors.add(owner, authorsOf(authorIn(catalog.of(log), line.fields), line.fields.lineage))
       if (verdict !== 'expired') filter.uploads.note(log, line, owner)
       tally.add(line, owner, verdict)
     }

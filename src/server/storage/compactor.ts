@@ -127,6 +127,10 @@ export function startCompactor(host: StorageHost): Compactor {
     if (opened !== kept?.opened) {
       if (running !== null) return
       kept = { opened, scheduler: createScheduler() }
+      opened.snapshots.followCompactions({
+        pending: () => opened.state.storage.pending,
+        free: () => (space.isFull ? 0 : (space.free ?? 0)),
+      })
     }
     // The room that is saved may end the disk's being full. It must not be taken back before the compactions have used
     // it.

@@ -68,6 +68,8 @@ export class Archive implements ArchivedSegments {
   readonly remnants: Map<string, Remnant> = new Map()
   /** Whether a switch is under way. Meanwhile a segment may be longer than the manifest says. */
   isSwitching = false
+  /** Called when a switch has ended. */
+  onSwitched: (() => void) | null = null
   #storedManifest: StoredManifest | null = null
   #checksums = new Map<string, Checksummed>()
   #segments = new Map<string, ReadableSegment[]>()

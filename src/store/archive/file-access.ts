@@ -54,6 +54,8 @@ export type FileAccessPlan = {
   live: Record<string, Checksummed>
   /** By path, the damaged files whose good blocks are read from the copy of their repair (files/remnant.ts). */
   remnants?: Record<string, { copy: string; resumed: Resumed | undefined }>
+  /** By path, the inodes of the live files that the server has open. */
+  inodes?: Record<string, number>
 }
 
 /** Give its `path` to `SnapshotStore.suspect` on the main thread, so that the file is repaired. */
@@ -162,10 +164,7 @@ class DiskAccess implements FileAccess {
   share(path: string, name: string, bytes: number): void {
     if (bytes > this.#lengthOf(path)) throw new Error(`${path} has fewer than ${bytes} bytes`)
     const staged = this.#stagedPathOf(name)
-    try {
-      linkSync(join(this.#plan.directory, path), staged)
-    } catch {
-      // Some file systems have no hard links, so the bytes are copied. Any other cause makes the copy fail too.
+    if (!this.#link(path, staged)) {
       for (let offset = 0; offset < bytes; offset += COPY_BYTES)
         this.write(name, this.read(path, offset, Math.min(offset + COPY_BYTES, bytes)))
       return
@@ -187,6 +186,22 @@ class DiskAccess implements FileAccess {
   close(): void {
     if (this.#writing !== null) closeSync(this.#writing.descriptor)
     for (const { descriptor } of this.#openForReading.values()) closeSync(descriptor)
+  }
+
+  /**
+   * Some file systems have no hard links. And another program may have put a file in the place of a live file, which
+   * the build has not read. In both cases the bytes are copied, and so compared with their checksums.
+   */
+  #link(path: string, staged: string): boolean {
+    try {
+      linkSync(join(this.#plan.directory, path), staged)
+    } catch {
+      return false
+    }
+    const inode = this.#plan.inodes?.[path]
+    if (inode === undefined || statSync(staged).ino === inode) return true
+    rmSync(staged)
+    return false
   }
 
   #lengthOf(path: string): number {

@@ -5,13 +5,17 @@
  * written in the staging folder while the server goes on appending to the old file. Once the copy has caught up, it
  * collects further lines in memory until the switch.
  *
- * The caller runs `fill`, and then `activate` or `abandon`. The compaction covers all lines up to one position.
+ * The caller runs `fill`, and then `activate` or `abandon`. The compaction covers all lines up to one position. With
+ * `beginEarly`, the copy gets each later line as it is appended, so `fill` has nothing to read.
  */
-import { closeSync, constants, openSync, writeSync } from 'node:fs'
+import { closeSync, constants, fstatSync, mkdirSync, openSync, rmSync, statSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { NEWLINE, offsetIn, positionAt } from '../../core/records/lines.ts'
 import { BLOCK_BYTES, BlockSums } from '../../core/records/sums.ts'
+import { syncPath } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
+import { asBuffer } from '../compaction/file-access.ts'
 import type { ArchivedLog } from '../compaction/manifest.ts'
 import { matchesChecksums } from '../files/check.ts'
 import type { PublicFiles } from '../files/files.ts'
@@ -26,10 +30,12 @@ const PORTION_BYTES = 8 << 20
 /** At most this many bytes of lines wait in memory for the switch. Then they are written to the new file. */
 const MAX_WAITING_BYTES = 1 << 20
 
+/** Gives the old file, or any end of it that has all later lines and always begins with the same line. */
+type FindEnd = () => Readable | null
+
 export class LiveCopy {
   readonly log: string
   readonly #files: PublicFiles
-  readonly #findEnd: () => Readable | null
   readonly #compactionPosition: number
   #descriptor: number | null = null
   /** The checksums of the whole lines in the new file. */
@@ -38,23 +44,46 @@ export class LiveCopy {
   readonly #waiting: Uint8Array[] = []
   #waitingBytes = 0
   #writtenBytesOfFirst = 0
+  /** Set while the copy is ahead of its switch. Beyond `maxBytes`, it is given up. */
+  #early: { path: string; maxBytes: number } | null = null
+  /** The position after which the new file begins. */
+  #from = 0
 
-  /**
-   * @param position the last position that the compaction covers
-   * @param findEnd gives the old file, or any end of it that has all later lines and always begins with the same line
-   */
-  constructor(files: PublicFiles, log: string, position: number, findEnd: () => Readable | null) {
+  /** @param position the last position that the compaction covers */
+  constructor(files: PublicFiles, log: string, position: number) {
     this.log = log
-    this.#findEnd = findEnd
     this.#files = files
     this.#compactionPosition = position
+  }
+
+  /**
+   * Begins a new file without a head. The old file should have no line after the compaction yet.
+   * @returns false if the file cannot be made, or exists
+   */
+  beginEarly(path: string, maxBytes: number): boolean {
+    try {
+      mkdirSync(dirname(path), { recursive: true })
+      this.#descriptor = openSync(path, 'ax+')
+    } catch {
+      return false
+    }
+    this.#early = { path, maxBytes }
+    this.#files.follow(this.log, (lines) => this.#onAppended(lines))
+    return true
   }
 
   /**
    * Writes and fsyncs the new file, except for the lines that wait in memory. A head that was downloaded is kept.
    * @throws {DamageError} if the old file is damaged where it is needed, or lacks the head
    */
-  async fill(path: string, archived: ArchivedLog, signal?: AbortSignal): Promise<void> {
+  async fill(path: string, archived: ArchivedLog, findEnd: FindEnd, signal?: AbortSignal): Promise<void> {
+    this.#from = archived.from
+    // The copy may reach its limit during the check.
+    if (archived.head.bytes === 0 && (await this.#hasAllLaterLines(path)) && this.#early !== null) {
+      this.#early = null
+      return syncPath(path)
+    }
+    this.abandon()
     const hasHead = await matchesChecksums(path, archived.head, signal)
     signal?.throwIfAborted()
     const file = await open(path, constants.O_RDWR | constants.O_CREAT)
@@ -62,7 +91,7 @@ export class LiveCopy {
       await file.truncate(hasHead ? archived.head.bytes : 0)
       if (hasHead) this.#sums = BlockSums.from(archived.head)
       else await this.#copyHead(file, archived, signal)
-      await this.#copyLaterLines(file, signal)
+      await this.#copyLaterLines(file, findEnd, signal)
       await file.sync()
     } finally {
       await file.close()
@@ -77,15 +106,36 @@ export class LiveCopy {
       lines,
       written: index === 0 ? this.#writtenBytesOfFirst : 0,
     }))
-    this.#files.switchFile(this.log, this.#descriptor!, this.#sums, pending)
+    this.#files.switchFile(this.log, this.#descriptor!, this.#sums, pending, this.#from)
     this.#descriptor = null
   }
 
   /** Gives the copy up, unless it was activated. */
   abandon(): void {
+    const early = this.#early
+    this.#early = null
     this.#files.follow(this.log, null)
     if (this.#descriptor !== null) closeSync(this.#descriptor)
     this.#descriptor = null
+    if (early === null) return
+    this.#sums = new BlockSums()
+    this.#waiting.length = this.#waitingBytes = this.#writtenBytesOfFirst = 0
+    try {
+      rmSync(early.path, { force: true })
+    } catch {
+      // It goes with its staging folder.
+    }
+  }
+
+  /** W6: whether an early copy still has its name, and the old file has no other line after the compaction. */
+  async #hasAllLaterLines(path: string): Promise<boolean> {
+    const old = this.#files.find(this.log)
+    if (this.#early === null || old === null || this.#files.isBehind(this.log)) return false
+    const named = statSync(path, { bigint: true, throwIfNoEntry: false })
+    const isOwn = named?.ino === fstatSync(this.#descriptor!, { bigint: true }).ino
+    if (!isOwn || Number(named.size) !== this.#sums.length) return false
+    const length = old.length - this.#sums.length
+    return length >= 0 && (await offsetFromEnd({ ...old, length }, this.#compactionPosition).catch(() => -1)) === length
   }
 
   async #copyHead(file: FileHandle, { from, head }: ArchivedLog, signal?: AbortSignal): Promise<void> {
@@ -98,13 +148,13 @@ export class LiveCopy {
       throw new DamageError(`${this.log}.jsonl lacks the lines that the manifest states for it`)
   }
 
-  async #copyLaterLines(file: FileHandle, signal?: AbortSignal): Promise<void> {
+  async #copyLaterLines(file: FileHandle, findEnd: FindEnd, signal?: AbortSignal): Promise<void> {
     // Until a line after the compaction is found, the offset of the first such line is unknown, because a server that
     // is behind may still append earlier ones.
     let offset = 0
     let isFound = false
     for (let isLast = false; !isLast;) {
-      const old = this.#findEnd()
+      const old = findEnd()
       isLast = old === null || old.length - offset <= PORTION_BYTES
       // Before the last portion is copied, this subscribes to all further appends, in the same tick, so none is missed.
       if (isLast) this.#files.follow(this.log, (lines) => this.#onAppended(lines))
@@ -127,13 +177,18 @@ export class LiveCopy {
   }
 
   #onAppended(appended: Uint8Array): void {
-    const lines = Buffer.from(appended)
+    const lines = asBuffer(appended)
     // Lines up to the compaction are skipped, because the snapshot and the head already account for them.
     const start = offsetIn(lines, this.#compactionPosition)
     if (start === lines.length) return
     this.#waiting.push(lines.subarray(start))
     this.#waitingBytes += lines.length - start
-    if (this.#waitingBytes >= MAX_WAITING_BYTES && this.#descriptor !== null) this.#writeWaiting(this.#descriptor)
+    // An early copy may have a long wait, and needs no memory for it.
+    const isDue = this.#early !== null || this.#waitingBytes >= MAX_WAITING_BYTES
+    if (isDue && this.#descriptor !== null) this.#writeWaiting(this.#descriptor)
+    // The caller uses its memory again.
+    if (this.#waiting.length > 0) this.#waiting.push(Buffer.from(this.#waiting.pop()!))
+    if (this.#early !== null && (this.#waiting.length > 0 || this.#sums.length > this.#early.maxBytes)) this.abandon()
   }
 
   #writeWaiting(descriptor: number): void {

@@ -34,3 +34,11 @@ export async function clearStaging(directory: string, keptCompaction = 0): Promi
   for (const folder of await stagingFolders(directory))
     if (folder !== stagingFolder(directory, keptCompaction)) await rm(folder, { recursive: true, force: true })
 }
+
+/** Like `clearStaging`, but the live files of one compaction stay. */
+export async function clearBuilt(directory: string, compaction: number): Promise<void> {
+  const folder = stagingFolder(directory, compaction)
+  await clearStaging(directory, compaction)
+  for (const name of await readdir(folder).catch(ifMissing([])))
+    if (!name.endsWith(LIVE_ENDING)) await rm(join(folder, name), { recursive: true, force: true })
+}

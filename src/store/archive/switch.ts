@@ -14,6 +14,8 @@
  * - W4: Segments and live files change for readers in one tick, so no line is missing or doubled.
  * - W5: If the snapshot completes an erasure, the file `private/unclean` is durable before the commit. It says that
  *   private files, such as the journal, must still be purged of the erased lines.
+ * - W6: A live file that was begun at the compaction's event is used only if it has exactly the old file's later lines.
+ *   Otherwise it is deleted, and they are copied.
  *
  * A snapshot's manifest lists its files with their checksums, and `cut` is the number of its compaction. An erasure is
  * a request to remove certain lines from every file, and `erasedAt` is the last compaction that has completed one.
@@ -60,25 +62,29 @@ export class Switch {
 
   /**
    * Makes the new live files, and moves the staged files into `archive/`. It may be repeated after any error.
+   * @param begun the copies that have followed the live files since the compaction's event
    * @throws if the snapshot is not staged completely, a live file is damaged, or the disk is full
    */
   static async prepare(
     archive: Archive,
     files: PublicFiles,
     snapshot: SnapshotId,
+    begun: readonly LiveCopy[],
     signal?: AbortSignal,
   ): Promise<Switch> {
-    const stored = await stagedManifest(archive.directory, snapshot)
-    if (stored === null) throw new Error(`the manifest of compaction ${snapshot.cut} is not staged`)
-    const prepared = new Switch(archive, files, stored)
+    let prepared: Switch | undefined
     try {
-      await prepared.#copyLiveFiles(signal)
+      const stored = await stagedManifest(archive.directory, snapshot)
+      if (stored === null) throw new Error(`the manifest of compaction ${snapshot.cut} is not staged`)
+      prepared = new Switch(archive, files, stored)
+      await prepared.#copyLiveFiles(begun, signal)
       await moveIntoArchive(archive, stored)
+      return prepared
     } catch (error) {
-      prepared.abandon()
+      for (const copy of begun) copy.abandon()
+      prepared?.abandon()
       throw error
     }
-    return prepared
   }
 
   /**
@@ -101,6 +107,7 @@ export class Switch {
     this.#files.completeSwitch()
     await tidyArchive(this.#archive)
     this.#archive.isSwitching = false
+    this.#archive.onSwitched?.()
   }
 
   /** Gives up a switch that was not activated. */
@@ -108,20 +115,26 @@ export class Switch {
     for (const copy of this.#liveCopies) copy.abandon()
   }
 
-  async #copyLiveFiles(signal?: AbortSignal): Promise<void> {
+  async #copyLiveFiles(begun: readonly LiveCopy[], signal?: AbortSignal): Promise<void> {
     const { directory } = this.#archive
     const { cut: compaction, manifest } = this.stored
     const folder = stagingFolder(directory, compaction)
     await mkdir(folder, { recursive: true })
     const logsWithNewFile = logsNeedingNewFile(this.#archive, manifest, (log) => this.#files.find(log))
+    for (const copy of begun) if (!logsWithNewFile.includes(copy.log)) copy.abandon()
     // The server may have caught up since a live file was downloaded. That file must be deleted, or it would replace
     // the current live file after the commit (W2).
     for (const log of await stagedLogs(folder))
       if (!logsWithNewFile.includes(log)) await rm(stagedLivePath(directory, compaction, log))
     for (const log of logsWithNewFile) {
-      const copy = new LiveCopy(this.#files, log, manifest.position, await this.#endOf(log))
+      const copy = begun.find((one) => one.log === log) ?? new LiveCopy(this.#files, log, manifest.position)
       this.#liveCopies.push(copy)
-      await copy.fill(stagedLivePath(directory, compaction, log), archivedOf(manifest, log), signal)
+      await copy.fill(
+        stagedLivePath(directory, compaction, log),
+        archivedOf(manifest, log),
+        await this.#endOf(log),
+        signal,
+      )
     }
     await syncPath(folder)
     await syncPath(privateFolder(directory))

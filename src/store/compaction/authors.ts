@@ -12,27 +12,30 @@ const BITS = 1024
 
 const bitOf = (hash: number): bigint => 1n << BigInt(hash % BITS)
 
+/** Consecutive messages are often of one user. */
+let last = { user: '', bit: bitOf(hashOf('')) }
+
+/** The filter of one message. A step counts for the user of its oldest ancestor. */
+export function authorsOf(user: unknown, lineage: unknown): bigint {
+  if (typeof user === 'string' && user !== last.user) last = { user, bit: bitOf(hashOf(user)) }
+  let filter = typeof user === 'string' ? last.bit : 0n
+  if (lineage !== undefined) for (const hash of userHashesIn(lineage)) filter |= bitOf(hash)
+  return filter
+}
+
 export class Authors {
   readonly #after: number
   readonly #known: Map<string, { after: number; filter: bigint }>
-  #last: { channel: string; user: string } | null = null
 
   constructor(previous: Manifest | null) {
     this.#after = previous?.position ?? 0
     this.#known = new Map(previous?.authors?.map(([name, after, hex]) => [name, { after, filter: BigInt(`0x${hex}`) }]))
   }
 
-  /** Takes a message after the previous snapshot. A step counts for the user of its oldest ancestor. */
-  note(channel: string, user: unknown, lineage?: unknown): void {
-    if (lineage !== undefined) for (const hash of userHashesIn(lineage)) this.#add(channel, hash)
-    if (typeof user !== 'string' || (this.#last?.user === user && this.#last.channel === channel)) return
-    this.#last = { channel, user }
-    this.#add(channel, hashOf(user))
-  }
-
-  #add(channel: string, hash: number): void {
+  /** Takes the filter of messages after the previous snapshot. */
+  add(channel: string, authors: bigint): void {
     const { after, filter } = this.#of(channel)
-    this.#known.set(channel, { after, filter: filter | bitOf(hash) })
+    this.#known.set(channel, { after, filter: filter | authors })
   }
 
   /** Whether a user may have written the message at position `n`. */

@@ -38,9 +38,10 @@ import { dropRemains } from './remains.ts'
 import { type Rewriting, rewriteFile } from './rewrite.ts'
 import { bytesAboutJobs } from './sizes.ts'
 import { type FoldOptions, foldUpTo, writeStateFile } from './state-file.ts'
+import type { WrittenMessages } from './summary.ts'
 
 /** `cut` is the compaction's number, and `position` is that of its event. */
-export type BuildOptions = FoldOptions & { cut: number }
+export type BuildOptions = FoldOptions & { cut: number; written?: WrittenMessages | null }
 
 /** With policies, `cuts.jsonl` keeps this share of a segment. */
 const OWN_LOG_SHARE = 1 / 32
@@ -109,6 +110,8 @@ export function build(app: Application, onDisk: FileAccess, options: BuildOption
     damage,
     room,
     piece,
+    // The summaries count the lost lines too.
+    written: pending.lost === undefined ? options.written : null,
   })
   const erased = channelsOf(storage.open)
   const ending = facts === null ? [] : reviewChannels(filter, facts, erased, { ...limits, level })

@@ -9,7 +9,7 @@ import { lastPosition, positionAt, REFUSALS, SKIPPED } from '../../core/records/
 import { BlockSums } from '../../core/records/sums.ts'
 import { reaches } from '../../protocol/erasure.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { authorIn, channelIn, type LogCatalog } from '../../protocol/logs.ts'
+import { channelIn, type LogCatalog } from '../../protocol/logs.ts'
 import { type Gap, isInGap, type Loss } from '../../protocol/losses.ts'
 import { CUTS_LOG, type Erasure, isPinned } from '../../protocol/storage.ts'
 import { erasesRouteLines, splitsSkippedLines, sumsPins } from '../../upgrade/stored-rules.ts'
@@ -17,13 +17,23 @@ import { Authors } from './authors.ts'
 import { dependentLogs, Erasing, PERHAPS, withLosses } from './erasing.ts'
 import { Expiring } from './expiring.ts'
 import { ALL, bytesByOwner, NO_CHANNEL, REFUSED, type RetentionLimits } from './expiry.ts'
-import { BORROWED, chunksOf, chunksUpTo, type FileAccess, type Line, linesIn, offsetBefore } from './file-access.ts'
+import {
+  BORROWED,
+  checksumsUpTo,
+  chunksOf,
+  chunksUpTo,
+  type FileAccess,
+  type Line,
+  linesIn,
+  offsetBefore,
+} from './file-access.ts'
 import { Leftovers } from './leftovers.ts'
 import { Lineages, type ReadablePart, type WriteOptions } from './lineages.ts'
 import { ARCHIVE, archivedOf, type LogPart, type Manifest } from './manifest.ts'
 import type { FilteredLog, FilteredPart, Judge, JudgedFiles } from './parts.ts'
 import { sumOfPins, withoutPins } from './pins.ts'
 import { QueueSpans } from './queue-spans.ts'
+import { emptySummary, type MessageSummary, summarise, type WrittenMessages } from './summary.ts'
 import { Tally, type Verdict } from './tally.ts'
 import { KeptUploads } from './uploads.ts'
 
@@ -56,6 +66,8 @@ export type FilterOptions = RetentionLimits & {
   room?: number
   /** The usual size of a segment. Without it, sizes are met line by line also under load (K38). */
   piece?: number
+  /** What the server knows of the messages that it has written. These are not read. */
+  written?: WrittenMessages | null | undefined
 }
 
 export class LineFilter implements JudgedFiles {
@@ -252,26 +264,36 @@ export class LineFilter implements JudgedFiles {
   #extend(log: string): void {
     const { catalog, previous, position, own } = this.#options
     const { pieces: segments, from, head, floors } = archivedOf(previous, log)
-    const sums = BlockSums.from(head)
+    const hasMessages = log === catalog.publications && own.includes(log)
+    const written = hasMessages ? this.#options.written : null
+    const known = written?.summaries ?? []
+    const start = known.reduce((sum, { bytes }) => sum + bytes, head.bytes)
+    const sums = BlockSums.from(written ? checksumsUpTo(this.#access, `${log}.jsonl`, written.file, start) : head)
     const tally = new Tally(this.uploads.bytesOf, head)
+    const unknown = emptySummary()
     let { first, last } = head
     const firstLost = this.#damage.gaps.find((gap) => gap.log === log)?.first ?? Number.POSITIVE_INFINITY
     const hasFile = this.#access.logs.includes(log)
-    for (const chunk of hasFile ? chunksUpTo(this.#access, log, head.bytes, position, BORROWED) : []) {
+    for (const chunk of hasFile ? chunksUpTo(this.#access, log, start, position, BORROWED) : []) {
       sums.update(chunk)
+      if (hasMessages) {
+        summarise(catalog, unknown, chunk)
+        continue
+      }
       first ||= positionAt(chunk, 0)
       last = lastPosition(chunk)
       for (const line of own.includes(log) ? linesIn(catalog, log, chunk) : []) {
         if (log === catalog.jobs.log && line.n > firstLost) this.spans.assume(line)
         if (log === catalog.jobs.log) this.spans.note(line)
         const owner = this.ownerOf(log, line)
-        if (log === catalog.publications) {
-          this.authors.note(owner, authorIn(catalog.of(log), line.fields), line.fields.lineage)
-          this.lineages?.note(owner, line)
-        }
         this.uploads.note(log, line, owner)
         tally.add(line, owner, log === SKIPPED && line.log === catalog.pieces.log ? 'expired' : 'stays')
       }
+    }
+    for (const summary of [...known, unknown].filter(({ bytes }) => bytes > 0)) {
+      const firstOfSummary = this.#takeMessages(summary, tally)
+      first ||= firstOfSummary
+      last = summary.last
     }
     // Servers differ in which empty files they have.
     if (last === 0 && from === 0 && !this.#damage.paths.has(`${log}.jsonl`)) return
@@ -285,6 +307,23 @@ export class LineFilter implements JudgedFiles {
     parts.push({ path: `${log}.jsonl`, name: null, part, erased: 0 })
     this.logs.set(log, { log, from, parts, floors: new Map(floors) })
     if (log === catalog.pieces.log) this.uploads.sizes = bytesByOwner([...segments, part])
+  }
+
+  /** @returns the position of the first message */
+  #takeMessages({ channels, uploads }: MessageSummary, tally: Tally): number {
+    const inPieces = new Map<string, number>()
+    for (const [upload, n, channel] of uploads.toSorted((a, b) => a[1] - b[1])) {
+      this.uploads.name(upload, this.catalog.publications, n, channel)
+      inPieces.set(channel, (inPieces.get(channel) ?? 0) + this.uploads.bytesOf(n))
+    }
+    const inOrder = [...channels.values()].sort((a, b) => a.first - b.first)
+    for (const { authors, firstNamed, ...messages } of inOrder) {
+      const { name, bytes } = messages
+      if (authors !== 0n) this.authors.add(name, authors)
+      if (Number.isFinite(firstNamed)) this.lineages?.noteNamed(name, firstNamed)
+      tally.extend({ ...messages, bytes: bytes + (inPieces.get(name) ?? 0) })
+    }
+    return inOrder[0]!.first
   }
 
   /** An erasure trusts no summary: it reads every line, except those of uploads. */

@@ -1,26 +1,35 @@
 /**
  * Counts the bytes that each channel and log has gained since the last compaction, and so tells whether another one may
  * free anything under a retention policy's size limit. A limit thus causes a compaction only by the lines of its own
- * channel or file (K18).
+ * channel or file (K18). The messages are counted in summaries, which save the next build from reading them (K39).
  */
-import { NEWLINE } from '../../core/records/lines.ts'
+import { lastPosition, NEWLINE, offsetIn } from '../../core/records/lines.ts'
 import { closingQuote } from '../../protocol/bytes.ts'
 import type { LogCatalog } from '../../protocol/logs.ts'
 import type { RetentionPolicies, RetentionPolicy } from '../../protocol/storage.ts'
 import { ALL, bytesByOwner, OVERSHOOT, policyFor, TOLERANCE } from './expiry.ts'
 import { archivedOf, type Manifest } from './manifest.ts'
 import { bytesAboutJobs } from './sizes.ts'
+import { emptySummary, type MessageSummary, summarise } from './summary.ts'
 import { PACES } from './timing.ts'
 
 /** A line's own channel or queue comes before its texts and payloads. */
 const HEAD_BYTES = 4096
+
+/** A server that is further behind the compactions reads the messages. */
+const MAX_SUMMARIES = 8
+
+/** The messages after those of the span before it, up to a position. */
+type Span = { upTo: number; summary: MessageSummary }
 
 export class Growth {
   readonly manifest: Manifest | null
   readonly #catalog: LogCatalog
   readonly #channelOfQueue: Map<string, string>
   readonly #ofLogs = new Map<string, number>()
-  /** With the lines about their jobs: when those are done, the messages of a backlog may go. */
+  /** Each but the last ends at a compaction's event. */
+  #spans: Span[] = [{ upTo: Number.POSITIVE_INFINITY, summary: emptySummary() }]
+  /** Pieces, and the lines about jobs: when those are done, the messages of a backlog may go. */
   readonly #ofChannels = new Map<string, number>()
   /** The channels that have grown since `exceeds` has looked at them. */
   readonly #unjudged = new Set<string>()
@@ -57,7 +66,8 @@ export class Growth {
   /** Takes whole lines of a live file. Those about jobs must come in their order. */
   add(log: string, lines: Buffer): void {
     addTo(this.#ofLogs, log, lines.length)
-    const { channel: field, messages } = this.#catalog.of(log)
+    if (log === this.#catalog.publications) return this.#addMessages(lines)
+    const { channel: field } = this.#catalog.of(log)
     if (field === undefined) return
     const { jobs, pieces } = this.#catalog
     const ofChannel = keyOf(field)
@@ -65,7 +75,7 @@ export class Growth {
     for (let start = 0, end = 0; start < lines.length; start = end) {
       end = lines.indexOf(NEWLINE, start) + 1 || lines.length
       const line = lines.subarray(start, end)
-      const queue = messages ? null : textAfter(line, ofQueue)
+      const queue = textAfter(line, ofQueue)
       const isEarlyPiece = log === pieces.log && queue !== null && !this.#channelOfQueue.has(queue)
       if (isEarlyPiece) {
         addTo(this.#ofUnknownQueues, queue, line.length)
@@ -77,6 +87,45 @@ export class Growth {
       this.#unjudged.add(name)
       if (log === jobs.log) this.#unworked.delete(name)
     }
+  }
+
+  #addMessages(lines: Buffer): void {
+    let rest = lines
+    for (const { upTo, summary } of this.#spans) {
+      if (upTo === Number.POSITIVE_INFINITY || lastPosition(rest) <= upTo)
+        return summarise(this.#catalog, summary, rest, this.#unjudged)
+      const end = offsetIn(rest, upTo)
+      summarise(this.#catalog, summary, rest.subarray(0, end), this.#unjudged)
+      rest = rest.subarray(end)
+    }
+  }
+
+  /** Keeps the messages up to a position apart from later ones, unless one of those has been counted. */
+  seal(position: number): void {
+    const open = this.#spans.at(-1)!
+    const isLate = open.summary.last > position || position <= (this.#spans.at(-2)?.upTo ?? 0)
+    if (isLate || this.#spans.length === MAX_SUMMARIES) return
+    open.upTo = position
+    this.#spans.push({ upTo: Number.POSITIVE_INFINITY, summary: emptySummary() })
+  }
+
+  /** The summaries that end at or before a position. */
+  summariesUpTo(position: number): MessageSummary[] {
+    return this.#spans.filter(({ upTo }) => upTo <= position).map(({ summary }) => summary)
+  }
+
+  /**
+   * Takes over the messages after this snapshot from the count before it, if that was sealed there. Call it first.
+   * @returns their bytes
+   */
+  inherit(earlier: Growth): number {
+    const sealed = earlier.#spans.findIndex(({ upTo }) => upTo === this.manifest?.position)
+    if (sealed === -1) return 0
+    this.#spans = earlier.#spans.slice(sealed + 1)
+    const bytes = this.#spans.reduce((sum, { summary }) => sum + summary.bytes, 0)
+    this.#ofLogs.set(this.#catalog.publications, bytes)
+    for (const { summary } of this.#spans) for (const name of summary.channels.keys()) this.#unjudged.add(name)
+    return bytes
   }
 
   /**
@@ -104,7 +153,11 @@ export class Growth {
     const hasBacklog = size > OVERSHOOT * policy.bytes && !policy.leastMs
     if (hasBacklog && this.#unworked.has(channel)) return
     this.#isDraining ||= hasBacklog
-    this.#isExceeded ||= this.#ofChannels.get(channel)! >= slackUnder(policy, size)
+    const grown = this.#spans.reduce(
+      (sum, { summary }) => sum + (summary.channels.get(channel)?.bytes ?? 0),
+      this.#ofChannels.get(channel) ?? 0,
+    )
+    this.#isExceeded ||= grown >= slackUnder(policy, size)
   }
 
   #sizeOf(log: string, owner: string): number {

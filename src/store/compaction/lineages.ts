@@ -7,7 +7,8 @@
  * but by their positions or their channel.
  */
 
-import { jobsIn, type LogCatalog, type LogDeclaration, namedIn } from '../../protocol/logs.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { authorIn, jobsIn, type LogCatalog, type LogDeclaration, namedIn } from '../../protocol/logs.ts'
 import type { FileAccess, Line } from './file-access.ts'
 import {
   dropRecords,
@@ -68,6 +69,13 @@ export type WriteOptions = {
   keepsErased: boolean
 }
 
+/** Whether a message has no key, user, schedule or ancestor. */
+export function isPlainMessage(messages: LogDeclaration, fields: Data): boolean {
+  const { key, schedule, lineage } = messages
+  if ((key && fields[key] != null) || (schedule && fields[schedule]) || (lineage && fields[lineage])) return false
+  return !authorIn(messages, fields)
+}
+
 const isPlain = ({ plain: [after, before] }: ChannelLineages, n: number): boolean =>
   n > after && (before === 0 || n < before)
 
@@ -113,10 +121,9 @@ export class Lineages {
       this.#channels.set(channel, { channel, plain, read, spans })
   }
 
-  /** Takes a message after the previous snapshot. */
-  note(channel: string, { n, fields }: Line): void {
-    const { key, author, schedule, lineage } = namedIn(this.#messages, fields)
-    if (key != null || author || schedule || lineage) this.#of(channel).plain[1] ||= n
+  /** Takes the position of a message after the previous snapshot that is not plain. Earlier ones must come first. */
+  noteNamed(channel: string, n: number): void {
+    this.#of(channel).plain[1] ||= n
   }
 
   /** Whether an erasure can name the message only by its position or its channel. */

@@ -3,7 +3,7 @@
  * of a file that is kept as it is becomes a segment without being copied, where the file system has hard links.
  */
 
-import { NEWLINE } from '../../core/records/lines.ts'
+import { lastPosition, NEWLINE } from '../../core/records/lines.ts'
 import { BlockSums } from '../../core/records/sums.ts'
 import { asBuffer, BORROWED, CHUNK_BYTES, checksumsUpTo, type FileAccess, type Line, linesIn } from './file-access.ts'
 import type { LineFilter } from './filter.ts'
@@ -132,13 +132,12 @@ function shareBeginning(
     const later = gone.get(name)
     return later === undefined ? owner : { name, bytes: size - later.bytes, lines: lines - later.lines, first, time }
   }
-  const end = asBuffer(access.read(path, Math.max(0, bytes - CHUNK_BYTES), bytes, BORROWED))
-  const [last] = linesIn(filter.catalog, file.log, end.subarray(end.lastIndexOf(NEWLINE, -2) + 1))
+  const readEnd = (): Buffer => asBuffer(access.read(path, Math.max(0, bytes - CHUNK_BYTES), bytes, BORROWED))
   const dead = part.dead - rest.dead
   const beginning: LogPart = {
     ...part,
     ...checksumsUpTo(access, path, part, bytes),
-    last: last!.n,
+    last: bytes === part.bytes ? part.last : lastPosition(readEnd()),
     owners: part.owners.map(less).filter((owner) => owner.bytes > 0),
     dead,
     deadAt: dead === 0 ? 0 : part.deadAt,

@@ -57,6 +57,12 @@ export class Tally {
     this.#owners.set(later.name, joinSummaries(this.#owners.get(later.name), later))
   }
 
+  /** Like `addAll`, for lines whose last position is known. */
+  extend(later: Required<ChannelSummary>): void {
+    this.addAll(later)
+    this.#owners.get(later.name)!.last = later.last
+  }
+
   get owners(): ChannelSummary[] {
     return [...this.#owners.values()]
   }

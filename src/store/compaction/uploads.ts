@@ -30,7 +30,12 @@ export class KeptUploads {
   note(file: string, { n, fields }: Line, channel: string): void {
     const values = this.#catalog.of(file).largeValues?.(fields)
     if (values === undefined) return
-    for (const { began } of values) this.#add([began, file, n, channel, this.sizes.get(String(began)) ?? 0])
+    for (const { began } of values) this.name(began, file, n, channel)
+  }
+
+  /** Takes one upload of such a line. */
+  name(upload: number, file: string, n: number, channel: string): void {
+    this.#add([upload, file, n, channel, this.sizes.get(String(upload)) ?? 0])
   }
 
   /** The upload's line goes. That also decides if the compaction came between the line and the end of its upload. */

@@ -1,9 +1,10 @@
 /**
  * Finds and repairs damage in the folder `archive/` while the server runs. That folder contains the snapshot of the
- * last compaction: unchanging files, and a manifest with their checksums. Each file is read once, slowly, and again
- * when its inode, length or time of change differs, or when a query has found damage in it. A damaged file is rebuilt
- * from its good blocks and from other servers. As for the files that guard.ts watches, every block of a repair must
- * match its checksum (invariant G2 there), and the damaged copy is kept for a person to examine (G4).
+ * last compaction: unchanging files, and a manifest with their checksums. Each file is read once, slowly, unless
+ * guard.ts has watched it being written. It is read again when its inode, length or time of change differs, or when a
+ * query has found damage in it. A damaged file is rebuilt from its good blocks and from other servers. As for the files
+ * that guard.ts watches, every block of a repair must match its checksum (invariant G2 there), and the damaged copy is
+ * kept for a person to examine (G4).
  *
  * Each round of `check` has three steps:
  * 1. `checkMetadata` reports missing files and wrong lengths, and puts files to read in `neverRead` or `suspects`.
@@ -36,6 +37,8 @@ const FILES_PER_ROUND = 200
 export type ArchiveGuard = {
   /** Checks the next files, or all. Resolves when the damage that was found is repaired, or cannot be repaired now. */
   check(isAll?: boolean): Promise<void>
+  /** Call this at the end of a switch. The new segments with these inodes count as read. */
+  trust(inodes: readonly number[]): void
   /** Resolves when nothing is running. The signal must be aborted. */
   ended(): Promise<unknown>
 }
@@ -208,6 +211,19 @@ export function guardArchive(options: RepairOptions, archive: Archive, watch: Ar
           checking = null
         })
       await checking
+    },
+    trust(inodes) {
+      const ending = `.c${archive.snapshotId!.cut}.jsonl`
+      try {
+        for (const name of inodes.length > 0 ? archive.checksums.keys() : []) {
+          const stats = name.endsWith(ending) ? statOf(name) : undefined
+          if (stats === undefined || !inodes.includes(stats.ino)) continue
+          checked.add(name, stats)
+          checkMetadata(name)
+        }
+      } catch (error) {
+        logFailure(error as Error)
+      }
     },
     ended: () => Promise.all([checking, reading]),
   }

@@ -2,7 +2,8 @@
  * Tells the compaction scheduler whether a retention policy's size limit may be exceeded. For that, every line that was
  * written since the last compaction must be passed exactly once to `Growth`, which counts the bytes of each channel.
  * Nothing is counted until the scheduler first asks. From then on, the large logs are counted as they are written, and
- * only the byte ranges that this has missed, the "gaps", are read from the files in the background.
+ * only the byte ranges that this has missed, the "gaps", are read from the files in the background. Without a
+ * gap, the summaries of the messages serve the next build, and those of later messages outlast the switch.
  *
  * A compaction removes old lines, and its manifest describes the result. In a log's file, the lines since the
  * compaction begin at offset `head.bytes`.
@@ -13,6 +14,7 @@ import type { RetentionPolicies } from '../../protocol/storage.ts'
 import { asBuffer } from '../compaction/file-access.ts'
 import { Growth } from '../compaction/growth.ts'
 import { archivedOf } from '../compaction/manifest.ts'
+import type { MessageSummary } from '../compaction/summary.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { chunkAfter } from '../files/lines.ts'
 
@@ -27,6 +29,7 @@ type Gap = { log: string; start: number; end: number }
 class GrowthCounter {
   readonly #growth: Growth
   readonly #jobsLog: string
+  readonly #messagesLog: string
   readonly #files: PublicFiles
   readonly #signal: AbortSignal
   readonly #seenEnds = new Map<string, number>()
@@ -35,11 +38,28 @@ class GrowthCounter {
   /** Lines that cannot be read may belong to any channel, so after a failure every limit counts as exceeded. */
   #hasFailed = false
 
-  constructor(catalog: LogCatalog, files: PublicFiles, signal: AbortSignal) {
+  constructor(catalog: LogCatalog, files: PublicFiles, signal: AbortSignal, earlier: GrowthCounter | null) {
     this.#growth = new Growth(catalog, files.archive.manifest)
     this.#jobsLog = catalog.jobs.log
     this.#files = files
     this.#signal = signal
+    this.#messagesLog = catalog.publications
+    const log = this.#messagesLog
+    if (earlier === null || !earlier.#hasAllMessages) return
+    this.#seenEnds.set(log, this.#seenEndOf(log) + this.#growth.inherit(earlier.#growth))
+  }
+
+  /** Whether no message is missing before the last one that was counted. */
+  get #hasAllMessages(): boolean {
+    return !this.#hasFailed && !this.#gaps.some(({ log }) => log === this.#messagesLog)
+  }
+
+  seal(position: number): void {
+    this.#growth.seal(position)
+  }
+
+  summariesUpTo(position: number): MessageSummary[] {
+    return this.#hasAllMessages ? this.#growth.summariesUpTo(position) : []
   }
 
   get isCurrent(): boolean {
@@ -88,6 +108,8 @@ class GrowthCounter {
       while (this.#gaps.length > 0 && this.isCurrent && !this.#signal.aborted) {
         const gap = this.#gaps[0]!
         const lines = await chunkAfter(this.#files.find(gap.log)!, gap, CHUNK_BYTES)
+        // The next counter may have inherited the summaries.
+        if (!this.isCurrent) break
         this.#growth.add(gap.log, lines)
         gap.start += lines.length
         if (gap.start >= gap.end) this.#gaps.shift()
@@ -99,19 +121,27 @@ class GrowthCounter {
   }
 }
 
-/** @returns the scheduler's `exceedsLimit`. It answers by what was counted so far, and starts to read the gaps. */
-export function watchGrowth(
-  catalog: LogCatalog,
-  files: PublicFiles,
-  signal: AbortSignal,
-): (policies: RetentionPolicies) => boolean {
+export type GrowthWatch = {
+  /** For the scheduler. It answers by what was counted so far, and starts to read the gaps. */
+  exceedsLimit(policies: RetentionPolicies): boolean
+  /** Call this with the position of a compaction's event, before later lines are written. */
+  seal(position: number): void
+  /** The summaries of the first messages after the snapshot. None of these is after the position. */
+  summariesUpTo(position: number): MessageSummary[]
+}
+
+export function watchGrowth(catalog: LogCatalog, files: PublicFiles, signal: AbortSignal): GrowthWatch {
   let counter: GrowthCounter | null = null
   const current = (): GrowthCounter => {
-    if (!counter?.isCurrent) counter = new GrowthCounter(catalog, files, signal)
+    if (!counter?.isCurrent) counter = new GrowthCounter(catalog, files, signal, counter)
     return counter
   }
-  return (policies) => {
-    files.onWritten ??= (log, offset, lines) => current().countWritten(log, offset, lines)
-    return current().exceeds(policies)
+  return {
+    exceedsLimit(policies) {
+      files.onWritten ??= (log, offset, lines) => current().countWritten(log, offset, lines)
+      return current().exceeds(policies)
+    },
+    seal: (position) => void (counter && current().seal(position)),
+    summariesUpTo: (position) => (counter ? current().summariesUpTo(position) : []),
   }
 }

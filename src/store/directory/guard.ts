@@ -11,7 +11,8 @@
  * - G4: The changed copy is kept aside. A change that leaves the bytes alone is not reported.
  * - G5: An append makes no further system call, and a large file is read again only after a sign of a change.
  * - G6: When a compaction replaces a file, the check or repair of that file ends. The new file is checked afresh once
- *   it has been renamed into place.
+ *   it has been renamed into place. If the old file was watched and showed no sign of a change, the segment that it
+ *   has become is left to the scrub.
  *
  * A round for one file (`examine`) goes like this:
  * 1. If the path is missing, names another file, or has a wrong length, the file is repaired at once.
@@ -77,6 +78,8 @@ type FileWatch = {
   nextChunkOffset: number
   /** The time before which the file is not read completely again. */
   restsUntil: number
+  /** Whether the file follows a large one, and so will probably be large soon. */
+  followsLarge: boolean
   /** The check or repair that is running. */
   work: Promise<void> | null
 }
@@ -123,6 +126,14 @@ export function guardFiles(
   const archiveGuard =
     archive && guardArchive(options, archive, { signal: stopping.signal, isSettled, withSource, checked, scrub })
 
+  /** The inodes of the large files that a switch has replaced while nothing spoke against them. */
+  const replacedIntact: number[] = []
+  const noteIfIntact = ({ log, watcher, work }: FileWatch): void => {
+    const { isSuspect, uncheckedBytes, end, descriptor } = files.file(log)
+    if (watcher && work === null && !isSuspect && uncheckedBytes === 0 && end > SMALL_BYTES)
+      replacedIntact.push(fstatSync(descriptor).ino)
+  }
+
   const watchOf = (log: string): FileWatch => {
     const old = watches.get(log)
     // A file that a compaction has replaced gets a new watch, but only after the work on the old file has ended.
@@ -130,7 +141,10 @@ export function guardFiles(
     old?.watcher?.close()
     const replaced = files.file(log).replacement.signal
     const cancellation = new AbortController()
-    replaced.addEventListener('abort', () => cancellation.abort())
+    replaced.addEventListener('abort', () => {
+      noteIfIntact(watches.get(log)!)
+      cancellation.abort()
+    })
     watches.set(log, {
       log,
       replaced,
@@ -140,6 +154,7 @@ export function guardFiles(
       growth: [],
       nextChunkOffset: 0,
       restsUntil: 0,
+      followsLarge: (old?.seen?.end ?? 0) > SMALL_BYTES,
       work: null,
     })
     return watches.get(log)!
@@ -148,7 +163,7 @@ export function guardFiles(
   /** Asks the system to report other programs' writes to a file, once it is too large to reread after every change. */
   const watchIfLarge = (watch: FileWatch): void => {
     const file = files.file(watch.log)
-    if (watch.watcher !== undefined || file.end <= SMALL_BYTES) return
+    if (watch.watcher !== undefined || (file.end <= SMALL_BYTES && !watch.followsLarge)) return
     const foreign = watchForeignWrites(watch.path, file.descriptor, () => {
       file.isSuspect = true
     })
@@ -364,6 +379,11 @@ export function guardFiles(
 
   // The start has found the files intact, so what an interrupted repair has left is of no use.
   for (const log of files.logs) rmSync(repairCopyPath(directory, log), { force: true })
+  if (archive !== undefined)
+    archive.onSwitched = () => {
+      archiveGuard!.trust(replacedIntact.splice(0))
+      examineAll()
+    }
   const checking = checkOldParts()
   examineAll()
   const stopTimer = everySecond(() => {

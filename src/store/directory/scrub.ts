@@ -7,6 +7,8 @@
 import type { Readable } from '../files/lines.ts'
 
 const DELAY_TICKS = 3600
+/** This often, it forgets the files that compactions have removed. */
+const PRUNE_TICKS = 600
 const BYTES_PER_TICK = 1 << 20
 
 /**
@@ -15,7 +17,7 @@ const BYTES_PER_TICK = 1 << 20
 type PendingFile = { file(): Readable | null; bytes: number; chunksLeft: number; offset: number }
 
 export class Scrub {
-  readonly #pending: PendingFile[] = []
+  #pending: PendingFile[] = []
   #ticks = 0
   #reading: Promise<unknown> | null = null
 
@@ -31,8 +33,9 @@ export class Scrub {
 
   /** Call this every second. */
   tick(): void {
+    if (++this.#ticks % PRUNE_TICKS === 0) this.#pending = this.#pending.filter(({ file }) => file() !== null)
     const next = this.#pending.at(-1)
-    if (++this.#ticks <= DELAY_TICKS || next === undefined || this.#reading !== null) return
+    if (this.#ticks <= DELAY_TICKS || next === undefined || this.#reading !== null) return
     const file = next.file()
     const { offset } = next
     if (file === null || --next.chunksLeft === 0) this.#pending.pop()

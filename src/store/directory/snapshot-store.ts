@@ -15,7 +15,7 @@
  * The checkpoints are made by store.ts, or with an external log by server/log-engine/directory.ts.
  */
 
-import { existsSync, rmSync } from 'node:fs'
+import { existsSync, fstatSync, rmSync } from 'node:fs'
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
@@ -30,11 +30,12 @@ import { CUTS_LOG } from '../../protocol/storage.ts'
 import type { Archive, SnapshotId } from '../archive/archive.ts'
 import { fetchSnapshot } from '../archive/fetch.ts'
 import type { FileAccessPlan } from '../archive/file-access.ts'
-import { archivePath, clearStaging, purgeMarkerPath } from '../archive/paths.ts'
+import { archivePath, clearBuilt, clearStaging, purgeMarkerPath } from '../archive/paths.ts'
 import { Switch, tidyArchive } from '../archive/switch.ts'
 import { ARCHIVE, archivedOf, stateFileName } from '../compaction/manifest.ts'
 import type { LocalSnapshot, SchedulerInputs } from '../compaction/scheduler.ts'
 import { readStateFile, type SnapshotState } from '../compaction/state-file.ts'
+import type { WrittenMessages } from '../compaction/summary.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { openingFolder } from '../files/foreign-writes.ts'
 import { indexFolder } from '../files/index/archive-index.ts'
@@ -43,7 +44,8 @@ import type { Remnant } from '../files/remnant.ts'
 import type { BlockSupply } from '../files/source.ts'
 import { isAside, linkAside } from './aside.ts'
 import { readState } from './fold.ts'
-import { watchGrowth } from './growth.ts'
+import { type GrowthWatch, watchGrowth } from './growth.ts'
+import { type SealSource, Seals } from './seals.ts'
 import type { StateCache } from './state-cache.ts'
 
 export type SnapshotStoreOptions = { app: Application; onFull(): void }
@@ -77,7 +79,8 @@ export class SnapshotStore {
   readonly #files: PublicFiles
   readonly #stateCache: StateCache
   readonly #closing = new AbortController()
-  readonly #exceedsLimit: ReturnType<typeof watchGrowth>
+  readonly #growth: GrowthWatch
+  readonly #seals: Seals
   #prepared: Switch | null = null
   #needsPurge: boolean
 
@@ -86,7 +89,8 @@ export class SnapshotStore {
     this.#options = options
     this.#files = files
     this.#stateCache = stateCache
-    this.#exceedsLimit = watchGrowth(options.app.catalog, files, this.#closing.signal)
+    this.#growth = watchGrowth(options.app.catalog, files, this.#closing.signal)
+    this.#seals = new Seals(archive, files, this.#growth)
     this.#needsPurge = existsSync(purgeMarkerPath(archive.directory))
   }
 
@@ -112,9 +116,24 @@ export class SnapshotStore {
       snapshot: manifest && { manifest, sha256: base!.sha256 },
       isUnclean: this.#needsPurge,
       grown,
-      exceedsLimit: this.#exceedsLimit,
+      exceedsLimit: this.#growth.exceedsLimit,
       lacking: this.#remnants().map(([path, { ranges, since }]) => ({ path, ranges, since })),
     }
+  }
+
+  /** From now on, each compaction's event seals the live files (seals.ts). */
+  followCompactions(source: SealSource): void {
+    this.#seals.follow(source)
+  }
+
+  /** For the build of the compaction at a position: what is known of the messages. The plan must be the current one. */
+  written({ live }: FileAccessPlan, position: number): WrittenMessages | null {
+    const { publications } = this.#options.app.catalog
+    const summaries = this.#growth.summariesUpTo(position)
+    if (summaries.length === 0 || !Object.hasOwn(live, publications)) return null
+    // A build that reads a damaged file fails, so the file is repaired before it becomes a segment.
+    const isInDoubt = this.#files.file(publications).isSuspect || this.#files.isRepairing(publications)
+    return isInDoubt ? null : { summaries, file: live[publications]! }
   }
 
   /** The damaged files of which it is known which bytes cannot be had. */
@@ -158,19 +177,27 @@ export class SnapshotStore {
   }
 
   /**
-   * Empties the staging folder, and describes the files for a build. They must contain the compaction's own event.
+   * Deletes what an earlier build has staged, and describes the files for a build. They must contain the
+   * compaction's own event.
    * @param lost the bytes that the compaction gives up
    * @throws as `planSurvey`
    */
   async planBuild(compaction: number, lost: readonly LostBytes[] = []): Promise<FileAccessPlan> {
-    await this.discard()
+    if (this.#seals.hasCopiesFor(compaction)) await clearBuilt(this.archive.directory, compaction)
+    else await this.discard()
     const remnants = this.#remnants().map(([path, { copy, live }]) => {
       const resumed = live?.flush()
       // A build may skip the beginning of a block only if it gives that beginning up.
       const isGivenUp = lost.some((one) => one.path === path && one.ranges.at(-1)![1] >= (resumed?.offset ?? 0))
       return [path, { copy, resumed: isGivenUp ? resumed : undefined }]
     })
-    return { ...this.planSurvey(), cut: compaction, remnants: Object.fromEntries(remnants) }
+    const inodes = this.#files.logs.map((log) => [`${log}.jsonl`, fstatSync(this.#files.file(log).descriptor).ino])
+    return {
+      ...this.planSurvey(),
+      cut: compaction,
+      remnants: Object.fromEntries(remnants),
+      inodes: Object.fromEntries(inodes),
+    }
   }
 
   /** Marks a file, so that it is checked and repaired in the background. @param path from a `DamagedFile` error */
@@ -183,6 +210,7 @@ export class SnapshotStore {
   /** Deletes what is staged, and gives up a switch that was prepared. */
   async discard(): Promise<void> {
     this.#abandonPreparedSwitch()
+    this.#seals.abandonCopies()
     await clearStaging(this.archive.directory)
   }
 
@@ -194,6 +222,7 @@ export class SnapshotStore {
    */
   async fetch(snapshot: SnapshotId, supply: BlockSupply): Promise<LocalSnapshot | null> {
     const live = (log: string) => this.#files.find(log)
+    this.#seals.abandonCopies()
     const manifest = await this.#stage(snapshot, () => fetchSnapshot(this.archive, live, snapshot, supply))
     return manifest && { manifest, sha256: snapshot.sha256 }
   }
@@ -203,7 +232,9 @@ export class SnapshotStore {
    * @throws if the disk is full, a live file is damaged, or the signal is aborted. The old snapshot stays.
    */
   async prepare(snapshot: SnapshotId, signal?: AbortSignal): Promise<void> {
-    this.#prepared = await this.#stage(snapshot, () => Switch.prepare(this.archive, this.#files, snapshot, signal))
+    this.#prepared = await this.#stage(snapshot, () =>
+      Switch.prepare(this.archive, this.#files, snapshot, this.#seals.takeCopiesFor(snapshot.cut), signal),
+    )
     // A person may still be able to read the lost lines. The purge after an erasure deletes these files (K32).
     const { lost = [] } = this.#prepared.stored.manifest.loss ?? {}
     await linkAside(
@@ -224,6 +255,7 @@ export class SnapshotStore {
     // The state cache, a copy of the services' state that speeds up a start, is tied to the files being replaced.
     const dropped = this.#stateCache.drop()
     prepared.activate()
+    this.#seals.isStaging = false
     this.#stateCache.countFrom(prepared.stored.manifest)
     return async (write) => {
       await dropped
@@ -273,6 +305,8 @@ export class SnapshotStore {
   /** Call this before the files are closed. A task that is running must have ended. */
   close(): void {
     this.#closing.abort()
+    this.#files.beforeAppend = null
+    this.#seals.abandonCopies()
     this.#prepared?.abandon()
   }
 
@@ -280,6 +314,7 @@ export class SnapshotStore {
     if (this.archive.isSwitching) throw new Error('a switch is under way')
     this.#prepared?.abandon()
     this.#prepared = null
+    this.#seals.isStaging = false
   }
 
   /** Runs work that writes to a snapshot's staging folder. If the disk is full, nothing stays staged. */
@@ -289,6 +324,7 @@ export class SnapshotStore {
     const ownCompaction = this.archive.snapshotId?.cut ?? 0
     if (compaction <= ownCompaction)
       throw new Error(`compaction ${compaction} is not after that of this server's snapshot, ${ownCompaction}`)
+    this.#seals.isStaging = true
     try {
       return await work()
     } catch (error) {

@@ -30,6 +30,7 @@ import type { WriterOptions } from '../journal/writer.ts'
 import { DeferredLines } from './deferred.ts'
 import { ArchiveIndex, type ReadableSegment } from './index/archive-index.ts'
 import { type FileIndex, type IndexOptions, openIndex } from './index/file-index.ts'
+import type { Tree } from './index/tree.ts'
 import { type LastLines, lastLinesByLog } from './last-lines.ts'
 import type { Readable } from './lines.ts'
 import { MovedError, readAgainIfMoved } from './moved.ts'
@@ -101,6 +102,8 @@ export class PublicFiles {
   readonly archive: ArchivedSegments
   /** Called with appended lines that were written without delay. It must not keep a reference to their memory. */
   onWritten: ((log: string, offset: number, lines: Uint8Array) => void) | null = null
+  /** Called before any lines are appended or confirmed. */
+  beforeAppend: (() => void) | null = null
   readonly #options: PublicFilesOptions
   readonly #files = new Map<string, PublicFile>()
   /** The descriptors of files that a repair has replaced. */
@@ -135,7 +138,18 @@ export class PublicFiles {
     this.#deferred.write()
     const logs = Object.keys(this.archive.manifest?.files ?? {})
     this.#archiveIndex.setSegments(logs.flatMap((log) => this.archive.segments(log)))
+    for (const { index } of this.#files.values()) index?.unseal(this.archive.manifest?.position ?? 0)
     this.#invalidateLastLines()
+  }
+
+  /**
+   * Prepares a file's index for a switch after which the file begins after a position.
+   * @param isOnly whether no switch will come for the earlier seals
+   */
+  sealIndex(log: string, position: number, isOnly: boolean): void {
+    const { index } = this.#files.get(log)!
+    if (isOnly) index?.unseal(position)
+    index?.seal(position)
   }
 
   /**
@@ -161,7 +175,7 @@ export class PublicFiles {
     this.file(log).uncheckedBytes = uncheckedBytes
   }
 
-  #register(log: string, descriptor: number, sums: BlockSums | undefined): void {
+  #register(log: string, descriptor: number, sums: BlockSums | undefined, indexed?: Tree): void {
     this.#files.set(log, {
       descriptor,
       appender: descriptor,
@@ -179,7 +193,7 @@ export class PublicFiles {
       activeReads: 0,
       isReplaced: false,
     })
-    this.#files.get(log)!.index = openIndex(this.#options, log, () => this.find(log)!)
+    this.#files.get(log)!.index = openIndex(this.#options, log, () => this.find(log)!, indexed)
     if (sums === undefined) this.resetRecentLines(log)
   }
 
@@ -249,16 +263,19 @@ export class PublicFiles {
 
   /**
    * For a switch: goes on in the staged file, which begins with a later line and has not been renamed into place.
+   * `indexArchive` must follow in the same tick.
    * @param pending the lines after those that `sums` covers
+   * @param from the position after which the staged file has all lines
    */
-  switchFile(log: string, descriptor: number, sums: BlockSums, pending: PublicFile['pending']): void {
+  switchFile(log: string, descriptor: number, sums: BlockSums, pending: PublicFile['pending'], from = 0): void {
     const old = this.#files.get(log)
+    const [earlier, later] = old?.index?.splitAt(from) ?? []
+    if (earlier !== undefined) this.#archiveIndex.offer(log, earlier)
     if (old !== undefined) {
       old.replacement.abort()
-      old.index?.discard()
       this.#replacedFiles.push(old)
     }
-    this.#register(log, descriptor, sums)
+    this.#register(log, descriptor, sums, later)
     this.resetRecentLines(log)
     this.#writePending(Object.assign(this.#files.get(log)!, { pending, isStaged: true }))
     this.#resolveIfAllWritten()
@@ -279,6 +296,7 @@ export class PublicFiles {
    */
   confirm(log: string, lines: Uint8Array): void {
     if (!this.#files.has(log) || !this.hasUnconfirmed(log)) return this.append(log, lines)
+    this.beforeAppend?.()
     this.#followers.get(log)?.(lines)
     this.#files.get(log)!.sums.update(lines)
     this.#lastLines.get(log)?.noteGap()
@@ -303,6 +321,7 @@ export class PublicFiles {
   /** Appends whole lines. The caller may use their memory again afterwards. */
   append(log: string, lines: Uint8Array): void {
     this.#deferred.write()
+    this.beforeAppend?.()
     if (!this.#files.has(log)) this.open(log)
     const file = this.#files.get(log)!
     file.needsSync = true

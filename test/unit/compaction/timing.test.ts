@@ -55,12 +55,16 @@ test("an operator's policy starts a compaction at once", () => {
   assert.equal(minutesUntilDue(history), 0)
 })
 
+const HEAD = { n: 99, clock: 99, origin: 'server-1@1', seq: 99, id: 'id-99', time: 1 }
+const lineOf = (fields: object, bytes = 0): Buffer =>
+  Buffer.from(`${JSON.stringify({ ...HEAD, ...fields, payload: 'x'.repeat(bytes) })}\n`)
+
 test("K18: a limit by size causes a compaction for its channel's lines, and not for those of others", () => {
   const isDueAfter = (log: string, fields: object, grown = 2 << 20): boolean => {
     const history = addQueue(addQueue(new History(), 'sm"all', 1 << 20), 'large')
     history.add('queues', { op: 'set', queue: 'second', channel: 'sm"all', now: history.time })
     const growth = new Growth(history.app.catalog, history.cut({ piece: PACES.piece }))
-    growth.add(log, Buffer.from(`${JSON.stringify({ n: 99, ...fields, payload: 'x'.repeat(1 << 16) })}\n`.repeat(32)))
+    growth.add(log, Buffer.concat(Array(32).fill(lineOf(fields, 1 << 16))))
     const [scheduler, more] = [createScheduler(), { grown, exceedsLimit: growth.exceeds.bind(growth) }]
     return [0, 20_000].some((now) => nextTask(scheduler, history.schedulerInputs(now, more)) !== null)
   }
@@ -83,9 +87,6 @@ test('K18: while nothing can go, lines gather within the bounds of size, free sp
   const bounds = [{ grown: 8 * PACES.piece }, { free: 2 ** 30 }, { isFull: true }, { position: 600_000 }]
   for (const more of bounds) assert.ok(isDue(more), JSON.stringify(more))
 })
-
-const lineOf = (fields: object, bytes = 0): Buffer =>
-  Buffer.from(`${JSON.stringify({ n: 99, ...fields, payload: 'x'.repeat(bytes) })}\n`)
 
 test('K18: a backlog above its limit causes compactions only when its jobs may end', () => {
   const history = addQueue(new History(), 'q', 1 << 20)

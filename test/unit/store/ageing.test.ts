@@ -156,7 +156,7 @@ test('each segment has an index, which goes with it; a limit by size counts only
   await publish(server, 'short', 40)
   assert.ok(exceeds(), 'lines are counted as they are written')
   const afterStart = watchGrowth(CATALOG, server.store.files as PublicFiles, t.signal)
-  await waitFor(() => afterStart(storageOf(server).policies), 'the earlier lines to be read')
+  await waitFor(() => afterStart.exceedsLimit(storageOf(server).policies), 'the earlier lines to be read')
   await cut(server)
   assert.ok(!exceeds())
   await publish(server, 'short', 40)

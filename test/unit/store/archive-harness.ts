@@ -50,6 +50,8 @@ export async function buildCompaction(server: Server, cut: number, position: num
     position,
     own: ownLogs(app),
     windowPositions: WINDOW_POSITIONS,
+    captured: server.captures.splice(0).at(-1) ?? null,
+    written: server.store.snapshots.written(plan, position),
   }
   const manifest = withFileAccess(plan, (access) => build(app, access, options))
   return { cut, sha256: sha256Of(encodeManifest(manifest)), manifest }

@@ -140,6 +140,39 @@ test('an interrupted switch leaves the old snapshot or the new one', async () =>
   assert.deepEqual([before.isUnclean, done.isUnclean], [false, true])
 })
 
+test('so does one whose live file was begun at the event of the compaction', async () => {
+  const template = newDirectory()
+  const giver = await start(newDirectory(), QUIET)
+  await createChannels(giver)
+  await publish(giver, 'kept', 50)
+  const terms = { now: 1_700_000_000_000, ranks: [1], known: 0, room: 1 << 30, piece: 40_000, eager: true }
+  const behind = await open(template, QUIET)
+  await behind.copyFrom(giver)
+  await behind.close()
+  const built = await agreeOnCompaction(giver)
+  await publish(giver, 'kept', 5)
+  const { position } = built.manifest
+  const { before, done } = await interrupt(
+    template,
+    async (one) => {
+      // A server that copies the event and the agreement together never sees the compaction pending.
+      const seen = [null, { ...terms, cut: built.cut, after: 0, n: position } as never]
+      one.store.snapshots.followCompactions({ pending: () => seen.shift() ?? null, free: () => 1 << 30 })
+      await one.copyFrom(giver)
+      await buildCompaction(one, built.cut, position)
+      assert.equal(
+        textOf(one.store.snapshots.archive.directory, 'private/cut-1/publications.live').split('\n').length,
+        6,
+      )
+    },
+    (one) => switchTo(one, built),
+  )
+  assert.deepEqual(done.essence, before.essence)
+  await switchTo(giver, built)
+  assert.deepEqual(done.files, publicFiles(giver.store.snapshots.archive.directory))
+  await giver.close()
+})
+
 test('an interrupted snapshot installation leaves the old files or the new snapshot, and the journal', async () => {
   const template = newDirectory()
   const own = newDirectory()

@@ -5,7 +5,7 @@ import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, sta
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createReplica, type Replica, step } from '../../../src/core/replica.ts'
-import type { Effect, Input } from '../../../src/core/types.ts'
+import type { CapturedState, Effect, Input } from '../../../src/core/types.ts'
 import { makeCopied } from '../../../src/core/views/copy.ts'
 import { reportOf } from '../../../src/core/views/report.ts'
 import { lastCheckpoint } from '../../../src/core/writes/checkpoint.ts'
@@ -94,6 +94,8 @@ export type Server = {
   replica: Replica
   store: Store
   replies: unknown[]
+  /** The copies of the state at compactions, until builds take them. */
+  captures: CapturedState[]
   feed(input: Input): Promise<void>
   /** Becomes the only member of a view of one, and installs it. */
   install(): Promise<void>
@@ -145,9 +147,14 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
   })
   const instance = `life-${++lives}` as Instance
   const replica = createReplica(RANK, instance, app, restored, { checkpointBytes })
+  store.snapshots.followCompactions({
+    pending: () => (replica.state as Partial<State>).storage?.pending ?? null,
+    free: () => 1 << 30,
+  })
   const replies: unknown[] = []
   let now = 0
-  const carryOut = createHands(store, replica, replies)
+  const captures: CapturedState[] = []
+  const carryOut = createHands(store, replica, replies, captures)
   const feed = async (input: Input): Promise<void> => {
     now += 10
     const following = step(replica, now, [input]).map(carryOut)
@@ -166,6 +173,7 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
     replica,
     store,
     replies,
+    captures,
     feed,
     close: () => store.close(),
     stop: () => store.close(lastCheckpoint(replica)),
@@ -196,6 +204,7 @@ function createHands(
   store: Store,
   replica: Replica,
   replies: unknown[],
+  captures: CapturedState[],
 ): (effect: Effect) => Promise<Input | null> | null {
   return (effect) => {
     switch (effect.type) {
@@ -215,6 +224,9 @@ function createHands(
         )
       case 'write':
         store.files.appendSoon(effect.log, effect.lines)
+        return null
+      case 'captured':
+        captures.push(effect.captured)
         return null
       case 'reply':
         replies.push(effect.outcome)

@@ -8,6 +8,7 @@
  * - X5: An index is used only with the bytes that it was made from. It is deleted when a later compaction drops its
  *   segment.
  * - X6: A start reads no index. Only the outlines that queries have needed stay in memory, and a few trees.
+ * - X7: A segment that was a live file gets that file's tree, if the tree has exactly its lines.
  *
  * An index answers three lookups: `around` and `stretchOf` give a byte range for a position, and `narrow` gives the
  * next byte range that may match a query.
@@ -41,6 +42,8 @@ type IndexEntry = {
   path: string
   isStored: boolean
   outline: Promise<Outline> | null
+  /** The tree of the live file that the segment has been, until a build takes it. */
+  inherited?: Tree | undefined
 }
 
 type OpenTree = { tree: Tree; opened: Promise<void>; searches: number }
@@ -49,7 +52,7 @@ export const indexFolder = (directory: string): string => join(privateFolder(dir
 
 function openTree({ path, keys }: IndexEntry, root: Outline['root']): OpenTree {
   const tree = new Tree(path, keys, SHAPE)
-  return { tree, opened: tree.openSealed(root), searches: 0 }
+  return { tree, opened: tree.openFinished(root), searches: 0 }
 }
 
 export class ArchiveIndex {
@@ -59,6 +62,8 @@ export class ArchiveIndex {
   #entries = new Map<string, IndexEntry>()
   /** The open trees, least recently used first. */
   readonly #trees = new Map<IndexEntry, OpenTree>()
+  /** By log. */
+  readonly #offers = new Map<string, Tree>()
   #building: Promise<void> | null = null
   /** The index that is being built, or a pause (without an entry), and the controller that aborts it. */
   #currentStep: { entry: IndexEntry | null; abortion: AbortController } | null = null
@@ -67,6 +72,11 @@ export class ArchiveIndex {
   constructor(options: IndexOptions) {
     this.#options = options
     this.#folder = indexFolder(options.directory)
+  }
+
+  /** Takes the tree of a live file that may become a segment. `setSegments` must follow in the same tick. */
+  offer(log: string, tree: Tree): void {
+    this.#offers.set(log, tree)
   }
 
   /** Sets the segments of the current snapshot: builds the indexes that they lack, and deletes all others. */
@@ -84,7 +94,11 @@ export class ArchiveIndex {
       const path = join(this.#folder, name.replace(/\.jsonl$/, '.index'))
       const entry = this.#entries.get(name) ?? { keys, path, outline: null }
       entries.set(name, Object.assign(entry, { file, isStored: unusedPaths.delete(path) }))
+      this.#inherit(entries.get(name)!)
+      if (entries.get(name)!.inherited) unusedPaths.delete(`${path}.new`)
     }
+    for (const tree of this.#offers.values()) tree.records.discard()
+    this.#offers.clear()
     this.#replaceEntries(entries)
     // The temporary file of the running build must stay.
     if (this.#currentStep?.entry) unusedPaths.delete(`${this.#currentStep.entry.path}.new`)
@@ -125,11 +139,30 @@ export class ArchiveIndex {
     this.#replaceEntries(new Map())
   }
 
+  /** X7: lines never grow, so the same positions and length mean the same bytes. */
+  #inherit(entry: IndexEntry): void {
+    const { log, segment } = entry.file
+    const tree = this.#offers.get(log)
+    if (tree === undefined || entry.isStored) return
+    const { first, last } = tree.positions
+    if (first !== segment.first || last !== segment.last || tree.end !== segment.bytes) return
+    try {
+      mkdirSync(this.#folder, { recursive: true })
+      tree.records.moveTo(`${entry.path}.new`)
+    } catch {
+      // The index is built from the segment instead.
+      return
+    }
+    entry.inherited = tree
+    this.#offers.delete(log)
+  }
+
   #isCurrent(entry: IndexEntry): boolean {
     return this.#entries.get(entry.file.segment.name) === entry
   }
 
   #replaceEntries(entries: Map<string, IndexEntry>): void {
+    for (const [name, { inherited }] of this.#entries) if (!entries.has(name)) inherited?.records.discard()
     this.#entries = entries
     for (const entry of this.#trees.keys()) if (!this.#isCurrent(entry) || !entry.isStored) this.#closeTree(entry)
     // Ends the build of a dropped segment's index, and also a pause, so that new segments need not wait for a retry.
@@ -215,7 +248,9 @@ export class ArchiveIndex {
       if (free - file.length / 8 < Math.min(MIN_FREE_BYTES, total / 10)) throw new Error('the disk is nearly full')
       signal.throwIfAborted()
       mkdirSync(this.#folder, { recursive: true })
-      const outline = await writeSegmentIndex(`${path}.new`, file, { keys, shape, signal })
+      const tree = entry.inherited ?? new Tree(`${path}.new`, keys, shape)
+      entry.inherited = undefined
+      const outline = await writeSegmentIndex(tree, file, signal)
       signal.throwIfAborted()
       renameSync(`${path}.new`, path)
       Object.assign(entry, { isStored: true, outline: Promise.resolve(outline) })

@@ -42,11 +42,17 @@ export const indexPath = (directory: string, log: string): string => join(privat
 
 /**
  * @param file gives the public file at its current length
+ * @param indexed a tree with the file's first lines
  * @returns undefined if this file has no index
  */
-export function openIndex(options: IndexOptions, log: string, file: () => Readable): FileIndex | undefined {
+export function openIndex(
+  options: IndexOptions,
+  log: string,
+  file: () => Readable,
+  indexed?: Tree,
+): FileIndex | undefined {
   const keys = indexedFieldsOf(options.app.catalog.of(log))
-  return keys === null ? undefined : new FileIndex(options, log, keys, file)
+  return keys === null ? undefined : new FileIndex(options, log, keys, file, indexed)
 }
 
 export class FileIndex implements Index {
@@ -66,12 +72,13 @@ export class FileIndex implements Index {
   #isFailing = false
   readonly #closing = new AbortController()
 
-  constructor(options: IndexOptions, log: string, keys: IndexedFields, file: () => Readable) {
+  constructor(options: IndexOptions, log: string, keys: IndexedFields, file: () => Readable, indexed?: Tree) {
     this.#options = options
     this.#log = log
     this.#keys = keys
     this.#file = file
-    this.#loaded = this.#load()
+    this.#tree = indexed ?? null
+    this.#loaded = indexed === undefined ? this.#load() : Promise.resolve()
   }
 
   /** Call this when whole lines have been written at an offset of the file. */
@@ -111,10 +118,28 @@ export class FileIndex implements Index {
     this.#tree = null
   }
 
-  /** Closes and deletes the index, because its file is replaced. */
-  discard(): void {
+  /** See tree.ts. */
+  seal(position: number): void {
+    this.#tree?.seal(position)
+  }
+
+  unseal(position: number): void {
+    this.#tree?.unseal(position)
+    if (this.#tree?.hasFullLeaf) this.#startCatchingUp()
+  }
+
+  /**
+   * Ends the index, because its file is replaced by one with the lines after a position.
+   * @returns the trees of the earlier lines and of those; none without a seal there, and then the index is deleted
+   */
+  splitAt(position: number): [earlier: Tree, later: Tree] | null {
+    const earlier = this.#tree
+    const later = earlier?.splitAt(position, indexPath(this.#options.directory, this.#log))
+    if (later) this.#tree = null
     this.close()
+    if (later) return [earlier!, later]
     this.#newTree().records.discard()
+    return null
   }
 
   #newTree(): Tree {
@@ -181,7 +206,7 @@ export class FileIndex implements Index {
       const file = this.#file()
       try {
         if (tree.hasFullLeaf) {
-          await tree.storeLeaf(file)
+          await tree.storeLeaves(file)
           this.#isFailing = false
         } else if (tree.end < file.length) await this.#readMissed(tree, file, scratch)
         else break

@@ -18,12 +18,23 @@ const MAX_SINGLE_JOBS = 3
 /** A job also gets its own key if it comes this many bytes after the previous one, as after a long result. */
 const ISOLATING_BYTES = 1024
 
+/** Beyond this, the keys of a leaf or a tree are not listed. */
+export const MAX_LISTED_KEYS = 256
+/** About what a leaf takes beside its entries. */
+const FIXED_BYTES = 16 << 10
+
 export class Leaf implements Node, IndexedRange {
   readonly children: IndexedRange[] = []
   readonly start: number
   end: number
   /** The position of its last line. */
   last = 0
+  /** The keys of its fields. With more than `MAX_LISTED_KEYS`, the set is incomplete. */
+  fieldKeys = new Set<number>()
+  /** No line names an earlier job. */
+  oldestJob: number = Number.MAX_SAFE_INTEGER
+  /** A closed leaf counts as full. */
+  isClosed = false
   readonly #keys: IndexedFields
   readonly #shape: Shape
   /** In any order, and some of them more than once. */
@@ -34,10 +45,8 @@ export class Leaf implements Node, IndexedRange {
   /** By group, the first jobs that the last stretch names. */
   readonly #jobsByGroup = new Map<number, number[]>()
   #lastJobOffset = 0
-  readonly #observer: KeySink | undefined
 
-  constructor(keys: IndexedFields, shape: Shape, start: number, observer?: KeySink) {
-    this.#observer = observer
+  constructor(keys: IndexedFields, shape: Shape, start: number) {
     this.#keys = keys
     this.#shape = shape
     this.start = this.end = start
@@ -48,7 +57,22 @@ export class Leaf implements Node, IndexedRange {
   }
 
   get isFull(): boolean {
-    return this.children.length === this.#shape.children && this.#freeBytesInStretch() <= 0
+    return this.isClosed || (this.children.length === this.#shape.children && this.#freeBytesInStretch() <= 0)
+  }
+
+  get bytesInMemory(): number {
+    return FIXED_BYTES + this.#entries.byteLength
+  }
+
+  /** A closed copy for a file that lacks so many of the earlier bytes. A search may still be using the original. */
+  shiftedBy(bytes: number): Leaf {
+    const leaf = new Leaf(this.#keys, this.#shape, this.start - bytes)
+    for (const { start, end, first } of this.children)
+      leaf.children.push({ start: start - bytes, end: end - bytes, first })
+    leaf.#entries = this.#entries.slice()
+    leaf.#entryCount = this.#entryCount
+    const { last, fieldKeys, oldestJob } = this
+    return Object.assign(leaf, { end: this.end - bytes, last, fieldKeys, oldestJob, isClosed: true })
   }
 
   /**
@@ -98,11 +122,11 @@ export class Leaf implements Node, IndexedRange {
 
   readonly #sink: KeySink = {
     key: (key) => {
-      this.#observer?.key(key)
+      if (this.fieldKeys.size <= MAX_LISTED_KEYS) this.fieldKeys.add(key)
       this.#addEntry(key)
     },
     job: (job, at) => {
-      this.#observer?.job(job, at)
+      if (job < this.oldestJob) this.oldestJob = job
       // A search finds a job by its group's key, together with either its own key or the group's "rest" key. In each
       // stretch, a group's first three jobs get their own keys, and the fourth adds the rest key, which covers all
       // further jobs. `jobs` is empty until the group's key has been recorded for this stretch.

@@ -4,7 +4,7 @@
  * are reached. So the file needs no fsync: a record that is lost, torn or outdated is noticed when it is read, and the
  * index is then rebuilt. Records that were read lately are cached.
  */
-import { closeSync, constants, openSync, rmSync, write } from 'node:fs'
+import { closeSync, constants, openSync, renameSync, rmSync, write } from 'node:fs'
 import { promisify } from 'node:util'
 import { crc32 } from 'node:zlib'
 import { readRange } from '../lines.ts'
@@ -28,7 +28,7 @@ export class IndexDamage extends Error {}
 const writeOnce = promisify(write)
 
 export class Records {
-  readonly #path: string
+  #path: string
   #descriptor: number | null = null
   #isClosed = false
   /** The number of reads and writes under way. The descriptor stays open for them. */
@@ -134,6 +134,13 @@ export class Records {
     if (this.#activeOperations > 0 || this.#descriptor === null) return
     closeSync(this.#descriptor)
     this.#descriptor = null
+  }
+
+  /** Gives the file another name, also if it is not made yet. */
+  moveTo(path: string): void {
+    if (this.#descriptor === null) rmSync(this.#path, { force: true })
+    else renameSync(this.#path, path)
+    this.#path = path
   }
 
   /** Closes and deletes the file. If it cannot be deleted, the next index overwrites it. */

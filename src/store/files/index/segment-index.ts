@@ -8,14 +8,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
 import type { Checksummed } from '../../../core/records/sums.ts'
 import { bufferForChunks, chunkAfter, type Readable } from '../lines.ts'
-import type { IndexedFields, WantedKeys } from './keys.ts'
-import type { Branch, Shape } from './nodes.ts'
+import type { WantedKeys } from './keys.ts'
+import type { Branch } from './nodes.ts'
 import { IndexDamage, Records } from './records.ts'
-import { Tree } from './tree.ts'
+import type { Tree } from './tree.ts'
 
 const CHUNK_BYTES = 512 * 1024
 const PAUSE_MS = 2
-const MAX_OUTLINED_KEYS = 256
 
 export type Outline = {
   /** The checksum of the segment's checksums, which ties the index to the bytes that it was made from. */
@@ -40,20 +39,15 @@ export async function readOutline(path: string, { bytes, sums }: Checksummed): P
   return outline
 }
 
-/** @throws if the segment cannot be read, the index cannot be written, or the signal is aborted */
+/**
+ * @param tree it is empty, or has lines of the segment already, which are then not read
+ * @throws if the segment cannot be read, the index cannot be written, or the signal is aborted
+ */
 export async function writeSegmentIndex(
-  path: string,
+  tree: Tree,
   file: Readable & { segment: Checksummed },
-  { keys, shape, signal }: { keys: IndexedFields; shape: Shape; signal: AbortSignal },
+  signal: AbortSignal,
 ): Promise<Outline> {
-  const seenKeys = new Set<number>()
-  let oldestJob = Number.MAX_SAFE_INTEGER
-  const tree = new Tree(path, keys, shape, {
-    key: (key) => void (seenKeys.size > MAX_OUTLINED_KEYS || seenKeys.add(key)),
-    job(job) {
-      oldestJob = Math.min(oldestJob, job)
-    },
-  })
   // An abort deletes the file synchronously, so that no index of erased lines appears after the erasure has ended
   // (invariant K8 in compaction/INVARIANTS.md).
   const discard = (): void => tree.records.discard()
@@ -61,18 +55,18 @@ export async function writeSegmentIndex(
   signal.addEventListener('abort', discard)
   try {
     const size = Math.min(CHUNK_BYTES, file.length)
-    const buffer = bufferForChunks(size)
-    for (let start = 0; start < file.length; start = tree.end) {
+    let buffer: Buffer | undefined
+    for (let start = tree.end; start < file.length; start = tree.end) {
       if (start > 0) await sleep(PAUSE_MS, undefined, { signal })
+      buffer ??= bufferForChunks(size)
       const chunk = await chunkAfter(file, { start, end: file.length }, size, buffer)
       // The tree keeps only a few leaves in memory, so it may take a chunk in several parts.
       while (tree.end < start + chunk.length) {
         tree.add(chunk.subarray(tree.end - start))
-        while (tree.hasFullLeaf) await tree.storeLeaf(file)
+        await tree.storeLeaves(file)
       }
     }
-    const outlinedKeys = seenKeys.size > MAX_OUTLINED_KEYS ? null : [...seenKeys].sort((a, b) => a - b)
-    const outline = { sum: crc32(file.segment.sums), root: await tree.seal(file), keys: outlinedKeys, oldestJob }
+    const outline = { sum: crc32(file.segment.sums), root: await tree.finish(file), ...tree.contents }
     await tree.records.commit(Buffer.from(JSON.stringify(outline)))
     return outline
   } catch (error) {

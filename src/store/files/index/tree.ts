@@ -8,10 +8,14 @@
  * So a leaf covers 32 stretches (2 MiB), its parent 64 MiB, and so on. A file of 133 MiB has four roots, two of 64 MiB
  * and two of 2 MiB, followed by a leaf in memory with the last 1 MiB. A `Branch` describes a stored node, a `Leaf` is
  * still in memory, and `records` is the file in which the nodes are stored.
+ *
+ * A "seal" is a position after which the file may be split. A leaf ends there, and the later ones stay in memory. So
+ * the tree can be split too, and no stored node tells of a later line.
  */
+import { lastPosition, NEWLINE, offsetIn } from '../../../core/records/lines.ts'
 import type { Range, Readable, Stretch } from '../lines.ts'
-import { type IndexedFields, type KeySink, keyOfGroup, keyOfJob, keyOfRest, type WantedKeys } from './keys.ts'
-import { Leaf } from './leaf.ts'
+import { type IndexedFields, keyOfGroup, keyOfJob, keyOfRest, type WantedKeys } from './keys.ts'
+import { Leaf, MAX_LISTED_KEYS } from './leaf.ts'
 import {
   type Branch,
   type IndexedRange,
@@ -24,8 +28,8 @@ import {
 } from './nodes.ts'
 import { Records } from './records.ts'
 
-/** When this many leaves wait for the disk, the tree takes no more lines. */
-const MAX_LEAVES = 4
+/** When the leaves that wait for the disk take this much memory, the tree takes no more lines. */
+const MAX_WAITING_BYTES = 2 << 20
 
 export class Tree {
   readonly records: Records
@@ -33,10 +37,14 @@ export class Tree {
   readonly #shape: Shape
   #roots: Branch[] = []
   readonly #leaves: Leaf[] = []
-  readonly #observer: KeySink | undefined
+  /** In rising order. */
+  #seals: number[] = []
+  /** Of the stored leaves. Null if there are many keys, or if they are unknown. */
+  #fieldKeys: Set<number> | null = new Set()
+  #oldestJob = Number.MAX_SAFE_INTEGER
+  #storing: Promise<unknown> = Promise.resolve()
 
-  constructor(path: string, keys: IndexedFields, shape: Shape, observer?: KeySink) {
-    this.#observer = observer
+  constructor(path: string, keys: IndexedFields, shape: Shape) {
     this.records = new Records(path)
     this.#keys = keys
     this.#shape = shape
@@ -47,8 +55,43 @@ export class Tree {
     return this.#newest()?.end ?? 0
   }
 
+  /** The positions of the first and the last line that are indexed, or 0. */
+  get positions(): { first: number; last: number } {
+    return { first: (this.#roots[0] ?? this.#leaves[0])?.first ?? 0, last: this.#newest()?.last ?? 0 }
+  }
+
+  /** Whether a leaf is ready to be stored. */
   get hasFullLeaf(): boolean {
-    return this.#leaves[0]?.isFull ?? false
+    return this.#leaves.length > 0 && this.#isReady(this.#leaves[0]!)
+  }
+
+  /** What the stored leaves have: their keys if these are few, and the oldest job that they may name. */
+  get contents(): { keys: number[] | null; oldestJob: number } {
+    return { keys: this.#fieldKeys && [...this.#fieldKeys].sort((a, b) => a - b), oldestJob: this.#oldestJob }
+  }
+
+  /** It has no effect if a later line is indexed already. */
+  seal(position: number): void {
+    if (this.positions.last <= position) this.#seals.push(position)
+  }
+
+  /** Forgets the seals up to a position. */
+  unseal(position: number): void {
+    this.#seals = this.#seals.filter((seal) => seal > position)
+  }
+
+  /**
+   * Takes the lines after a seal out of this tree.
+   * @returns their tree, for a file that begins with them; null if there is no such seal
+   */
+  splitAt(position: number, path: string): Tree | null {
+    if (!this.#seals.includes(position)) return null
+    const moved = this.#leaves.splice(this.#leaves.findLastIndex(({ last }) => last <= position) + 1)
+    const later = new Tree(path, this.#keys, this.#shape)
+    later.#leaves.push(...moved.map((leaf) => leaf.shiftedBy(moved[0]!.start)))
+    later.#seals = this.#seals.filter((seal) => seal > position)
+    this.#seals = []
+    return later
   }
 
   /**
@@ -70,6 +113,8 @@ export class Tree {
     }
     if (roots.length === 0) throw new Error('it was made from other lines')
     this.#roots = roots
+    this.#fieldKeys = null
+    this.#oldestJob = 0
   }
 
   /** Reads what the first query would have to wait for. */
@@ -77,46 +122,94 @@ export class Tree {
     for (const root of this.#roots) await (await readNode(this.records, root)).maskOf(0)
   }
 
-  /** Indexes the next whole lines of the file, or as many of them as fit into `MAX_LEAVES` leaves. */
+  /** Indexes the next whole lines of the file, or as many of them as fit into the memory. */
   add(lines: Buffer): void {
-    for (let at = 0; at < lines.length; at = this.#leaves.at(-1)!.add(lines, at)) {
-      if (this.#leaves.at(-1)?.isFull === false) continue
-      if (this.#leaves.length === MAX_LEAVES) return
-      this.#leaves.push(new Leaf(this.#keys, this.#shape, this.end, this.#observer))
-    }
+    const indexedUpTo = this.#seals.length > 0 ? this.positions.last : 0
+    const seal = this.#seals.find((position) => position >= indexedUpTo && position < lastPosition(lines))
+    if (seal === undefined) return void this.#addToLeaves(lines)
+    const end = offsetIn(lines, seal)
+    if (!this.#addToLeaves(lines.subarray(0, end))) return
+    if (this.#leaves.length > 0) this.#leaves.at(-1)!.isClosed = true
+    // The first later line shows that the seal has been passed, and the rest may have another one.
+    const next = lines.indexOf(NEWLINE, end) + 1
+    if (this.#addToLeaves(lines.subarray(end, next)) && next < lines.length) this.add(lines.subarray(next))
   }
 
-  /** Stores the oldest leaf, which must be full or the last. After a failure, nothing has changed. */
-  async storeLeaf(file: Readable): Promise<void> {
+  /** @returns whether all lines have fitted */
+  #addToLeaves(lines: Buffer): boolean {
+    for (let at = 0; at < lines.length; at = this.#leaves.at(-1)!.add(lines, at)) {
+      if (this.#leaves.at(-1)?.isFull === false) continue
+      if (this.#leaves.reduce((sum, leaf) => sum + leaf.bytesInMemory, 0) >= MAX_WAITING_BYTES) {
+        // The leaves after a seal cannot wait any longer.
+        this.#seals = []
+        return false
+      }
+      this.#leaves.push(new Leaf(this.#keys, this.#shape, this.end))
+    }
+    return true
+  }
+
+  #isReady(leaf: Leaf): boolean {
+    return leaf.isFull && leaf.last <= (this.#seals[0] ?? leaf.last)
+  }
+
+  /**
+   * Stores the leaves that are ready. On a busy server each write waits for the event loop, so they share one. After a
+   * failure, nothing has changed.
+   */
+  storeLeaves(file: Readable): Promise<void> {
+    const stored = this.#storing.then(() => this.#storeLeaves(file))
+    this.#storing = stored.catch(() => {})
+    return stored
+  }
+
+  async #storeLeaves(file: Readable): Promise<void> {
     const { records } = this
-    const leaf = this.#leaves[0]!
-    const { start, end, first, last, children } = leaf
+    const leaves = this.#leaves.filter((leaf) => this.#isReady(leaf))
+    if (leaves.length === 0) return
     const fanOut = this.#shape.children
     // Drops what a failed earlier attempt has appended.
     records.rollBack()
-    const sum = (await file.checksum?.(end)) ?? 0
-    const node = await writeNode(records, this.#shape, children, [leaf.sortedEntries()])
-    const branch: Branch = { start, end, first, last, level: 0, sum, node, ...(this.#keys.lists && { isFine: true }) }
-    const roots = [...this.#roots, branch]
-    // Like a carry in counting: whenever the last `fanOut` roots have the same level, their parent replaces them.
-    while (roots.at(-fanOut)?.level === roots.at(-1)!.level)
-      roots.push(await writeParent(records, this.#shape, roots.splice(-fanOut)))
+    const sums = await Promise.all(leaves.map(({ end }) => file.checksum?.(end) ?? 0))
+    const roots = [...this.#roots]
+    for (const [index, leaf] of leaves.entries()) {
+      const { start, end, first, last, children } = leaf
+      const node = await writeNode(records, this.#shape, children, [leaf.sortedEntries()])
+      roots.push({
+        start,
+        end,
+        first,
+        last,
+        level: 0,
+        sum: sums[index]!,
+        node,
+        ...(this.#keys.lists && { isFine: true }),
+      })
+      // Like a carry in counting: whenever the last `fanOut` roots have the same level, their parent replaces them.
+      while (roots.at(-fanOut)?.level === roots.at(-1)!.level)
+        roots.push(await writeParent(records, this.#shape, roots.splice(-fanOut)))
+    }
     await records.commit(Buffer.from(JSON.stringify(roots)))
     this.#roots = roots
-    this.#leaves.shift()
+    for (const { fieldKeys, oldestJob } of this.#leaves.splice(0, leaves.length)) {
+      const all = this.#fieldKeys && new Set([...this.#fieldKeys, ...fieldKeys])
+      this.#fieldKeys = all !== null && all.size <= MAX_LISTED_KEYS ? all : null
+      this.#oldestJob = Math.min(this.#oldestJob, oldestJob)
+    }
   }
 
   /** Stores the rest of a file that will not grow. @returns a single root that covers the whole file */
-  async seal(file: Readable): Promise<Branch> {
-    while (this.#leaves.length > 0) await this.storeLeaf(file)
-    const roots = this.#roots
+  async finish(file: Readable): Promise<Branch> {
+    if (this.#leaves.length > 0) this.#leaves.at(-1)!.isClosed = true
+    await this.storeLeaves(file)
+    const roots = [...this.#roots]
     while (roots.length > 1)
       roots.push(await writeParent(this.records, this.#shape, roots.splice(-this.#shape.children)))
     return roots[0]!
   }
 
   /** @throws if the file is missing or damaged */
-  async openSealed(root: Branch): Promise<void> {
+  async openFinished(root: Branch): Promise<void> {
     await this.records.open()
     this.#roots = [root]
   }
