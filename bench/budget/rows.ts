@@ -15,5 +15,5 @@ export const ROWS: Readonly<Record<string, BudgetRow>> = {
   'backlog-50q': { waves: { size: 160, ms: 30, count: 2 }, spread: 0.1 },
   'steady-200:native': { waves: { size: 1, ms: 5, count: 80 }, spread: 0.1 },
   'full-20q:native': { waves: { size: 200, ms: 30, count: 3 }, spread: 0.35 },
-  compactions: { waves: null, spread: 0.35 },
+  compactions: { waves: null, spread: 0.15 },
 }
