@@ -62,7 +62,7 @@ test("an expired message with a priority waits while it is the oldest one's turn
   check(834027, 'amqp rabbit4+topology'))
 
 test('a queue from before level 17 gets its limit only when an operator accepts it', async () => {
-  const { failures, faults } = await runAmqpSeed(1, 'amqp newPolicy, mixed')
+  const { failures, faults } = await runAmqpSeed(2, 'amqp newPolicy, mixed')
   assert.deepEqual([failures, faults.get('policy accepted')], [[], 1])
 })
 

@@ -268,11 +268,13 @@ keysTest('a consumer that loses its right leaves the stock to others, in order a
     isOpen = false
   })
   await channel.prefetch(1)
+  // With this, the right ends while the listener has a stock, and not between two takes.
+  await sleep(10)
   await channel.consume('q', (message) => {
     got++
     setTimeout(() => isOpen && channel.ack(message!), 1)
   })
-  await sleep(100)
+  await sleep(90)
   await keys.set('app', { send: ['q'] })
   assert.ok(!isOpen && got < 1000)
   assert.ok(scene.cluster.log.lines.some(({ released }) => (released as number[] | undefined)?.length))
