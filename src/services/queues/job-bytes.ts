@@ -48,8 +48,9 @@ export function fitPacked(allQueues: Queues): number {
 
 /** How many jobs this server can load. Backlogs, publications and follow-ups are not refused, so they need a limit. */
 export function fitJobs(allQueues: Queues): JobLimits {
-  const fitting = Math.ceil(maxJobBytes(allQueues) / BYTES.object / WITH_SHORT_QUEUES)
-  return { entries: Math.min(usualJobs(allQueues).entries, fitting), packed: fitPacked(allQueues) }
+  const fitting = maxJobBytes(allQueues) / BYTES.object / WITH_SHORT_QUEUES
+  const entries = Math.min(allQueues.memoryShare * usualJobs(allQueues).entries, fitting)
+  return { entries: Math.ceil(entries), packed: fitPacked(allQueues) }
 }
 
 const bytesOf = ({ bytesPerPackedJob }: Queues, objects: number, packed: number, rows: number): number =>

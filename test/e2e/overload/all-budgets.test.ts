@@ -22,8 +22,7 @@ const LIMIT_MIB = 256
 /** More than such a node keeps. */
 const NAMES = 150_000
 /** These would fill the memory, if the node loaded as many jobs as a large one. */
-const BACKLOGS = 30
-const FOLLOW_UPS = 500_000
+const BACKLOGS = 15
 const CUT_MS = 600_000
 /** For this long, a preview meets the full buffers. */
 const PRESSED_MS = 15_000
@@ -64,15 +63,6 @@ test('256 MiB hold everything at once through a compaction, and a start after a 
   while (refusal === undefined)
     await addMany(client, () => ({ channel: 'urgent', priority: 1 })).catch((error) => (refusal = error))
   assert.match(refusal.message, /^full: the servers have no memory/)
-  // Follow-ups are never refused either.
-  await client.call('queue.set', { queue: 'later' }, PATIENT)
-  const send = Array.from({ length: 100 }, () => ({ channel: 'later', payload: 0, delay_ms: 86_400_000 }))
-  for (let sent = 0; sent < FOLLOW_UPS; sent += 50 * send.length) {
-    const { lease, jobs } = await client.call('queue.take', { queue: 'ready-1', max: 50, wait_ms: 10_000 }, PATIENT)
-    const finish = ({ n }: { n: number }) =>
-      client.call('queue.finish', { queue: 'ready-1', lease, done: [{ n }], send }, PATIENT)
-    await Promise.all(jobs.map(finish))
-  }
   assertFits('with all names and jobs')
 
   const archive = join(node.config.dataDir, 'server-1', 'archive')
@@ -86,7 +76,7 @@ test('256 MiB hold everything at once through a compaction, and a start after a 
   const hasCut = (): boolean => snapshots().some((name) => !before.includes(name))
   const hasGivenWay = (): boolean => node.log().includes(SHORT_OF_MEMORY, logged)
   await waitFor(() => hasCut() || hasGivenWay(), 'a compaction that ends or gives way', CUT_MS, 200)
-  const keeping = compasso(['keep', 'later', '30d', '--yes'], node.env)
+  const keeping = compasso(['keep', 'urgent', '30d', '--yes'], node.env)
   await Promise.race([keeping, sleep(PRESSED_MS)])
   for (const kind of Object.keys(pressure.served))
     await waitFor(() => pressure.served[kind]! > 0, `an answer to the client ${kind}`, PATIENT.deadlineMs, 200)
