@@ -85,6 +85,7 @@ export class Connection implements Link, Holder {
   /** The frame that is being handled. */
   #frame: Frame | null = null
   #unfinishedBytes = 0
+  #lastChannel = 0
   #admission: Admission | null = null
   #consumers = 0
   #probe: NodeJS.Timeout | undefined
@@ -347,6 +348,8 @@ export class Connection implements Link, Holder {
     // Both sides may have closed the channel at once.
     if (channel === undefined && method?.name === 'ChannelCloseOk') return null
     if (channel === undefined) refuse('CHANNEL_ERROR', "expected 'channel.open'")
+    if (id !== this.#lastChannel) this.#channels.get(this.#lastChannel)?.leaveChunk()
+    this.#lastChannel = id
     if (method?.name === 'ChannelClose') return this.#closeChannel(id, channel, true)
     if (channel.isClosed) return method?.name === 'ChannelCloseOk' ? this.#closeChannel(id, channel, false) : null
     if (method !== null) return channel.take(method)

@@ -5,7 +5,11 @@ import { createLogins, warnOfGuest } from '../../../src/amqp/listener/access/log
 import { REPLY_TO } from '../../../src/amqp/listener/channels/context.ts'
 import { InForce } from '../../../src/amqp/listener/definitions/stored/in-force.ts'
 import { merge, NO_SETTINGS } from '../../../src/amqp/listener/definitions/stored/merge.ts'
+import { methodFrame } from '../../../src/amqp/listener/wire/methods.ts'
+import { writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
 import { CallError, type CallOptions, type Client } from '../../../src/client/client.ts'
+import { collectAll } from '../../../src/platform/process/garbage.ts'
+import { contentFrames } from '../../support/content-frames.ts'
 import { connectInMemory } from './in-memory.ts'
 
 const ONLY_GUEST = new InForce(undefined, merge({ items: new Map(), marks: new Set() }, NO_SETTINGS).items).users
@@ -25,6 +29,28 @@ test('channel_max limits how many channels are open, and not their numbers', asy
   const { call } = await connectInMemory(t, { channelMax: 3 })
   for (const id of [2048, 65_535]) assert.equal(await call('ChannelOpen', {}, id), 'ChannelOpenOk')
   assert.match(await call('ChannelOpen', {}, 2), /NOT_ALLOWED .*channel_max \(3\)/)
+})
+
+test('of the messages that await their bodies, only the last keeps the chunk in which it has begun', async (t) => {
+  const { socket, call, write, subscribe } = await connectInMemory(t)
+  await subscribe('q', { noAck: true })
+  const framesOf = (id: number) => contentFrames(id, writeProperties({ type: Buffer.from('x') }), Buffer.of(0), 4096)
+  const begin = (id: number) => {
+    const head = [methodFrame(id, 'BasicPublish', { exchange: '', routingKey: 'q' }), ...framesOf(id).slice(0, 3)]
+    const chunk = Buffer.from(new ArrayBuffer(1 << 16))
+    socket.push(chunk.subarray(0, Buffer.concat(head).copy(chunk)))
+    return new WeakRef(chunk.buffer)
+  }
+  const ids = [2, 3, 4]
+  for (const id of ids) await call('ChannelOpen', {}, id)
+  const chunks = ids.map(begin)
+  await write()
+  collectAll()
+  assert.deepEqual(
+    chunks.map((chunk) => chunk.deref() !== undefined),
+    [false, false, true],
+  )
+  for (const id of ids) assert.equal(await write(...framesOf(id).slice(3)), 'BasicDeliver')
 })
 
 test('only a quorum queue with a single active consumer ignores that a consumer is exclusive', async (t) => {

@@ -83,6 +83,11 @@ export class Channel {
     }
   }
 
+  /** Call this when the connection turns to another channel, so that only one of its channels keeps a chunk. */
+  leaveChunk(): void {
+    this.#content?.leaveChunk()
+  }
+
   /** @throws {Refusal} */
   takeContent(frame: Frame): void {
     const content = this.#content ?? refuse('UNEXPECTED_FRAME', 'expected a method, and got a content frame')

@@ -25,6 +25,14 @@ export class Content {
     return (this.properties?.length ?? 0) + this.#size
   }
 
+  /** Copies the properties, which would keep their whole chunk in memory while the body is awaited. */
+  leaveChunk(): void {
+    const { properties } = this
+    if (properties === null || properties.length === properties.buffer.byteLength) return
+    this.properties = Buffer.allocUnsafeSlow(properties.length)
+    this.properties.set(properties)
+  }
+
   /** @returns whether the message is complete  @throws {Refusal} */
   add({ type, payload }: Frame, maxBytes: number): boolean {
     const expected = this.properties === null ? 'header' : 'body'
