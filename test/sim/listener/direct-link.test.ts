@@ -211,21 +211,25 @@ linkedTest('a stored message is confirmed if its queue is deleted before the lat
   assert.equal(await answer, null)
 })
 
-linkedTest('while commits are too slow for a delivery from memory, a message needs only one commit', {}, async (scene) => {
-  const { log } = scene.cluster
-  const [messages, usualMs] = [await scene.consume(), log.commitMs]
-  const sendEach = async (texts: string[]): Promise<void> => {
-    for (const text of texts) await scene.send(queue, text).then(() => sleep(1000))
-  }
-  log.commitMs = 450
-  await sendEach(range(5))
-  assert.deepEqual(textsOf(messages), range(5))
-  assert.equal(scene.asked('enqueue').filter(({ data }) => data.max).length, 1, 'only the first take rides in vain')
-  log.commitMs = usualMs
-  await sleep(BACK_MS)
-  await sendEach(['prompt', 'ridden on'])
-  assert.ok(scene.asked('enqueue').at(-1)!.data.holder)
-})
+linkedTest(
+  'while commits are too slow for a delivery from memory, a message needs only one commit',
+  {},
+  async (scene) => {
+    const { log } = scene.cluster
+    const [messages, usualMs] = [await scene.consume(), log.commitMs]
+    const sendEach = async (texts: string[]): Promise<void> => {
+      for (const text of texts) await scene.send(queue, text).then(() => sleep(1000))
+    }
+    log.commitMs = 450
+    await sendEach(range(5))
+    assert.deepEqual(textsOf(messages), range(5))
+    assert.equal(scene.asked('enqueue').filter(({ data }) => data.max).length, 1, 'only the first take rides in vain')
+    log.commitMs = usualMs
+    await sleep(BACK_MS)
+    await sendEach(['prompt', 'ridden on'])
+    assert.ok(scene.asked('enqueue').at(-1)!.data.holder)
+  },
+)
 
 linkedTest('a take that rides on a message without room on the disks holds up no other message', {}, async (scene) => {
   const [messages, publisher] = [await scene.consume(), await scene.open()]
