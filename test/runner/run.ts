@@ -43,7 +43,7 @@ export async function runTests(
     // An option such as --test-name-pattern would have to match the suites of a shared process too.
     const small = options.length === 0 ? names.filter((name) => partOf(table, name) === 'quick') : []
     const jobs = [...share(small, folder), ...names.filter((name) => !small.includes(name)).map(alone)]
-      .map((job) => ({ ...job, needs: needsOf(job.name), cost: costOfAll(table, [job.name]) }))
+      .map((job) => ({ ...job, needs: needsOf(job.name), cost: costOfAll(table, [job.name]), isExtra: isExtra(job) }))
       // The largest, and then the longest, begin first, so that none is left to run alone at the end.
       .sort((a, b) => (b.needs.processor ?? 0) - (a.needs.processor ?? 0) || b.cost - a.cost)
       .sort((a, b) => Number(isExtra(a)) - Number(isExtra(b)))

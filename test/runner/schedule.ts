@@ -8,7 +8,7 @@ export type Needs = { processor?: number; idleTime?: number }
 
 /** These files take all the processor that they can get, and would starve three others. */
 const HEAVY =
-  /^e2e\/(overload\/|clients\/(client-package|many-|gateway-streams|python-package)|commands\/bench|faults\/(chaos|large-values|slow-machine)|runtimes\/\w+-\w+$)/
+  /^e2e\/(overload\/|clients\/(client-package|many-|gateway-streams|python-package)|nodes\/large-imports|commands\/bench|faults\/(chaos|large-values|slow-machine)|runtimes\/\w+-\w+$)/
 /** Shares such as a third do not add up exactly. */
 const ALL = 1.001
 
@@ -36,8 +36,11 @@ export function needsOf(name: string): Needs {
 export const costOf = ({ name, seconds, cpuSeconds }: Result): number =>
   Math.ceil(Math.max(cpuSeconds, seconds * (needsOf(name).processor ?? 0)))
 
-/** Starts each job as soon as it fits beside the running ones, the earlier ones first. */
-export async function schedule<T extends { needs: Needs }>(
+/**
+ * Starts each job as soon as it fits beside the running ones, the earlier ones first. An extra job begins only when all
+ * others have, or it would take their time.
+ */
+export async function schedule<T extends { needs: Needs; isExtra?: boolean }>(
   jobs: readonly T[],
   run: (job: T) => Promise<void>,
 ): Promise<void> {
@@ -49,7 +52,7 @@ export async function schedule<T extends { needs: Needs }>(
     )
   while (waiting.size + running.size > 0) {
     for (const job of waiting) {
-      if (!fits(job)) continue
+      if (!fits(job) || (job.isExtra && [...waiting].some(({ isExtra }) => !isExtra))) continue
       waiting.delete(job)
       const ended = run(job).then(() => running.delete(job))
       running.set(job, ended)

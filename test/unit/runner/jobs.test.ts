@@ -63,3 +63,11 @@ test('e2e files run together, and only the simulator runs beside a Docker test',
     [['docker/nodes'], ['e2e/console/page'], ['e2e/console/page', 'e2e/faults/kills']],
   )
 })
+
+test('an extra job waits until all others have begun, although it would fit sooner', async () => {
+  const begun: string[] = []
+  const names = ['docker/compose', 'docker/nodes', 'sim/seeds']
+  const jobs = names.map((name) => ({ name, needs: needsOf(name), isExtra: name === 'sim/seeds' }))
+  await schedule(jobs, ({ name }) => nextTurn(void begun.push(name)))
+  assert.deepEqual(begun, names)
+})
