@@ -4,16 +4,20 @@
 export class DamageError extends Error {}
 
 /**
- * Runs a read. If the disk cannot read the place (EIO), that counts as damage.
+ * What a failed read means. If the disk cannot read the place (EIO), that counts as damage.
  * @param what the file and the place in it, for the message
- * @throws {DamageError} for EIO; any other error with `what` as its path
+ * @returns a `DamageError` for EIO; any other error with `what` as its path, which an error from an open file lacks
  */
+export const readErrorOf = (what: string, error: NodeJS.ErrnoException): Error =>
+  error.code === 'EIO'
+    ? new DamageError(`${what}: the disk cannot read it (EIO)`)
+    : Object.assign(error, { path: what })
+
+/** Runs a read. @throws as `readErrorOf` says */
 export async function reading<T>(what: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work()
   } catch (error) {
-    // An error from an open file does not name the file.
-    if ((error as NodeJS.ErrnoException).code !== 'EIO') throw Object.assign(error as Error, { path: what })
-    throw new DamageError(`${what}: the disk cannot read it (EIO)`)
+    throw readErrorOf(what, error as Error)
   }
 }

@@ -5,9 +5,9 @@
 
 import { lastPosition, NEWLINE, positionAt } from '../../core/records/lines.ts'
 import { BufferPool } from '../../store/files/buffer-pool.ts'
-import { planRuns, readRun } from '../../store/files/by-position.ts'
-import { offsetAfter, type Readable } from '../../store/files/lines.ts'
-import { detached, offsetFrom, pickLines } from '../../store/files/pick.ts'
+import { planRuns, readRuns } from '../../store/files/by-position.ts'
+import { NO_BYTES, offsetAfter, type Readable } from '../../store/files/lines.ts'
+import { type FoundLines, offsetFrom, pickLines } from '../../store/files/pick.ts'
 
 /** Up to this distance, reading on is faster than searching, bytes. */
 const NEAR_BYTES = 512 * 1024
@@ -60,49 +60,41 @@ export function createLineReader(): LineReader {
   }
 
   return async (file, positions, newest, snapshot, removedUpTo = 0) => {
-    const lent = file.lastLines?.lend(positions) ?? []
-    const recent = detached(positions.map((n, index) => (n > removedUpTo ? (lent[index] ?? null) : null)))
-    if (!recent.includes(null)) return recent
-    const known = new Map<number, Buffer | null>()
-    const unknown = (): number[] => positions.filter((n, index) => recent[index] === null && !known.has(n))
-    const note = (some: readonly number[], lines: readonly (Buffer | null)[]): void => {
-      for (let index = 0; index < some.length; index++) known.set(some[index]!, lines[index]!)
-    }
-    const noteBetween = (bytes: Buffer, first: number, last: number): void => {
-      const covered = unknown().filter((n) => n >= first && n <= last)
-      note(covered, pickLines(bytes, covered))
+    const found: FoundLines = file.lastLines?.lend(positions, true) ?? []
+    for (let at = 0; at < positions.length; at++)
+      if (found[at] == null || positions[at]! <= removedUpTo) found[at] = undefined
+    /** Whole lines have been read that would include the positions from the index `from` up to `last`. */
+    const note = (bytes: Buffer, isCopied: boolean, from: number, last: number): void => {
+      pickLines(bytes, positions, found, isCopied, from)
+      for (let at = from; at < positions.length && positions[at]! <= last; at++) found[at] ??= null
     }
 
     // Before the first snapshot, the index stands for the live file: a switch replaces them together.
     const owner = snapshot ?? file.index ?? NO_SNAPSHOT
-    const kept = rests.get(owner)
-    if (kept?.length) noteBetween(kept, positionAt(kept, 0), lastPosition(kept))
-    isDense ||= known.size > 0
+    const firstUnknown = found.indexOf(undefined)
+    pickLines(rests.get(owner) ?? NO_BYTES, positions, found, false)
+    isDense ||= found.indexOf(undefined) !== firstUnknown
 
-    if (file.index !== undefined) {
-      const runs = await planRuns(file, unknown())
+    if (file.readThen !== undefined && found.includes(undefined)) {
+      const runs = await planRuns(file, positions, found)
       if (isDense && runs.length === 1) runs[0]!.likely.end = runs[0]!.bounds.end
       if (runs.length > 0) isDense = false
-      const reads = runs.map((run) =>
-        readRun(file, run, buffers, (bytes) => {
-          note(run.positions, detached(pickLines(bytes, run.positions)))
-          if (runs.length > 1) return
-          rests.set(owner, Buffer.from(bytes.subarray(offsetFrom(bytes, run.positions.at(-1)! + 1))))
-        }),
-      )
-      await Promise.all(reads)
+      await readRuns(file, positions, runs, buffers, ({ from, to }, bytes) => {
+        note(bytes, true, from, positions[to]!)
+        if (runs.length === 1) rests.set(owner, Buffer.from(bytes.subarray(offsetFrom(bytes, positions[to]! + 1))))
+      })
     }
 
-    for (let rest = unknown(); rest.length > 0; rest = unknown()) {
-      const wanted = rest[0]!
-      const isNear = (n: number): boolean => n - wanted <= NEAR_BYTES / density
-      const { bytes, isLast } = await pieceFor(file, wanted, rest.findLast(isNear)!, newest)
-      noteBetween(bytes, wanted, isLast ? Number.POSITIVE_INFINITY : lastPosition(bytes))
+    for (let from = found.indexOf(undefined); from !== -1; from = found.indexOf(undefined, from)) {
+      const wanted = positions[from]!
+      const isNear = (n: number, at: number): boolean => found[at] === undefined && n - wanted <= NEAR_BYTES / density
+      const { bytes, isLast } = await pieceFor(file, wanted, positions.findLast(isNear)!, newest)
+      note(bytes, false, from, isLast ? Number.POSITIVE_INFINITY : lastPosition(bytes))
       if (bytes.length === 0) continue
       density = bytes.length / (lastPosition(bytes) - positionAt(bytes, 0) + 1)
       rests.set(owner, bytes)
     }
-    return positions.map((n, index) => recent[index] ?? known.get(n)!)
+    return found as (Buffer | null)[]
   }
 }
 
@@ -114,5 +106,5 @@ async function readFrom(file: Readable, start: number, size: number): Promise<Pi
     if (length > 0) return { bytes: bytes.subarray(0, length), isLast: start + length === file.length }
     if (start + wanted >= file.length) break
   }
-  return { bytes: Buffer.alloc(0), isLast: true }
+  return { bytes: NO_BYTES, isLast: true }
 }

@@ -6,14 +6,15 @@
  * throws a `MovedError`.
  *
  * Opening reads only the manifest. Every read of another file is compared with the manifest's checksums, and opens the
- * file for itself, so that deleting a segment frees its disk space at once.
+ * file anew, so that deleting a segment frees its disk space at once. Reads that begin together share that.
  */
 
-import { type FileHandle, open, readFile } from 'node:fs/promises'
+import { close, open } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import { BlockSums, type Checksummed } from '../../core/records/sums.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
-import { DamageError, reading } from '../../platform/disk/damage.ts'
+import { DamageError, readErrorOf, reading } from '../../platform/disk/damage.ts'
 import {
   ARCHIVE,
   archivedOf,
@@ -25,10 +26,10 @@ import {
 } from '../compaction/manifest.ts'
 import type { ArchivedSegments } from '../files/files.ts'
 import type { ReadableSegment } from '../files/index/archive-index.ts'
-import { inMemory, type Readable } from '../files/lines.ts'
+import { inMemory, NO_BYTES, type Readable, type ReadThen, readsBy } from '../files/lines.ts'
 import { MovedError } from '../files/moved.ts'
 import type { Remnant } from '../files/remnant.ts'
-import { checkedFile } from '../files/sums.ts'
+import { checkedReads } from '../files/sums.ts'
 import { archivePath } from './paths.ts'
 
 /**
@@ -161,23 +162,35 @@ export class Archive implements ArchivedSegments {
   }
 
   #checkedReader(name: string, checksums: Checksummed): Readable {
-    const read: Readable['read'] = async (start, end, buffer) => {
-      let handle: FileHandle | undefined
-      try {
-        const sums = this.#decodedSums.get(name) ?? BlockSums.from(checksums)
-        if (this.#checksums.has(name)) this.#decodedSums.set(name, sums)
-        handle = await reading(displayName(name), () => open(archivePath(this.directory, name)))
-        return await checkedFile(sums, displayName(name), handle.fd).read(start, end, buffer)
-      } catch (thrown) {
-        // If the current snapshot no longer lists the file, a switch has removed it, which is no damage.
-        if (!this.#checksums.has(name)) throw new MovedError(`${displayName(name)} was replaced by a compaction`)
-        const error = asDamage(name, thrown)
-        if (error instanceof DamageError) this.suspects.add(name)
-        throw error
-      } finally {
-        await handle?.close()
-      }
+    const shown = displayName(name)
+    const failureOf = (thrown: Error): Error => {
+      // If the current snapshot no longer lists the file, a switch has removed it, which is no damage.
+      if (!this.#checksums.has(name)) return new MovedError(`${shown} was replaced by a compaction`)
+      const error = asDamage(name, thrown) as Error
+      if (error instanceof DamageError) this.suspects.add(name)
+      return error
     }
-    return { log: displayName(name), length: checksums.bytes, read }
+    let waiting: Parameters<ReadThen>[] = []
+    const readWaiting = (error: Error | null, descriptor: number): void => {
+      const reads = waiting
+      waiting = []
+      const sums = this.#decodedSums.get(name) ?? BlockSums.from(checksums)
+      if (this.#checksums.has(name)) this.#decodedSums.set(name, sums)
+      const readThen = checkedReads(shown, descriptor, sums.snapshot())
+      let unfinished = reads.length
+      for (const [start, end, buffer, then] of reads)
+        if (error !== null) then(failureOf(readErrorOf(shown, error)), NO_BYTES)
+        else
+          readThen(start, end, buffer, (failure, bytes) => {
+            const tell = (): void => then(failure && failureOf(failure), bytes)
+            // Closing a deleted file frees its blocks, which may take long.
+            if (--unfinished === 0) close(descriptor, tell)
+            else tell()
+          })
+    }
+    const readThen: ReadThen = (...read) => {
+      if (waiting.push(read) === 1) open(archivePath(this.directory, name), readWaiting)
+    }
+    return { log: shown, length: checksums.bytes, ...readsBy(readThen) }
   }
 }

@@ -16,10 +16,10 @@ import { BLOCK_BYTES, type Resumed, type Sums, wrongBlocks } from '../../core/re
 import { syncPathSync } from '../../platform/disk/atomic.ts'
 import { fillChunk, type WantedFile } from '../files/assemble.ts'
 import { type PublicFiles, publicPath, type RecentLines } from '../files/files.ts'
-import { type Readable, readRangeLeniently } from '../files/lines.ts'
+import { type Readable, readRangeLeniently, readsBy } from '../files/lines.ts'
 import { Remnant } from '../files/remnant.ts'
 import { type BlockSupply, CHUNK_BYTES, type RepairSource, writeChunk } from '../files/source.ts'
-import { readChecked } from '../files/sums.ts'
+import { checkedReads } from '../files/sums.ts'
 import { asideName, makeAside } from './aside.ts'
 import { type RepairOptions, repairCopyPath } from './repair.ts'
 
@@ -154,7 +154,7 @@ export class Rebuild {
   #readFrom(offset: number): Readable {
     const sums = { ...this.#files.sumsOf(this.#log), resumed: this.#flush() }
     const read: Readable['read'] = (start, end, buffer) =>
-      readChecked(this.#log, this.#copy!.fd, sums, offset + start, offset + end, buffer)
+      readsBy(checkedReads(this.#log, this.#copy!.fd, sums)).read(offset + start, offset + end, buffer)
     return { log: this.#log, length: sums.length - offset, read }
   }
 

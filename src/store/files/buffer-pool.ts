@@ -13,21 +13,23 @@ export class BufferPool {
   /** The references are weak, so that the memory is freed when a backlog of jobs has drained. */
   readonly #free: WeakRef<Buffer>[] = []
   readonly #waiting: (() => void)[] = []
-  #lentCount = 0
+  /** The buffers that are lent or waited for. */
+  #wantedCount = 0
 
-  /** Lends a buffer of at least `bytes` bytes until `work` has ended. It waits while all buffers are lent. */
-  async lend(bytes: number, work: (buffer: Buffer) => Promise<void>): Promise<void> {
-    if (this.#lentCount < MAX_BUFFERS) this.#lentCount++
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve))
-    try {
-      if (bytes > BUFFER_BYTES) return await work(Buffer.allocUnsafeSlow(bytes))
-      const buffer = this.#free.pop()?.deref() ?? Buffer.allocUnsafeSlow(BUFFER_BYTES)
-      await work(buffer)
-      this.#free.push(new WeakRef(buffer))
-    } finally {
-      const next = this.#waiting.shift()
-      if (next === undefined) this.#lentCount--
-      else next()
-    }
+  /** Lends a buffer of at least `bytes` bytes, which must be given back once. It waits while all buffers are lent. */
+  lend(bytes: number, use: (buffer: Buffer) => void): void {
+    if (this.#wantedCount++ < MAX_BUFFERS) use(this.#bufferFor(bytes))
+    else this.#waiting.push(() => use(this.#bufferFor(bytes)))
+  }
+
+  giveBack(buffer: Buffer): void {
+    if (buffer.length === BUFFER_BYTES) this.#free.push(new WeakRef(buffer))
+    // Without the microtask, reads that fail at once would call each other without a bound.
+    if (--this.#wantedCount >= MAX_BUFFERS) queueMicrotask(this.#waiting.shift()!)
+  }
+
+  #bufferFor(bytes: number): Buffer {
+    const used = bytes > BUFFER_BYTES ? undefined : this.#free.pop()?.deref()
+    return used ?? Buffer.allocUnsafeSlow(Math.max(bytes, BUFFER_BYTES))
   }
 }

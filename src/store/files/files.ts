@@ -21,6 +21,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { BlockSums, type Checksummed, type Sums } from '../../core/records/sums.ts'
 import { slackMs } from '../../platform/base/own-slack.ts'
+import { DamageError } from '../../platform/disk/damage.ts'
 import { isFull } from '../../platform/disk/full.ts'
 import { quote } from '../../protocol/errors.ts'
 import { isLogName } from '../../protocol/names.ts'
@@ -32,7 +33,7 @@ import { ArchiveIndex, type ReadableSegment } from './index/archive-index.ts'
 import { type FileIndex, type IndexOptions, openIndex } from './index/file-index.ts'
 import type { Tree } from './index/tree.ts'
 import { type LastLines, lastLinesByLog } from './last-lines.ts'
-import type { Readable } from './lines.ts'
+import { NO_BYTES, type Readable, type ReadThen } from './lines.ts'
 import { MovedError, readAgainIfMoved } from './moved.ts'
 import { type Page, queryLines } from './query.ts'
 import { checkedFile, type FileState } from './sums.ts'
@@ -397,16 +398,10 @@ export class PublicFiles {
     this.#deferred.write()
     const file = this.#files.get(log)
     if (file === undefined) return null
-    const readable = checkedFile(file.sums, log, file.descriptor, () => {
-      file.isSuspect = true
-    })
-    return {
-      ...readable,
-      read: (start, end, buffer) => whileOpen(log, file, () => readable.read(start, end, buffer)),
-      checksum: (end) => whileOpen(log, file, () => readable.checksum!(end)),
-      index: file.index,
-      lastLines: file.lastLines,
-    }
+    const readable = checkedFile(file.sums, log, file.descriptor, (readThen) => whileOpen(log, file, readThen))
+    readable.index = file.index
+    readable.lastLines = file.lastLines
+    return readable
   }
 
   /** Resolves when the indexes have all lines, and have stored what they can. */
@@ -489,17 +484,18 @@ export class PublicFiles {
   }
 }
 
-/** Keeps a file's descriptor open during a read. */
-async function whileOpen<T>(log: string, file: PublicFile, read: () => Promise<T>): Promise<T> {
-  if (file.isReplaced) throw new MovedError(`${log}.jsonl was replaced by a compaction`)
-  file.activeReads++
-  try {
-    return await read()
-  } catch (error) {
-    // The switch may have truncated the old file to make a segment of it, so the failure is no sign of damage.
-    throw file.isReplaced ? new MovedError(`${log}.jsonl was replaced by a compaction`) : error
-  } finally {
-    if (--file.activeReads === 0 && file.isReplaced) closeSync(file.descriptor)
+/** Keeps a file's descriptor open during each read, and notes damage. */
+function whileOpen(log: string, file: PublicFile, readThen: ReadThen): ReadThen {
+  const moved = (): MovedError => new MovedError(`${log}.jsonl was replaced by a compaction`)
+  return (start, end, buffer, then) => {
+    if (file.isReplaced) return then(moved(), NO_BYTES)
+    file.activeReads++
+    readThen(start, end, buffer, (error, bytes) => {
+      if (--file.activeReads === 0 && file.isReplaced) closeSync(file.descriptor)
+      if (error instanceof DamageError) file.isSuspect = true
+      // The switch may have truncated the old file to make a segment of it, so the failure is no sign of damage.
+      then(error !== null && file.isReplaced ? moved() : error, bytes)
+    })
   }
 }
 

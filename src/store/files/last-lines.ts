@@ -11,7 +11,7 @@ import { lastPosition, NEWLINE, positionAt } from '../../core/records/lines.ts'
 import { fitMemory } from '../../platform/base/memory.ts'
 import type { LogCatalog } from '../../protocol/logs.ts'
 import { asBuffer } from '../../protocol/msgpack/values.ts'
-import { offsetFrom, pickLines } from './pick.ts'
+import { type FoundLines, offsetFrom, pickLines } from './pick.ts'
 
 const MESSAGES_BYTES = fitMemory(16 << 20)
 const JOB_LINES_BYTES = 1 << 20
@@ -95,15 +95,15 @@ export class LastLines {
   }
 
   /**
-   * Finds lines without copying them.
    * @param positions in rising order
-   * @returns each line, valid until the next `add`; null for each that the ring lacks
+   * @returns each line, valid until the next `add` unless it is copied; null for each that the ring lacks
    */
-  lend(positions: readonly number[]): (Buffer | null)[] {
-    const newer = pickLines(this.#newer, positions)
-    // If the lowest position is in `#newer`, none of the positions can be in `#older`.
-    if (newer[0] !== null) return newer
-    return pickLines(this.#older, positions).map((line, index) => line ?? newer[index]!)
+  lend(positions: readonly number[], isCopied = false): (Buffer | null)[] {
+    const found: FoundLines = new Array(positions.length)
+    pickLines(this.#older, positions, found, isCopied)
+    pickLines(this.#newer, positions, found, isCopied)
+    for (let at = 0; at < found.length; at++) found[at] ??= null
+    return found as (Buffer | null)[]
   }
 
   /** A copy of all lines after a position; null if some may be missing, or they have more than `maxBytes`. */

@@ -3,7 +3,7 @@
  * begins with `{"n":<position>,` and the lines are sorted by that. The server uses this to get the lines of the jobs
  * that a worker takes.
  */
-import { NEWLINE, positionAt } from '../../core/records/lines.ts'
+import { lastPosition, NEWLINE, positionAt } from '../../core/records/lines.ts'
 
 /**
  * The offset of the first line at or after position `n`; the buffer's length if there is none.
@@ -22,28 +22,31 @@ export function offsetFrom(lines: Buffer, n: number, from = 0): number {
   return low
 }
 
-/**
- * Finds the line of each position, without copying it.
- * @param positions in rising order
- * @returns slices of `lines`; null for each position that is not among them
- */
-export function pickLines(lines: Buffer, positions: readonly number[]): (Buffer | null)[] {
-  let searchFrom = 0
-  return positions.map((n) => {
-    const start = offsetFrom(lines, n, searchFrom)
-    const isPresent = start < lines.length && positionAt(lines, start) === n
-    searchFrom = isPresent ? lines.indexOf(NEWLINE, start) + 1 : start
-    return isPresent ? lines.subarray(start, searchFrom) : null
-  })
-}
+/** What is known of some positions: each has its line, or null if there is none, or is still undefined. */
+export type FoundLines = (Buffer | null | undefined)[]
 
-/** Copies lines out of memory that will be used again. They share one new buffer. */
-export function detached(lines: readonly (Buffer | null)[]): (Buffer | null)[] {
-  const copy = Buffer.concat(lines.filter((line) => line !== null))
-  let end = 0
-  return lines.map((line) => {
-    if (line === null) return null
-    end += line.length
-    return copy.subarray(end - line.length, end)
-  })
+/**
+ * Fills in the undefined ones of `found`, from the index `from` on, as far as their positions are among some lines.
+ * @param positions in rising order
+ * @param isCopied whether the memory of `lines` will be used again, so that views of it will not do
+ */
+export function pickLines(
+  lines: Buffer,
+  positions: readonly number[],
+  found: FoundLines,
+  isCopied: boolean,
+  from = 0,
+): void {
+  if (lines.length === 0) return
+  const first = positionAt(lines, 0)
+  const last = lastPosition(lines)
+  for (let at = from, end = 0; at < positions.length && positions[at]! <= last; at++) {
+    const n = positions[at]!
+    if (n < first || found[at] !== undefined) continue
+    const start = offsetFrom(lines, n, end)
+    end = positionAt(lines, start) === n ? lines.indexOf(NEWLINE, start) + 1 : start
+    const line = end === start ? null : isCopied ? Buffer.allocUnsafe(end - start) : lines.subarray(start, end)
+    if (isCopied && line !== null) lines.copy(line, 0, start, end)
+    found[at] = line
+  }
 }

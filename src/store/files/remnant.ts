@@ -9,9 +9,9 @@ import { correctBit, isBlockOfLines } from '../../core/records/correct.ts'
 import { BLOCK_BYTES, type Resumed, wrongBlocks } from '../../core/records/sums.ts'
 import type { ByteRange } from '../../protocol/losses.ts'
 import { fillChunk, type WantedFile } from './assemble.ts'
-import { type Readable, readRange, readRangeLeniently } from './lines.ts'
+import { type Readable, readRange, readRangeLeniently, readsBy } from './lines.ts'
 import { type BlockSupply, CHUNK_BYTES, MAX_WRONG_ANSWERS, requestBytes, writeChunk } from './source.ts'
-import { readChecked } from './sums.ts'
+import { checkedReads } from './sums.ts'
 
 /** Each search asks the other servers for every lacking block, so it is not repeated sooner. */
 const SEARCH_AGAIN_MS = 2000
@@ -80,7 +80,9 @@ export class Remnant {
     if (name !== this.#wanted.name) return null
     const read: Readable['read'] = async (from, to) => {
       const copy = await open(this.copy)
-      return readChecked(name, copy.fd, sums, from, to).finally(() => copy.close())
+      return readsBy(checkedReads(name, copy.fd, sums))
+        .read(from, to)
+        .finally(() => copy.close())
     }
     return { log: name, length: sums.length, read }
   }

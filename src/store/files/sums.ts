@@ -7,8 +7,8 @@
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import { BLOCK_BYTES, BlockSums, type Checksummed, type Sums, wrongBlocks } from '../../core/records/sums.ts'
-import { DamageError, reading } from '../../platform/disk/damage.ts'
-import { fileName, fillFrom, type Readable, readRange } from './lines.ts'
+import { DamageError, readErrorOf } from '../../platform/disk/damage.ts'
+import { fileName, fillThen, NO_BYTES, type Readable, type ReadThen, readsBy } from './lines.ts'
 
 /**
  * The offset at which a file's `checksum` last failed. Later calls read that block again, so that the damage is still
@@ -18,16 +18,16 @@ const damagedAt = new WeakMap<BlockSums, number>()
 
 /**
  * A file up to the current length of its checksums, whatever is appended later.
- * @param onDamage called when a read finds damage
+ * @param around wraps every read
  */
-export function checkedFile(sums: BlockSums, log: string, descriptor: number, onDamage?: () => void): Readable {
-  const fixedSums = sums.snapshot()
-  const { length } = fixedSums
-  const read: Readable['read'] = (start, end, buffer) =>
-    readChecked(log, descriptor, fixedSums, start, end, buffer).catch((error) => {
-      if (error instanceof DamageError) onDamage?.()
-      throw error
-    })
+export function checkedFile(
+  sums: BlockSums,
+  log: string,
+  descriptor: number,
+  around = (readThen: ReadThen): ReadThen => readThen,
+): Readable {
+  const { length } = sums
+  const { read, readThen } = readsBy(around(checkedReads(log, descriptor, sums.snapshot())))
   // One checksum of bytes [0, end), made from the known checksums of the earlier blocks and the last block's bytes.
   const checksum = async (end: number): Promise<number> => {
     if (end === 0 || length === 0) return 0
@@ -40,7 +40,7 @@ export function checkedFile(sums: BlockSums, log: string, descriptor: number, on
     })
     return crc32(tail, sums.digest(earlierBlocks))
   }
-  return { log, length, read, checksum }
+  return { log, length, read, readThen, checksum }
 }
 
 /** A public file's state in a checkpoint. Up to format 2, it was one SHA-256 digest of the whole file. */
@@ -67,32 +67,29 @@ export class DigestCheck {
   }
 }
 
-/** Reads bytes [start, end) of an open file. @throws {DamageError} */
-export async function readChecked(
-  log: string,
-  descriptor: number,
-  sums: Sums,
-  start: number,
-  end: number,
-  buffer?: Buffer,
-): Promise<Buffer> {
+/** The reads of an open file. They fail with a `DamageError` if the bytes differ from those that were written. */
+export function checkedReads(log: string, descriptor: number, sums: Sums): ReadThen {
   const { length } = sums
-  const stop = Math.min(end, length)
-  if (start >= stop) return Buffer.alloc(0)
-  // Only whole blocks can be verified, so the range is widened to their boundaries.
-  const from = start - (start % BLOCK_BYTES)
-  const upTo = Math.min(Math.ceil(stop / BLOCK_BYTES) * BLOCK_BYTES, length)
-  const bytes = await reading(`${fileName(log)}, bytes ${from} to ${upTo}`, () =>
-    buffer === undefined
-      ? readRange(descriptor, from, upTo)
-      : fillFrom(descriptor, from, buffer.subarray(0, upTo - from)),
-  )
-  if (from + bytes.length < upTo)
-    throw new DamageError(`${fileName(log)} ends at byte ${from + bytes.length}; ${length} were written`)
-  const [wrongOffset] = wrongBlocks(sums, bytes, from)
-  if (wrongOffset !== undefined) {
+  const damageIn = (bytes: Buffer, from: number, upTo: number): DamageError | null => {
+    if (from + bytes.length < upTo)
+      return new DamageError(`${fileName(log)} ends at byte ${from + bytes.length}; ${length} were written`)
+    const wrongOffset = wrongBlocks(sums, bytes, from)[0]
+    if (wrongOffset === undefined) return null
     const place = `bytes ${wrongOffset} to ${Math.min(wrongOffset + BLOCK_BYTES, upTo)}`
-    throw new DamageError(`${fileName(log)}, ${place} differ from what was written (CRC-32)`)
+    return new DamageError(`${fileName(log)}, ${place} differ from what was written (CRC-32)`)
   }
-  return bytes.subarray(start - from, stop - from)
+  return (start, end, buffer, then) => {
+    const stop = Math.min(end, length)
+    if (start >= stop) return then(null, NO_BYTES)
+    // Only whole blocks can be verified, so the range is widened to their boundaries.
+    const from = start - (start % BLOCK_BYTES)
+    const upTo = Math.min(Math.ceil(stop / BLOCK_BYTES) * BLOCK_BYTES, length)
+    const blocks = buffer?.subarray(0, upTo - from) ?? Buffer.allocUnsafeSlow(upTo - from)
+    fillThen(descriptor, from, blocks, (error, bytes) => {
+      const failure =
+        error === null ? damageIn(bytes, from, upTo) : readErrorOf(`${fileName(log)}, bytes ${from} to ${upTo}`, error)
+      if (failure !== null) then(failure, NO_BYTES)
+      else then(null, stop - start === bytes.length ? bytes : bytes.subarray(start - from, stop - from))
+    })
+  }
 }

@@ -15,7 +15,7 @@ import { emptyArchived, emptyPart, type Manifest, segmentName } from '../../../s
 import { publicPath } from '../../../src/store/files/files.ts'
 import type { Shape } from '../../../src/store/files/index/nodes.ts'
 import { LastLines } from '../../../src/store/files/last-lines.ts'
-import { inMemory, type Readable } from '../../../src/store/files/lines.ts'
+import { inMemory, type Readable, readsBy } from '../../../src/store/files/lines.ts'
 import { checkedFile } from '../../../src/store/files/sums.ts'
 import { counting, lineOf, newDirectory, open, removeDirectories, TINY } from './index-harness.ts'
 
@@ -56,11 +56,11 @@ async function started(t: TestContext, lines: Map<number, string>, shape: Shape 
   const read = { bytes: 0 }
   const file: Readable = {
     ...whole,
-    read(start, end, room) {
+    ...readsBy((start, end, room, then) => {
       const origin = start < older.length ? 0 : older.length
       read.bytes += BLOCK_BYTES * (Math.ceil((end - origin) / BLOCK_BYTES) - Math.floor((start - origin) / BLOCK_BYTES))
-      return whole.read(start, end, room)
-    },
+      whole.readThen!(start, end, room, then)
+    }),
   }
   return { file, read, descriptor }
 }

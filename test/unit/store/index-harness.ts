@@ -62,8 +62,9 @@ export const linesOf = (from: number, to: number, bodyOf: (n: number) => Data): 
 
 /** The same file, which counts what is read of it. */
 export function counting(file: Readable): Readable & { reads: number; bytes: number } {
+  const { readThen: _, ...withoutCallbacks } = file
   const counted = {
-    ...file,
+    ...withoutCallbacks,
     reads: 0,
     bytes: 0,
     async read(start: number, end: number): Promise<Buffer> {

@@ -5,19 +5,20 @@ import { open } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { promisify } from 'node:util'
 import { BLOCK_BYTES, BlockSums } from '../../../src/core/records/sums.ts'
 import { sha256Of } from '../../../src/platform/disk/checked-json.ts'
 import type { FileState } from '../../../src/store/files/sums.ts'
 
 /** The disk cannot read this byte of this file. The store keeps `read` when it is loaded, so it is loaded later. */
 let badSector: { inode: number; at: number } | null = null
-const read = promisify(fs.read)
-const failingRead = (descriptor: number, buffer: Buffer, offset: number, length: number, position: number) =>
-  badSector?.inode === fs.fstatSync(descriptor).ino && position <= badSector.at && badSector.at < position + length
-    ? Promise.reject(Object.assign(new Error('i/o error'), { code: 'EIO' }))
-    : read(descriptor, buffer, offset, length, position)
-Object.assign(fs.read, { [promisify.custom]: failingRead })
+const { read } = fs
+type ReadArguments = [number, Buffer, number, number, number, (error: Error | null, count: number) => void]
+function failingRead(...[descriptor, buffer, offset, length, position, then]: ReadArguments): void {
+  if (badSector?.inode === fs.fstatSync(descriptor).ino && position <= badSector.at && badSector.at < position + length)
+    process.nextTick(then, Object.assign(new Error('i/o error'), { code: 'EIO' }))
+  else read(descriptor, buffer, offset, length, position, then)
+}
+Object.assign(fs, { read: failingRead })
 syncBuiltinESMExports()
 const { createDamageTracker: createChanges } = await import('../../../src/store/directory/damage-tracker.ts')
 const { repairDamage } = await import('../../../src/store/directory/repair.ts')

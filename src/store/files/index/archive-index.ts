@@ -117,6 +117,7 @@ export class ArchiveIndex {
           ),
         stretchOf: (n) =>
           this.#queryIndex(entry, null, (outline) => this.#search(entry, outline, (tree) => tree.stretchOf(n))),
+        cachedStretchOf: (n) => this.#trees.get(entry)?.tree.cachedStretchOf(n) ?? null,
         narrow: async (query, range, isBackwards) => {
           const wanted = wantedBy(entry.keys, query)
           if (wanted === null) return range

@@ -100,6 +100,10 @@ export class FileIndex implements Index {
     return this.#queryTree((tree) => tree.stretchOf(n), null)
   }
 
+  cachedStretchOf(n: number): Stretch | null {
+    return this.#tree?.cachedStretchOf(n) ?? null
+  }
+
   async narrow(...[query, range, isBackwards]: Parameters<Index['narrow']>): Promise<Range | null> {
     const wanted = wantedBy(this.#keys, query)
     return wanted === null ? range : this.#queryTree((tree) => tree.narrow(wanted, range, isBackwards), range)

@@ -92,6 +92,11 @@ export class Records {
     return entry.value as T
   }
 
+  /** What `cached` has made of a record, if that is still in memory. */
+  peek<T>(reference: Reference): T | undefined {
+    return this.#cache.get(reference[0])?.value as T | undefined
+  }
+
   /** Adds a record. It can be read after `flush`, and counts after `commit`. */
   async append(bytes: Buffer): Promise<Reference> {
     const reference: Reference = [this.#end, bytes.length, crc32(bytes)]

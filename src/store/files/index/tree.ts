@@ -18,6 +18,7 @@ import { type IndexedFields, keyOfGroup, keyOfJob, keyOfRest, type WantedKeys } 
 import { Leaf, MAX_LISTED_KEYS } from './leaf.ts'
 import {
   type Branch,
+  cachedChildren,
   type IndexedRange,
   isBranch,
   type Node,
@@ -227,6 +228,12 @@ export class Tree {
     return stretch !== null && n <= stretch.last ? stretch : null
   }
 
+  /** The same if its nodes are in memory, and otherwise null. */
+  cachedStretchOf(n: number): Stretch | null {
+    const found = this.#descend(n)
+    return found === null || isBranch(found) || n > found.last ? null : found
+  }
+
   /** The first part of a range, or the last, that may have the wanted keys; null if none may. @throws {IndexDamage} */
   async narrow(wanted: WantedKeys, range: Range, isBackwards: boolean): Promise<Range | null> {
     // The end of the file that is not indexed yet may always match. A backward search meets it first.
@@ -254,18 +261,31 @@ export class Tree {
 
   /** The last stretch that begins at or before a position. */
   async #lastStretchFrom(n: number): Promise<Stretch | null> {
-    const beginsAtOrBefore = ({ first }: IndexedRange): boolean => first <= n
-    let part = this.#leaves.findLast(beginsAtOrBefore) ?? this.#roots.findLast(beginsAtOrBefore)
-    while (part !== undefined) {
-      const { children }: Node = await this.#open(part)
-      const at = children.findLastIndex(beginsAtOrBefore)
-      const child = children[at]!
-      const next = children[at + 1]?.first ?? part.last + 1
-      if (!isBranch(child))
-        return { start: child.start, end: child.end, first: child.first, last: next - 1, fileStart: 0 }
-      part = child
-    }
-    return null
+    let found = this.#descend(n)
+    while (found !== null && isBranch(found))
+      found = this.#descend(n, found, (await readNode(this.records, found)).children)
+    return found
+  }
+
+  /**
+   * Goes down towards that stretch through the nodes that are in memory.
+   * @param given the children of `part`, if they have just been read
+   * @returns the stretch, or else the branch whose node must be read
+   */
+  #descend(n: number, part = this.#topAt(n), given?: Node['children']): Stretch | Branch | null {
+    if (part === undefined) return null
+    const children = part instanceof Leaf ? part.children : (given ?? cachedChildren(this.records, part))
+    if (children === undefined) return part as Branch
+    const at = lastFrom(children, n)
+    const child = children[at]!
+    if (isBranch(child)) return this.#descend(n, child)
+    const next = children[at + 1]?.first ?? part.last + 1
+    return { start: child.start, end: child.end, first: child.first, last: next - 1, fileStart: 0 }
+  }
+
+  #topAt(n: number): Branch | Leaf | undefined {
+    const parts = this.#leaves.length > 0 && this.#leaves[0]!.first <= n ? this.#leaves : this.#roots
+    return parts[lastFrom(parts, n)]
   }
 
   #newest(): Branch | Leaf | undefined {
@@ -275,6 +295,13 @@ export class Tree {
   #open(part: Branch | Leaf): Node | Promise<Node> {
     return part instanceof Leaf ? part : readNode(this.records, part)
   }
+}
+
+/** The index of the last range that begins at or before a position, or -1. */
+function lastFrom(ranges: readonly IndexedRange[], n: number): number {
+  let at = ranges.length - 1
+  while (at >= 0 && ranges[at]!.first > n) at--
+  return at
 }
 
 const matchesFile = async ({ end, sum }: Branch, file: Readable): Promise<boolean> =>
