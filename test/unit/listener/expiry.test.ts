@@ -59,6 +59,23 @@ test('takes put the check off until they pause for 100 ms, or a client waits', a
   assert.equal(await check(true), 'scheduled')
 })
 
+const NEVER = Number.POSITIVE_INFINITY
+for (const [what, ttl, note, state] of [
+  ['no TTL', NEVER, null, 'idle'],
+  ['a TTL', 500, null, 'scheduled'],
+  ['no TTL, before an arrival with one,', NEVER, 'noteArrival', 'scheduled'],
+  ['no TTL, before a change,', NEVER, 'noteChange', 'scheduled'],
+] as const)
+  test(`an unknown head with ${what} leaves an idle queue ${state}`, async (t) => {
+    const { expiry, ready, check } = setUp(t)
+    ready.push({ n: 0, ttl, time: 0 } as Entry & Head)
+    expiry.noteUnknownHead()
+    if (note !== null) expiry[note]()
+    assert.equal(await check(), state)
+    expiry.noteUnknownHead()
+    assert.equal(await check(), state)
+  })
+
 test('an expired message behind a fresh one goes back', async (t) => {
   const { seen, check } = setUp(t, 0, 0, 500, 0)
   assert.equal(await check(), 'scheduled')

@@ -11,7 +11,7 @@ const RETRY_MS = { min: 20, max: 1000 }
 const LARGE_WORK = 400
 
 /**
- * - `idle`: no ready message has a TTL.
+ * - `idle`: no ready message is known to have a TTL.
  * - `scheduled`: the head is known, and the timer is set for its end.
  * - `moving`: consumers have taken the head, and the timer is set for a check.
  * - `due`: the next pass of the queue checks the head.
@@ -33,10 +33,12 @@ export type ExpiringQueue = {
 
 export class Expiry {
   readonly #queue: ExpiringQueue
-  readonly #alarm = new Alarm(() => this.noteChange())
+  readonly #alarm = new Alarm(() => this.#becomeDue())
   #state: ExpiryState = 'idle'
   /** Whether a message with a TTL has arrived during the check. It matters only if that finds no head. */
   #hasArrival = false
+  /** Whether the only reason for the next check is that a native producer may have given the head a TTL. */
+  #isSpotCheck = false
   /** How many messages the next take asks for. Those that have not expired go back, so it follows the last result. */
   #batch = 1
   #retryMs = RETRY_MS.min
@@ -52,6 +54,7 @@ export class Expiry {
   /** A message with a TTL has arrived at the tail. */
   noteArrival(): void {
     this.#hasArrival = true
+    this.#isSpotCheck = false
     if (this.#state === 'idle') this.noteChange()
   }
 
@@ -64,6 +67,17 @@ export class Expiry {
 
   /** Any message may be at the head now, and may have expired. */
   noteChange(): void {
+    this.#isSpotCheck = false
+    this.#becomeDue()
+  }
+
+  /** The head has not been read yet. If it has no TTL, an idle queue stays idle, so that its takes cause no checks. */
+  noteUnknownHead(): void {
+    this.#isSpotCheck ||= this.#state === 'idle'
+    this.#becomeDue()
+  }
+
+  #becomeDue(): void {
     this.#state = 'due'
     this.#queue.requestPass()
   }
@@ -80,7 +94,7 @@ export class Expiry {
     try {
       next = await this.#dropExpired()
     } finally {
-      if (next === 'due' || this.state === 'due' || (next === 'idle' && this.#hasArrival)) this.noteChange()
+      if (next === 'due' || this.state === 'due' || (next === 'idle' && this.#hasArrival)) this.#becomeDue()
       else this.#state = next === 'idle' ? 'idle' : 'scheduled'
       if (typeof next === 'number') this.#alarm.set(Math.max(0, next - performance.now()) + 1)
     }
@@ -97,6 +111,8 @@ export class Expiry {
       this.#hasArrival = false
       const head = await queue.head()
       if (head === null) return 'idle'
+      this.#isSpotCheck &&= head !== 'loading' && queue.endOf(head) === Number.POSITIVE_INFINITY
+      if (this.#isSpotCheck) return 'idle'
       // A head that stays unknown may be an erased job, which a take removes.
       if (head === 'loading' && this.#retryMs < RETRY_MS.max) return this.#retryAt()
       if (head !== 'loading' && !queue.hasExpired(head)) return queue.endOf(head)

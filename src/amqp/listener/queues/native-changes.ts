@@ -47,7 +47,7 @@ export async function watchForNativeChanges(term: Term, listQueues: () => readon
       if (view === undefined || needsCount(queue, store, view, before)) queue.countSoon()
       const head = view?.head ?? 0
       const mayExpire = head === before?.head || 'x-message-ttl' in queue.settings.arguments
-      if (head !== 0 && head !== store.lastHead && mayExpire && heads++ < MAX_HEADS) queue.expiry.noteChange()
+      if (head !== 0 && head !== store.lastHead && mayExpire && heads++ < MAX_HEADS) queue.expiry.noteUnknownHead()
     }
     earlier = views
   }
