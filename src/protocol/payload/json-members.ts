@@ -1,5 +1,4 @@
 /** Finds some members of a JSON object in its bytes, in one pass and without making the object. */
-import { closingQuote } from '../bytes.ts'
 
 const [QUOTE, COMMA, COLON, BACKSLASH] = [0x22, 0x2c, 0x3a, 0x5c]
 /** With the bit 0x20, a square bracket becomes a brace. */
@@ -22,7 +21,6 @@ export class JsonMembers {
   readonly json: Buffer
   /** For each of the names, where its value begins, or -1. Of equal keys, the last one counts. */
   readonly starts: number[]
-  readonly #ends: number[]
   readonly #names: MemberNames
 
   /** @param json one valid object */
@@ -30,24 +28,25 @@ export class JsonMembers {
     this.json = json
     this.#names = names
     this.starts = new Array(names.list.length).fill(-1)
-    this.#ends = this.starts.slice()
     const { length } = json
-    for (let at = 1; at < length;) {
-      if (json[at++] !== QUOTE) continue
-      const keyAt = at
+    for (let at = 1, depth = 0; at < length;) {
+      const byte = json[at++]!
+      if ((byte | 0x20) === OPEN) depth++
+      else if ((byte | 0x20) === CLOSE) depth--
+      if (byte !== QUOTE) continue
+      const textAt = at
       let hash = 0
       for (; at < length && json[at] !== QUOTE; at += json[at] === BACKSLASH ? 2 : 1)
-        hash = (31 * hash + json[at]!) & HASH
+        if (depth === 0) hash = (31 * hash + json[at]!) & HASH
+      const textLength = at++ - textAt
+      while (json[at]! <= 0x20) at++
+      if (depth !== 0 || json[at] !== COLON) continue
       const index = names.byHash.get(hash) ?? -1
       const name = index === -1 ? '' : names.list[index]!
-      let isKnown = index !== -1 && name.length === at - keyAt
-      for (let i = 0; isKnown && i < name.length; i++) isKnown = json[keyAt + i] === name.charCodeAt(i)
-      for (at++; json[at]! <= 0x20 || json[at] === COLON;) at++
-      const start = at
-      at = endOfValue(json, start)
-      if (!isKnown) continue
-      this.starts[index] = start
-      this.#ends[index] = at
+      let isKnown = index !== -1 && name.length === textLength
+      for (let i = 0; isKnown && i < name.length; i++) isKnown = json[textAt + i] === name.charCodeAt(i)
+      for (at++; json[at]! <= 0x20;) at++
+      if (isKnown) this.starts[index] = at
     }
   }
 
@@ -55,27 +54,29 @@ export class JsonMembers {
     return this.starts[this.#names.byName.get(name)!] !== -1
   }
 
+  /** Whether it has this member, or one that comes later among the names. */
+  hasAnyFrom(name: string): boolean {
+    let index = this.#names.byName.get(name)!
+    while (this.starts[index] === -1) index++
+    return index < this.starts.length
+  }
+
   /** @returns undefined if there is no such member */
   get(name: string): unknown {
     const { json } = this
-    const index = this.#names.byName.get(name)!
-    const start = this.starts[index]!
+    const start = this.starts[this.#names.byName.get(name)!]!
     if (start === -1) return undefined
-    const text = json.toString('utf8', start, this.#ends[index])
-    return json[start] === QUOTE && !text.includes('\\') ? text.slice(1, -1) : JSON.parse(text)
+    let end = start
+    let isPlainText = json[start] === QUOTE
+    for (let depth = 0; end < json.length; end++) {
+      const byte = json[end]!
+      if (byte === QUOTE)
+        for (end++; end < json.length && json[end] !== QUOTE; end += json[end] === BACKSLASH ? 2 : 1)
+          isPlainText &&= json[end] !== BACKSLASH
+      else if ((byte | 0x20) === OPEN) depth++
+      else if ((byte | 0x20) === CLOSE ? depth-- === 0 : byte === COMMA && depth === 0) break
+      if (isPlainText) return json.toString('utf8', start + 1, end)
+    }
+    return JSON.parse(json.toString('utf8', start, end))
   }
-}
-
-/** Where the comma or the brace is that follows the value at `start`; for a text, where it ends. */
-function endOfValue(json: Buffer, start: number): number {
-  const { length } = json
-  if (json[start] === QUOTE) return closingQuote(json, start + 1, length) + 1
-  let at = start
-  for (let depth = 0; at < length; at++) {
-    const byte = json[at]!
-    if (byte === QUOTE) for (at++; at < length && json[at] !== QUOTE;) at += json[at] === BACKSLASH ? 2 : 1
-    else if ((byte | 0x20) === OPEN) depth++
-    else if ((byte | 0x20) === CLOSE ? depth-- === 0 : byte === COMMA && depth === 0) break
-  }
-  return at
 }

@@ -16,8 +16,8 @@ import { JsonWriter } from '../wire/to-json.ts'
 
 /** Up to this size, `meta` has the headers as a map. The rest of its limit is for notes. */
 const PLAIN_LIMITS = { ...LIMITS.listenerMeta, bytes: Math.min(LIMITS.listenerMeta.bytes, 200 * 1024) }
-const NOTES = ['accepted_at', 'bcc', 'old_deaths', 'delayed_by', 'orphaned_at', 'waiting']
-const NAMES = memberNames([...PROPERTY_NAMES, 'exchange', 'routing_key', 'raw', ...NOTES])
+const NOTES = ['bcc', 'old_deaths', 'delayed_by', 'orphaned_at', 'waiting']
+const NAMES = memberNames([...PROPERTY_NAMES, 'exchange', 'routing_key', 'raw', 'accepted_at', ...NOTES])
 const JSON_TYPE = '"content_type":"application/json",'
 
 /** The `meta` that this listener has made of a message. */
@@ -94,7 +94,7 @@ export function messageWith(meta: unknown, body: Buffer, isJson: boolean, queue:
     rawIn(members) ??
     (isJson ? propertiesIn(`{${JSON_TYPE}${members.json.toString('utf8', 1)}`) : writeJsonProperties(members))
   const message: Message = { exchange, routingKey, properties: splitProperties(raw), raw, body }
-  addNotes(message, members)
+  if (members.hasAnyFrom(NOTES[0]!)) addNotes(message, members)
   return message
 }
 

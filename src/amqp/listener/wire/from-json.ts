@@ -7,13 +7,13 @@ import type { Data } from '../../../protocol/envelope.ts'
 import { putUnescaped } from '../../../protocol/json-text.ts'
 import { JsonMembers, memberNames } from '../../../protocol/payload/json-members.ts'
 import { FLAGS_BYTES, PROPERTIES, type Properties, splitProperties } from './properties.ts'
-import { Cursor, type Field, TYPES } from './tables.ts'
+import { copyOut, scratchFor } from './scratch.ts'
+import { type Field, readList, TYPES } from './tables.ts'
 import { typeOfNumber } from './to-json.ts'
 
 const [QUOTE, COMMA, MINUS, COLON, BACKSLASH] = [0x22, 0x2c, 0x2d, 0x3a, 0x5c]
+const [LETTER_F, LETTER_N, LETTER_T] = [0x66, 0x6e, 0x74]
 const [OPEN_LIST, CLOSE_LIST, OPEN_MAP, CLOSE_MAP] = [0x5b, 0x5d, 0x7b, 0x7d]
-const SCRATCH = Buffer.allocUnsafeSlow(64 * 1024)
-const SCRATCH_VIEW = viewOf(SCRATCH)
 /** The most bytes of a field for one byte of JSON: `0,` takes five. */
 const GROWTH = 3
 const SPARE_BYTES = 16
@@ -21,32 +21,23 @@ const SHORT_TEXT_BYTES = 255
 /** Up to this many digits, a double represents an integer exactly. */
 const EXACT_DIGITS = 15
 
-/** All writers share their memory, so each must finish before the next one begins. */
 class FieldWriter {
   readonly #json: Buffer
   /** What is read next. */
   #next = 0
-  #bytes: Buffer = SCRATCH
-  #view = SCRATCH_VIEW
+  readonly #bytes: Buffer
+  readonly #view: DataView
   #used = 0
 
   constructor(json: Buffer) {
+    const { bytes, view } = scratchFor(GROWTH * json.length + SPARE_BYTES)
     this.#json = json
-    const room = GROWTH * json.length + SPARE_BYTES
-    if (room <= SCRATCH.length) return
-    this.#bytes = Buffer.allocUnsafeSlow(room)
-    this.#view = viewOf(this.#bytes)
-  }
-
-  /** @returns bytes that belong to the caller */
-  finish(): Buffer {
-    const bytes = Buffer.allocUnsafe(this.#used)
-    this.#bytes.copy(bytes, 0, 0, this.#used)
-    return bytes
+    this.#bytes = bytes
+    this.#view = view
   }
 
   /** A value that does not fit its property is left out. */
-  properties(members: JsonMembers): void {
+  properties(members: JsonMembers): Buffer {
     let flags = 0
     this.#used = FLAGS_BYTES
     for (let index = 0; index < PROPERTIES.length; index++) {
@@ -54,76 +45,83 @@ class FieldWriter {
       this.#next = members.starts[index]!
       if (this.#next === -1) continue
       const first = this.#json[this.#next]!
-      if (kind === 'text' && first === QUOTE) flags |= this.#text(1) ? flag : 0
+      if (kind === 'text' && first === QUOTE) flags |= this.#shortText() ? flag : 0
       else if (kind === 'table' && first === OPEN_MAP) {
         this.#fields(true)
         flags |= flag
       } else if (typeof kind === 'number' && beginsNumber(first)) flags |= this.#integer(kind) ? flag : 0
     }
     this.#view.setUint16(0, flags)
+    return copyOut(this.#bytes, this.#used)
   }
 
-  field(): void {
-    const first = this.#json[this.#next]!
-    const typeAt = this.#used++
-    let type: number
-    if (first === QUOTE) {
-      type = TYPES.text
-      this.#text(4)
-    } else if (first === OPEN_MAP || first === OPEN_LIST) {
-      type = first === OPEN_MAP ? TYPES.table : TYPES.list
-      this.#fields(first === OPEN_MAP)
-    } else if (first === 0x6e) {
-      type = TYPES.void
-      this.#next += 'null'.length
-    } else if (beginsNumber(first)) type = this.#number()
-    else {
-      type = TYPES.boolean
-      this.#bytes[this.#used++] = Number(first === 0x74)
-      this.#next += first === 0x74 ? 'true'.length : 'false'.length
-    }
-    this.#bytes[typeAt] = type
+  list(): Buffer {
+    this.#fields(false)
+    return copyOut(this.#bytes, this.#used)
   }
 
-  /** Writes a table or a list after its length. A field whose name is too long is left out. */
+  /** Writes a table or a list after its length, one token in each round. A field whose name is too long is left out. */
   #fields(haveNames: boolean): void {
     const json = this.#json
+    const bytes = this.#bytes
     const lengthAt = this.#used
+    let leftOutAt = -1
     this.#used += 4
     this.#next++
-    for (;;) {
-      while (json[this.#next]! <= 0x20 || json[this.#next] === COMMA) this.#next++
-      if (json[this.#next] === (haveNames ? CLOSE_MAP : CLOSE_LIST)) break
+    for (let isName = haveNames; ; isName = haveNames && !isName) {
+      let first = json[this.#next]!
+      while (first <= 0x20 || first === COMMA || first === COLON) first = json[++this.#next]!
+      if (first === CLOSE_MAP || first === CLOSE_LIST) break
       if (this.#next >= json.length) throw new Error('the JSON of some headers is not valid')
-      const before = this.#used
-      const fits = !haveNames || this.#text(1)
-      while (json[this.#next]! <= 0x20 || json[this.#next] === COLON) this.#next++
-      this.field()
-      if (!fits) this.#used = before
+      // This byte is a name's length, or a value's type.
+      const headAt = this.#used++
+      if (first === QUOTE) {
+        const start = this.#used + (isName ? 0 : 4)
+        let at = start
+        let next = this.#next + 1
+        while (next < json.length && json[next] !== QUOTE && json[next] !== BACKSLASH) bytes[at++] = json[next++]!
+        this.#used = at
+        this.#next = next + 1
+        if (json[next] === BACKSLASH) this.#unescapeFrom(next)
+        bytes[headAt] = isName ? this.#used - start : TYPES.text
+        if (!isName) this.#view.setUint32(headAt + 1, this.#used - start)
+        else leftOutAt = this.#used - start > SHORT_TEXT_BYTES ? headAt : -1
+      } else if (first === OPEN_MAP || first === OPEN_LIST) {
+        bytes[headAt] = first === OPEN_MAP ? TYPES.table : TYPES.list
+        this.#fields(first === OPEN_MAP)
+      } else if (first === LETTER_N) {
+        bytes[headAt] = TYPES.void
+        this.#next += 'null'.length
+      } else if (first === LETTER_T || first === LETTER_F) {
+        bytes[headAt] = TYPES.boolean
+        bytes[this.#used++] = Number(first === LETTER_T)
+        this.#next += first === LETTER_T ? 'true'.length : 'false'.length
+      } else bytes[headAt] = this.#number()
+      if (!isName && leftOutAt !== -1) this.#used = leftOutAt
     }
     this.#next++
     this.#view.setUint32(lengthAt, this.#used - lengthAt - 4)
   }
 
-  /** Writes a text after its length. @returns whether the length fits; if not, nothing is written */
-  #text(lengthBytes: 1 | 4): boolean {
+  /** Writes a text after its length. @returns whether the length fits into a byte; if not, nothing is written */
+  #shortText(): boolean {
     const json = this.#json
-    const bytes = this.#bytes
-    const start = this.#used + lengthBytes
-    let at = start
+    const lengthAt = this.#used++
     let next = this.#next + 1
-    while (next < json.length && json[next] !== QUOTE && json[next] !== BACKSLASH) bytes[at++] = json[next++]!
-    if (json[next] === BACKSLASH) {
-      const end = closingQuote(json, next, json.length)
-      at = putUnescaped(this.#view, at, viewOf(json), next, end)
-      next = end
-    }
-    this.#next = next + 1
-    if (lengthBytes === 4) this.#view.setUint32(this.#used, at - start)
-    else if (at - start <= SHORT_TEXT_BYTES) bytes[this.#used] = at - start
-    else return false
-    this.#used = at
-    return true
+    while (next < json.length && json[next] !== QUOTE && json[next] !== BACKSLASH)
+      this.#bytes[this.#used++] = json[next++]!
+    if (json[next] === BACKSLASH) this.#unescapeFrom(next)
+    const length = this.#used - lengthAt - 1
+    this.#bytes[lengthAt] = length
+    if (length > SHORT_TEXT_BYTES) this.#used = lengthAt
+    return length <= SHORT_TEXT_BYTES
+  }
+
+  /** Writes the rest of a text. */
+  #unescapeFrom(start: number): void {
+    const end = closingQuote(this.#json, start, this.#json.length)
+    this.#used = putUnescaped(this.#view, this.#used, viewOf(this.#json), start, end)
+    this.#next = end + 1
   }
 
   /** @returns its type */
@@ -174,11 +172,7 @@ const NAMES = memberNames(PROPERTY_NAMES)
  * Writes the members of an object that are named like properties.
  * @param members their first names must be `PROPERTY_NAMES`
  */
-export function writeJsonProperties(members: JsonMembers): Buffer {
-  const writer = new FieldWriter(members.json)
-  writer.properties(members)
-  return writer.finish()
-}
+export const writeJsonProperties = (members: JsonMembers): Buffer => new FieldWriter(members.json).properties(members)
 
 export const writePlainProperties = (plain: Data): Buffer =>
   writeJsonProperties(new JsonMembers(Buffer.from(JSON.stringify(plain)), NAMES))
@@ -186,7 +180,5 @@ export const writePlainProperties = (plain: Data): Buffer =>
 export const propertiesOf = (plain: Data): Properties => splitProperties(writePlainProperties(plain))
 
 export function fieldOf(value: unknown): Field {
-  const writer = new FieldWriter(Buffer.from(JSON.stringify(value) ?? 'null'))
-  writer.field()
-  return new Cursor(writer.finish()).field()
+  return readList(new FieldWriter(Buffer.from(JSON.stringify([value]))).list().subarray(4))[0]!
 }

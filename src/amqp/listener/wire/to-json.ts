@@ -9,11 +9,10 @@ import { GROWTH, putText } from '../../../protocol/json-text.ts'
 import { escapeReservedKeys, RESERVED_KEYS } from '../../../protocol/payload/meta.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import { FLAGS_BYTES, PROPERTIES } from './properties.ts'
+import { copyOut, scratchFor } from './scratch.ts'
 import { type Field, SIZES, STATED, TYPES } from './tables.ts'
 
 const [QUOTE, COMMA, COLON, BACKSLASH] = [0x22, 0x2c, 0x3a, 0x5c]
-const SCRATCH = Buffer.allocUnsafeSlow(64 * 1024)
-const SCRATCH_VIEW = viewOf(SCRATCH)
 /** Room for the names of all properties, and for the few keys of the writer's caller. */
 const KEYS_BYTES = 512
 /** Whether a byte stands for itself in a JSON text. */
@@ -38,8 +37,8 @@ export class JsonWriter {
   isExact = true
   /** The headers are not nested deeper than this. */
   depth = 0
-  #bytes: Buffer = SCRATCH
-  #view = SCRATCH_VIEW
+  readonly #bytes: Buffer
+  readonly #view: DataView
   #used = 0
   #openNames = 0
   /** Whether a name of the headers may be one that a line has in another place or form. */
@@ -47,17 +46,14 @@ export class JsonWriter {
 
   /** @param inputBytes the length of the properties and texts that it will get; it also has room for their Base64 */
   constructor(inputBytes: number) {
-    const room = (GROWTH + 2) * inputBytes + KEYS_BYTES
-    if (room <= SCRATCH.length) return
-    this.#bytes = Buffer.allocUnsafeSlow(room)
-    this.#view = viewOf(this.#bytes)
+    const { bytes, view } = scratchFor((GROWTH + 2) * inputBytes + KEYS_BYTES)
+    this.#bytes = bytes
+    this.#view = view
   }
 
   /** @returns bytes that belong to the caller */
   finish(): Buffer {
-    const bytes = Buffer.allocUnsafe(this.#used)
-    this.#bytes.copy(bytes, 0, 0, this.#used)
-    return bytes
+    return copyOut(this.#bytes, this.#used)
   }
 
   /** Writes a short piece of JSON that is ASCII. */
