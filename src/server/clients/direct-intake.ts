@@ -107,6 +107,7 @@ export class DirectIntake implements DirectServer {
       complete: () => this.#reply(asked, batch, cameAt),
       handBack: null,
       isGivenBack: false,
+      isDirect: true,
       hasMessages,
     }
     this.#admitted.add(asked)
@@ -139,8 +140,9 @@ export class DirectIntake implements DirectServer {
 
 function answerOf(batch: Batch, timestamp: number, clock: number): DirectAnswer {
   const answered = batch.answers[0]!
-  if ('found' in answered) return encodeReply(batch, timestamp, clock)
   if ('refusal' in answered) return errorReply(answered.refusal, timestamp, clock)
-  const { data, stale } = answered
+  const { data } = 'found' in answered ? answered.found : answered
+  if (data === undefined) return encodeReply(batch, timestamp, clock)
+  const { stale } = answered
   return extend(data, stale === true ? { stale, timestamp, clock } : { timestamp, clock })
 }

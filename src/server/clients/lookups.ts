@@ -9,8 +9,11 @@ import type { Data } from '../../protocol/envelope.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
 import type { Query } from '../../protocol/service.ts'
 
-/** An encoded answer. Call `release` once, after copying it into a reply or when it is not needed. */
-export type EncodedAnswer = { bytes: Uint8Array; stale: boolean; release(): void }
+/**
+ * An encoded answer. Call `release` once, after copying it into a reply or when it is not needed. An answer that stays
+ * in this thread has its `data` in place of bytes.
+ */
+export type EncodedAnswer = { bytes: Uint8Array; data?: Data; stale: boolean; release(): void }
 
 export type Lookups<Question = Query> = {
   /** Runs a query. @returns the answer, or null if there are too many queries; rejects if the files cannot be read */
@@ -24,15 +27,17 @@ const QUEUED_TIMEOUT_MS = 2000
 /** The maximum size of all answers that are not sent yet, bytes. */
 const MAX_BYTES = 16 << 20
 
+const NO_BYTES = new Uint8Array(0)
+
 type Waiting = { start(): void; giveUp(): void; since: number }
 
 /**
  * Creates the queue.
- * @param look finds an answer; `stale` means that it may lack the newest lines
+ * @param look finds an answer; `stale` means that it may lack the newest lines, and `isLocal` that it needs no encoding
  * @param now a monotonic clock, ms
  */
 export function createLookups<Question = Query>(
-  look: (query: Question, upTo: number) => Promise<Data & { stale?: boolean }>,
+  look: (query: Question, upTo: number) => Promise<Data & { stale?: boolean; isLocal?: boolean }>,
   now: () => number = () => performance.now(),
 ): Lookups<Question> {
   const waiting: Waiting[] = []
@@ -61,7 +66,8 @@ export function createLookups<Question = Query>(
   const run = async (query: Question, upTo: number): Promise<EncodedAnswer> => {
     running++
     try {
-      const { stale = false, ...data } = await look(query, upTo)
+      const { stale = false, isLocal, ...data } = await look(query, upTo)
+      if (isLocal) return { bytes: NO_BYTES, data, stale, release() {} }
       const bytes = encode(data)
       held += bytes.length
       const release = (): void => {

@@ -45,6 +45,8 @@ export type Batch = {
   isGuest?: boolean
   /** The scope of that key's ids. */
   scope?: string | undefined
+  /** Whether it comes from the listener in this thread. */
+  isDirect?: boolean
   /** For a take of the listener in this thread: whether it has the messages in memory, and needs only their numbers. */
   hasMessages?: boolean
 }

@@ -96,13 +96,17 @@ export function createWriteReplies(
     const queue = findQueue(state, queueNameOf(replyTo))
     const onErased = (jobs: number[]): void => queue && sweeper.found(queue.name, jobs)
     const id = unusedId(data)
-    const withJobs = async (upTo: number): Promise<Data> =>
-      (fieldsOf(replyTo).lines === true && (await completion.takeLines(data, upTo))) ||
-      completion.take(data, upTo, onErased)
-    if (data.jobs.length > 0)
-      replyFromFiles(replyTo, false, (upTo) =>
-        withJobs(upTo).catch((error) => releaseIfUnreadable(replyTo, data, error)),
-      )
+    const withJobs = async (upTo: number): Promise<Data> => {
+      try {
+        const lines = fieldsOf(replyTo).lines === true ? await completion.takeLines(data, upTo) : null
+        if (lines === null) return await completion.take(data, upTo, onErased)
+        if (replyTo.batch.isDirect) return { ...data, lines, isLocal: true }
+        return { ...data, jobs: [], attempts: data.jobs.map(({ attempt }) => attempt), lines }
+      } catch (error) {
+        return releaseIfUnreadable(replyTo, data, error as Error)
+      }
+    }
+    if (data.jobs.length > 0) replyFromFiles(replyTo, false, withJobs)
     else if (queue === undefined || id === undefined) answer(replyTo, { data })
     else if (hasWaited.has(replyTo) || loader.awaited(queue) === null) parkTake(replyTo, queue, data, stale)
     else void takeAfterLoads(replyTo, queue, data, stale, id)

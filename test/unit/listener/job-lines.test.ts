@@ -7,8 +7,8 @@ import type { Message } from '../../../src/amqp/listener/message.ts'
 import {
   acceptedAtOf,
   isFromListener,
-  jobInLine,
   jobOf,
+  jobsInLines,
   messageOf,
   plainMetaOf,
   withNotes,
@@ -63,6 +63,9 @@ function expectedMeta({ exchange, routingKey, properties, raw }: Message): Data 
 
 const lineOf = ({ meta, payload }: Data): Buffer =>
   Buffer.from(stringify({ n: 1, id: 'a', time: 1, channel: 'q', meta: metaInLine(meta as Data), payload }))
+
+const jobInLine = (line: Buffer, attempt: number): Data =>
+  jobsInLines(Buffer.from(`${line}\n`), [{ n: 1, attempt }])[0]!
 
 test('random and damaged messages are refused, or get the line of the model and come back from it', () => {
   const seen = { exact: 0, inexact: 0, refused: 0 }
@@ -137,9 +140,27 @@ test("a native producer's line gives the message that its decoded job gives", ()
   for (const meta of metas)
     for (const payload of ['text', null, 5, { meta: { a: 1 }, payload: 1 }, { $bin: 'AA==', more: '' }]) {
       const job = meta === undefined ? { payload } : { meta, payload }
-      const line = meta === undefined ? Buffer.from(stringify({ id: 'a', time: 1, payload })) : lineOf(job)
+      const line = meta === undefined ? Buffer.from(stringify({ n: 1, id: 'a', time: 1, payload })) : lineOf(job)
       const read = jobInLine(line, 1)
       assert.deepEqual(messageOf(read, 'q'), messageOf(job, 'q'))
       assert.deepEqual([isFromListener(read), acceptedAtOf(read)], [isFromListener(job), undefined])
     }
+})
+
+test('each job of a take gets only the fields of its own line', () => {
+  const bodies: Data[] = [
+    { message: 'a text with ,"payload": and ,"meta":{' },
+    { payload: { first: 1, meta: { a: 1 }, time: 2, payload: 3 } },
+    { priority: 3, meta: { trace: 'a' }, payload: 'text' },
+    { meta: { trace: 'b' }, large: { as: 'text', bytes: 9 } },
+    { payload: null },
+  ]
+  for (let round = 0; round < 100; round++) {
+    const taken = Array.from({ length: between(1, 6) }, (_, at) => ({ n: at + 1, attempt: 7, body: pick(bodies) }))
+    const lines = taken.map(({ n, body }) => `${stringify({ n, id: ',"time":', time: 10 * n, ...body })}\n`)
+    assert.deepEqual(
+      JSON.parse(JSON.stringify(jobsInLines(Buffer.from(lines.join('')), taken))),
+      taken.map(({ n, attempt, body }) => ({ n, attempt, timestamp: 10 * n, ...body })),
+    )
+  }
 })

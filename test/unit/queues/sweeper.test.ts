@@ -87,8 +87,7 @@ test('a take gets no lines if one is missing, or if an erasure begins or ends wh
   disk.has.delete(n)
   assert.equal(await read(), null)
   disk.has.add(n)
-  const reply = (await read())!
-  assert.deepEqual([JSON.parse(String(reply.lines)).payload, reply.attempts], ['eva', [1]])
+  assert.equal(JSON.parse(String(await read())).payload, 'eva')
   const before = read()
   call('(erase)', { kind: 'user', user: 'eva' })
   assert.equal(await before, null)

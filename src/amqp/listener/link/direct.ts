@@ -3,7 +3,6 @@
  * thread. Unless that gives a prompt and final answer, the request *falls back*: the brokers get it with the same id,
  * so it has one effect, and its caller gets one answer (D35).
  */
-import { splitLines } from '../../../client/calls/job-lines.ts'
 import type { WaitOptions } from '../../../client/calls/requests.ts'
 import { createUlids } from '../../../client/calls/ulid.ts'
 import { CallError, errorIn } from '../../../client/error.ts'
@@ -23,10 +22,10 @@ import { decode, encodeExactly } from '../../../protocol/msgpack/codec.ts'
 import { decodeAround, type ReadPayload } from '../../../protocol/msgpack/split-payloads.ts'
 import { textToPayloadBytes, toPayloadBytes } from '../../../protocol/msgpack/to-json.ts'
 import { Utf8Text } from '../../../protocol/msgpack/utf8-text.ts'
-import { asBuffer } from '../../../protocol/msgpack/values.ts'
 import { REPLIES } from '../../../protocol/payload/fields.ts'
 import { PayloadBytes } from '../../../protocol/payload/payload.ts'
-import { jobInLine } from '../queues/jobs.ts'
+import { jobsInLines } from '../queues/jobs.ts'
+import type { NativeJob } from '../queues/native.ts'
 import type { ClusterLink, LinkRequest, OnAttempt } from './link.ts'
 
 /** The calls that each second causes. All others are rare, and gain nothing by the shortcut. */
@@ -137,7 +136,7 @@ export class DirectLink implements ClusterLink {
 
   #finalAnswerOf({ id }: LinkRequest, answer: DirectAnswer): Data | CallError | null {
     const { clock, messages } = this.#options
-    const reply = answer instanceof Uint8Array ? this.#decode(answer) : answer
+    const reply = answer instanceof Uint8Array ? this.#decode(answer) : answer && withJobs(answer)
     if (reply !== null) {
       clock.merge(reply.clock)
       messages?.received('server>client', id, reply.clock as number, clock.now)
@@ -152,12 +151,7 @@ export class DirectLink implements ClusterLink {
   }
 
   #decode(envelope: Uint8Array): Data {
-    const { readPayload } = this.#options
-    const { data } = decodeAround(envelope, REPLIES, readPayload, decode) as { data: Data }
-    if (!(data.lines instanceof Uint8Array)) return data
-    const { lines, attempts, ...rest } = data as { lines: Buffer; attempts: number[] }
-    const split = splitLines(asBuffer(lines))
-    return { ...rest, jobs: attempts.map((attempt, index) => jobInLine(split[index]!, attempt)) }
+    return (decodeAround(envelope, REPLIES, this.#options.readPayload, decode) as { data: Data }).data
   }
 
   /** A server that does not answer may also lack the newest jobs, so the consumers must not wait for its watches. */
@@ -175,6 +169,11 @@ export class DirectLink implements ClusterLink {
       else this.#timer ??= setTimeout(this.#endOverdue, leftMs)
     }
   }
+}
+
+function withJobs(reply: Data): Data {
+  if (!(reply.lines instanceof Buffer)) return reply
+  return { ...reply, lines: undefined, jobs: jobsInLines(reply.lines, reply.jobs as NativeJob[]) }
 }
 
 /** @returns the request as a server would have decoded it, or null if it has a value that must be sent in pieces */

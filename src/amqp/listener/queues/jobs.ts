@@ -3,7 +3,6 @@
  * converted once, between AMQP's bytes and the JSON of the job's line.
  */
 import { isUtf8 } from 'node:buffer'
-import { jobOfLine } from '../../../client/calls/job-lines.ts'
 import { LargeValue } from '../../../client/large/value.ts'
 import { viewOf } from '../../../protocol/bytes.ts'
 import type { Data } from '../../../protocol/envelope.ts'
@@ -31,7 +30,8 @@ export const LINE_BYTES = 300
 export const REFERENCE_BYTES = 4096
 /** MessagePack's types for bytes. */
 const BINARY_TYPES = [0xc4, 0xc5, 0xc6]
-const QUOTE = 0x22
+const [NEWLINE, QUOTE] = [0x0a, 0x22]
+const TIME_KEY = Buffer.from(',"time":')
 const META_KEY = Buffer.from(',"meta":{')
 const PAYLOAD_KEY = Buffer.from(',"payload":')
 
@@ -78,18 +78,31 @@ export const bytesOfPayloadIn = ({ payload }: Data): number =>
   payload instanceof Uint8Array ? Math.ceil((4 * payload.length) / 3) : bytesOfJson({ payload })
 
 /**
- * The job that a reply to `queue.take` would have for a line. Its `meta` and its payload stay views of the line, but
- * `messageOf` copies them.
- * @param line without its newline
+ * The jobs of a take, with what the listener needs of their lines: `timestamp`, and the fields after `time`. Their
+ * `meta` and their payloads stay views of the lines, but `messageOf` copies them.
+ * @param lines each with its newline
  */
-export function jobInLine(line: Buffer, attempt: number): Data {
-  const payloadAt = line.indexOf(PAYLOAD_KEY)
-  if (payloadAt === -1) return jobOfLine(JSON.parse(line.toString()), attempt)
-  const metaAt = line.subarray(0, payloadAt).indexOf(META_KEY)
-  const head: Data = JSON.parse(`${line.toString('utf8', 0, metaAt === -1 ? payloadAt : metaAt)}}`)
-  if (metaAt !== -1) head.meta = new LineMeta(line.subarray(metaAt + META_KEY.length - '{'.length, payloadAt))
-  head.payload = new PayloadBytes(line.subarray(payloadAt + PAYLOAD_KEY.length, -1))
-  return jobOfLine(head, attempt)
+export function jobsInLines(lines: Buffer, leased: readonly { n: number; attempt: number }[]): Data[] {
+  const jobs: Data[] = []
+  // Each search goes on in the later lines, so its result serves until it is passed.
+  for (let start = 0, metaAt = 0, payloadAt = 0; jobs.length < leased.length;) {
+    const end = lines.indexOf(NEWLINE, start)
+    const timeAt = lines.indexOf(TIME_KEY, start)
+    if (metaAt !== -1 && metaAt <= start) metaAt = lines.indexOf(META_KEY, timeAt)
+    if (payloadAt !== -1 && payloadAt <= start) payloadAt = lines.indexOf(PAYLOAD_KEY, timeAt)
+    const hasPayload = payloadAt !== -1 && payloadAt < end
+    const hasMeta = hasPayload && metaAt !== -1 && metaAt < payloadAt
+    const headEnd = hasMeta ? metaAt : hasPayload ? payloadAt : end - '}'.length
+    const head = lines.toString('utf8', timeAt + TIME_KEY.length, headEnd)
+    const job: Data = JSON.parse(`{"timestamp":${head}}`)
+    job.n = leased[jobs.length]!.n
+    job.attempt = leased[jobs.length]!.attempt
+    if (hasMeta) job.meta = new LineMeta(lines.subarray(metaAt + META_KEY.length - '{'.length, payloadAt))
+    if (hasPayload) job.payload = new PayloadBytes(lines.subarray(payloadAt + PAYLOAD_KEY.length, end - '}'.length))
+    jobs.push(job)
+    start = end + 1
+  }
+  return jobs
 }
 
 /**
