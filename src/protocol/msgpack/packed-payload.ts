@@ -16,14 +16,8 @@ export class PackedPayload extends Payload {
     return this.#packed
   }
 
-  static {
-    // The setter only drops what the constructor of `Payload` assigns.
-    Object.defineProperty(PackedPayload.prototype, 'text', {
-      get(this: PackedPayload) {
-        this.#text ??= (toPayload(this.#packed, 0, this.#packed.length) as Payload).text
-        return this.#text
-      },
-      set() {},
-    })
+  override get text(): string {
+    this.#text ??= (toPayload(this.#packed, 0, this.#packed.length) as Payload).text
+    return this.#text
   }
 }

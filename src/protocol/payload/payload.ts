@@ -1,13 +1,17 @@
 /** A payload is any MessagePack value that a client gives to the cluster. It never becomes a JavaScript value there. */
 import type { Refusal } from '../errors.ts'
 
-/** A payload in its exact form. */
-export class Payload {
+/** TypeScript lets a subclass replace a field by a getter only if an interface declares that field. */
+export interface Payload {
   /** Its JSON, as it is in a public line. `parsePayload` makes a payload from any other JSON. */
-  declare readonly text: string
+  readonly text: string
+}
 
+/** A payload in its exact form. */
+// biome-ignore lint/suspicious/noUnsafeDeclarationMerging: the constructor or a subclass provides the field
+export class Payload {
   constructor(text: string) {
-    this.text = text
+    if (!('text' in this)) (this as { text: string }).text = text
   }
 
   /** For `JSON.stringify`, which cannot be exact. `stringify` of this folder is. */
@@ -35,14 +39,8 @@ export class PayloadBytes extends Payload {
     this.bytes = bytes
   }
 
-  static {
-    // The setter only drops what the constructor of `Payload` assigns.
-    Object.defineProperty(PayloadBytes.prototype, 'text', {
-      get(this: PayloadBytes) {
-        return this.bytes.toString()
-      },
-      set() {},
-    })
+  override get text(): string {
+    return this.bytes.toString()
   }
 }
 
