@@ -77,10 +77,12 @@ const [OPEN_LIST, CLOSE_LIST, OPEN_MAP, CLOSE_MAP] = [0x5b, 0x5d, 0x7b, 0x7d]
 
 const isDigit = (byte: number): boolean => byte >= ZERO && byte <= NINE
 
+/** For each open map, the values that `hash`, `sum` and `openLists` had outside it. All calls share this stack. */
+const outer: number[] = []
+
 /** Hashes compact JSON in one pass. The hashes of a map's entries are added up, so their order does not count. */
 function hashJson(json: Buffer): number {
-  /** For each open map, the values that these three variables had outside it. */
-  const outer: number[] = []
+  let depth = 0
   let hash = SEED
   let sum = 0
   let openLists = 0
@@ -100,15 +102,17 @@ function hashJson(json: Buffer): number {
         at = end
       }
     } else if (byte === OPEN_MAP) {
-      outer.push(hash, sum, openLists)
+      outer[depth++] = hash
+      outer[depth++] = sum
+      outer[depth++] = openLists
       hash = SEED
       sum = 0
       openLists = 0
     } else if (byte === CLOSE_MAP) {
       const ofMap = (sum + mix(hash)) | 0
-      openLists = outer.pop()!
-      sum = outer.pop()!
-      hash = combine(outer.pop()!, ofMap)
+      openLists = outer[--depth]!
+      sum = outer[--depth]!
+      hash = combine(outer[--depth]!, ofMap)
     } else if (byte === COMMA && openLists === 0) {
       sum = (sum + mix(hash)) | 0
       hash = SEED

@@ -79,7 +79,7 @@ function inMap(search: Search, start: number, places: readonly PayloadField[]): 
     const valueAt = endOfValue(bytes, at)
     if (valueAt < 0) return -1
     let found: PayloadField | null = null
-    for (const place of places) if (isKey(bytes, at, valueAt, place.name)) found = place
+    for (let i = 0; i < places.length; i++) if (isKey(bytes, at, valueAt, places[i]!.name)) found = places[i]!
     at = found === null ? endOfValue(bytes, valueAt) : inPlace(search, valueAt, found)
   }
   return at

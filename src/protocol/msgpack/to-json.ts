@@ -93,7 +93,7 @@ function convertAll(
   used = 0
   isStrict = isInput
   try {
-    convert(0)
+    CONVERTERS[bytes[at]!]!(0)
     return make()
   } catch (error) {
     if (error instanceof BadPayload) return error
@@ -108,19 +108,27 @@ const bad = (code: ErrorCode, description: string): BadPayload => new BadPayload
 
 const TOO_DEEP = bad('too_large', `must be nested at most ${LIMITS.payloadDepth} deep`)
 
-/** @param depth the number of maps and arrays around the value */
-function convert(depth: number): void {
-  const type = input[at]!
-  if (isTextType(type)) return convertText()
-  if (type < 0x80) return putInteger(input[at++]!)
-  if (isMapType(type)) return convertMap(depth + 1)
-  if (isArrayType(type)) return convertArray(depth + 1)
+/**
+ * The type byte alone chooses the converter, in one look-up. Each converter moves `at` behind its value.
+ * @param depth the number of maps and arrays around the value
+ */
+type Converter = (depth: number) => void
+
+function converterOf(type: number): Converter {
+  if (isTextType(type)) return convertText
+  if (isMapType(type)) return convertMap
+  if (isArrayType(type)) return convertArray
+  if (isIntegerType(type)) return convertInteger
+  return isFloatType(type) ? convertFloat : convertOther
+}
+
+const CONVERTERS = Array.from({ length: 256 }, (_, type) => converterOf(type))
+
+function convertOther(): void {
   const start = at
-  const fixed = type >= 0xe0 ? 0 : FIXED[type - 0xc0]!
-  at = fixed >= 0 ? start + 1 + fixed : endOfValue(input, start)
-  if (isIntegerType(type)) return convertInteger(start)
-  if (isFloatType(type)) return convertFloat(start)
+  const type = input[at++]!
   if (type === NIL || type === FALSE || type === TRUE) return put(type === NIL ? 'null' : String(type === TRUE))
+  at = endOfValue(input, start)
   if (isBytesType(type)) return putTagged(BIN, contentAt(input, start))
   const wrong = scan(input.subarray(start, at), isStrict)
   if (wrong !== null) throw bad('bad_request', `cannot be stored: ${wrong}`)
@@ -151,20 +159,20 @@ function convertText(): void {
 }
 
 function convertArray(depth: number): void {
-  if (depth > LIMITS.payloadDepth) throw TOO_DEEP
+  if (depth >= LIMITS.payloadDepth) throw TOO_DEEP
   const count = sizeAt(input, at)
   at = contentAt(input, at)
   out[used++] = 0x5b
   for (let i = 0; i < count; i++) {
     if (i > 0) out[used++] = 0x2c
-    convert(depth)
+    CONVERTERS[input[at]!]!(depth + 1)
   }
   out[used++] = 0x5d
 }
 
 /** Whether a map can be an object is known only at its end. If it cannot, what was written of it is replaced. */
 function convertMap(depth: number): void {
-  if (depth > LIMITS.payloadDepth) throw TOO_DEEP
+  if (depth >= LIMITS.payloadDepth) throw TOO_DEEP
   const start = at
   const before = used
   const count = sizeAt(input, at)
@@ -176,17 +184,18 @@ function convertMap(depth: number): void {
   for (let i = 0; i < count; i++) {
     if (i > 0) out[used++] = 0x2c
     const key = used + 1
-    if (isTextType(input[at]!)) convertText()
+    const convertKey = CONVERTERS[input[at]!]!
+    if (convertKey === convertText) convertText()
     else {
       isObject = false
-      convert(depth)
+      convertKey(depth + 1)
     }
     if (out[key] === 0x24) {
       if (isText(out, key, used - 1, BIN)) bins++
       if (isText(out, key, used - 1, MSGPACK)) packs++
     }
     out[used++] = 0x3a
-    convert(depth)
+    CONVERTERS[input[at]!]!(depth + 1)
   }
   out[used++] = 0x7d
   // To most readers of JSON, a key that is repeated is one key.
@@ -195,18 +204,37 @@ function convertMap(depth: number): void {
   putTagged(MSGPACK, start)
 }
 
-function convertInteger(start: number): void {
+function convertInteger(): void {
+  const start = at
+  const type = input[start]!
+  at += type < 0x80 || type >= 0xe0 ? 1 : 1 + FIXED[type - 0xc0]!
   const value = numberAt(input, start)
   if (Number.isSafeInteger(value)) putInteger(value)
   else put(String(longIntegerAt(input, start)))
 }
 
-function convertFloat(start: number): void {
+function convertFloat(): void {
+  const start = at
+  at += 1 + FIXED[input[start]! - 0xc0]!
   const value = input[start] === FLOAT64 ? inputView.getFloat64(start + 1) : numberAt(input, start)
+  // Prices and most measurements have at most three decimals, and writing those needs no string.
+  const thousandths = Math.round(value * 1000)
+  if (thousandths > 0 && thousandths <= 0x7fffffff && thousandths / 1000 === value)
+    return putThousandths(thousandths | 0)
   if (!Number.isFinite(value)) return putTagged(MSGPACK, start)
   put(Object.is(value, -0) ? '-0' : String(value))
   // From 1e21 on, the text has an exponent.
   if (Number.isInteger(value) && Math.abs(value) < 1e21) put('.0')
+}
+
+function putThousandths(count: number): void {
+  let rest = count % 1000
+  putInteger((count - rest) / 1000)
+  out[used++] = 0x2e
+  do {
+    out[used++] = 0x30 + ((rest / 100) | 0)
+    rest = (rest % 100) * 10
+  } while (rest > 0)
 }
 
 function putInteger(value: number): void {

@@ -55,6 +55,16 @@ test('other spellings of a value have the same text', () => {
   assert.equal(parsePayload(spelt).text, '{"a":[1.5,100.0,0,"🎵/"],"b":{"$bin":"/w=="}}')
 })
 
+test('a float has the digits that JavaScript gives it, whether or not it has few decimals', () => {
+  const near = (middle: number): number[] => Array.from({ length: 3000 }, (_, i) => middle + i - 1500)
+  const counts = [...near(0), ...near(999_999), ...near(2 ** 31)]
+  for (const value of counts.flatMap((count) => [count / 10, count / 1000, count / 10_000, count * 0.001])) {
+    const bytes = Buffer.alloc(9, 0xcb)
+    bytes.writeDoubleBE(value, 1)
+    assert.equal(textOf(bytes), Number.isInteger(value) ? `${value}.0` : String(value))
+  }
+})
+
 test('texts, bytes, lists and maps keep their size where its encoding changes', () => {
   for (const size of [15, 16, 31, 32, 255, 256, 65_535, 65_536]) {
     const map = Object.fromEntries(Array.from({ length: size }, (_, i) => [`k${i}`, 0]))
