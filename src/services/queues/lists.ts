@@ -1,61 +1,79 @@
 /**
- * A fast path for validating long lists of jobs in requests. For each item, zod visits every field that the item could
- * have, and makes about 1 KB of garbage. `quickListOf` visits only the fields that the item has, with the same schemas.
- * It gives no error messages, so `parseEither` runs the ordinary schema again for a request that fails.
+ * Validates the frequent requests, and their long lists of jobs, quickly. zod visits every field that a map could have,
+ * and makes 1 to 5 KB of garbage for each map. Here only the fields that a map has are visited, with the same schemas.
+ * That gives no error messages, so `quickParser` runs the ordinary schema for a request that fails.
  */
 import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { PayloadBytes } from '../../protocol/payload/payload.ts'
 import { isCount } from '../../protocol/replica.ts'
+import { invalid, type Parsed } from '../../protocol/service.ts'
+import { checkMeta } from './meta.ts'
 
 /** Whether the schema of one of the most common fields would return this value as it is. */
 function isPlainlyValid(name: string, value: unknown): boolean {
   if (name === 'n') return isCount(value) && value > 0
+  if (name === 'meta') return checkMeta(value, LIMITS.meta) === null
   if (name !== 'payload' && name !== 'result') return false
   return value instanceof PayloadBytes && value.bytes.length <= LIMITS.payloadBytes
 }
 
+type Shape = Record<string, z.ZodType>
+
 /**
- * Gives the same result as `listOf(mapOf(shape))`, but does not say what is wrong with a list. So combine a schema that
- * uses it with the full one, in `parseEither`.
+ * @param isStrict whether an unknown field is a fault; otherwise it is left out
+ * @returns a function that gives a new map, because a request may be checked again, or null for a fault
  */
-export function quickListOf<Shape extends Record<string, z.ZodType>>(
-  shape: Shape,
-): z.ZodType<z.output<z.ZodObject<Shape>>[], z.input<z.ZodObject<Shape>>[]> {
+function mapReader(shape: Shape, isStrict: boolean): (map: unknown) => Data | null {
   const schemas = new Map(Object.entries(shape))
   const required = [...schemas].flatMap(([name, schema]) => (schema.safeParse(undefined).success ? [] : name))
-  const readItem = (item: unknown): Data | null => {
-    if (!isMap(item)) return null
-    for (const name of required) if (item[name] === undefined) return null
-    let parsed = item
-    for (const name in item) {
+  return (map) => {
+    if (!isMap(map)) return null
+    for (let at = 0; at < required.length; at++) if (map[required[at]!] === undefined) return null
+    const parsed: Data = {}
+    for (const name in map) {
       const schema = schemas.get(name)
-      if (schema === undefined) return null
-      if (isPlainlyValid(name, item[name])) continue
-      const { success, data } = schema.safeParse(item[name])
-      if (!success) return null
-      if (data === item[name]) continue
-      // The schema has converted the value. The request may be checked again, so only a copy of the item is changed.
-      if (parsed === item) parsed = { ...item }
-      parsed[name] = data
+      if (schema === undefined) {
+        if (isStrict) return null
+      } else if (isPlainlyValid(name, map[name])) parsed[name] = map[name]
+      else {
+        const { success, data } = schema.safeParse(map[name])
+        if (!success) return null
+        parsed[name] = data
+      }
     }
     return parsed
   }
+}
+
+/** Gives the same result as `listOf(mapOf(shape))`, but does not say what is wrong with a list. */
+export function quickListOf<Fields extends Shape>(
+  shape: Fields,
+): z.ZodType<z.output<z.ZodObject<Fields>>[], z.input<z.ZodObject<Fields>>[]> {
+  const readItem = mapReader(shape, true)
   return z.any().transform((list: unknown, { issues }) => {
     const items = Array.isArray(list) && list.length <= LIMITS.leaseJobs ? list.map(readItem) : null
     if (items === null || items.includes(null)) issues.push({ code: 'custom', input: list })
-    return items as z.output<z.ZodObject<Shape>>[]
+    return items as z.output<z.ZodObject<Fields>>[]
   })
 }
 
-/** Only a request that the quick schema refuses is checked by the full one, which names the fault. */
-export function parseEither<Request>(
-  quick: z.ZodType<Request>,
-  full: z.ZodType<Request>,
-): (data: Data) => z.ZodSafeParseResult<Request> {
+/**
+ * Gives the same result as the schema, followed by the check `faultOf`.
+ * @param schema has no checks beyond those of its fields
+ * @param lists replaces some of its fields by `quickListOf`
+ * @param faultOf says why valid fields do not fit together
+ */
+export function quickParser<Schema extends z.ZodObject>(
+  schema: Schema,
+  { lists, faultOf }: { lists?: Shape; faultOf?(request: z.output<Schema>): string | null } = {},
+): (data: Data) => Parsed<z.output<Schema>> {
+  const read = mapReader({ ...schema.shape, ...lists }, false)
   return (data) => {
-    const parsed = quick.safeParse(data)
-    return parsed.success ? parsed : full.safeParse(data)
+    const request = read(data) as z.output<Schema> | null
+    const parsed = request === null ? schema.safeParse(data) : { success: true as const, data: request }
+    const fault = parsed.success ? faultOf?.(parsed.data) : null
+    return fault == null ? parsed : invalid([], fault)
   }
 }
