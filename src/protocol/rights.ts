@@ -14,7 +14,11 @@ export type Right = (typeof RIGHTS)[number]
 export type Rights = Readonly<Record<Right, readonly string[]>>
 
 /** A defined user's permissions are regular expressions, so a function stands in place of the patterns. */
-export type UserRights = Rights & { permits(right: Right, name: string): boolean }
+export type UserRights = Rights & {
+  permits(right: Right, name: string): boolean
+  /** Whether a request may have this name as its acting user. It must not look like that of another defined user. */
+  mayActAs(name: string): boolean
+}
 
 /** What a request needs: for each right, the names of channels, queues or services. `{}` lets every key pass. */
 export type Needs = { readonly [One in Right]?: readonly string[] }

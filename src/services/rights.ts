@@ -46,6 +46,8 @@ export function checkRights(app: Application, caller: Caller, asked: Asked, stat
   if (service.needs === undefined) return notForLimited()
   const checked = checkRequest(service.schema, data)
   if ('refusal' in checked) return checked.refusal
+  const posing = 'actor' in service ? refusePosing(caller, service.actor ?? [], data) : null
+  if (posing !== null) return posing
   try {
     const asKey = service.needs(checked.request, state, caller.rights)
     const needs = isOfUser(caller.rights) && READERS_MAY.includes(name) ? asKey && { read: asKey.manage! } : asKey
@@ -58,6 +60,15 @@ export function checkRights(app: Application, caller: Caller, asked: Asked, stat
   } catch (error) {
     return refuse('internal', `service ${name} failed: ${firstLine(error)}`)
   }
+}
+
+/** Readers take a message's user for its author. @param actors the fields that name the acting user */
+function refusePosing({ key, rights }: Caller, actors: readonly string[], data: Data): Refusal | null {
+  if (!isOfUser(rights)) return null
+  const other = actors.map((field) => data[field]).find((name) => typeof name === 'string' && !rights.mayActAs(name))
+  if (other === undefined) return null
+  const [own, named] = [userOfCaller(key), other].map((name) => JSON.stringify(name))
+  return noRight(`user ${own} cannot write as another defined user, such as ${named}; give its own name, or none`)
 }
 
 /**

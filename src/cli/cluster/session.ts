@@ -5,7 +5,7 @@ import type { WaitOptions } from '../../client/calls/requests.ts'
 import type { CallOptions, Client, Data, ReplyOf, RequestOf, ServiceName } from '../../client/client.ts'
 import { withCredentials } from '../../client/credentials.ts'
 import { commandName } from '../../platform/base/installation.ts'
-import { type Config, loadConfig } from '../../platform/config/config.ts'
+import { type Config, loadConfig, readEnvironment } from '../../platform/config/config.ts'
 import { isSpare } from '../../platform/net/credentials.ts'
 import { EXIT, Failure } from '../failure.ts'
 import { say } from '../terminal/output.ts'
@@ -101,13 +101,13 @@ export function setDefaultUser(user: string): void {
 
 export const userOption = (description = 'the user') => ['-u, --user <name>', description, defaultUser()] as const
 
-/** The default of `--user`: who has logged in at the prompt, or else the operating system's user. */
+/** The default of `--user`: who has logged in at the prompt, or else the login's or the operating system's user. */
 export function defaultUser(): string {
   if (loggedIn !== null) return loggedIn
   try {
-    return userInfo().username
+    return readEnvironment().COMPASSO_USER || userInfo().username
   } catch {
-    // In a container, the user's id may have no name.
+    // In a container, the user's id may have no name. The command itself reports a broken .env.
     return 'me'
   }
 }

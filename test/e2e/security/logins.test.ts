@@ -11,6 +11,7 @@ import { ask } from '../../../src/platform/net/ask.ts'
 import { ROOT } from '../../runner/files.ts'
 import { startProcess } from '../../support/child.ts'
 import { compasso, startCommand } from '../../support/clients/command.ts'
+import { basic } from '../../support/clients/logins.ts'
 import { type Nodes, planNodes } from '../../support/cluster/nodes.ts'
 import { freeOffset } from '../../support/cluster/ports.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
@@ -18,7 +19,7 @@ import { BIN, shell } from '../nodes/tools.ts'
 
 const DEFINITIONS = {
   vhosts: [{ name: '/' }],
-  users: [{ name: 'ana', password: 'secret', tags: '' }],
+  users: ['ana', 'rosa'].map((name) => ({ name, password: 'secret', tags: '' })),
   permissions: [{ user: 'ana', vhost: '/', configure: '^(ana|outbox)', write: '^(ana|outbox)', read: '^ana' }],
 }
 let planned: Nodes
@@ -134,4 +135,25 @@ test('a limited user works on a queue, reads a large job, and empties the queue'
   await worker.printed('compasso: ')
   assert.doesNotMatch(worker.errors(), /unauthorised/)
   assert.equal((await compasso(['enqueue', 'ana-jobs', '1', '--wait'], login)).code, 0)
+})
+
+test('a limited user writes under its own name, and cannot pose as another defined user', async () => {
+  const login = fromAfar(ana('secret'))
+  await compasso(['queue', 'set', 'ana-posts'], login)
+  const refusal = /cannot write as another defined user/
+  // The last name has a Cyrillic letter.
+  for (const user of ['rosa', 'ro\u200bsa', 'r\u043esa'])
+    assert.match((await compasso(['publish', 'ana-posts', 'olá', '--user', user], login)).errors, refusal, user)
+  const params = { channel: 'ana-posts', user: 'rosa', payload: 1 }
+  const response = await fetch(`http://127.0.0.1:${planned.nodes[0]!.config.httpPort}/rpc`, {
+    method: 'POST',
+    headers: { authorization: basic('ana:secret'), 'content-type': 'application/json' },
+    body: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'enqueue', params }),
+  })
+  assert.match(await response.text(), refusal)
+
+  await compasso(['publish', 'ana-posts', 'mine'], login)
+  await compasso(['publish', 'ana-posts', 'relayed', '--user', 'customer-17'], login)
+  const { out } = await compasso(['history', 'ana-posts'], login)
+  assert.match(out, /^.* ana: mine\n.* customer-17: relayed\n$/)
 })

@@ -34,7 +34,7 @@ function optionRows(command: Command): string[][] {
   // The default user is whoever runs the command, so it differs between machines.
   const meaningOf = (option: Option): string =>
     option.long === '--user' && option.defaultValue !== undefined
-      ? `${option.description} (default: your user name on this machine)`
+      ? `${option.description} (default: your login or local user name)`
       : command.createHelp().optionDescription(option)
   return command.options.filter(({ hidden }) => !hidden).map((one) => [code(one.flags), linked(meaningOf(one))])
 }

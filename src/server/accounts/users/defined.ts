@@ -8,6 +8,7 @@ import type { RoleContext } from '../../../platform/process/role.ts'
 import type { Rights } from '../../../protocol/rights.ts'
 import { DEFINITION_PREFIX, MARKS } from '../../../protocol/stored-definitions.ts'
 import type { State } from '../../../services/index.ts'
+import { lookOf } from '../../../services/look-alikes.ts'
 import { countDefinitionChanges } from '../../../services/queues/listeners/state.ts'
 import { createRights } from './rights.ts'
 
@@ -26,6 +27,9 @@ export type DefinedUsers = {
   find(state: State, name: string): DefinedUser | undefined
 }
 
+/** The users by their names, and the looks of those names. */
+type Defined = { users: ReadonlyMap<string, User>; looks: ReadonlySet<string> }
+
 export function loadDefinedUsers(
   { config, clusterKey, logger }: Pick<RoleContext, 'config' | 'clusterKey' | 'logger'>,
   currentState: () => State | null,
@@ -34,25 +38,26 @@ export function loadDefinedUsers(
   if ('problem' in read) logger.warn(`only stored users can log in at the broker: ${read.problem}`)
   const settings = 'problem' in read ? NO_SETTINGS : read.settings
   const seals = createHashSeals(clusterKey)
-  const rightsOf = createRights(currentState)
+  const rightsOf = createRights(currentState, (state, name) => definedIn(state).looks.has(lookOf(name)))
   const found = new WeakMap<User, DefinedUser>()
-  let known: { routes: State['routes']; changes: number; users: ReadonlyMap<string, User> } | undefined
-  const usersOf = (state: State): ReadonlyMap<string, User> => {
+  let known: (Defined & { routes: State['routes']; changes: number }) | undefined
+  const definedIn = (state: State): Defined => {
     const [{ routes }, changes] = [state, countDefinitionChanges(state)]
-    if (known?.routes === routes && known.changes === changes) return known.users
+    if (known?.routes === routes && known.changes === changes) return known
     const values = [...routes].flatMap(([name, { json }]) =>
       name.startsWith(DEFINITION_PREFIX) ? JSON.parse(json) : [],
     )
     const stored = readStored(values, seals)
     // A file that cannot be read may have users, so nobody has the password `guest` by default.
     if ('problem' in read) stored.marks.add(MARKS.hadUsers)
-    known = { routes, changes, users: usersIn(stored, settings).users }
-    return known.users
+    const { users } = usersIn(stored, settings)
+    known = { routes, changes, users, looks: new Set([...users.keys()].map(lookOf)) }
+    return known
   }
   return {
     areInSettings: 'problem' in read || settings.items.some(({ section }) => section === 'users'),
     find(state, name) {
-      const user = usersOf(state).get(name)
+      const user = definedIn(state).users.get(name)
       if (user === undefined) return undefined
       if (!found.has(user))
         found.set(user, {

@@ -29,8 +29,14 @@ function findInRoutes({ routes }: State, native: string): AmqpName | undefined {
   return undefined
 }
 
-/** @returns a function that gives the rights of a user. They follow the current state. */
-export function createRights(currentState: () => State | null): (user: User) => UserRights {
+/**
+ * @param looksDefined whether a name looks like that of a defined user
+ * @returns a function that gives the rights of a user. They follow the current state.
+ */
+export function createRights(
+  currentState: () => State | null,
+  looksDefined: (state: State, name: string) => boolean,
+): (user: User) => UserRights {
   // A hash never stands for another name.
   const remembered = new Map<string, AmqpName>()
   const amqpNameOf = (state: State, native: string): AmqpName | undefined => {
@@ -60,6 +66,10 @@ export function createRights(currentState: () => State | null): (user: User) => 
       // Otherwise, whoever may configure a channel could read it through a queue of its own.
       const reached = right === 'work' ? [queue.name, queue.channel.name] : [queue.name]
       return reached.every((one) => one === name || permits(user, state, right, one))
+    },
+    mayActAs(name) {
+      const state = currentState()
+      return name === user.name || (state !== null && !looksDefined(state, name))
     },
   })
 }
