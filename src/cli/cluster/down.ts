@@ -60,6 +60,10 @@ export async function adviceForDocker(config: Config): Promise<{ advice: string 
   return { advice: hasOtherData ? `${advice}; for the data in ${config.dataDir}, run ${starterOf(config)}` : advice }
 }
 
+/** Whether the broker is at a port of its own, as through a tunnel, while ref is still sought at its usual one. */
+const isOnlyBrokerMoved = ({ brokerUrls, brokerPort, refUrl, refPort }: Config): boolean =>
+  refUrl.endsWith(`:${refPort}`) && !brokerUrls.some((url) => url.endsWith(`:${brokerPort}`))
+
 /** Null if nothing shows that the rest of the cluster runs without this process. */
 export async function whyDown(who: Process, presence: Presence, config: Config): Promise<Cause | null> {
   const url = urlsOf(who, config)[0]!
@@ -83,7 +87,7 @@ export async function whyDown(who: Process, presence: Presence, config: Config):
       advice: `run it with -p 127.0.0.1:${new URL(url).port}:5558, or set ${variable}`,
     }
   const containers = isLocal(url) ? await findContainers(config) : []
-  if (containers === null && who === 'ref') return null
+  if (who === 'ref' && (containers === null || (containers.length === 0 && isOnlyBrokerMoved(config)))) return null
   if (hasNodes(config) && !containers?.length)
     return {
       what,

@@ -102,8 +102,15 @@ export const stateOf = ({ status, alive }: Row): string => status?.state ?? (ali
 export const isServing = (row: Row): boolean => ['installed', 'following'].includes(stateOf(row))
 
 /** Whether a node without peers has told this command its variables, and its one server works. */
-export const isHealthySingleNode = ({ peers }: Config, { rows, isRefAway }: Status): boolean =>
-  peers.length === 1 && rows.length === 1 && isRefAway !== true && isServing(rows[0]!) && !isStalled(rows[0]!)
+export function isHealthySingleNode(config: Config, status: Status): boolean {
+  const { rows, isRefAway } = status
+  const isOnlyRow = isAlone(config, status) && rows.length === 1
+  return isOnlyRow && isRefAway !== true && isServing(rows[0]!) && !isStalled(rows[0]!)
+}
+
+/** Whether the cluster is a single node. A login does not have its variables, and goes by the number of servers. */
+export const isAlone = (config: Config, { ref }: Status): boolean =>
+  (usesLogin(config) ? ref.total : config.peers.length) === 1
 
 /** The peer ports of the servers that have answered. Those that serve come first, and of them the furthest. */
 export const peerPortsOf = ({ rows, credentials }: Status & { credentials: Authority }): AskTarget[] =>

@@ -52,7 +52,7 @@ export type SharedKeys = {
 }
 
 type Owner = {
-  config: Pick<Config, 'access' | 'keysDir' | 'brokerUrls'>
+  config: Pick<Config, 'access' | 'keysDir' | 'brokerUrls' | 'peers'>
   clusterKey: ClusterKey
   logger: Logger
   audit: Audit
@@ -82,7 +82,8 @@ export async function shareKeys(
 ): Promise<SharedKeys | undefined> {
   if (config.access === 'open') return undefined
   const list = readList(config.keysDir)
-  if (role === 'broker' || role === 'proxy') auditChanges(list, audit)
+  // With peers, each proxy has a broker beside it, which records the same changes.
+  if (role === 'broker' || (role === 'proxy' && config.peers.length === 0)) auditChanges(list, audit)
   let isFailing = false
   const store = (): void => {
     try {

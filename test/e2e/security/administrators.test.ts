@@ -15,6 +15,7 @@ import { monitoringToken } from '../../../src/platform/keys/tokens.ts'
 import { PORTS } from '../../../src/protocol/ports.ts'
 import { compasso } from '../../support/clients/command.ts'
 import { basic } from '../../support/clients/logins.ts'
+import { waitFor } from '../../support/cluster/cluster.ts'
 import { type Nodes, planNodes } from '../../support/cluster/nodes.ts'
 import { freeOffset } from '../../support/cluster/ports.ts'
 
@@ -145,6 +146,42 @@ test("a login's backup lacks the cluster's key, and is restored with that key or
   await compasso(['backup', folder], { PORT_OFFSET: PORT_OFFSET!, DATA_DIR: DATA_DIR! })
   await succeeds('root', `backup ${folder}`)
   assert.ok(readFileSync(join(folder, 'backup.json')).includes(secret), 'a further run keeps the key of the first')
+})
+
+test("status and doctor describe the node's disk and backup, and not the caller's folder", async () => {
+  await succeeds('root', `backup --tar ${join(planned.folder, 'latest.tar')}`)
+  const status = await succeeds('watcher', 'status')
+  assert.match(status, /^the node is serving, as server-1\n.*\nbackup: the last backup was made /s)
+  const findings: Finding[] = JSON.parse(await succeeds('root', 'doctor --json')).findings
+  const about = (name: string): string => findings.flatMap(({ check, found }) => (check === name ? found : [])).join()
+  assert.equal(about('data'), '')
+  assert.match(about('disk'), /^the data takes .*, and the disk has .* free$/)
+  assert.match(about('backup'), /^the last backup was made /)
+})
+
+test('a node records a change of keys once', async (t) => {
+  const changes = async (): Promise<number> => JSON.parse(await succeeds('root', 'status --json')).security.key_changed
+  const [earlier, key] = [await changes(), join(planned.folder, 'audited.key')]
+  await succeeds('root', 'channel audited')
+  await succeeds('root', `keys add audited --out ${key}`)
+  const client = connect({ key, proxy: planned.nodes[0]!.config.proxyOutUrls })
+  t.after(() => client.close(0))
+  // A live message shows that the proxy knows the key too.
+  let isHeard = false
+  const messages = client.subscribe('audited', { live: true })[Symbol.asyncIterator]()
+  void messages.next().then(() => (isHeard = true))
+  await waitFor(() => client.call('publish', { channel: 'audited', payload: 1 }).then(() => isHeard), 'a message')
+  assert.equal(planned.nodes[0]!.log().match(/of audited was added/g)?.length, 1)
+  assert.equal(await changes(), earlier + 1)
+})
+
+test("a command that reaches only the broker's port does not take ref for down", async () => {
+  const { COMPASSO_PASSWORD: _, ...nobody } = afar
+  const proxy = { PROXY_OUT_URL: planned.nodes[0]!.config.proxyOutUrls[0]! }
+  for (const more of [{}, proxy]) {
+    const { errors } = await compasso(['storage'], { ...nobody, ...more })
+    assert.match(errors, /no ref at .*, although the broker answers — set REF_URL, or an administrator's COMPASSO_USER/)
+  }
 })
 
 test('a command without the key and without a login names the login', async () => {

@@ -5,6 +5,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { coloured } from '../../../platform/text/colours.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { wrapAdvice } from '../../../platform/text/wrap.ts'
+import { usesLogin } from '../../cluster/login.ts'
 import { EXIT } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { type Finding, type State, wrong } from './finding.ts'
@@ -60,14 +61,16 @@ async function examine(): Promise<{ findings: Finding[]; speaksAsNode: boolean }
   const first = [checkNode(), ...findings]
   if (config === null) return { findings: first, speaksAsNode: false }
   const { present, findings: reachability } = await probeAll(config)
-  first.push(...(await checkData(config, present)), ...reachability)
+  // The folders of a login's machine may belong to another cluster, or to none.
+  if (!usesLogin(config)) first.push(...(await checkData(config, present)))
+  first.push(...reachability)
   const checks = {
     ports: checkPorts,
     strangers: checkForeignProcesses,
     cluster: checkCluster,
     listener: checkListeners,
     files: checkFiles,
-    keys: checkKeys,
+    ...(!usesLogin(config) && { keys: checkKeys }),
     storage: checkStorage,
     retention: checkOverview,
   }

@@ -6,6 +6,7 @@ import { isStarting } from '../../../protocol/status.ts'
 import { fileOf, findChangedFiles } from '../../../store/directory/audit.ts'
 import { givingUpAdvice, isOnlyCopy, noGoodCopy, startingAdvice } from '../../../store/directory/damage-tracker.ts'
 import { serversIn } from '../../../store/files/server-folders.ts'
+import { usesLogin } from '../../cluster/login.ts'
 import { readStatus } from '../../cluster/status.ts'
 import { type Finding, warning, wrong } from './finding.ts'
 
@@ -18,7 +19,7 @@ type Answer = { rank: number; changes: FileChange[]; isRunning?: boolean }
 export async function checkFiles(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   // The other checks say why the servers cannot be asked.
   const answers = present.size > 0 ? await askServers(config).catch(() => []) : []
-  const folders = await serversIn(config.dataDir)
+  const folders = usesLogin(config) ? [] : await serversIn(config.dataDir)
   const unasked = folders.filter((name) => !answers.some(({ rank }) => name === `server-${rank}`))
   const changed = await findChangedFiles(config.dataDir, unasked, READ_BYTES)
   const strays = changed

@@ -4,12 +4,14 @@ import type { Config } from '../../../platform/config/config.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import type { StorageReport } from '../../../protocol/storage-tools.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
+import { usesLogin } from '../../cluster/login.ts'
 import { hasNodes } from '../../cluster/starting.ts'
-import { isServing, readStatus } from '../../cluster/status.ts'
+import { isAlone, isServing, readStatus } from '../../cluster/status.ts'
 import { shownName, typedName } from '../../terminal/queue-names.ts'
 import {
   describeBackups,
   describeClients,
+  describeDisk,
   describeQueues,
   describeRetention,
   readOverview,
@@ -23,9 +25,12 @@ export async function checkOverview(config: Config, present: ReadonlySet<string>
   const overview = await readOverview(config, status)
   const { queues, storage } = overview
   // The launcher and Compose are for trying things out, where keeping everything is no mistake.
-  const retention = storage === null ? [] : [judgeRetention(storage, hasNodes(config) ? (queues ?? []) : [])]
-  if (config.peers.length !== 1) return retention
+  const isForTrying = !usesLogin(config) && !hasNodes(config)
+  const retention = storage === null ? [] : [judgeRetention(storage, isForTrying ? [] : (queues ?? []))]
+  if (!isAlone(config, status)) return retention
   return [
+    // Without a login, `checkData` has looked at the disk itself.
+    ...(storage !== null && usesLogin(config) ? [fine('disk', describeDisk(storage))] : []),
     ...(queues === null ? [] : [fine('jobs', describeQueues(queues))]),
     fine('clients', describeClients(overview)),
     ...retention,

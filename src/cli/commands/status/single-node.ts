@@ -3,6 +3,7 @@ import type { Config } from '../../../platform/config/config.ts'
 import type { Authority } from '../../../platform/net/ask.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { describeRules } from '../../../protocol/levels.ts'
+import { usesLogin } from '../../cluster/login.ts'
 import type { Status } from '../../cluster/status.ts'
 import {
   describeBackups,
@@ -23,8 +24,9 @@ export async function describeSingleNode(
   const overview = await readOverview(config, status)
   const { queues, storage } = overview
   const rules = rulesAmong(status.rows)
+  const place = usesLogin(config) ? '' : `, with its data in ${config.dataDir}`
   return [
-    escapeControls(`the node is serving, as ${status.rows[0]!.name}, with its data in ${config.dataDir}`),
+    escapeControls(`the node is serving, as ${status.rows[0]!.name}${place}`),
     `jobs: ${queues === null ? UNKNOWN : describeQueues(queues)}`,
     `clients: ${describeClients(overview)}`,
     `disk: ${storage === null ? UNKNOWN : describeDisk(storage)}`,
