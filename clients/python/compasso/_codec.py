@@ -17,6 +17,8 @@ Data = dict[str, Any]
 # A map whose values are encoded.
 Fields = dict[str, bytes]
 
+# The only key of the objects that stand for bytes, and for other values that JSON lacks, in the JSON of a payload.
+BIN, MSGPACK = "$bin", "$msgpack"
 # Every form of a timestamp has these bytes. Other values rarely do.
 MAYBE_TIMESTAMP = re.compile(rb"\xff(?<=[\xd6\xd7\x04\x08\x0c]\xff)")
 # The size of an extension before its content, by its first byte.

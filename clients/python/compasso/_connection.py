@@ -12,6 +12,7 @@ from zmq.utils.monitor import recv_monitor_message
 
 from ._codec import Data, decode
 from ._errors import CallError, text_of
+from ._lines import expand_lines
 from ._wire import Wire, connect, has_message, no_socket
 
 # It gets the reply's data, or the reason why the connection has ended.
@@ -107,7 +108,10 @@ class Connection:
                 return
             frames = self._socket.recv_multipart()
             try:
-                data = decode(frames[-1])["data"]
+                reply = decode(frames[-1])
+                data = reply["data"]
+                if "lines" in data and reply.get("service") == "queue.take":
+                    expand_lines(data)
                 self._wire.merge(data.get("clock"))
             except Exception as error:
                 data = {"status": "erro", "description": f"the reply cannot be read: {text_of(error)}"}

@@ -73,7 +73,7 @@ class Taker:
         self._warn_of_queue = cache(partial(brokers.loop.warn, NO_QUEUE, self._queue))
         self._pass_on_warning = cache(partial(brokers.loop.warn, "queue %r: %s", self._queue))
         sequential = {"sequential": True} if self._batch > 1 else {}
-        self._fields = encode_fields({**request, **sequential, "large": True})
+        self._fields = encode_fields({**request, **sequential, "large": True, "lines": True})
         self.renewals = Renewals(brokers, self._fields)
         self._concurrency = concurrency
         self._on_lease = on_lease

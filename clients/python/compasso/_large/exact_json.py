@@ -11,11 +11,10 @@ from typing import Any
 
 import msgpack
 
-from .._codec import decode, encode, is_list, is_map
+from .._codec import BIN, MSGPACK, decode, encode, is_list, is_map
 from .._errors import CallError
 
 DEPTH = 10
-BIN, MSGPACK = "$bin", "$msgpack"
 # The servers escape these too, as src/protocol/escape.ts says.
 UNSAFE = re.compile("[\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
 MAYBE_SURROGATE = re.compile(r"\\u[dD][89a-fA-F]")
