@@ -298,6 +298,7 @@ export async function startServer(role: RoleContext, ownBroker?: OwnBroker): Pro
       checkSelfErasure(createTokens(context.clusterKey), running, config.logAddress?.kind === 'amqp'),
       checkBeginning(running),
     ],
+    logins.isDefined,
     hashing,
   )
   tools = running

@@ -19,6 +19,7 @@ import type { RequestCheck } from '../request-check.ts'
 import { checkActingUser } from './acting-user.ts'
 import { createHashing, type Hashing } from './hashing.ts'
 import { createLogin } from './login.ts'
+import type { Logins } from './users/logins.ts'
 
 const NO_STATE = refuse('unavailable', 'this server is still loading its files; try again')
 
@@ -28,11 +29,12 @@ export function createAuthoriser(
   app: Application,
   engine: Engine,
   checks: readonly RequestCheck[],
+  isDefined: Logins['isDefined'],
   hashing: Hashing = createHashing(),
 ): Engine['onRequests'] {
   const { clusterKey, audit } = context
   const tokens = createTokens(clusterKey)
-  const logIn = createLogin(engine, context, hashing)
+  const logIn = createLogin(engine, context, hashing, isDefined)
 
   const hasPassword = ({ service, data }: ClientRequest): boolean =>
     isAboutPassword(data) && app.services.get(service)?.name === 'login'

@@ -24,10 +24,14 @@ import type { ServerContext } from '../context.ts'
 import type { Engine } from '../engine.ts'
 import { ask, catchUp, Refused, UNCERTAIN } from '../own-request.ts'
 import type { Hashing } from './hashing.ts'
+import type { Logins } from './users/logins.ts'
 
 type Fields = ServiceTypes['login']['request']
 
 const isOfGuest = ({ replyTo }: ClientRequest): boolean => (replyTo as ReplyTo).batch.isGuest === true
+
+const CHANGE_DEFINED =
+  'change its password in the variables or the file that name it, or else with rabbitmqctl change_password'
 
 const SPREAD_POLL_MS = 25
 const SPREAD_POLLS = 200
@@ -37,6 +41,7 @@ export function createLogin(
   engine: Engine,
   { clusterKey, audit, ...rules }: Pick<ServerContext, 'clusterKey' | 'audit' | keyof AccountRules>,
   hashing: Hashing,
+  isDefined: Logins['isDefined'],
 ): (request: ClientRequest) => Promise<Data> {
   const tokens = createTokens(clusterKey)
   const state = (): State => {
@@ -73,6 +78,9 @@ export function createLogin(
     const wrong = new Refused(refuse('unauthorised', `wrong password for ${quote(user)}`, 'wrong_password'))
     const currentHash = (): string | null => state().passwords.get(user) ?? null
     const wanted = release === true ? null : (new_password ?? password)
+    // A defined user comes before an account with its name, so its old password would go on opening every port.
+    if (isOperator && wanted !== null && state().level >= LEVELS.logins && (await isDefined(state(), user)))
+      throw new Refused(refuse('bad_request', `${quote(user)} is a defined user; ${CHANGE_DEFINED}`))
     /** Null stands for no password. */
     const matches = async (hash: string | null, password: string | null): Promise<boolean> =>
       hash === null || password === null

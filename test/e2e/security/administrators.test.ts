@@ -159,6 +159,12 @@ test("status and doctor describe the node's disk and backup, and not the caller'
   assert.match(about('backup'), /^the last backup was made /)
 })
 
+test("the command password does not pretend to change a defined user's password", async () => {
+  const { code, errors } = await run('root', 'password ana', {}, 'another-password\n')
+  assert.match(errors, /"ana" is a defined user.*rabbitmqctl change_password/)
+  assert.equal(code, 1)
+})
+
 test('a node records a change of keys once', async (t) => {
   const changes = async (): Promise<number> => JSON.parse(await succeeds('root', 'status --json')).security.key_changed
   const [earlier, key] = [await changes(), join(planned.folder, 'audited.key')]

@@ -53,6 +53,7 @@ test('the last allowed attempt is enough to change a password', async (t) => {
     { state: () => state, trackReplication: () => () => true, onRequests } as never,
     { clusterKey, audit() {} },
     createHashing(),
+    async () => false,
   )
   const asAna = (fields: Data) => logIn({ id: 'id', data: { user: 'ana', ...fields }, replyTo: { batch: {} } } as never)
   await asAna({ password })
@@ -96,9 +97,9 @@ function eraseAna(hash: string | null, token: string, isLogKept = false): Promis
     const request = { service: 'account.erase', data: { user: 'ana', token } }
     const complete = () => resolve(JSON.stringify(batch.answers[0]))
     const batch = { requests: [request], answers: [null], missing: 1, complete }
-    const authorise = createAuthoriser({ clusterKey, audit() {} } as never, app as never, engine as never, [
-      checkSelfErasure(createTokens(clusterKey), engine as never, isLogKept),
-    ])
+    const context = { clusterKey, audit() {} }
+    const checks = [checkSelfErasure(createTokens(clusterKey), engine as never, isLogKept)]
+    const authorise = createAuthoriser(context as never, app as never, engine as never, checks, async () => false)
     authorise([{ ...request, replyTo: { batch, index: 0 } } as never])
   })
 }

@@ -20,6 +20,8 @@ type Basis = { user: DefinedUser | undefined; hash: string | undefined }
 export type Logins = {
   /** Reads the variables and the definitions file, unless that is done. */
   load(): Promise<DefinedUsers>
+  /** Whether a user with this name is defined, and is not the built-in `guest`. */
+  isDefined(state: State, name: string): Promise<boolean>
   /** Passes on the requests of one message, unless its login is wrong. */
   admit(requests: readonly ClientRequest[], pass: Engine['onRequests']): void
   /** Whether the user who has set a schedule may still send to its channel. */
@@ -93,6 +95,7 @@ export function createLogins(context: RoleContext, engine: () => Engine | null, 
 
   return {
     load,
+    isDefined: async (state, name) => (await load()).find(state, name)?.isBuiltIn === false,
     admit(requests, pass) {
       const given = requests[0]?.caller
       if (given?.login === undefined) return pass(requests)
