@@ -16,7 +16,8 @@ export const KEPT_FOR_A_WEEK = 'new queues keep finished jobs for up to 7 days'
 /** A file in a container would end with it, so there the backup goes to the standard output, which must be no terminal. */
 function howToBackUp(command: string): string {
   const compasso = command.replace(' exec -it ', ' exec ').replace(' compose exec ', ' compose exec -T ')
-  return `${compasso} backup --tar ${compasso === command ? '' : '- >'}FILE`
+  // The backup has the cluster's key, and a shell would make its file readable by all.
+  return compasso === command ? `${compasso} backup --tar FILE` : `(umask 077; ${compasso} backup --tar - >FILE)`
 }
 
 export function describeLastBackup({ backupAt }: StorageReport, compasso: string, now: number): string {

@@ -147,7 +147,7 @@ function refusal(found: Discovery, hasSecret: boolean, isNew: boolean): StartErr
     )
   const line = peers.length === 0 ? 'PEERS, with a PORT_OFFSET for each node of one host,' : `PEERS=${peers.join()}`
   const steps = [
-    ...(kind === 'listed' ? [] : [`${line} (correct it so that it names them all)`]),
+    ...(kind === 'listed' ? [] : [peers.length === 0 ? line : `${line} (correct it so that it names them all)`]),
     ...(hasSecret && kind !== 'listed' ? [] : ['the same random RABBITMQ_ERLANG_COOKIE']),
   ]
   const isFirstReady = isNew && hasSecret && source.startsWith('the peer discovery')

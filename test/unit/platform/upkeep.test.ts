@@ -4,12 +4,12 @@ import { test } from 'node:test'
 import { describeLastBackup } from '../../../src/platform/process/upkeep.ts'
 import type { StorageReport } from '../../../src/protocol/storage-tools.ts'
 
-test("a container's first backup goes to the host, and through no terminal", () => {
+test("a container's first backup goes to a private file on the host, and through no terminal", () => {
   for (const [compasso, expected] of [
     ['./compasso', './compasso backup --tar FILE'],
-    ['docker exec -it CONTAINER compasso', 'docker exec CONTAINER compasso backup --tar - >FILE'],
-    ['docker compose exec ref compasso', 'docker compose exec -T ref compasso backup --tar - >FILE'],
-    ['kubectl exec -it mq-0 -- compasso', 'kubectl exec mq-0 -- compasso backup --tar - >FILE'],
+    ['docker exec -it CONTAINER compasso', '(umask 077; docker exec CONTAINER compasso backup --tar - >FILE)'],
+    ['docker compose exec ref compasso', '(umask 077; docker compose exec -T ref compasso backup --tar - >FILE)'],
+    ['kubectl exec -it mq-0 -- compasso', '(umask 077; kubectl exec mq-0 -- compasso backup --tar - >FILE)'],
   ] as const)
     assert.equal(describeLastBackup({} as StorageReport, compasso, 0), `no backup has been made; ${expected} makes one`)
 })

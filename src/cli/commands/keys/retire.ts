@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import type { Command } from 'commander'
-import { commandName } from '../../../platform/base/installation.ts'
+import { commandAfterStart } from '../../../platform/base/installation.ts'
 import { readCompose } from '../../../platform/config/compose.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { retireKeys } from '../../../platform/keys/retired.ts'
@@ -46,6 +46,6 @@ async function retire({ yes, json }: Options): Promise<void> {
   if (json) return printJson({ retired })
   print('This host can take a new secret. Repeat this on all other hosts before you start any.')
   if (retired.length === 0) return
-  print(`Then make new keys with ${commandName()} keys add, for: ${retired.join(', ')}.`)
-  print(`They inherit no limits, so repeat the options that ${commandName()} keys list shows.`)
+  print(`Then make new keys with ${commandAfterStart()} keys add, for: ${retired.join(', ')}.`)
+  print(`They inherit no limits, so repeat the options that ${commandAfterStart()} keys list shows.`)
 }
