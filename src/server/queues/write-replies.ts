@@ -96,11 +96,12 @@ export function createWriteReplies(
     const queue = findQueue(state, queueNameOf(replyTo))
     const onErased = (jobs: number[]): void => queue && sweeper.found(queue.name, jobs)
     const id = unusedId(data)
+    const { isDirect } = replyTo.batch
     const withJobs = async (upTo: number): Promise<Data> => {
       try {
-        const lines = fieldsOf(replyTo).lines === true ? await completion.takeLines(data, upTo) : null
+        const lines = fieldsOf(replyTo).lines === true ? await completion.takeLines(data, upTo, !isDirect) : null
         if (lines === null) return await completion.take(data, upTo, onErased)
-        if (replyTo.batch.isDirect) return { ...data, lines, isLocal: true }
+        if (isDirect) return { ...data, lines, isLocal: true }
         return { ...data, jobs: [], attempts: data.jobs.map(({ attempt }) => attempt), lines }
       } catch (error) {
         return releaseIfUnreadable(replyTo, data, error as Error)

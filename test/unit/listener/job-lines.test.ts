@@ -7,8 +7,8 @@ import type { Message } from '../../../src/amqp/listener/message.ts'
 import {
   acceptedAtOf,
   isFromListener,
+  jobInLine,
   jobOf,
-  jobsInLines,
   messageOf,
   plainMetaOf,
   withNotes,
@@ -64,8 +64,7 @@ function expectedMeta({ exchange, routingKey, properties, raw }: Message): Data 
 const lineOf = ({ meta, payload }: Data): Buffer =>
   Buffer.from(stringify({ n: 1, id: 'a', time: 1, channel: 'q', meta: metaInLine(meta as Data), payload }))
 
-const jobInLine = (line: Buffer, attempt: number): Data =>
-  jobsInLines(Buffer.from(`${line}\n`), [{ n: 1, attempt }])[0]!
+const jobIn = (line: Buffer): Data => jobInLine(Buffer.from(`${line}\n`), { n: 1, attempt: 1 })
 
 test('random and damaged messages are refused, or get the line of the model and come back from it', () => {
   const seen = { exact: 0, inexact: 0, refused: 0 }
@@ -87,7 +86,7 @@ test('random and damaged messages are refused, or get the line of the model and 
       `${line}`,
       `${lineOf({ meta, payload: isUtf8(body) ? `${body}` : { $bin: body.toString('base64') } })}`,
     )
-    assert.deepEqual(messageOf(jobInLine(line, 1), 'q'), message)
+    assert.deepEqual(messageOf(jobIn(line), 'q'), message)
     // A request that falls back to a broker must be the same request.
     const sent = decode(encode(job)) as Data
     assert.deepEqual(sent.meta, meta)
@@ -124,7 +123,7 @@ test('notes follow the properties, and come back from the line', () => {
   const message = messageWith(writePlainProperties({ headers: { accepted_at: 9 }, priority: 1 }))
   const job = withNotes(jobOf(message) as Data, 5, notes)
   assert.deepEqual(Object.keys(plainMetaOf(job)).slice(-4), ['priority', 'accepted_at', 'bcc', 'old_deaths'])
-  for (const one of [job, jobInLine(lineOf(job), 1), decode(encode(job)) as Data]) {
+  for (const one of [job, jobIn(lineOf(job)), decode(encode(job)) as Data]) {
     assert.deepEqual([isFromListener(one), acceptedAtOf(one)], [true, 5])
     assert.deepEqual(messageOf(one, 'q'), { ...message, ...notes })
   }
@@ -141,13 +140,13 @@ test("a native producer's line gives the message that its decoded job gives", ()
     for (const payload of ['text', null, 5, { meta: { a: 1 }, payload: 1 }, { $bin: 'AA==', more: '' }]) {
       const job = meta === undefined ? { payload } : { meta, payload }
       const line = meta === undefined ? Buffer.from(stringify({ n: 1, id: 'a', time: 1, payload })) : lineOf(job)
-      const read = jobInLine(line, 1)
+      const read = jobIn(line)
       assert.deepEqual(messageOf(read, 'q'), messageOf(job, 'q'))
       assert.deepEqual([isFromListener(read), acceptedAtOf(read)], [isFromListener(job), undefined])
     }
 })
 
-test('each job of a take gets only the fields of its own line', () => {
+test('a job gets the fields after the time of its line, whatever its id and its payload look like', () => {
   const bodies: Data[] = [
     { message: 'a text with ,"payload": and ,"meta":{' },
     { payload: { first: 1, meta: { a: 1 }, time: 2, payload: 3 } },
@@ -155,12 +154,8 @@ test('each job of a take gets only the fields of its own line', () => {
     { meta: { trace: 'b' }, large: { as: 'text', bytes: 9 } },
     { payload: null },
   ]
-  for (let round = 0; round < 100; round++) {
-    const taken = Array.from({ length: between(1, 6) }, (_, at) => ({ n: at + 1, attempt: 7, body: pick(bodies) }))
-    const lines = taken.map(({ n, body }) => `${stringify({ n, id: ',"time":', time: 10 * n, ...body })}\n`)
-    assert.deepEqual(
-      JSON.parse(JSON.stringify(jobsInLines(Buffer.from(lines.join('')), taken))),
-      taken.map(({ n, attempt, body }) => ({ n, attempt, timestamp: 10 * n, ...body })),
-    )
+  for (const body of bodies) {
+    const job = jobIn(Buffer.from(stringify({ n: 1, id: ',"time":', time: 10, ...body })))
+    assert.deepEqual(JSON.parse(JSON.stringify(job)), { n: 1, attempt: 1, timestamp: 10, ...body })
   }
 })

@@ -4,7 +4,7 @@ import { Duplex } from 'node:stream'
 import { test } from 'node:test'
 import { Content } from '../../../src/amqp/listener/channels/content.ts'
 import { unpooled } from '../../../src/amqp/listener/message.ts'
-import { jobOf, jobsInLines, messageOf, plainMetaOf } from '../../../src/amqp/listener/queues/jobs.ts'
+import { jobInLine, jobOf, messageOf, plainMetaOf } from '../../../src/amqp/listener/queues/jobs.ts'
 import { FrameReader } from '../../../src/amqp/listener/wire/frames.ts'
 import { writePlainProperties } from '../../../src/amqp/listener/wire/from-json.ts'
 import { Outlet } from '../../../src/amqp/listener/wire/outlet.ts'
@@ -40,9 +40,10 @@ test('a header is found only by its whole name, at the top of the table', () => 
 test('the way to a line and back makes no objects, and no buffer for each header', ({ mock }) => {
   const headers = Object.fromEntries(Array.from({ length: 50 }, (_, index) => [`h${index}`, [index, 'text']]))
   const raw = writePlainProperties({ headers })
-  const job = jobsInLines(Buffer.from(`${stringify({ n: 1, id: 'a', time: 1, ...jobWith(raw) })}\n`), [
-    { n: 1, attempt: 1 },
-  ])[0]!
+  const job = jobInLine(Buffer.from(`${stringify({ n: 1, id: 'a', time: 1, ...jobWith(raw) })}\n`), {
+    n: 1,
+    attempt: 1,
+  })
   const makers = [
     mock.method(Buffer, 'from'),
     mock.method(Buffer, 'allocUnsafe'),

@@ -24,7 +24,7 @@ import { textToPayloadBytes, toPayloadBytes } from '../../../protocol/msgpack/to
 import { Utf8Text } from '../../../protocol/msgpack/utf8-text.ts'
 import { REPLIES } from '../../../protocol/payload/fields.ts'
 import { PayloadBytes } from '../../../protocol/payload/payload.ts'
-import { jobsInLines } from '../queues/jobs.ts'
+import { jobInLine } from '../queues/jobs.ts'
 import type { NativeJob } from '../queues/native.ts'
 import type { ClusterLink, LinkRequest, OnAttempt } from './link.ts'
 
@@ -172,8 +172,9 @@ export class DirectLink implements ClusterLink {
 }
 
 function withJobs(reply: Data): Data {
-  if (!(reply.lines instanceof Buffer)) return reply
-  return { ...reply, lines: undefined, jobs: jobsInLines(reply.lines, reply.jobs as NativeJob[]) }
+  const { lines, jobs } = reply as { lines?: unknown; jobs: NativeJob[] }
+  if (!Array.isArray(lines)) return reply
+  return { ...reply, lines: undefined, jobs: jobs.map((job, index) => jobInLine(lines[index], job)) }
 }
 
 /** @returns the request as a server would have decoded it, or null if it has a value that must be sent in pieces */

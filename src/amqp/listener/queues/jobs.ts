@@ -30,7 +30,7 @@ export const LINE_BYTES = 300
 export const REFERENCE_BYTES = 4096
 /** MessagePack's types for bytes. */
 const BINARY_TYPES = [0xc4, 0xc5, 0xc6]
-const [NEWLINE, QUOTE] = [0x0a, 0x22]
+const QUOTE = 0x22
 const TIME_KEY = Buffer.from(',"time":')
 const META_KEY = Buffer.from(',"meta":{')
 const PAYLOAD_KEY = Buffer.from(',"payload":')
@@ -78,31 +78,23 @@ export const bytesOfPayloadIn = ({ payload }: Data): number =>
   payload instanceof Uint8Array ? Math.ceil((4 * payload.length) / 3) : bytesOfJson({ payload })
 
 /**
- * The jobs of a take, with what the listener needs of their lines: `timestamp`, and the fields after `time`. Their
- * `meta` and their payloads stay views of the lines, but `messageOf` copies them.
- * @param lines each with its newline
+ * A leased job, with what the listener needs of its line: `timestamp`, and the fields after `time`. Its `meta` and its
+ * payload stay views of the line, but `messageOf` copies them.
+ * @param line with its newline
  */
-export function jobsInLines(lines: Buffer, leased: readonly { n: number; attempt: number }[]): Data[] {
-  const jobs: Data[] = []
-  // Each search goes on in the later lines, so its result serves until it is passed.
-  for (let start = 0, metaAt = 0, payloadAt = 0; jobs.length < leased.length;) {
-    const end = lines.indexOf(NEWLINE, start)
-    const timeAt = lines.indexOf(TIME_KEY, start)
-    if (metaAt !== -1 && metaAt <= start) metaAt = lines.indexOf(META_KEY, timeAt)
-    if (payloadAt !== -1 && payloadAt <= start) payloadAt = lines.indexOf(PAYLOAD_KEY, timeAt)
-    const hasPayload = payloadAt !== -1 && payloadAt < end
-    const hasMeta = hasPayload && metaAt !== -1 && metaAt < payloadAt
-    const headEnd = hasMeta ? metaAt : hasPayload ? payloadAt : end - '}'.length
-    const head = lines.toString('utf8', timeAt + TIME_KEY.length, headEnd)
-    const job: Data = JSON.parse(`{"timestamp":${head}}`)
-    job.n = leased[jobs.length]!.n
-    job.attempt = leased[jobs.length]!.attempt
-    if (hasMeta) job.meta = new LineMeta(lines.subarray(metaAt + META_KEY.length - '{'.length, payloadAt))
-    if (hasPayload) job.payload = new PayloadBytes(lines.subarray(payloadAt + PAYLOAD_KEY.length, end - '}'.length))
-    jobs.push(job)
-    start = end + 1
-  }
-  return jobs
+export function jobInLine(line: Buffer, { n, attempt }: { n: number; attempt: number }): Data {
+  const end = line.length - '}\n'.length
+  const timeAt = line.indexOf(TIME_KEY)
+  const payloadAt = line.indexOf(PAYLOAD_KEY, timeAt)
+  const metaAt = line.indexOf(META_KEY, timeAt)
+  const hasMeta = metaAt !== -1 && metaAt < payloadAt
+  const head = line.toString('utf8', timeAt + TIME_KEY.length, hasMeta ? metaAt : payloadAt === -1 ? end : payloadAt)
+  const job: Data = JSON.parse(`{"timestamp":${head}}`)
+  job.n = n
+  job.attempt = attempt
+  if (hasMeta) job.meta = new LineMeta(line.subarray(metaAt + META_KEY.length - '{'.length, payloadAt))
+  if (payloadAt !== -1) job.payload = new PayloadBytes(line.subarray(payloadAt + PAYLOAD_KEY.length, end))
+  return job
 }
 
 /**
