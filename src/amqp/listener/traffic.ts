@@ -30,11 +30,15 @@ class Meter {
   }
 }
 
-/** Counts one message. @returns the time, so that the caller need not read the clock again */
-export function countTraffic(kind: keyof Traffic, vhost: Counted, queues: readonly Counted[]): number {
+/**
+ * Counts one message, which may go to several queues.
+ * @returns the time, so that the caller need not read the clock again
+ */
+export function countTraffic(kind: keyof Traffic, vhost: Counted, queues: Counted | readonly Counted[]): number {
   const now = performance.now()
   add(vhost, kind, now)
-  for (const queue of queues) add(queue, kind, now)
+  if ('traffic' in queues) add(queues, kind, now)
+  else for (let at = 0; at < queues.length; at++) add(queues[at]!, kind, now)
   return now
 }
 

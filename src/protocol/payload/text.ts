@@ -52,7 +52,10 @@ export function hasPayload(value: unknown): boolean {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return false
   if (value instanceof Payload) return true
   if (Array.isArray(value)) return value.some(hasPayload)
-  for (const key in value) if (hasPayload((value as Record<string, unknown>)[key])) return true
+  for (const key in value) {
+    const inner = (value as Record<string, unknown>)[key]
+    if (typeof inner === 'object' && hasPayload(inner)) return true
+  }
   return false
 }
 

@@ -72,29 +72,34 @@ export class Heap<Item extends { n: number; heapIndex: number }> {
     this.upTo(key, visit, 2 * index + 2)
   }
 
-  #isBefore(a: Item, b: Item): boolean {
-    return (this.#keyOf(a) - this.#keyOf(b) || a.n - b.n) < 0
-  }
-
   /** Puts an item into the heap, beginning at a free index, and sifts it up or down to its place. */
   #settle(item: Item, free: number): void {
     const items = this.#items
+    const key = this.#keyOf(item)
     let index = free
-    while (index > 0 && this.#isBefore(item, items[(index - 1) >> 1]!)) index = this.#move((index - 1) >> 1, index)
+    for (let parent = (index - 1) >> 1; index > 0; parent = (index - 1) >> 1) {
+      const above = items[parent]!
+      if ((key - this.#keyOf(above) || item.n - above.n) >= 0) break
+      items[index] = above
+      above.heapIndex = index
+      index = parent
+    }
     for (let child = 2 * index + 1; child < items.length; child = 2 * index + 1) {
-      if (child + 1 < items.length && this.#isBefore(items[child + 1]!, items[child]!)) child++
-      if (!this.#isBefore(items[child]!, item)) break
-      index = this.#move(child, index)
+      let below = items[child]!
+      let belowKey = this.#keyOf(below)
+      const right = items[child + 1]
+      const rightKey = right === undefined ? 0 : this.#keyOf(right)
+      if (right !== undefined && (rightKey - belowKey || right.n - below.n) < 0) {
+        below = right
+        belowKey = rightKey
+        child++
+      }
+      if ((belowKey - key || below.n - item.n) >= 0) break
+      items[index] = below
+      below.heapIndex = index
+      index = child
     }
     items[index] = item
     item.heapIndex = index
-  }
-
-  /** @returns the index that has become free */
-  #move(from: number, to: number): number {
-    const item = this.#items[from]!
-    this.#items[to] = item
-    item.heapIndex = to
-    return from
   }
 }

@@ -19,6 +19,7 @@ export class SharedPrefetch {
   /** The free places, less those that others have claimed earlier. */
   creditOf(consumer: object): number {
     let credit = this.free
+    if (this.claims.size === 0) return credit
     for (const claimant of this.claims) {
       if (claimant === consumer || credit <= 0) break
       credit--

@@ -36,23 +36,22 @@ export class Outlet {
     return this.#bytes + this.#socket.writableLength + this.#writes * WRITE_BYTES
   }
 
-  add(piece: Piece): void {
-    if (this.#pieces.push(piece) === 1) process.nextTick(this.#writePart)
-    this.#bytes += bytesOf(piece)
+  add(frame: Buffer): void {
+    if (this.#pieces.push(frame) === 1) process.nextTick(this.#writePart)
+    this.#bytes += frame.length
   }
 
   /** Adds the frames that follow a method with content. @param frameBytes the agreed size of a frame */
   addContent(channel: number, properties: Buffer, body: Buffer, frameBytes: number): void {
     const bodyBytes = body.length
     const most = frameBytes - FRAMING_BYTES
-    this.add({ type: FRAME.header, channel, payload: properties, bodyBytes })
-    for (let at = 0; at < bodyBytes; at += most)
-      this.add({
-        type: FRAME.body,
-        channel,
-        payload: bodyBytes > most ? body.subarray(at, at + most) : body,
-        bodyBytes,
-      })
+    const header = { type: FRAME.header, channel, payload: properties, bodyBytes }
+    if (this.#pieces.push(header) === 1) process.nextTick(this.#writePart)
+    for (let at = 0; at < bodyBytes; at += most) {
+      const payload = bodyBytes > most ? body.subarray(at, at + most) : body
+      this.#pieces.push({ type: FRAME.body, channel, payload, bodyBytes })
+    }
+    this.#bytes += bytesOfFrame(header) + Math.ceil(bodyBytes / most) * FRAMING_BYTES + bodyBytes
   }
 
   /** Writes all at once, as before the socket is closed. */
@@ -85,8 +84,10 @@ export class Outlet {
     const socket = this.#socket
     if (bytes === 0 || !socket.writable) return
     let joinedBytes = bytes
-    for (const piece of pieces)
+    for (let index = 0; index < pieces.length; index++) {
+      const piece = pieces[index]!
       if (!(piece instanceof Uint8Array) && piece.payload.length >= JOINED_BYTES) joinedBytes -= piece.payload.length
+    }
     // Behind an earlier write, a slab might be kept for long.
     let slab = socket.writableLength === 0 ? borrowSlab(joinedBytes) : null
     const giveBack = (): void => {
@@ -109,7 +110,8 @@ export class Outlet {
 function writeAllButLast(socket: Duplex, pieces: readonly Piece[], joined: Buffer): Buffer {
   let start = 0
   let at = 0
-  for (const piece of pieces) {
+  for (let index = 0; index < pieces.length; index++) {
+    const piece = pieces[index]!
     if (piece instanceof Uint8Array) {
       joined.set(piece, at)
       at += piece.length
