@@ -75,7 +75,11 @@ export function keepNewThreadsSmall(): void {
 /** The memory beyond that of a usual container, as far as garbage may use it. */
 const SPARE_BYTES = Math.max(0, Math.min(CONTAINER_BYTES, MOST_PROCESS_BYTES) - USUAL_BYTES)
 /** A process of this size is near its container's limit. With a larger heap, its operator has raised that limit. */
-const TIGHT = { processBytes: fitMemory(360 << 20) + SPARE_BYTES, heapBytes: 160 << 20, unusedBytes: 12 << 20 }
+const TIGHT = {
+  processBytes: fitMemory(360 << 20) + SPARE_BYTES,
+  heapBytes: 160 << 20,
+  unusedBytes: fitMemory(12 << 20, 3 << 20),
+}
 let leastBytes = 0
 
 /** A small container has no room for a heap's usual garbage either. */

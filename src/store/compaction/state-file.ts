@@ -203,6 +203,9 @@ function withPast(captured: CapturedState, before: Head['checkpoint']): Captured
   return { ...captured, checkpoint: { ...checkpoint, ordered, clock: Math.max(before.clock, checkpoint.clock) } }
 }
 
+/** The objects of more lines would outlive a small collection, and a small container has no room for that garbage. */
+const LINES_AT_ONCE = 256
+
 /** Folds the lines from the last snapshot up to a position. @throws if one is missing (K4) */
 export function foldUpTo(whole: Application, access: FileAccess, options: FoldOptions): Ordering {
   const { previous, position, own } = options
@@ -221,7 +224,7 @@ export function foldUpTo(whole: Application, access: FileAccess, options: FoldOp
     for (const reader of readers) if (reader.rest.length === 0) reader.rest = reader.chunks.next().value ?? reader.rest
     const open = readers.filter(({ rest }) => rest.length > 0)
     // No file has unread lines up to the lowest last position of the chunks.
-    const to = Math.min(position, ...open.map(({ rest }) => lastPosition(rest)))
+    const to = Math.min(position, ordering.position + LINES_AT_ONCE, ...open.map(({ rest }) => lastPosition(rest)))
     const files = open.map((reader): [string, Uint8Array] => {
       const lines = reader.rest.subarray(0, endOf(reader.rest, to))
       reader.rest = reader.rest.subarray(lines.length)

@@ -23,6 +23,8 @@ const LIMIT_MIB = 256
 const NAMES = 150_000
 /** These would fill the memory, if the node loaded as many jobs as a large one. */
 const BACKLOGS = 15
+/** More than such a node packs. */
+const FOLLOW_UPS = 400_000
 const CUT_MS = 600_000
 /** For this long, a preview meets the full buffers. */
 const PRESSED_MS = 15_000
@@ -63,6 +65,13 @@ test('256 MiB hold everything at once through a compaction, and a start after a 
   while (refusal === undefined)
     await addMany(client, () => ({ channel: 'urgent', priority: 1 })).catch((error) => (refusal = error))
   assert.match(refusal.message, /^full: the servers have no memory/)
+  // Follow-ups are never refused either, and delayed ones are packed.
+  await client.call('queue.set', { queue: 'later' }, PATIENT)
+  const send = Array.from({ length: AT_ONCE }, () => ({ channel: 'later', payload: 0, delay_ms: 86_400_000 }))
+  for (let sent = 0; sent < FOLLOW_UPS; sent += AT_ONCE) {
+    const { lease, jobs } = await client.call('queue.take', { queue: 'ready-1', max: 1, wait_ms: 10_000 }, PATIENT)
+    await client.call('queue.finish', { queue: 'ready-1', lease: lease!, done: [{ n: jobs[0]!.n }], send }, PATIENT)
+  }
   assertFits('with all names and jobs')
 
   const archive = join(node.config.dataDir, 'server-1', 'archive')
