@@ -49,8 +49,8 @@ export const DIRECT_MUTANTS: readonly Mutant[] = [
   linked(
     'D54: a lease without its messages becomes known',
     TAKES,
-    'if (this.#memory.completeRide(',
-    'this.known = taken?.lease ?? this.known; if (this.#memory.completeRide(',
+    'if (this.#memory.completeFromMemory(',
+    'this.known = taken?.lease ?? this.known; if (this.#memory.completeFromMemory(',
   ),
   linked('D38: a job is delivered with the message of another', MEMORY, 'list[index]', 'list[0]'),
   linked('D38: recent messages have no limit', RECENT, 'this.bytes + bytes > this.#limit', 'false'),

@@ -22,7 +22,7 @@ export const steady: Program = async (stage) => {
         last = copy.n
       }
       if (random.chance(0.2)) await sleep(random.between(1, 50))
-      // A count ends the consumer's wait, perhaps while their take rides on a message.
+      // A count ends the consumer's wait, perhaps in the middle of a line take.
       if (random.chance(0.05)) await channel.amqp.checkQueue(queue.plan.name).catch(() => {})
       if (channel.isOpen) channel.settle(delivery, random.chance(0.03) ? 'requeue' : 'ack')
     })

@@ -191,7 +191,7 @@ linkedTest('the messages in memory share one limit', { limits: { recentBytes: 10
   assert.deepEqual(lists.map(textsOf), [range(8), range(8)])
 })
 
-linkedTest('a message stays new if its consumer leaves while its take rides', {}, async (scene) => {
+linkedTest('a message stays new if its consumer leaves during its line take', {}, async (scene) => {
   const { channel } = await scene.open()
   await channel.consume(queue, () => assert.fail('the consumer has left'))
   await sleep(SETTLE_MS)
@@ -200,6 +200,18 @@ linkedTest('a message stays new if its consumer leaves while its take rides', {}
   await sleep(10)
   await Promise.all([channel.close(), sent])
   assert.deepEqual(await scene.drain(queue), ['one'])
+})
+
+linkedTest('a consumer that is cancelled during its line take gets the message before the reply', {}, async (scene) => {
+  const { channel } = await scene.open()
+  const seen: string[] = []
+  const { consumerTag } = await channel.consume(queue, (message) => seen.push(`${message!.content}`), { noAck: true })
+  await sleep(SETTLE_MS)
+  scene.holdUp('enqueue', { request: 100 })
+  const sent = scene.send(queue, 'one')
+  await sleep(10)
+  await Promise.all([channel.cancel(consumerTag).then(() => seen.push('cancelled')), sent])
+  assert.deepEqual([seen, await scene.drain(queue)], [['one', 'cancelled'], []])
 })
 
 linkedTest('a stored message is confirmed if its queue is deleted before the late answer', {}, async (scene) => {
@@ -223,15 +235,15 @@ linkedTest(
     log.commitMs = 450
     await sendEach(range(5))
     assert.deepEqual(textsOf(messages), range(5))
-    assert.equal(scene.asked('enqueue').filter(({ data }) => data.max).length, 1, 'only the first take rides in vain')
+    assert.equal(scene.asked('enqueue').filter(({ data }) => data.max).length, 1, 'only the first line take is in vain')
     log.commitMs = usualMs
     await sleep(BACK_MS)
-    await sendEach(['prompt', 'ridden on'])
+    await sendEach(['prompt', 'with a take'])
     assert.ok(scene.asked('enqueue').at(-1)!.data.holder)
   },
 )
 
-linkedTest('a take that rides on a message without room on the disks holds up no other message', {}, async (scene) => {
+linkedTest('a line take whose message finds the disks full holds up no other message', {}, async (scene) => {
   const [messages, publisher] = [await scene.consume(), await scene.open()]
   await publisher.send(queue, 'first')
   scene.cluster.servers[0]!.setDisk('full')

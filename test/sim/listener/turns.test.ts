@@ -39,7 +39,7 @@ virtualTest('an ack takes the message that waits in memory for its place', LINKE
   assert.deepEqual([textsOf(delivered[0]!), kinds().at(-1)], [['1', '2'], 'finish+'])
 })
 
-virtualTest('a native job that comes just before a riding take is delivered first, as new', LINKED, async (scene) => {
+virtualTest('a native job that comes just before a line take is delivered first, as new', LINKED, async (scene) => {
   const { delivered } = await consume(scene, 'q')
   scene.cluster.onDirect = ({ service }) => (service === 'enqueue' ? { request: 100 } : {})
   const sent = scene.send('q', 'published')

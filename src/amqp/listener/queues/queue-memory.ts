@@ -13,8 +13,8 @@ export class QueueMemory {
   #wasPrompt = true
   /** The cluster's time of the last list. */
   #storedAt = Number.POSITIVE_INFINITY
-  /** The list on which a take has ridden, until that has picked its messages. These need no room among the recent. */
-  #ridden: StoredList | null = null
+  /** The list that has carried a line take, until that has picked its messages. These count for no limit. */
+  #carrying: StoredList | null = null
 
   constructor(recent: RecentMessages) {
     this.#recent = recent
@@ -25,7 +25,7 @@ export class QueueMemory {
     return performance.now() < this.#keepsUpUntil
   }
 
-  /** The same, and to be answered in time for that. A take that rides in vain costs another commit. */
+  /** The same, and to be answered in time for that. A line take that is too late costs another commit. */
   get isPrompt(): boolean {
     return this.#wasPrompt && this.expectsAll
   }
@@ -34,11 +34,11 @@ export class QueueMemory {
     this.#keepsUpUntil = keepsUp ? performance.now() + RECENT_MS : 0
   }
 
-  /** @param isRidden whether `completeRide` follows at once */
-  noteStored(stored: StoredList, isRidden: boolean): void {
+  /** @param hasLineTake whether `completeFromMemory` follows at once */
+  noteStored(stored: StoredList, hasLineTake: boolean): void {
     this.#wasPrompt = performance.now() < stored.sentAt + RECENT_MS
     this.#storedAt = stored.timestamp
-    if (isRidden) this.#ridden = stored
+    if (hasLineTake) this.#carrying = stored
     else this.#keep(stored, 0)
   }
 
@@ -48,7 +48,7 @@ export class QueueMemory {
    */
   complete(jobs: readonly NativeJob[]): boolean {
     if (jobs.length === 0) return true
-    if (jobs[0]!.timestamp === undefined) return this.completeRide(jobs)
+    if (jobs[0]!.timestamp === undefined) return this.completeFromMemory(jobs)
     let last: RecentJob | undefined
     if (this.#recent.bytes > 0) for (const { n } of jobs) last = this.#recent.remove(n)
     // If the last was in memory too, so are those behind it.
@@ -59,21 +59,21 @@ export class QueueMemory {
   }
 
   /** The same for jobs without lines, in rising order. @param jobs undefined if the take has got none */
-  completeRide(jobs: readonly NativeJob[] = []): boolean {
-    const ridden = this.#wasPrompt ? this.#ridden : null
+  completeFromMemory(jobs: readonly NativeJob[] = []): boolean {
+    const carrying = this.#wasPrompt ? this.#carrying : null
     let hasAll = jobs.length > 0
     let used = 0
     for (const job of jobs) {
-      const isNext = ridden !== null && job.n === ridden.numbers[used]
-      const found = isNext ? recentJobOf(ridden, used++) : this.#recent.remove(job.n)
+      const isNext = carrying !== null && job.n === carrying.numbers[used]
+      const found = isNext ? recentJobOf(carrying, used++) : this.#recent.remove(job.n)
       hasAll &&= found !== undefined
       job.timestamp = found?.timestamp as number
       job.meta = found?.meta
       job.original = found?.original
     }
     this.expect(hasAll)
-    if (ridden !== null) this.#keep(ridden, used)
-    this.#ridden = null
+    if (carrying !== null) this.#keep(carrying, used)
+    this.#carrying = null
     return hasAll
   }
 

@@ -5,8 +5,8 @@
  * A take for consumers that wait is *idle*: it sends nothing until the server's watch says that the queue has work
  * (D36), or the listener adds messages. If no server in this thread watches the queue, it waits in a broker instead.
  *
- * A take *rides* on its queue's last line of the turn if the listener expects to have the messages in memory (D37).
- * Otherwise it is a part of its own, whose answer brings the jobs' lines.
+ * If the listener expects to have the messages in memory, the take is a *line take*: it is attached to its queue's last
+ * line of the turn (D37). Otherwise it is a part of its own, whose answer brings the jobs' lines.
  */
 import { CallError } from '../../../client/error.ts'
 import type { WatchEnd } from '../../../protocol/direct-link.ts'
@@ -69,7 +69,7 @@ export class Takes implements Source {
   readonly #deliveryOrder: DeliveryOrderKind | undefined
   readonly #memory: QueueMemory
   #take: Take | null = null
-  /** The part on which the take rides, or may ride if that is of this turn. */
+  /** The part to which the take is attached, or may be attached if that is of this turn. */
   #carrier: Part | null = null
   /** Whether the last take for consumers has found nothing, and nothing was written since it began. */
   #isDrained: boolean
@@ -138,8 +138,8 @@ export class Takes implements Source {
     if (take === null || take.stage === 'idle' || take.stage === 'sent') return null
     const { wait } = take.options
     const carrier = this.#carrier
-    const mayRide = take.stage === 'due' && carrier?.isOpen === true && this.#mayRide(take)
-    if (!mayRide) this.#carrier = null
+    const mayAttach = take.stage === 'due' && carrier?.isOpen === true && this.#mayAttach(take)
+    if (!mayAttach) this.#carrier = null
     stopWaiting(take)
     take.stage = 'sent'
     if (take.again !== null) return this.#partOf(take, { ...take.again.data, wait_ms: 0 }, take.again.id)
@@ -147,15 +147,15 @@ export class Takes implements Source {
       take.max = Math.max(take.max, wait.credit())
       this.#isDrained = true
     }
-    if (!mayRide) return this.#ask(take)
+    if (!mayAttach) return this.#ask(take)
     const { made } = this.#queue
     const turn = ++this.#term.takeSeq
     carrier.take = { holder: this.#worker, made, known: this.known, turn, max: take.max, lineup: this.#deliveryOrder }
-    carrier.onTaken = (taken) => this.#noteRide(take, taken)
+    carrier.onTaken = (taken) => this.#noteLineTake(take, taken)
     return null
   }
 
-  #mayRide({ polls, ahead }: Take): boolean {
+  #mayAttach({ polls, ahead }: Take): boolean {
     const { link, level, disk } = this.#term
     const isPossible = link.isDirect && level >= LEVELS.lineTakes && !disk.isFull
     return isPossible && !polls && ahead === 0 && !this.#queue.ordersByDue && this.#memory.isPrompt
@@ -257,9 +257,9 @@ export class Takes implements Source {
   }
 
   /** D54: a lease that does not become `known` ends with the next take, which then gets its jobs with their lines. */
-  #noteRide(take: Take, taken: Data | undefined): void {
+  #noteLineTake(take: Take, taken: Data | undefined): void {
     this.#carrier = null
-    if (this.#memory.completeRide(taken?.jobs as NativeJob[] | undefined)) this.#end(take, null, taken!)
+    if (this.#memory.completeFromMemory(taken?.jobs as NativeJob[] | undefined)) this.#end(take, null, taken!)
     else this.#sendSoon(take, 'owed')
   }
 
