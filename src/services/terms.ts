@@ -29,7 +29,8 @@ export function withTerm<State extends TermState, Service extends WriteService<S
     if (term == null) return service.prepare(request, state, occasion)
     if (term !== state.term.n) return { refusal: refuse('lease_lost', describeOldTerm(term)) }
     const prepared = service.prepare(request, state, occasion)
-    return 'body' in prepared ? { ...prepared, body: { ...prepared.body, term } } : prepared
+    if ('body' in prepared) prepared.body.term = term
+    return prepared
   }
   const describe = (code: ErrorCode, request: Data): string =>
     code === 'lease_lost' && request.term != null

@@ -309,7 +309,10 @@ export class Connection implements Link, Holder {
 
   #waitFor(work: Promise<unknown> | null, channel: number): void {
     const waited = work ?? (this.#outlet.unsent >= UNSENT.reading && this.#isReading ? this.#untilWoken() : null)
-    if (waited === null) return
+    if (waited !== null) this.#pauseUntil(waited, channel)
+  }
+
+  #pauseUntil(waited: Promise<unknown>, channel: number): void {
     this.#isWaiting = true
     this.#socket.pause()
     this.#common.unread.noteBehind(this)

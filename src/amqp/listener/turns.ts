@@ -1,7 +1,7 @@
 /**
  * Sends all that the replicated queues have for the cluster in one *turn* of the event loop as one request. It consists
- * of *parts*, each with its own id and answer: a queue's outcomes, its new messages, or its take. A take that can ride
- * on a line of its queue needs no part. No message has a promise; a part gets one only if it goes to the brokers.
+ * of *parts*, each with its own id and answer: a queue's outcomes, its new messages, or its take. A *line take*
+ * is attached to another part of its queue, and needs none of its own. No message has a promise; a part gets one only if it goes to the brokers.
  *
  * The invariants are D35 to D38, D53 and D54 in README.md.
  */
@@ -14,7 +14,7 @@ import type { ClusterLink, LinkRequest } from './link/link.ts'
 
 /**
  * The kinds of parts, in their order within a turn. Outcomes are `forwarding` if they have follow-ups, and otherwise
- * `settling`. Each kind has its own room, so that none waits behind one for which the disks have none (F5).
+ * `settling`. Each kind has its own quota, so that none waits behind one that a full disk holds up (F5).
  */
 const KINDS = ['settling', 'forwarding', 'adding', 'taking'] as const
 export type Kind = (typeof KINDS)[number]
@@ -39,11 +39,11 @@ export class Part implements LinkRequest {
   onTaken: ((taken: Data | undefined) => void) | null = null
   /** Lets the part fail before the term's end. */
   signal: AbortSignal | undefined = undefined
-  /** Ends a part that waits in a broker. Such a part takes no room. */
+  /** Ends a part that waits in a broker. Such a part counts for no quota. */
   endPoll: AbortSignal | undefined = undefined
-  /** Whether its turn is still being made, so that a take can ride on it. */
+  /** Whether its turn is still being made, so that a take can be attached to it. */
   isOpen = true
-  room: Room | null = null
+  quota: Quota | null = null
 
   constructor(service: string, data: Data, bytes: number, onAnswer: Part['onAnswer']) {
     this.service = service
@@ -57,7 +57,7 @@ export class Part implements LinkRequest {
 export type Source = { readonly kind: Kind; nextPart(): Part | null }
 
 /** The sources of one kind that wait for a turn, and its parts that are under way. */
-type Room = { kind: Kind; due: Set<Source>; parts: number; bytes: number }
+type Quota = { kind: Kind; due: Set<Source>; parts: number; bytes: number }
 
 /** What the turns need of their term (term.ts). */
 export type TurnTerm = {
@@ -73,7 +73,7 @@ const NO_REPLY: Data = {}
 
 export class Turns {
   readonly #term: TurnTerm
-  readonly #rooms = KINDS.map((kind): Room => ({ kind, due: new Set(), parts: 0, bytes: 0 }))
+  readonly #quotas = KINDS.map((kind): Quota => ({ kind, due: new Set(), parts: 0, bytes: 0 }))
   readonly #idPrefix = randomUUID().slice(-17)
   #partCount = 0
   #isScheduled = false
@@ -82,9 +82,9 @@ export class Turns {
     this.#term = term
   }
 
-  /** Lets the next turn with room ask the source for a part. The server may call this in the middle of a step. */
+  /** Lets the next turn with capacity ask the source for a part. The server may call this in the middle of a step. */
   request(source: Source): void {
-    this.#rooms[KINDS.indexOf(source.kind)]!.due.add(source)
+    this.#quotas[KINDS.indexOf(source.kind)]!.due.add(source)
     this.#schedule()
   }
 
@@ -94,35 +94,38 @@ export class Turns {
     setImmediate(this.#send)
   }
 
-  #hasRoom({ kind, parts, bytes }: Room): boolean {
+  #hasCapacity({ kind, parts, bytes }: Quota): boolean {
     if (kind !== 'taking') return parts < MAX_PARTS && bytes < MAX_BYTES
     return !this.#term.dormancy.isOn || parts < LISTENER_LIMITS.takesAtOnce
   }
 
   readonly #send = (): void => {
     const parts: Part[] = []
-    for (const room of this.#rooms)
-      for (const source of room.due) {
-        if (!this.#hasRoom(room)) break
-        room.due.delete(source)
-        const part = source.nextPart()
-        if (part === null) continue
-        part.id ||= `${this.#idPrefix}-${++this.#partCount}`
-        part.room = room
-        if (part.endPoll === undefined) room.parts++
-        room.bytes += part.bytes
-        parts.push(part)
-      }
+    for (const quota of this.#quotas) if (quota.due.size > 0) this.#addParts(parts, quota)
     for (const part of parts) part.isOpen = false
     this.#isScheduled = false
-    if (this.#rooms.some(this.#isDue)) this.#schedule()
+    if (this.#quotas.some(this.#isDue)) this.#schedule()
     const { link, ended } = this.#term
     if (parts.length === 0) return
     if (ended.aborted) for (const part of parts) this.#end(part, ended.reason, NO_REPLY)
     else link.submit(parts, this.#receive)
   }
 
-  readonly #isDue = (room: Room): boolean => room.due.size > 0 && this.#hasRoom(room)
+  #addParts(parts: Part[], quota: Quota): void {
+    for (const source of quota.due) {
+      if (!this.#hasCapacity(quota)) break
+      quota.due.delete(source)
+      const part = source.nextPart()
+      if (part === null) continue
+      part.id ||= `${this.#idPrefix}-${++this.#partCount}`
+      part.quota = quota
+      if (part.endPoll === undefined) quota.parts++
+      quota.bytes += part.bytes
+      parts.push(part)
+    }
+  }
+
+  readonly #isDue = (quota: Quota): boolean => quota.due.size > 0 && this.#hasCapacity(quota)
 
   readonly #receive = (part: Part, answer: Data | Error | null): void => {
     const term = this.#term
@@ -152,10 +155,10 @@ export class Turns {
   }
 
   #end(part: Part, error: Error | null, reply: Data): void {
-    const room = part.room!
-    if (part.endPoll === undefined) room.parts--
-    room.bytes -= part.bytes
-    if (room.due.size > 0) this.#schedule()
+    const quota = part.quota!
+    if (part.endPoll === undefined) quota.parts--
+    quota.bytes -= part.bytes
+    if (quota.due.size > 0) this.#schedule()
     part.onAnswer(error, reply)
     part.onTaken?.(reply.taken as Data | undefined)
   }

@@ -299,10 +299,11 @@ export class Vhost {
 
   /** The names of the queues for a message that Compasso answers itself. */
   ownQueuesOf({ exchange }: Message, keys: readonly string[]): string[] {
-    const isOwn = (key: string, at: number): boolean =>
-      OWN_QUEUES.has(key) && !this.queues.has(key) && keys.indexOf(key) === at
-    return exchange === '' ? keys.filter(isOwn) : []
+    return exchange === '' ? keys.filter(this.#isOwnQueue) : []
   }
+
+  readonly #isOwnQueue = (key: string, at: number, keys: readonly string[]): boolean =>
+    OWN_QUEUES.has(key) && !this.queues.has(key) && keys.indexOf(key) === at
 
   /** The channel of the native queue that a replicated one with this name would share, if there is one. */
   async sharedChannelOf(name: string): Promise<string | undefined> {

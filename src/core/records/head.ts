@@ -17,7 +17,10 @@ const TIME = Buffer.from('","time":')
 /** Where its first letter is. No other key before it begins with that letter. */
 const TIME_LETTER = TIME.indexOf('t')
 const SHORTEST_START = '{"clock":1,"origin":"server-1@1","seq":1,"id":"'.length
-const LAST_KEYS = [',"message":', ',"payload":', ',"meta":'].map((key) => Buffer.from(key))
+const MESSAGE = Buffer.from(',"message":')
+const PAYLOAD = Buffer.from(',"payload":')
+const META = Buffer.from(',"meta":')
+const THIRD_LETTER = ',"me'.length
 
 const INDEX = Buffer.from(',"index":')
 
@@ -49,14 +52,16 @@ function knownFields(last: Known | undefined, blob: Uint8Array, start: number): 
   return lastKeyAt(blob, at) !== undefined ? { ...last.fields, index } : null
 }
 
+/** The key at which reading stops, if one begins here. The third letters tell the three apart. */
 function lastKeyAt(blob: Uint8Array, at: number): Buffer | undefined {
-  for (const key of LAST_KEYS) if (blob[at + 2] === key[2] && isAt(blob, at, key)) return key
-  return undefined
+  const letter = blob[at + THIRD_LETTER]
+  const key = letter === PAYLOAD[THIRD_LETTER] ? PAYLOAD : letter === META[THIRD_LETTER] ? META : MESSAGE
+  return letter === key[THIRD_LETTER] && isAt(blob, at, key) ? key : undefined
 }
 
 const isDigit = (byte: number): boolean => byte >= DIGIT_0 && byte <= DIGIT_9
 
-/** Parses and caches the fields from `start` up to the first of LAST_KEYS. Keys inside strings are skipped. */
+/** Parses and caches the fields from `start` up to the first key at which reading stops. Keys inside strings are skipped. */
 function readFields(rank: number, blob: Uint8Array, start: number, end: number): Data {
   for (let at = start; at < end; at++) {
     const byte = blob[at]

@@ -127,18 +127,20 @@ export function startQueueTasks(
       needsTicks: () => !waking.isIdle,
     },
   ]
+  const afterSteps = tasks.filter(({ stepDone }) => stepDone !== undefined)
+  const afterChanges = tasks.filter(({ changed }) => changed !== undefined)
   return {
     chains,
     loader,
     sweeper,
     troubles,
     stepDone() {
-      for (const task of tasks) task.stepDone?.()
+      for (let at = 0; at < afterSteps.length; at++) afterSteps[at]!.stepDone!()
       const { changed } = state.queues.activity
       const hasChanges = lastPosition !== position() || changed.size > 0
       if (!hasQueues() || !hasChanges) return
       lastPosition = position()
-      for (const task of tasks) task.changed?.(changed)
+      for (let at = 0; at < afterChanges.length; at++) afterChanges[at]!.changed!(changed)
     },
     stop() {
       for (const task of tasks) task.stop?.()

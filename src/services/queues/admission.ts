@@ -54,10 +54,10 @@ const EXTRA_DELAYED_FRACTION = 1 / 4
 /** A key with less than this part of its queue's limit is small. */
 const SMALL_KEY_FRACTION = 1 / 200
 
-/** How many earlier jobs of the same request are delayed or urgent. They will need memory too. */
-export type Earlier = { delayed: number; urgent: number }
+/** Counts the earlier jobs of the same request. The delayed and the urgent ones will need memory too. */
+export type Earlier = { all: number; delayed: number; urgent: number }
 
-export const noneEarlier = (): Earlier => ({ delayed: 0, urgent: 0 })
+export const noneEarlier = (): Earlier => ({ all: 0, delayed: 0, urgent: 0 })
 
 /** The part of a limit that a queue may always have. */
 const guaranteedOf = ({ byName }: Queues, limit: number): number =>
@@ -195,7 +195,7 @@ function describeExcess(
 
 /**
  * Refuses a new job if any queue of its channel has no memory for it.
- * @param earlier the earlier jobs of its request; this job is added to these counts if it fits
+ * @param earlier the earlier jobs of its request, which have all fitted; this job is added to these counts
  */
 export function refuseForMemory(
   state: MemoryState,
@@ -205,9 +205,11 @@ export function refuseForMemory(
   earlier = noneEarlier(),
   isStep = false,
 ): Refusal | null {
-  const { queues } = state.queues.channels.get(channel)!
   const isDelayed = (line.due ?? 0) > now
   const isUrgent = isUrgentLine(line)
+  // The earlier jobs have passed every check that concerns an ordinary one.
+  if (earlier.all++ > 0 && !isDelayed && !isUrgent && line.key === undefined && line.dedupe === undefined) return null
+  const { queues } = state.queues.channels.get(channel)!
   let shortage: string | null = null
   if (isUrgent && !hasCapacityForUrgent(state, channel, earlier.urgent))
     shortage = `a job with a priority: too many jobs of channel ${quote(channel)} have one; run or drop some`

@@ -55,14 +55,19 @@ export const WITH_SHORT_QUEUES: number = 1 + SHORT_QUEUES_EXTRA / USUAL_ENTRIES
 
 export const usualJobs = (allQueues: Queues): JobLimits => ({ entries: USUAL_ENTRIES, packed: packedBudget(allQueues) })
 
-export const leastStated = ({ sizes }: Queues, limit: keyof StatedLimits, usual: number): number =>
-  sizes.stated?.reduce((least, [, limits]) => Math.min(least, limits[limit]), usual) ?? usual
+export function leastStated({ sizes: { stated } }: Queues, limit: keyof StatedLimits, usual: number): number {
+  let least = usual
+  if (stated !== undefined) for (const [, limits] of stated) least = Math.min(least, limits[limit])
+  return least
+}
 
 export const maxPacked = (allQueues: Queues): number => leastStated(allQueues, 'packed', packedBudget(allQueues))
 
 /** Lowers a number of unpacked jobs in proportion to the smallest server's limit. It rounds up, so no queue starves. */
-const scaled = (allQueues: Queues, usual: number): number =>
-  Math.ceil((usual * leastStated(allQueues, 'entries', USUAL_ENTRIES)) / USUAL_ENTRIES)
+function scaled(allQueues: Queues, usual: number): number {
+  if (allQueues.sizes.stated === undefined) return usual
+  return Math.ceil((usual * leastStated(allQueues, 'entries', USUAL_ENTRIES)) / USUAL_ENTRIES)
+}
 
 /** The limit of unpacked jobs without its headroom. */
 const nearlyFullAt = (allQueues: Queues): number => Math.min(scaled(allQueues, USUAL_LIMIT), allQueues.sizes.entries)

@@ -221,3 +221,12 @@ test('the ring of last messages is released only after a pause without events, a
   assert.deepEqual(kept(), [false, false, true])
   assert.equal(ring.after(1, 1000), null)
 })
+
+test('an ordinary job at the head of a list lets no later job pass a full share', () => {
+  for (const [queue, more] of Object.entries({ delayed: { delay_ms: 60_000 }, keyed: { key: 'k' }, dying: {} })) {
+    const { bench, fill } = setUp()
+    const [, description] = fill(queue, more)
+    const jobs = [{ payload: 0 }, { payload: 0, ...more }]
+    assert.equal(bench.call('enqueue', { channel: queue, jobs }).description, description)
+  }
+})

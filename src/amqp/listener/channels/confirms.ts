@@ -2,6 +2,8 @@
 import { counts } from '../counts.ts'
 import type { ChannelContext } from './context.ts'
 
+const ascending = (a: number, b: number): number => a - b
+
 export class Confirms {
   readonly #channel: ChannelContext
   #last = 0
@@ -22,7 +24,7 @@ export class Confirms {
   ack(tag: number): void {
     counts.confirms.acked++
     // This comes before the reply to a method that has waited for the publish.
-    if (this.#stored.push(tag) === 1) queueMicrotask(() => this.#sendAcks())
+    if (this.#stored.push(tag) === 1) queueMicrotask(this.#sendAcks)
   }
 
   nack(tag: number): void {
@@ -36,11 +38,14 @@ export class Confirms {
     else for (this.#oldest++; this.#answered.delete(this.#oldest);) this.#oldest++
   }
 
-  #sendAcks(): void {
-    const tags = this.#stored.splice(0).sort((a, b) => a - b)
+  readonly #sendAcks = (): void => {
+    const tags = this.#stored.sort(ascending)
+    this.#stored = []
     for (const tag of tags) this.#note(tag)
-    const early = tags.findLastIndex((tag) => tag < this.#oldest) + 1
+    let early = tags.length
+    while (early > 0 && tags[early - 1]! >= this.#oldest) early--
     if (early > 0) this.#channel.send('BasicAck', { deliveryTag: tags[early - 1], multiple: early > 1 })
-    for (const deliveryTag of tags.slice(early)) this.#channel.send('BasicAck', { deliveryTag, multiple: false })
+    for (let at = early; at < tags.length; at++)
+      this.#channel.send('BasicAck', { deliveryTag: tags[at], multiple: false })
   }
 }

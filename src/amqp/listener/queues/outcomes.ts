@@ -152,8 +152,8 @@ function countThatFit(outcomes: readonly Outcome[]): number {
 
 function addFields(data: Data, outcomes: readonly Outcome[]): Data {
   const append = (field: string, item: unknown): void => {
-    data[field] ??= []
-    ;(data[field] as unknown[]).push(item)
+    if (data[field] === undefined) data[field] = [item]
+    else (data[field] as unknown[]).push(item)
   }
   for (const { n, ending, followUps } of outcomes) {
     if (ending.how === 'done') append('done', ending.result === undefined ? { n } : { n, result: ending.result })

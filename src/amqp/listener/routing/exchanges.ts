@@ -225,7 +225,7 @@ export class Exchanges {
     from: readonly string[] = [message.exchange],
     extend?: Extend,
   ): Set<string> {
-    const address = new Address(message, keys)
+    let address: Address | undefined
     const queues = new Set<string>()
     const reached = new Set(from)
     let delayedBy: string[] | undefined
@@ -240,6 +240,7 @@ export class Exchanges {
         queues.add(DELAY_QUEUE)
         continue
       }
+      address ??= new Address(message, keys)
       const { found, steps } = exchange.search(address)
       this.#steps += steps
       if (extend !== undefined)
@@ -247,7 +248,7 @@ export class Exchanges {
       for (const destination of found) (destination.to === 'queue' ? queues : reached).add(destination.name)
       if (found.size === 0 && exchange.alternate !== null) reached.add(exchange.alternate)
     }
-    this.#steps += keys.length + address.steps
+    this.#steps += keys.length + (address?.steps ?? 0)
     return queues
   }
 }

@@ -102,17 +102,20 @@ export function beginNumberedTake(
   { n, now, body: { turn, known, peek } }: QueueEvent,
 ): void {
   const stray = strayLeaseOf(queue, known)
-  for (const job of stray === undefined ? [] : jobsLeasedBy(stray)) {
-    releaseJob(allQueues, queue, job, now)
-    job.lease = 0
-  }
+  if (stray !== undefined)
+    for (const job of jobsLeasedBy(stray)) {
+      releaseJob(allQueues, queue, job, now)
+      job.lease = 0
+    }
   const earlierPeeks = peeksOf(queue)
-  queue.lastTake = { n, turn: turn as number, isPeek: peek === true, ...(earlierPeeks.length > 0 && { earlierPeeks }) }
+  queue.lastTake = { n, turn: turn as number, isPeek: peek === true }
+  if (earlierPeeks.length > 0) queue.lastTake.earlierPeeks = earlierPeeks
   keepLeasesOfTerm(queue, now)
 }
 
 /** Extends the listener's overdue leases: a listener that writes is alive, whatever this server's clock says (Q24). */
 export function keepLeasesOfTerm(queue: Queue, now: number): void {
+  if ((queue.deadlines.first?.until ?? Number.POSITIVE_INFINITY) > now) return
   const overdue: Lease[] = []
   queue.deadlines.upTo(now, (lease) => lease.isOfTerm && overdue.push(lease))
   for (const lease of overdue.sort((a, b) => a.n - b.n)) prolong(queue, lease, now)
