@@ -143,6 +143,8 @@ function become({ uid, gid }, mayReturn = false) {
     process.setgid(gid)
     if (mayReturn) process.seteuid(uid)
     else process.setuid(uid)
+    // Node then looks up the new user's home, where commands keep their tokens.
+    if (process.env.HOME === '/root') delete process.env.HOME
   } catch {
     fail(`this container may not change its user; give it --user ${uid}:${gid}, or the capabilities SETUID and SETGID`)
   }

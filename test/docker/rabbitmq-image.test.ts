@@ -111,6 +111,7 @@ describe('in place of RabbitMQ', () => {
     await assert.rejects(run('rabbitmq-streams list_stream_consumers'), { stderr: /compasso queues/ })
     await assert.rejects(run('rabbitmqctl add_vhost shop', '4567'), { code: 77 })
     await run('rabbitmqctl add_vhost shop')
+    assert.equal((await run('echo correct-horse | compasso password rita 2>&1')).trim(), 'rita has a new password')
 
     await run('fallocate -l $(($(df --output=avail /data | tail -1) - 2500))K /data/filler')
     await waitFor(async () => (await docker('logs', name)).includes('the disk is full'), 'a full disk', MINUTE_MS, 500)

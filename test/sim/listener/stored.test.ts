@@ -322,7 +322,7 @@ virtualTest(
 virtualTest('what the settings name cannot be changed', { ...APP, definitions: FILE }, async (scene) => {
   await stored(scene, async (all) => {
     await assert.rejects(all.put('users', { name: 'ana', password: 'x' }), /the definitions file names user 'ana'/)
-    await assert.rejects(all.put('users', { name: 'app', password: 'x' }), /variables name user 'app'/)
+    await assert.rejects(all.put('users', { name: 'app', password: 'x' }), /variables name user 'app'.* recreate/)
     await assert.rejects(all.delete('policies', { vhost: '/', name: 'p' }), /the definitions file names policy 'p'/)
     await assert.rejects(all.delete('vhosts', { name: '/' }), /cannot be deleted/)
     assert.equal(await all.put('users', { name: 'ana', password: 'pw' }), false)

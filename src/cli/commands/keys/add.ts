@@ -14,6 +14,7 @@ import { quote } from '../../../protocol/errors.ts'
 import { KEY_LIMITS, KEY_RIGHTS } from '../../../protocol/rights.ts'
 import { isServedName, SERVED_NAME_FORM } from '../../../protocol/served.ts'
 import { shellArguments, shellWord } from '../../../protocol/shell.ts'
+import { usesLogin } from '../../cluster/login.ts'
 import { isLocal } from '../../cluster/probe.ts'
 import { Failure, fileError, misuse } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
@@ -112,13 +113,17 @@ function roleOf({ brokerRoutes }: Config, service: string | undefined): Pick<Cli
   throw misuse(why)
 }
 
-function addressesFor(config: Config, { worker, host }: Options): Omit<KeyFile, 'credentials'> {
+export function addressesFor(config: Config, { worker, host }: Options): Omit<KeyFile, 'credentials'> {
   const workerPort = worker === undefined ? undefined : config.brokerRoutes.get(worker)
   const fromOutside = (urls: string[], port?: number): string[] => {
     const hostOf = (url: string): string => host ?? (isLocal(url) ? config.advertiseHost : new URL(url).hostname)
     return [...new Set(urls.map((url) => `tcp://${hostOf(url)}:${port ?? new URL(url).port}`))]
   }
-  return { broker: fromOutside(config.brokerUrls, workerPort), proxy: fromOutside(config.proxyOutUrls) }
+  const { brokerUrls, proxyOutUrls, proxyOutPort } = config
+  // A login on another machine needs only BROKER_URL, and then has the default address of the proxy.
+  const isFromAfar = usesLogin(config) && proxyOutUrls.every(isLocal) && !brokerUrls.some(isLocal)
+  const proxy = isFromAfar ? fromOutside(brokerUrls, proxyOutPort) : fromOutside(proxyOutUrls)
+  return { broker: fromOutside(brokerUrls, workerPort), proxy }
 }
 
 function readHost(text: string): string {

@@ -47,8 +47,10 @@ export function describeItem({ section, entry }: Item): string {
 }
 
 function whyFixed(item: Item): string {
-  const where = item.source === 'file' ? 'the definitions file names' : 'the RABBITMQ_DEFAULT_ variables name'
-  return `${where} ${describeItem(item)}; make the change there, and restart`
+  if (item.source === 'file')
+    return `the definitions file names ${describeItem(item)}; make the change there, and restart`
+  // `docker restart` keeps a container's variables.
+  return `the RABBITMQ_DEFAULT_ variables name ${describeItem(item)}; change them, and recreate the container or process`
 }
 
 /** @param vhost the virtual host of all entries, if the request is for one */
