@@ -24,8 +24,8 @@ export type DirectRequest = {
 
 /**
  * The `data` of a reply, with `timestamp` and `clock`. An answer that was read from the files is encoded already, and
- * comes as a whole envelope, unless it has `lines` beside a take's `jobs`. Null means that the link has closed, and the request
- * may or may not have an effect.
+ * comes as a whole envelope, unless it has `lines` beside a take's `jobs`. Null means that the link has closed, and the
+ * request may or may not have an effect.
  */
 export type DirectAnswer = Data | Uint8Array | null
 
