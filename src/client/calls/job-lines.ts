@@ -69,7 +69,7 @@ export function expandLines(reply: Data, readPayload: ReadPayload): void {
   }
 }
 
-export function splitLines(bytes: Buffer): Buffer[] {
+function splitLines(bytes: Buffer): Buffer[] {
   const lines: Buffer[] = []
   let start = 0
   for (let end = bytes.indexOf('\n'); end !== -1; end = bytes.indexOf('\n', start)) {
@@ -83,7 +83,7 @@ export function splitLines(bytes: Buffer): Buffer[] {
  * Builds a job from a stored line. The fields up to `time` describe the stored event, such as its number `n`. The
  * fields after `time` are the message, and are copied as they are.
  */
-export function jobOfLine(line: Data, attempt: number): Data {
+function jobOfLine(line: Data, attempt: number): Data {
   const { n, clock, origin, seq, time: timestamp, channel } = line
   const id = sentId(line.id as string)
   const job: Data =
