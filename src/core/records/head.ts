@@ -4,7 +4,7 @@
  * at the text (`message`), `meta` or `payload`, which may be long. Consecutive lines of one server usually have the
  * same fields, so the last ones are cached by rank, and compared as bytes instead of being parsed again.
  */
-import { closingQuote, isAt } from '../../protocol/bytes.ts'
+import { isAt } from '../../protocol/bytes.ts'
 import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
 import type { WatchedLine } from '../../protocol/service.ts'
 import { textOf } from './lines.ts'
@@ -61,22 +61,22 @@ function lastKeyAt(blob: Uint8Array, at: number): Buffer | undefined {
 
 const isDigit = (byte: number): boolean => byte >= DIGIT_0 && byte <= DIGIT_9
 
-/** Parses and caches the fields from `start` up to the first key at which reading stops. Keys inside strings are skipped. */
+/**
+ * Parses and caches the fields from `start` up to the first key at which reading stops. No text can look like such a
+ * key, because its quotes are escaped.
+ */
 function readFields(rank: number, blob: Uint8Array, start: number, end: number): Data {
   for (let at = start; at < end; at++) {
-    const byte = blob[at]
-    const key = byte === COMMA ? lastKeyAt(blob, at) : undefined
-    if (byte === QUOTE) at = closingQuote(blob, at + 1, end)
-    else if (key !== undefined) {
-      const fields = parseJson(`{${textOf(blob, Math.min(start + 1, at), at)}}`)
-      if (!isMap(fields)) break
-      let digits = at
-      while (isDigit(blob[digits - 1]!)) digits--
-      const isInList = isAt(blob, digits - INDEX.length, INDEX)
-      const bytes = Uint8Array.prototype.slice.call(blob, start, isInList ? digits : at + key.length)
-      lastFieldsByRank.set(rank, { fields, bytes, isInList })
-      return fields
-    }
+    const key = blob[at] === COMMA ? lastKeyAt(blob, at) : undefined
+    if (key === undefined) continue
+    const fields = parseJson(`{${textOf(blob, Math.min(start + 1, at), at)}}`)
+    if (!isMap(fields)) break
+    let digits = at
+    while (isDigit(blob[digits - 1]!)) digits--
+    const isInList = isAt(blob, digits - INDEX.length, INDEX)
+    const bytes = Uint8Array.prototype.slice.call(blob, start, isInList ? digits : at + key.length)
+    lastFieldsByRank.set(rank, { fields, bytes, isInList })
+    return fields
   }
   return {}
 }

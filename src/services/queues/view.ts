@@ -236,15 +236,24 @@ function makeView(queue: Queue, now: number): QueueView {
  */
 export function freeSince(queue: Queue): number {
   const { settings, jobs, ready, timers, deadlines } = queue
-  const next = settings.serial ? [jobs.first] : [ready.first, timers.first]
-  // Jobs with a priority may keep overtaking the oldest job, so `ready.first` alone could hide a long wait.
-  if (jobs.first?.state === READY) next.push(jobs.first)
-  const hold = settings.serial ? undefined : queue.keyHolds?.first
-  if (hold !== undefined) next.push(firstOfKey(queue, hold.key))
-  const freeAt = ({ time, due, key }: Job): number => Math.max(time, due, keyHeldUntil(queue, key))
-  const times = next.flatMap((job) => (job !== undefined && isWaiting(job) ? [freeAt(job)] : []))
-  return Math.min(...times, deadlines.first?.until ?? Number.POSITIVE_INFINITY)
+  const oldest = jobs.first
+  const deadline = deadlines.first?.until ?? Number.POSITIVE_INFINITY
+  if (settings.serial) return Math.min(deadline, freeAt(queue, oldest))
+  const hold = queue.keyHolds?.first
+  return Math.min(
+    deadline,
+    freeAt(queue, ready.first),
+    freeAt(queue, timers.first),
+    // Jobs with a priority may keep overtaking the oldest job, so `ready.first` alone could hide a long wait.
+    freeAt(queue, oldest?.state === READY ? oldest : undefined),
+    freeAt(queue, hold && firstOfKey(queue, hold.key)),
+  )
 }
+
+const freeAt = (queue: Queue, job: Job | undefined): number =>
+  job !== undefined && isWaiting(job)
+    ? Math.max(job.time, job.due, keyHeldUntil(queue, job.key))
+    : Number.POSITIVE_INFINITY
 
 /** What `queues` adds with `listener`. */
 export type ListenerView = {

@@ -53,6 +53,12 @@ export const DELETE_FENCES = {
 
 const FENCE_FIELDS = [...Object.keys({ ...TAKE_FENCES, ...DELETE_FENCES }), 'held']
 
+function fencesIn(request: Data): string[] {
+  const given: string[] = []
+  for (let at = 0; at < FENCE_FIELDS.length; at++) if (request[FENCE_FIELDS[at]!] != null) given.push(FENCE_FIELDS[at]!)
+  return given
+}
+
 /** Whether the request means an earlier queue with this name. `made` is the position that created that queue (Q22). */
 export const isOtherQueue = ({ made }: Data, queue: Queue): boolean => made != null && made !== queue.since
 
@@ -61,7 +67,7 @@ export const isOtherQueue = ({ made }: Data, queue: Queue): boolean => made != n
  */
 export function withFences<Service extends WriteService<QueueState>>(service: Service): Service {
   const prepare = (request: Data, state: QueueState, occasion: Occasion): Prepared => {
-    const givenFences = FENCE_FIELDS.filter((field) => request[field] != null)
+    const givenFences = fencesIn(request)
     if (givenFences.length === 0) return service.prepare(request, state, occasion)
     if (request.term == null) return { refusal: refuse('bad_request', `${givenFences[0]}: needs term`) }
     const queue = findQueue(state, request.queue as string)

@@ -94,7 +94,7 @@ export function repack({ queues, level }: MemoryState, queue: Queue, now: number
   if (queue.settings.serial) unpackOldest(queues, queue, now)
   else {
     do packIfCrowded(queues, queue)
-    while (unpackWoken(queues, queue, now) || unpackTimer(queues, queue))
+    while (queue.jobs.packed !== undefined && (unpackWoken(queues, queue, now) || unpackTimer(queues, queue)))
   }
   if (queue.jobs.packed?.size === 0) queue.jobs.packed = undefined
 }
