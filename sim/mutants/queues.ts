@@ -88,6 +88,14 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     seeds: 200,
   },
   {
+    name: 'C4: a follow-up uses up the id that its retry needs',
+    file: 'core/writes/chains.js',
+    find: 'levelOf(state) >= LEVELS.retriedChains',
+    replace: 'false',
+    profile: 'splits, batches, cuts',
+    seeds: 200,
+  },
+  {
     name: 'queues: a batch, and so a seal, may end inside a chain',
     file: 'core/writes/origin-events.js',
     find: 'seq < events.receivedSeq && isFollowUp(',

@@ -44,6 +44,8 @@ export const LEVELS = {
   rabbitmq4: 19,
   /** The last line of an `enqueue` or a `queue.finish` may take jobs. */
   lineTakes: 19,
+  /** The follow-ups of an event that is turned down with `unavailable` leave their ids to the retry. */
+  retriedChains: 19,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

@@ -22,7 +22,7 @@ import { whyNotBeside } from '../../upgrade/gate.ts'
 import { type BufferedEvent, createEventReader, idOf } from '../records/event.ts'
 import { addToFile, DUPLICATE, SKIPPED } from '../records/lines.ts'
 import { foldEvent } from '../writes/applying.ts'
-import { followsReusedId } from '../writes/chains.ts'
+import { leavesIdFree } from '../writes/chains.ts'
 import { advance, findId, NO_OUTCOME, outcomeOfFirst } from '../writes/window.ts'
 import { requireAllLinesConfirmed, writeLines } from './existing-lines.ts'
 import { foldRise, writesOf } from './levels.ts'
@@ -173,7 +173,7 @@ function placeEvent(follower: Follower, { rank }: Batch, { buffered: event, seq 
   const { log } = event
   const id = idOf(event)
   const knownOutcome = findId(follower.window, id, event.fingerprint)
-  const isFirst = knownOutcome === NO_OUTCOME && !followsReusedId(follower.window, event)
+  const isFirst = knownOutcome === NO_OUTCOME && !leavesIdFree(follower, event)
   const code = isFirst ? foldEvent(follower, event, rank) : null
   const outcome = isFirst ? outcomeOfFirst(log, code) : NO_OUTCOME
   const reason = isFirst ? code : DUPLICATE

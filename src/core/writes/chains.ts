@@ -9,12 +9,15 @@
  *   window has success for that hash and fingerprint.
  * - C3. No message, journal record or batch of a log ends inside a chain. So whoever has its first event on disk has
  *   all of them, and a change of membership keeps or drops the chain as a whole.
+ * - C4. A follow-up uses up its id only if its first event has a final outcome under its own id. So the follow-ups of a
+ *   retry count, and so do those of the request whose id another has reused.
  */
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { encodeDigest, type Hash, hashText } from '../../protocol/hash.ts'
+import { LEVELS, levelOf } from '../../protocol/levels.ts'
 import type { FollowUp, WriteService } from '../../protocol/service.ts'
 import type { BufferedEvent } from '../records/event.ts'
-import { findHash, findId, isOfOther, NO_OUTCOME, positionOfId, SUCCESS, type Window } from './window.ts'
+import { findHash, findId, isOfOther, isRecorded, NO_OUTCOME, positionOfId, SUCCESS, type Window } from './window.ts'
 
 /** Why a follow-up has no effect. */
 export const ORPHAN: ErrorCode = 'lease_lost'
@@ -74,9 +77,12 @@ function outcomeOfCause(window: Window, { id, fingerprint }: BufferedEvent): num
 /** Whether this is a follow-up of an event that had no effect. */
 export const isOrphan = (window: Window, event: BufferedEvent): boolean => outcomeOfCause(window, event) !== SUCCESS
 
-/** Whether this is a follow-up of a request that has reused an id. It must not use up an id of the other's chain. */
-export const followsReusedId = (window: Window, event: BufferedEvent): boolean =>
-  isOfOther(outcomeOfCause(window, event))
+/** Whether this is a follow-up whose id may belong to another chain, and so must stay free (C4). */
+export function leavesIdFree({ window, state }: { window: Window; state: unknown }, event: BufferedEvent): boolean {
+  const outcome = outcomeOfCause(window, event)
+  if (isOfOther(outcome)) return true
+  return (outcome === NO_OUTCOME || isRecorded(outcome)) && levelOf(state) >= LEVELS.retriedChains
+}
 
 /**
  * The positions of an event's follow-ups, with null for each that had no effect. Other servers' events may come between
