@@ -2,7 +2,7 @@
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { createServer } from 'node:net'
-import { isMainThread } from 'node:worker_threads'
+import { BroadcastChannel, isMainThread } from 'node:worker_threads'
 import { takeOverClock } from './clock.ts'
 import { installCounters } from './counters.ts'
 import { type Order, PROBE_SOCKET } from './orders.ts'
@@ -17,6 +17,9 @@ function skipFsyncs(): void {
   syncBuiltinESMExports()
 }
 
+/** Holds the clocks of the other threads too, or the console would read all queues in some of the windows. */
+const holding = new BroadcastChannel('budget').unref()
+
 if (isMainThread) {
   const counters = await installCounters()
   const clock = takeOverClock()
@@ -29,6 +32,7 @@ if (isMainThread) {
       switch (order.action) {
         case 'hold':
           clock.isHeld = order.isHeld
+          holding.postMessage(order.isHeld)
           return answer()
         case 'advance':
           return clock.advance(order.ms ?? 1000 - (Date.now() % 1000) + CHORES_MS, answer)
@@ -39,4 +43,9 @@ if (isMainThread) {
       }
     })
   }).listen(process.env[PROBE_SOCKET])
+} else {
+  const clock = takeOverClock()
+  holding.onmessage = ({ data }) => {
+    clock.isHeld = data
+  }
 }
