@@ -24,7 +24,12 @@ const CHANGES: readonly [name: string, file: string, find: string, replace: stri
   ['N2: the journal is not asked', 'merge', 'position + 1 >= end', 'true'],
   ['N2: a line beside the damage is ignored', 'lines', "isExplained ? 'likely' : 'doubtful'", "'doubtful'"],
   ['N2: the registry is not asked', 'rebuild', 'replay.queues.keepChannel(channel)', ''],
-  ['N3: takes are applied after a loss', 'queues', "op === 'take'", 'false'],
+  [
+    'N3: takes are applied after a loss',
+    'queues',
+    "op === 'take')",
+    "op === 'take') this.#apply(line, line.body); if (op === 'take')",
+  ],
   ['N3: a finish gets no lease', 'queues', 'this.#lease(queue, n, lease, line.time)', ''],
   ['N3: a limit refuses an accepted message', 'queues', 'term, limited: _, ...fields', 'term, ...fields'],
   ['N3: a signal beside the damage kills its job', 'replay', "found === 'likely' && isReadAgain", 'false'],

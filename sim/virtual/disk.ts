@@ -76,7 +76,7 @@ replace(fs, 'readFileSync', (path: string, options?: BufferEncoding | { encoding
 for (const name of ['fsyncSync', 'fdatasyncSync']) replace(fs, name, () => {})
 replace(fs, 'watch', () => Object.assign(new EventEmitter(), { close() {} }))
 
-for (const name of ['read', 'write', 'writev', 'fsync', 'fdatasync', 'close'])
+for (const name of ['open', 'read', 'write', 'writev', 'fsync', 'fdatasync', 'close'])
   replace(fs, name, (...values: unknown[]) => {
     const done = values.pop() as Call
     inTurn(() => syncOf(name)(...values)).then((result) => done(null, result, values[1]), done)
