@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts'
 const mutantsIn =
   (group: string, file: string) =>
   (name: string, find: string, replace: string): Mutant => {
-    return { name: `${group}: ${name}`, file, find, replace, profile: 'pauses, queues, terms', seeds: 100 }
+    return { name: `${group}: ${name}`, file, find, replace, profile: 'pauses, queues, terms', seeds: 400 }
   }
 
 const ofLine = mutantsIn('line takes', 'services/queues/line-takes.js')

@@ -67,8 +67,8 @@ const ROWS: readonly Row[] = [
   [
     'properties must fit the meta of a native job',
     'republishing',
-    `${QUEUES}/jobs.js`,
-    'LIMITS.listenerMeta',
+    `${QUEUES}/job-meta.js`,
+    'withHeaders ? PLAIN_LIMITS : LIMITS.listenerMeta',
     'LIMITS.meta',
   ],
   [

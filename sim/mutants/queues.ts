@@ -112,8 +112,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: the tail is read over a gap',
     file: 'services/queues/feed.js',
-    find: 'if (queue.loaded < tailAfter)',
-    replace: 'if (false)',
+    find: 'if (queue.loaded < tailAfter ||',
+    replace: 'if (',
     ...CALM,
   },
   {
