@@ -113,6 +113,34 @@ export function freeBuffersOnceTight(): () => void {
   return stop
 }
 
+/** With many jobs, a build or survey adds at least this much to the process within a second. */
+const THREAD_BYTES = 64 << 20
+/** V8's default. */
+const YOUNG_GROWTH_FACTOR = 2
+/** V8 would not collect the caches that an idle server gives up meanwhile. */
+const CROWDED_COLLECTION_MS = 15_000
+let crowdingThreads = 0
+
+/**
+ * Call this before a build or survey. If many jobs nearly fill the process, this thread gives up its garbage, and keeps
+ * its young generation small until the other has ended. A small container always does that.
+ * @returns the function to call at that end
+ */
+export function shrinkHeapForThread(): () => void {
+  const hasManyJobs = growth.percent === GROWTH_PERCENT.large
+  const isCrowded = hasManyJobs && !IS_SMALL_CONTAINER && residentBytes() + THREAD_BYTES >= TIGHT.processBytes
+  if (!isCrowded || getHeapStatistics().used_heap_size > TIGHT.heapBytes) return () => {}
+  crowdingThreads++
+  setFlagsFromString('--semi-space-growth-factor=1')
+  collector()({ type: 'major', flavor: 'last-resort' })
+  returnFreePages()
+  const timer = setInterval(collectAll, CROWDED_COLLECTION_MS).unref()
+  return () => {
+    clearInterval(timer)
+    if (--crowdingThreads === 0) setFlagsFromString(`--semi-space-growth-factor=${YOUNG_GROWTH_FACTOR}`)
+  }
+}
+
 type Collect = (options?: { type: 'minor' } | { type: 'major'; flavor: 'last-resort' }) => void
 let collect: Collect | undefined
 
