@@ -1,6 +1,6 @@
 /**
- * Validates the frequent requests, and their long lists of jobs, quickly. zod visits every field that a map could have,
- * and makes 1 to 5 KB of garbage for each map. Here only the fields that a map has are visited, with the same schemas.
+ * Validates the frequent requests, and their long lists of jobs, quickly. zod checks every field that a map could have,
+ * and makes 1 to 5 KB of garbage for each map. Here only the fields that a map has are checked, with the same schemas.
  * That gives no error messages, so `quickParser` runs the ordinary schema for a request that fails.
  */
 import { z } from 'zod'
@@ -26,19 +26,23 @@ type Shape = Record<string, z.ZodType>
  * @returns a function that gives a new map, because a request may be checked again, or null for a fault
  */
 function mapReader(shape: Shape, isStrict: boolean): (map: unknown) => Data | null {
-  const schemas = new Map(Object.entries(shape))
-  const required = [...schemas].flatMap(([name, schema]) => (schema.safeParse(undefined).success ? [] : name))
+  const fields = Object.entries(shape).map(([name, schema]) => ({
+    name,
+    schema,
+    isRequired: !schema.safeParse(undefined).success,
+  }))
   return (map) => {
     if (!isMap(map)) return null
-    for (let at = 0; at < required.length; at++) if (map[required[at]!] === undefined) return null
+    if (isStrict) for (const name in map) if (!Object.hasOwn(shape, name)) return null
     const parsed: Data = {}
-    for (const name in map) {
-      const schema = schemas.get(name)
-      if (schema === undefined) {
-        if (isStrict) return null
-      } else if (isPlainlyValid(name, map[name])) parsed[name] = map[name]
+    for (let at = 0; at < fields.length; at++) {
+      const { name, schema, isRequired } = fields[at]!
+      const value = map[name]
+      if (value === undefined) {
+        if (isRequired) return null
+      } else if (isPlainlyValid(name, value)) parsed[name] = value
       else {
-        const { success, data } = schema.safeParse(map[name])
+        const { success, data } = schema.safeParse(value)
         if (!success) return null
         parsed[name] = data
       }
