@@ -38,7 +38,7 @@ function mapReader(shape: Shape, isStrict: boolean): (map: unknown) => Data | nu
     for (let at = 0; at < fields.length; at++) {
       const { name, schema, isRequired } = fields[at]!
       const value = map[name]
-      if (value === undefined) {
+      if (!(name in map)) {
         if (isRequired) return null
       } else if (isPlainlyValid(name, value)) parsed[name] = value
       else {
