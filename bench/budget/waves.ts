@@ -17,8 +17,6 @@ import type { Waves } from './rows.ts'
 const WAIT = { realMs: 1000, clockMs: 2, most: 120 }
 /** A backlog has this many times what its consumers prefetch. */
 const BACKLOG_PREFETCHES = 2
-/** Each queue gets this many messages in a row. Otherwise the node's turns would decide how many lines share a read. */
-const BACKLOG_IN_A_ROW = 4
 /** These bytes push a backlog out of the node's caches of recent lines. */
 const FILLER = { messages: 140, bytes: 100_000 }
 
@@ -95,11 +93,10 @@ class Sender {
   }
 
   #send(count: number): Promise<unknown> {
-    const inARow = this.#load.isBacklog ? BACKLOG_IN_A_ROW : 1
     const confirms = Array.from({ length: count }, () => {
       const message = this.#messageOf(this.#random)
       this.#underWay.set(message.id, message.body)
-      return this.#link.send(this.#queues[Math.floor(this.#sent++ / inARow) % this.#queues.length]!, message)
+      return this.#link.send(this.#queues[this.#sent++ % this.#queues.length]!, message)
     })
     return this.#orFailure(Promise.all(confirms))
   }
