@@ -36,6 +36,10 @@ export function isAt(from: Uint8Array, at: number, bytes: Uint8Array): boolean {
   return true
 }
 
+/** A big-endian integer of 32 bits. The caller checks that its bytes are there. */
+export const uint32At = (from: Uint8Array, at: number): number =>
+  ((from[at]! << 24) | (from[at + 1]! << 16) | (from[at + 2]! << 8) | from[at + 3]!) >>> 0
+
 /** From this length on, a call of Node is faster than a loop. */
 const NATIVE_FROM = 256
 

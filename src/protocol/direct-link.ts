@@ -29,6 +29,8 @@ export type DirectRequest = {
  */
 export type DirectAnswer = Data | Uint8Array | null
 
+export type OnDirectAnswer<Request = DirectRequest> = (request: Request, answer: DirectAnswer) => void
+
 /** `made` is the position at which the queue was made, and `known` the newest lease that a take has brought. */
 export type WatchedQueue = { queue: string; made: number; known: number }
 
@@ -42,7 +44,7 @@ export type DirectServer = {
   /** Whether the server is in a view, is not stopping, and has no slower disk than the others. */
   readonly isOpen: boolean
   /** Calls `onAnswer` once for each request, as soon as that has its answer. */
-  submit(requests: readonly DirectRequest[], onAnswer: (index: number, answer: DirectAnswer) => void): void
+  submit<Request extends DirectRequest>(requests: readonly Request[], onAnswer: OnDirectAnswer<Request>): void
   /** Calls `onEnd` at most once. @returns a function that cancels the watch */
   watchQueue(queue: WatchedQueue, onEnd: (why: WatchEnd) => void): () => void
   /**

@@ -2,7 +2,7 @@
  * Joins a listener to a server as in a node. The two stay separate processes, so that each can be paused or killed
  * alone, and each call crosses over without taking time. That allows every order of events that one thread has.
  */
-import type { DirectAnswer, DirectRequest, DirectServer } from '../../../src/protocol/direct-link.ts'
+import type { DirectRequest, DirectServer } from '../../../src/protocol/direct-link.ts'
 import { running } from '../../virtual/scheduler.ts'
 import type { Server } from './server.ts'
 
@@ -24,20 +24,14 @@ export function linkTo({ process, direct }: Server, onRequest: (request: DirectR
       return direct.isOpen
     },
     submit(requests, onAnswer) {
-      const delays = requests.map(onRequest)
-      // The requests that are not held up stay together.
-      for (const [thereMs, indexes] of Map.groupBy(requests.keys(), (index) => delays[index]!.request ?? 0)) {
-        const answerOf = (at: number, answer: DirectAnswer): void => {
-          const { answer: backMs = 0 } = delays[indexes[at]!]!
-          if (Number.isFinite(backMs)) listener.after(backMs, () => onAnswer(indexes[at]!, answer))
-        }
-        process.after(thereMs, () =>
-          direct.submit(
-            indexes.map((index) => requests[index]!),
-            answerOf,
-          ),
-        )
+      const delays = new Map(requests.map((request) => [request, onRequest(request)]))
+      const answerLater: typeof onAnswer = (request, answer) => {
+        const { answer: backMs = 0 } = delays.get(request)!
+        if (Number.isFinite(backMs)) listener.after(backMs, () => onAnswer(request, answer))
       }
+      // The requests that are not held up stay together.
+      for (const [thereMs, together] of Map.groupBy(requests, (request) => delays.get(request)!.request ?? 0))
+        process.after(thereMs, () => direct.submit(together, answerLater))
     },
     watchQueue: (queue, onEnd) => watch((tell) => direct.watchQueue(queue, tell), onEnd),
     watchTerm: (onChange) => watch<void>((tell) => direct.watchTerm(tell), onChange),

@@ -22,6 +22,7 @@ export class Buffers extends Budget {
 
   /** @param bytes all that it holds now */
   set(holder: Holder, bytes: number): void {
+    if (bytes === (this.#held.get(holder) ?? 0)) return
     this.#note(holder, bytes)
     while (this.used > 2 * this.limit) this.#evictLargest()
   }

@@ -50,7 +50,10 @@ export const sizeOf = ({ raw, body, hiddenKeys }: Message): number =>
 export const headersOf = ({ properties: { headers } }: Message): Table => (headers ? readTable(headers) : [])
 
 export const headerIn = ({ properties: { headers } }: Message, name: string): Field | undefined =>
-  headers && findField(headers, name)
+  headers && findField(headers, [name])
+
+export const hasAnyHeader = ({ properties: { headers } }: Message, names: readonly string[]): boolean =>
+  headers !== undefined && findField(headers, names) !== undefined
 
 export function withProperties(message: Message, changes: Properties): Message {
   const raw = writeProperties(message.properties, changes)

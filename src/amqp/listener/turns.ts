@@ -101,8 +101,8 @@ export class Turns {
 
   readonly #send = (): void => {
     const parts: Part[] = []
-    for (const quota of this.#quotas) if (quota.due.size > 0) this.#addParts(parts, quota)
-    for (const part of parts) part.isOpen = false
+    for (let index = 0; index < KINDS.length; index++) this.#addParts(parts, this.#quotas[index]!)
+    for (let index = 0; index < parts.length; index++) parts[index]!.isOpen = false
     this.#isScheduled = false
     if (this.#quotas.some(this.#isDue)) this.#schedule()
     const { link, ended } = this.#term
@@ -112,6 +112,7 @@ export class Turns {
   }
 
   #addParts(parts: Part[], quota: Quota): void {
+    if (quota.due.size === 0) return
     for (const source of quota.due) {
       if (!this.#hasCapacity(quota)) break
       quota.due.delete(source)

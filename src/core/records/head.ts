@@ -26,9 +26,10 @@ const INDEX = Buffer.from(',"index":')
 
 /**
  * The cached fields of a line, and their bytes. Jobs that were added as one list differ only in their last field,
- * `index`. For such a line (`isInList`), `bytes` ends before that number, which is read anew each time.
+ * `index`. For such a line (`isInList`), `length` ends before that number, which is read anew each time. The memory of
+ * `bytes` is used again, because each line that takes jobs has other fields.
  */
-type Known = { fields: Data; bytes: Uint8Array; isInList: boolean }
+type Known = { fields: Data; bytes: Uint8Array; length: number; isInList: boolean }
 /** By rank. */
 const lastFieldsByRank = new Map<number, Known>()
 
@@ -44,9 +45,11 @@ export function readHead(n: number, rank: number, blob: Uint8Array, start: numbe
 }
 
 function knownFields(last: Known | undefined, blob: Uint8Array, start: number): Data | null {
-  if (last === undefined || !isAt(blob, start, last.bytes)) return null
+  if (last === undefined) return null
+  const { bytes, length } = last
+  for (let index = 0; index < length; index++) if (blob[start + index] !== bytes[index]) return null
   if (!last.isInList) return last.fields
-  let at = start + last.bytes.length
+  let at = start + length
   let index = 0
   for (; isDigit(blob[at]!); at++) index = index * 10 + blob[at]! - DIGIT_0
   return lastKeyAt(blob, at) !== undefined ? { ...last.fields, index } : null
@@ -74,8 +77,11 @@ function readFields(rank: number, blob: Uint8Array, start: number, end: number):
     let digits = at
     while (isDigit(blob[digits - 1]!)) digits--
     const isInList = isAt(blob, digits - INDEX.length, INDEX)
-    const bytes = Uint8Array.prototype.slice.call(blob, start, isInList ? digits : at + key.length)
-    lastFieldsByRank.set(rank, { fields, bytes, isInList })
+    const length = (isInList ? digits : at + key.length) - start
+    const used = lastFieldsByRank.get(rank)?.bytes
+    const bytes = used !== undefined && used.length >= length ? used : new Uint8Array(length)
+    for (let index = 0; index < length; index++) bytes[index] = blob[start + index]!
+    lastFieldsByRank.set(rank, { fields, bytes, length, isInList })
     return fields
   }
   return {}

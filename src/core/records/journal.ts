@@ -83,8 +83,8 @@ export function makeGroup(pieces: readonly Uint8Array[], commit: number, segment
 /** A group in pieces, which need not be copied to be written. */
 export function groupPieces(pieces: readonly Uint8Array[], commit: number, segment: number): Pieces {
   let crc = 0
-  for (const piece of pieces) crc = crc32(piece, crc)
-  return [...pieces, Buffer.from(`{"commit":${commit},"segment":${segment},"crc":${crc}}\n`)]
+  for (let index = 0; index < pieces.length; index++) crc = crc32(pieces[index]!, crc)
+  return pieces.concat([Buffer.from(`{"commit":${commit},"segment":${segment},"crc":${crc}}\n`)])
 }
 
 export const bytesOf = (pieces: readonly Uint8Array[]): number => pieces.reduce((sum, { length }) => sum + length, 0)

@@ -28,6 +28,7 @@ export function stringify(value: unknown, other: (value: unknown) => string = es
 
 /** The length of `stringify(body)` in UTF-8. It does not make a string of the body's own payload. */
 export function bytesOfJson(body: Record<string, unknown>): number {
+  if (!hasPayload(body)) return Buffer.byteLength(escaped(body))
   let bytes = 1
   for (const key in body) if (body[key] !== undefined) bytes += bytesOfValue(key) + bytesOfValue(body[key]) + 2
   return Math.max(bytes, '{}'.length)

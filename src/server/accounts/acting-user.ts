@@ -31,7 +31,9 @@ export function checkActingUser(
   data: Data,
   state: State | null,
 ): Refusal | null {
-  for (const field of service.actor ?? []) {
+  const fields = service.actor
+  for (let at = 0; fields !== undefined && at < fields.length; at++) {
+    const field = fields[at]!
     const sent = data[field]
     if (!isName(sent)) continue
     if (state === null) return UNCERTAIN

@@ -120,7 +120,8 @@ export function createAuthoriser(
     const state = engine.isCurrent() ? engine.state() : null
     const passed: ClientRequest[] = []
     let caughtUp: Promise<unknown> | undefined
-    for (const request of requests) {
+    for (let index = 0; index < requests.length; index++) {
+      const request = requests[index]!
       if (refuseForWorker(request) || refuseForRights(request)) continue
       // If the state is too old, all requests from the first that needs it wait, and so keep their order.
       const isBehindWaiting = state === null && caughtUp !== undefined

@@ -29,6 +29,8 @@ export type EffectsOptions = {
   stepDone(): void
 }
 
+type EffectOf<Type> = Extract<Effect, { type: Type }>
+
 export function createEffects(
   context: ServerContext,
   parts: ServerParts,
@@ -39,6 +41,22 @@ export function createEffects(
   const { replica, store, lines, outcomes, post } = options
   const topic = replicaTopic(replica.rank)
   const give = createCopySender(context, { replica, store, peers })
+  const commit = ({ records, commitId }: EffectOf<'commit'>, follow: (input: Input) => void): void => {
+    // Send all messages first, so that nobody waits for this server's disk.
+    peers.flush()
+    intake.flush()
+    publisher.flush()
+    const committed = (): Input => {
+      if (trace.isRead) traceStored(replica)
+      return { type: 'committed', commitId }
+    }
+    if (store.commit(records, () => post(committed()))) follow(committed())
+  }
+  const checkpoint = (effect: EffectOf<'checkpoint'>): void =>
+    store.checkpoint(effect, replica.position, () => {
+      post({ type: 'checkpointed', commitId: effect.commitId })
+      if (effect.switches || effect.purges) options.onSwitched()
+    })
   const carryOut = (effect: Effect, follow: (input: Input) => void): void => {
     switch (effect.type) {
       case 'broadcast': {
@@ -54,27 +72,14 @@ export function createEffects(
         return peers.send(effect.to, effect.message)
       case 'copy':
         return void give(effect)
-      case 'commit': {
-        // Send all messages first, so that nobody waits for this server's disk.
-        peers.flush()
-        intake.flush()
-        publisher.flush()
-        const committed = (): Input => {
-          if (trace.isRead) traceStored(replica)
-          return { type: 'committed', commitId: effect.commitId }
-        }
-        if (store.commit(effect.records, () => post(committed()))) follow(committed())
-        return
-      }
+      case 'commit':
+        return commit(effect, follow)
       case 'write':
         lines.write(effect.log, effect.lines)
         trace.ordered(replica.clock, effect)
         return
       case 'checkpoint':
-        return store.checkpoint(effect, replica.position, () => {
-          post({ type: 'checkpointed', commitId: effect.commitId })
-          if (effect.switches || effect.purges) options.onSwitched()
-        })
+        return checkpoint(effect)
       case 'rebase':
         return store.installSnapshot(replica.cluster, (base) => {
           post({ type: 'rebased', snapshot: base })

@@ -4,7 +4,14 @@
  */
 import type { ClientRequest } from '../../core/types.ts'
 import { trace } from '../../platform/logger/trace.ts'
-import type { DirectAnswer, DirectRequest, DirectServer } from '../../protocol/direct-link.ts'
+import type {
+  DirectAnswer,
+  DirectRequest,
+  DirectServer,
+  OnDirectAnswer,
+  WatchEnd,
+  WatchedQueue,
+} from '../../protocol/direct-link.ts'
 import { errorReply, extend } from '../../protocol/envelope.ts'
 import type { ServerContext } from '../context.ts'
 import { type Batch, encodeReply } from './replies.ts'
@@ -23,7 +30,8 @@ export type DirectIntakeOptions = {
   tally(batch: Batch, ms: number): void
 }
 
-type Asked = { request: DirectRequest; index: number; onAnswer(index: number, answer: DirectAnswer): void }
+/** A batch of one request. `cameAt` is when it was admitted. */
+type Asked = Batch & { request: DirectRequest; onAnswer: OnDirectAnswer; cameAt: number }
 
 export class DirectIntake implements DirectServer {
   isOpen = false
@@ -54,19 +62,19 @@ export class DirectIntake implements DirectServer {
     const closes = this.isOpen && !isOpen
     this.isOpen = isOpen
     if (!closes) return
-    for (const { index, onAnswer } of [...this.#admitted, ...this.#waiting.splice(0)]) onAnswer(index, null)
+    for (const { request, onAnswer } of [...this.#admitted, ...this.#waiting.splice(0)]) onAnswer(request, null)
     this.#admitted.clear()
     this.#watches?.endAll()
   }
 
-  submit(requests: readonly DirectRequest[], onAnswer: Asked['onAnswer']): void {
+  submit<Request extends DirectRequest>(requests: readonly Request[], onAnswer: OnDirectAnswer<Request>): void {
     for (let index = 0; index < requests.length; index++)
-      if (this.isOpen) this.#waiting.push({ request: requests[index]!, index, onAnswer })
-      else onAnswer(index, null)
+      if (this.isOpen) this.#waiting.push(this.#batchOf(requests[index]!, onAnswer as OnDirectAnswer))
+      else onAnswer(requests[index]!, null)
     this.#admitWaiting()
   }
 
-  watchQueue(...[queue, onEnd]: Parameters<DirectServer['watchQueue']>): () => void {
+  watchQueue(queue: WatchedQueue, onEnd: (why: WatchEnd) => void): () => void {
     if (this.isOpen && this.#watches !== null) return this.#watches.watchQueue(queue, onEnd)
     onEnd('poll')
     return () => {}
@@ -84,10 +92,8 @@ export class DirectIntake implements DirectServer {
   #admitWaiting(): void {
     const cameAt = performance.now()
     const requests: ClientRequest[] = []
-    for (const asked of this.#waiting) {
-      if (!this.#hasRoom) break
-      requests.push(this.#admit(asked, cameAt))
-    }
+    while (requests.length < this.#waiting.length && this.#hasRoom)
+      requests.push(this.#admit(this.#waiting[requests.length]!, cameAt))
     if (requests.length === 0) return
     this.#waiting.splice(0, requests.length)
     trace.tag(trace.idsOf(requests))
@@ -95,22 +101,30 @@ export class DirectIntake implements DirectServer {
     this.#options.onRequests(requests)
   }
 
-  #admit(asked: Asked, cameAt: number): ClientRequest {
-    const { service, id, data, clock: carried, bytes, hasMessages, isChecked } = asked.request
-    const { clock, messages } = this.#context
-    const batch: Batch = {
-      requests: [{ service, id, data, clock: carried, wrong: null, isBuiltIn: true }],
+  #batchOf(request: DirectRequest, onAnswer: OnDirectAnswer): Asked {
+    const { service, id, data, clock, hasMessages } = request
+    return {
+      requests: [{ service, id, data, clock, wrong: null, isBuiltIn: true }],
       isArray: false,
       answers: [null],
       missing: 1,
       found: 0,
-      complete: () => this.#reply(asked, batch, cameAt),
+      complete: this.#reply,
       handBack: null,
       isGivenBack: false,
       isDirect: true,
       hasMessages,
+      request,
+      onAnswer,
+      cameAt: 0,
     }
-    this.#admitted.add(asked)
+  }
+
+  #admit(batch: Asked, cameAt: number): ClientRequest {
+    const { service, id, data, clock: carried, bytes, isChecked } = batch.request
+    const { clock, messages } = this.#context
+    batch.cameAt = cameAt
+    this.#admitted.add(batch)
     this.unanswered++
     this.bytes += bytes
     clock.merge(carried)
@@ -119,15 +133,16 @@ export class DirectIntake implements DirectServer {
     return { replyTo: { batch, index: 0 }, service, id, data, checked, clock: carried, stamp: carried }
   }
 
-  #reply(asked: Asked, batch: Batch, cameAt: number): void {
+  readonly #reply = (batch: Asked): void => {
     const { time, clock, messages } = this.#context
+    const { request } = batch
     this.unanswered--
-    this.bytes -= asked.request.bytes
-    this.#options.tally(batch, performance.now() - cameAt)
+    this.bytes -= request.bytes
+    this.#options.tally(batch, performance.now() - batch.cameAt)
     const answer = answerOf(batch, time.now(), clock.tick())
-    messages?.sent('server>client', asked.request.id, clock.now)
+    messages?.sent('server>client', request.id, clock.now)
     trace.tag(trace.idsOf(batch.requests))
-    if (this.#admitted.delete(asked)) asked.onAnswer(asked.index, answer)
+    if (this.#admitted.delete(batch)) batch.onAnswer(request, answer)
     if (this.#waiting.length === 0 || this.#isResuming) return
     this.#isResuming = true
     // The engine is in the middle of a step.

@@ -59,18 +59,20 @@ export function createPublisher(
   const connect = (url: string): void => {
     links.set(url, connectProxy(context, url, { atOwnRef, isClosed: mustClose, onSignal: (topic) => onSignal(topic) }))
   }
+  let inUse: readonly ProxyLink[] = []
   let isClosed = false
   const use = (urls: readonly string[]): void => {
     for (const [url, link] of links) if (!urls.includes(url) && links.delete(url)) link.close()
     for (const url of urls) if (!links.has(url) && !isClosed) connect(url)
+    inUse = [...links.values()]
   }
   use(proxyUrls)
   const wanted = (topic: string): boolean => {
-    for (const link of links.values()) if (link.wants(topic)) return true
+    for (let index = 0; index < inUse.length; index++) if (inUse[index]!.wants(topic)) return true
     return false
   }
   const publish = (topic: string, body: Uint8Array): void => {
-    for (const link of links.values()) if (link.wants(topic)) link.send(topic, body)
+    for (const link of inUse) if (link.wants(topic)) link.send(topic, body)
   }
   /** @param maps what the bodies contain; the trace needs only their ids */
   const publishAll = (topic: string, bodies: readonly Buffer[], maps: readonly Data[]): void => {

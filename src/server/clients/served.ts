@@ -52,7 +52,10 @@ export function isForAbsentWorker(
   state: ServedState | null,
 ): boolean {
   if (isBuiltIn || !isShared(app, service) || state === null || findServed(state, service) === undefined) return false
-  const { schema } = app.services.get(service)!
-  const known = [...Object.keys((schema as unknown as z.ZodObject).shape), ...OF_ANY_REQUEST]
+  return hasOtherFields(app.services.get(service)!.schema, data)
+}
+
+function hasOtherFields(schema: unknown, data: Request['data']): boolean {
+  const known = [...Object.keys((schema as z.ZodObject).shape), ...OF_ANY_REQUEST]
   return Object.keys(data).some((field) => data[field] != null && !known.includes(field))
 }

@@ -20,9 +20,11 @@ export function createTally({ services }: Application): (batch: Batch, ms: numbe
   }))
   return ({ requests, answers }, ms) => {
     observe(durations, ms, requests.length)
-    for (const { service } of requests) (byService.get(service) ?? unknown).count++
-    for (const answer of answers) {
-      if (answer === null || !('refusal' in answer)) continue
+    for (let index = 0; index < requests.length; index++) {
+      const counter = byService.get(requests[index]!.service) ?? unknown
+      counter.count++
+      const answer = answers[index]
+      if (answer == null || !('refusal' in answer)) continue
       const { code } = answer.refusal
       refusals[code] = (refusals[code] ?? 0) + 1
     }

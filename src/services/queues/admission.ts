@@ -214,11 +214,17 @@ export function refuseForMemory(
   if (isUrgent && !hasCapacityForUrgent(state, channel, earlier.urgent))
     shortage = `a job with a priority: too many jobs of channel ${quote(channel)} have one; run or drop some`
   else
-    for (const queue of queues)
-      shortage ??= describeExcess(state.queues, queue, keyOf(line.key), isDelayed ? earlier.delayed : null, isStep)
+    for (let at = 0; at < queues.length; at++)
+      shortage ??= describeExcess(
+        state.queues,
+        queues[at]!,
+        keyOf(line.key),
+        isDelayed ? earlier.delayed : null,
+        isStep,
+      )
   if (line.dedupe !== undefined && !isStep) for (const queue of queues) shortage ??= describeNameExcess(state, queue)
   // Open jobs may need their steps in order to finish.
-  if (!isStep) for (const queue of queues) shortage ??= describeByteExcess(state.queues, queue)
+  if (!isStep) for (let at = 0; at < queues.length; at++) shortage ??= describeByteExcess(state.queues, queues[at]!)
   if (shortage !== null) return refuse('full', `the servers have no memory for ${shortage}`, 'no_memory')
   earlier.delayed += Number(isDelayed)
   earlier.urgent += Number(isUrgent)

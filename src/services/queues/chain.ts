@@ -25,7 +25,7 @@ export const describeLongChain = (contents: string): string =>
  */
 export function checkChain(contents: string, first: Data, followUps: readonly FollowUp[]): Refusal | null {
   let bytes = ID_BYTES + HEAD_BYTES + bytesOfJson(first)
-  for (const { body } of followUps) bytes += HEAD_BYTES + bytesOfJson(body)
+  for (let at = 0; at < followUps.length; at++) bytes += HEAD_BYTES + bytesOfJson(followUps[at]!.body)
   if (bytes <= LIMITS.chainBytes) return null
   return refuse(
     'too_large',

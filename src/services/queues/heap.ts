@@ -33,6 +33,8 @@ export function findFirst<Item>(
 
 /** A binary heap from which any item can be removed. An item is in one heap at most. */
 export class Heap<Item extends { n: number; heapIndex: number }> {
+  size = 0
+  first: Item | undefined = undefined
   readonly #items: Item[] = []
   readonly #keyOf: (item: Item) => number
 
@@ -41,21 +43,17 @@ export class Heap<Item extends { n: number; heapIndex: number }> {
     this.#keyOf = keyOf
   }
 
-  get size(): number {
-    return this.#items.length
-  }
-
-  get first(): Item | undefined {
-    return this.#items[0]
-  }
-
   add(item: Item): void {
-    this.#settle(item, this.#items.push(item) - 1)
+    this.size = this.#items.push(item)
+    this.#settle(item, this.size - 1)
+    this.first = this.#items[0]
   }
 
   remove(item: Item): void {
     const last = this.#items.pop()!
     if (last !== item) this.#settle(last, item.heapIndex)
+    this.size = this.#items.length
+    this.first = this.#items[0]
   }
 
   /** In no particular order. */

@@ -24,11 +24,9 @@ const RAISE = "raise the servers' limit of memory (see CHANGELOG.md#little-memor
 export function fitNames(allQueues: Queues): NameLimits {
   const { memoryBytes, memoryShare } = allQueues
   const usual = usualNames(allQueues)
-  const fit = (most: number, part: number, bytes: number): number =>
-    Math.ceil(Math.min(most, (part * memoryBytes) / bytes))
   return {
-    recent: fit(memoryShare * usual.recent, PARTS.recent, BYTES.recentName),
-    closed: fit(usual.closed, PARTS.closed, BYTES.closedName),
+    recent: Math.ceil(Math.min(memoryShare * usual.recent, (PARTS.recent * memoryBytes) / BYTES.recentName)),
+    closed: Math.ceil(Math.min(usual.closed, (PARTS.closed * memoryBytes) / BYTES.closedName)),
   }
 }
 

@@ -132,7 +132,9 @@ export function lineFieldsOf(
  */
 export function withExtensions(body: Omit<LineFields, 'yields'> & Data, sent: Data): Data {
   let extended: Data = body
-  for (const { name } of SENDER_EXTENSIONS)
+  for (let at = 0; at < SENDER_EXTENSIONS.length; at++) {
+    const { name } = SENDER_EXTENSIONS[at]!
     if (sent[name]) extended = { user: body.user, channel: body.channel, [name]: sent[name], ...extended }
+  }
   return extended
 }

@@ -316,7 +316,7 @@ export function countDelayed({ timers, jobs }: Queue, now: number): number {
 /** Records when a named worker was last heard. The map keeps the most recent one last. */
 export function noteWorker({ workers }: Queue, worker: string, now: number): void {
   if (worker === '') return
-  workers.delete(worker)
+  if (workers.size > 1) workers.delete(worker)
   workers.set(worker, now)
   if (workers.size > MAX_WORKERS) workers.delete(workers.keys().next().value!)
 }

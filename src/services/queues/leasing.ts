@@ -111,6 +111,7 @@ function nextFree(queue: Queue): number {
 
 /** The field `ends` of an event: the leases that have run out. */
 export function leasesToEnd(queue: Queue, now: number): number[] | undefined {
+  if ((queue.deadlines.first?.until ?? NEVER) > now) return undefined
   const { runOut } = overdueLeases(queue, now)
   return runOut.length === 0 ? undefined : runOut.sort((a, b) => a - b).slice(0, MAX_ENDED_LEASES)
 }
@@ -249,7 +250,7 @@ function leaseJobs(event: QueueEvent, queue: Queue, demand: Demand, jobs: Iterab
   noteTake(queue, event.now, count)
   if (lease?.isOfTerm) queue.lineup?.noteLease(lease.n, lease.jobs)
   // A lease lists its jobs by number, but they may have been chosen in another order.
-  lease?.jobs.sort((a, b) => a.n - b.n)
+  if (count > 1) lease!.jobs.sort((a, b) => a.n - b.n)
 }
 
 function beginLease({ n, now }: QueueEvent, queue: Queue, { worker, isOfTerm, hasWaits }: Demand): Lease {

@@ -53,8 +53,11 @@ export function checkLineTake(data: Data, needsMax = true): Parsed<never> | null
 }
 
 /** The queue in which a request or a line asks for a lease. A later queue with the same name is another one (Q22). */
-export const queueOfHolder = (channel: Channel | undefined, { holder, made }: Data): Queue | undefined =>
-  holder == null ? undefined : channel?.queues.find(({ since }) => since === made)
+export function queueOfHolder(channel: Channel | undefined, { holder, made }: Data): Queue | undefined {
+  if (holder == null || channel === undefined) return undefined
+  for (let at = 0; at < channel.queues.length; at++) if (channel.queues[at]!.since === made) return channel.queues[at]
+  return undefined
+}
 
 /** What the line of a listener's single job has beyond the fields of other jobs, and those of a take with `max`. */
 export function singleFieldsOf(request: Data, channel: Channel, now: number): Data {

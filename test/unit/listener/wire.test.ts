@@ -33,8 +33,8 @@ test("headers beyond the writer's buffer are whole, and a name that is too long 
 
 test('a header is found only by its whole name, at the top of the table', () => {
   const { headers } = readProperties(writePlainProperties({ headers: { a: '\x02CC', b: { CC: 1 }, BCC: 'x' } }))
-  assert.equal(findField(headers!, 'CC'), undefined)
-  assert.deepEqual(findField(headers!, 'BCC'), { type: 'S', bytes: body })
+  assert.equal(findField(headers!, ['CC']), undefined)
+  assert.deepEqual(findField(headers!, ['CC', 'BCC']), { type: 'S', bytes: body })
 })
 
 test('the way to a line and back makes no objects, and no buffer for each header', ({ mock }) => {

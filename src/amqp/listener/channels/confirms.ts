@@ -11,6 +11,7 @@ export class Confirms {
   #oldest = 1
   readonly #answered = new Set<number>()
   #stored: number[] = []
+  #isSorted = true
 
   constructor(channel: ChannelContext) {
     this.#channel = channel
@@ -23,6 +24,7 @@ export class Confirms {
 
   ack(tag: number): void {
     counts.confirms.acked++
+    this.#isSorted &&= tag > (this.#stored.at(-1) ?? 0)
     // This comes before the reply to a method that has waited for the publish.
     if (this.#stored.push(tag) === 1) queueMicrotask(this.#sendAcks)
   }
@@ -39,9 +41,10 @@ export class Confirms {
   }
 
   readonly #sendAcks = (): void => {
-    const tags = this.#stored.sort(ascending)
+    const tags = this.#isSorted ? this.#stored : this.#stored.sort(ascending)
+    this.#isSorted = true
     this.#stored = []
-    for (const tag of tags) this.#note(tag)
+    for (let at = 0; at < tags.length; at++) this.#note(tags[at]!)
     let early = tags.length
     while (early > 0 && tags[early - 1]! >= this.#oldest) early--
     if (early > 0) this.#channel.send('BasicAck', { deliveryTag: tags[early - 1], multiple: early > 1 })

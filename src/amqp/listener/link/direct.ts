@@ -44,7 +44,12 @@ export type DirectLinkOptions = {
   readPayload: ReadPayload
 }
 
-type Attempt = { request: LinkRequest; onAttempt: OnAttempt<LinkRequest>; sentAt: number; answer: DirectAnswer }
+type Attempt = DirectRequest & {
+  request: LinkRequest
+  onAttempt: OnAttempt<LinkRequest>
+  sentAt: number
+  answer: DirectAnswer
+}
 
 export class DirectLink implements ClusterLink {
   readonly #options: DirectLinkOptions
@@ -86,9 +91,9 @@ export class DirectLink implements ClusterLink {
     const sentAt = performance.now()
     const ticked = clock.tick()
     const attempts: Attempt[] = []
-    const sent: DirectRequest[] = []
     const others: Request[] = []
-    for (const request of requests) {
+    for (let index = 0; index < requests.length; index++) {
+      const request = requests[index]!
       const { service, id, bytes, hasMessages, isChecked } = request
       // Only a broker keeps a long poll.
       const data = request.data.wait_ms ? null : asStored(request)
@@ -96,14 +101,25 @@ export class DirectLink implements ClusterLink {
         others.push(request)
         continue
       }
-      const attempt = { request, onAttempt, sentAt, answer: null } as Attempt
+      const attempt = {
+        service,
+        id,
+        data,
+        clock: ticked,
+        bytes,
+        hasMessages,
+        isChecked,
+        request,
+        onAttempt,
+        sentAt,
+        answer: null,
+      } as Attempt
       this.#attempts.add(attempt)
       attempts.push(attempt)
-      sent.push({ service, id, data, clock: ticked, bytes, hasMessages, isChecked })
       messages?.sent('client>server', id, ticked)
     }
     this.#timer ??= setTimeout(this.#endOverdue, PATIENCE_MS)
-    server()!.submit(sent, (index, answer) => this.#end(attempts[index]!, answer))
+    server()!.submit(attempts, this.#end)
     if (others.length > 0) brokers.submit(others, onAttempt)
   }
 
@@ -122,7 +138,7 @@ export class DirectLink implements ClusterLink {
   }
 
   /** The server calls this in the middle of a step. */
-  #end(attempt: Attempt, answer: DirectAnswer): void {
+  readonly #end = (attempt: Attempt, answer: DirectAnswer): void => {
     if (!this.#attempts.delete(attempt)) return
     attempt.answer = answer
     if (this.#ended.push(attempt) === 1) queueMicrotask(this.#tellEnded)
@@ -131,7 +147,10 @@ export class DirectLink implements ClusterLink {
   readonly #tellEnded = (): void => {
     const ended = this.#ended
     this.#ended = []
-    for (const { request, onAttempt, answer } of ended) onAttempt(request, this.#finalAnswerOf(request, answer))
+    for (let index = 0; index < ended.length; index++) {
+      const { request, onAttempt, answer } = ended[index]!
+      onAttempt(request, this.#finalAnswerOf(request, answer))
+    }
   }
 
   #finalAnswerOf({ id }: LinkRequest, answer: DirectAnswer): Data | CallError | null {
@@ -180,7 +199,7 @@ function withJobs(reply: Data): Data {
 /** @returns the request as a server would have decoded it, or null if it has a value that must be sent in pieces */
 function asStored({ service, data, take, isChecked }: LinkRequest): Data | null {
   if (service === 'queue.take') return { lines: true, ...data }
-  const stored: Data = { ...take, ...data }
+  const stored = take === null && isChecked ? data : { ...take, ...data }
   const field = data.jobs === undefined ? 'send' : 'jobs'
   const jobs = data[field] as Data[] | undefined
   if (jobs === undefined || isChecked) return stored

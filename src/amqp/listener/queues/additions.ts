@@ -84,17 +84,17 @@ export class Additions implements Source {
     const { term, channel } = this.#queue
     const list = this.#again.shift() ?? this.#nextList()
     const sentAt = performance.now()
-    const jobs: Data[] = []
     let bytes = 0
     let hasOriginals = true
-    for (const one of list) {
-      jobs.push(one.original === undefined ? this.#jobToSend(one, sentAt) : one.job)
-      bytes += one.bytes
-      hasOriginals &&= one.original !== undefined
+    for (let index = 0; index < list.length; index++) {
+      bytes += list[index]!.bytes
+      hasOriginals &&= list[index]!.original !== undefined
     }
     // A single job needs no event before its line.
     const data =
-      hasOriginals && jobs.length === 1 ? { channel, term: term.n, ...jobs[0] } : { channel, term: term.n, jobs }
+      hasOriginals && list.length === 1
+        ? { channel, term: term.n, ...list[0]!.job }
+        : { channel, term: term.n, jobs: list.map((one) => this.#jobToSend(one, sentAt)) }
     const part = new Part('enqueue', data, bytes, (error, reply) => {
       if (error === null) this.#noteStored(list, reply, sentAt)
       else this.#noteRefusal(list, error as CallError)
@@ -119,7 +119,8 @@ export class Additions implements Source {
   }
 
   #jobToSend(outgoing: Outgoing, now: number): Data {
-    const { job, delay } = outgoing
+    const { job, delay, original } = outgoing
+    if (original !== undefined) return job
     if (delay !== undefined) return { ...job, delay_ms: this.#delays.leftOf(delay, now) }
     return this.#isDemoted(outgoing) ? { ...job, priority: undefined } : job
   }
@@ -129,7 +130,8 @@ export class Additions implements Source {
   #noteStored(list: Outgoing[], reply: Data, sentAt: number): void {
     const numbers = (reply.ns ?? [reply.n]) as number[]
     const delays: Delay[] = []
-    for (const { delay } of list) if (delay !== undefined) delays.push(delay)
+    for (let index = 0; index < list.length; index++)
+      if (list[index]!.delay !== undefined) delays.push(list[index]!.delay!)
     this.#delays.noteStored(delays, sentAt, performance.now())
     if (this.#demoted.priority > 0 && list.some(this.#isDemoted)) {
       this.#demoted.last = numbers.at(-1)!
@@ -138,7 +140,7 @@ export class Additions implements Source {
     }
     this.#hasAskedWhyFull = false
     this.#queue.onStored({ list, numbers, timestamp: reply.timestamp as number, sentAt })
-    for (const one of list) one.onAnswer(null)
+    for (let index = 0; index < list.length; index++) list[index]!.onAnswer(null)
   }
 
   #noteRefusal(list: Outgoing[], error: CallError): void {

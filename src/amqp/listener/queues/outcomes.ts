@@ -111,7 +111,8 @@ class Sequence implements Source {
     let bytes = 0
     let newestLease = 0
     let closesAll = this.kind === 'settling'
-    for (const outcome of outcomes) {
+    for (let index = 0; index < outcomes.length; index++) {
+      const outcome = outcomes[index]!
       bytes += outcome.bytes ?? 0
       newestLease = Math.max(newestLease, outcome.lease)
       closesAll &&= outcome.ending.how === 'done'
@@ -130,7 +131,8 @@ class Sequence implements Source {
     else {
       this.#outcomes.splice(0, length)
       this.#queue.onAnswered(outcomes, error)
-      for (const then of this.#thens.splice(0, length)) then(error)
+      const thens = this.#thens.splice(0, length)
+      for (let index = 0; index < length; index++) thens[index]!(error)
     }
     this.#isBusy = false
     if (this.isDue || this.#halves.length > 0) this.sendSoon()
@@ -141,11 +143,11 @@ function countThatFit(outcomes: readonly Outcome[]): number {
   let count = 0
   let items = 0
   let bytes = 0
-  for (const outcome of outcomes) {
+  for (; count < outcomes.length; count++) {
+    const outcome = outcomes[count]!
     items += outcome.followUps?.length || 1
     bytes += outcome.bytes ?? 0
     if (count > 0 && (outcome.made !== outcomes[0]!.made || items > LIMITS.leaseJobs || bytes > REQUEST_BYTES)) break
-    count++
   }
   return count
 }
@@ -155,7 +157,8 @@ function addFields(data: Data, outcomes: readonly Outcome[]): Data {
     if (data[field] === undefined) data[field] = [item]
     else (data[field] as unknown[]).push(item)
   }
-  for (const { n, ending, followUps } of outcomes) {
+  for (let index = 0; index < outcomes.length; index++) {
+    const { n, ending, followUps } = outcomes[index]!
     if (ending.how === 'done') append('done', ending.result === undefined ? { n } : { n, result: ending.result })
     else if (ending.how === 'requeued') append('failed', { n, error: 'requeued', delay_ms: 0 })
     else if (ending.how === 'dead') append('failed', { n, error: ending.error, final: true })

@@ -77,7 +77,7 @@ export class Passes {
         queue.ended.throwIfAborted()
         const needsExpiry = methods.some((method) => method.needsExpiry)
         if (!queue.isGone()) yield* queue.pass(methods.length > 0, needsExpiry)
-        for (const { run } of methods) yield run()
+        for (let index = 0; index < methods.length; index++) yield methods[index]!.run()
       } catch (error) {
         for (const { fail } of methods) fail(error)
         if (queue.ended.aborted) continue

@@ -115,7 +115,7 @@ export class PrefetchBuffer {
   noteAdded(numbers: readonly number[] | null): void {
     if (this.#meanwhile !== null) this.#meanwhile.isOutdated ||= this.#meanwhile.added.push(numbers) > MAX_NOTED
     else if (numbers === null || this.#count === null) this.#count = null
-    else for (const n of numbers) if (n > this.#count.position) this.#count.ready++
+    else for (let at = 0; at < numbers.length; at++) if (numbers[at]! > this.#count.position) this.#count.ready++
   }
 
   /** A message of this rank has been stored. It must overtake buffered messages of a lower one. */
@@ -138,7 +138,7 @@ export class PrefetchBuffer {
     this.#last = mayWait && backlog?.ready ? { at: performance.now(), count: entries.length } : null
     this.#entries = entries.splice(max)
     this.#count = backlog ? { ready: backlog.ready + this.#entries.length, position: backlog.changed } : null
-    for (const numbers of meanwhile.added) this.noteAdded(numbers)
+    for (let at = 0; at < meanwhile.added.length; at++) this.noteAdded(meanwhile.added[at]!)
     this.#rank = rank
     this.noteRank(meanwhile.rank)
     if (meanwhile.isOutdated || (!this.isEmpty && !(mayWait && backlog))) void this.release()

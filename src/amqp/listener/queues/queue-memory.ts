@@ -63,7 +63,8 @@ export class QueueMemory {
     const carrying = this.#wasPrompt ? this.#carrying : null
     let hasAll = jobs.length > 0
     let used = 0
-    for (const job of jobs) {
+    for (let index = 0; index < jobs.length; index++) {
+      const job = jobs[index]!
       const isNext = carrying !== null && job.n === carrying.numbers[used]
       const found = isNext ? recentJobOf(carrying, used++) : this.#recent.remove(job.n)
       hasAll &&= found !== undefined

@@ -289,7 +289,8 @@ function stopWaiting(take: Take): void {
  * in the request). This restores that order, and adds the counts of earlier deliveries that come with it.
  */
 function asChosen(jobs: NativeJob[], { order, returns }: DeliveryOrderReply): NativeJob[] {
-  if (returns === undefined) return jobs.sort((a, b) => (b.priority ?? 0) - (a.priority ?? 0))
+  if (returns === undefined)
+    return jobs.length === 1 ? jobs : jobs.sort((a, b) => (b.priority ?? 0) - (a.priority ?? 0))
   for (const job of jobs) job.failures = 0
   if (returns.length === 0 && order === undefined) return jobs
   const byNumber = new Map(jobs.map((job) => [job.n, job]))

@@ -219,18 +219,13 @@ export class Exchanges {
    * The names of the queues for a message. If the delay queue is among them, the message gets its `delayedBy`.
    * @param keys its routing key, and those of `CC` and `BCC`
    */
-  route(
-    message: Message,
-    keys: readonly string[],
-    from: readonly string[] = [message.exchange],
-    extend?: Extend,
-  ): Set<string> {
+  route(message: Message, keys: readonly string[], from?: readonly string[], extend?: Extend): Set<string> {
     let address: Address | undefined
     const queues = new Set<string>()
-    const reached = new Set(from)
+    const reached = from === undefined ? new Set<string>().add(message.exchange) : new Set(from)
     let delayedBy: string[] | undefined
     for (const name of reached) {
-      if (name === '') for (const key of keys) if (!isHidden(key)) queues.add(key)
+      if (name === '') for (let at = 0; at < keys.length; at++) if (!isHidden(keys[at]!)) queues.add(keys[at]!)
       const exchange = this.#byName.get(name)
       if (exchange === undefined) continue
       if (exchange.settings.delayed && (delayedBy !== undefined || askedDelayOf(message) !== 0)) {

@@ -1,4 +1,5 @@
 /** Finds the frames in what a client sends, and writes those of a message. */
+import { uint32At } from '../../../protocol/bytes.ts'
 import { refuse } from './refusal.ts'
 
 export const PROTOCOL_HEADER: Buffer = Buffer.from('AMQP\0\0\x09\x01', 'latin1')
@@ -45,7 +46,7 @@ export class FrameReader {
   /** @param most the agreed size of a frame  @returns null until the next frame is complete  @throws {Refusal} */
   next(most: number): Frame | null {
     if (!this.#has(HEAD_BYTES)) return null
-    const size = this.#bytes.readUInt32BE(this.#at + 3)
+    const size = uint32At(this.#bytes, this.#at + 3)
     // Some clients count only the payload, and RabbitMQ lets them.
     if (size > most) refuse('FRAME_ERROR', `a frame has ${size} bytes, and may have at most ${most}`)
     if (!this.#has(HEAD_BYTES + size + 1)) return null
@@ -94,11 +95,11 @@ export const HEARTBEAT_FRAME: Buffer = Buffer.of(FRAME.heartbeat, 0, 0, 0, 0, 0,
 
 /** The size of the body that a content header announces, or 0 if the header is too short. */
 export const announcedBytes = (payload: Buffer): number =>
-  payload.length < SIZES_BYTES ? 0 : payload.readUInt32BE(4) * 2 ** 32 + payload.readUInt32BE(8)
+  payload.length < SIZES_BYTES ? 0 : uint32At(payload, 4) * 2 ** 32 + uint32At(payload, 8)
 
 /** @returns the size of the body, and a view of the properties  @throws {Refusal} */
 export function readContentHeader(payload: Buffer): { size: number; properties: Buffer } {
-  if (payload.length < SIZES_BYTES || payload.readUInt16BE(0) !== BASIC_CLASS)
+  if (payload.length < SIZES_BYTES || uint32At(payload, 0) >>> 16 !== BASIC_CLASS)
     refuse('UNEXPECTED_FRAME', 'expected the content header of basic.publish')
   return { size: announcedBytes(payload), properties: payload.subarray(SIZES_BYTES) }
 }

@@ -3,7 +3,7 @@
  * *exact*: whether from-json.ts makes the same bytes of them again. So the two files must agree on each value's type.
  */
 import { isUtf8 } from 'node:buffer'
-import { putDigits, viewOf } from '../../../protocol/bytes.ts'
+import { putDigits, uint32At, viewOf } from '../../../protocol/bytes.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { GROWTH, putText } from '../../../protocol/json-text.ts'
 import { escapeReservedKeys, RESERVED_KEYS } from '../../../protocol/payload/meta.ts'
@@ -81,7 +81,7 @@ export class JsonWriter {
       const { kind, flag } = PROPERTIES[index]!
       if ((flags & flag) === 0) continue
       const at = end
-      end += kind === 'text' ? 1 + raw[at]! : kind === 'table' ? 4 + raw.readUInt32BE(at) : kind
+      end += kind === 'text' ? 1 + raw[at]! : kind === 'table' ? 4 + uint32At(raw, at) : kind
       if (kind === 'table' && !withHeaders) {
         this.isExact = false
         continue
@@ -125,7 +125,7 @@ export class JsonWriter {
       const type = from[fieldAt]!
       const size = SIZES[type]!
       const content = fieldAt + (size === STATED ? 5 : 1)
-      next = content + (size === STATED ? from.readUInt32BE(fieldAt + 1) : size)
+      next = content + (size === STATED ? uint32At(from, fieldAt + 1) : size)
       if (before > first) bytes[this.#used++] = COMMA
       if (haveNames && !this.#name(from, nameAt, fieldAt, outerNames)) {
         this.#used = before
@@ -213,7 +213,7 @@ export function typeOfNumber(value: number): number {
 }
 
 /** A signed integer of 64 bits, which is rounded beyond 2^53. */
-const longAt = (bytes: Buffer, at: number): number => bytes.readInt32BE(at) * 2 ** 32 + bytes.readUInt32BE(at + 4)
+const longAt = (bytes: Buffer, at: number): number => (uint32At(bytes, at) | 0) * 2 ** 32 + uint32At(bytes, at + 4)
 
 /** The addition turns -0 into 0. */
 const plainFloat = (float: number): number | string => (Number.isFinite(float) ? float + 0 : String(float))

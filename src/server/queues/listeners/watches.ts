@@ -63,7 +63,8 @@ export function createWatches(state: QueueState, now: () => number): QueueWatche
     watch.onEnd(why)
   }
   const look = (name: string): void => {
-    for (const watch of watches.get(name) ?? []) end(watch, check(watch))
+    const ofQueue = watches.get(name)
+    if (ofQueue !== undefined) for (const watch of ofQueue) end(watch, check(watch))
   }
   /** Finds what no event announces: a time that has come, a clock that was set, or a state that was replaced. */
   const review = (): void => {

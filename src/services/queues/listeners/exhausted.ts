@@ -20,7 +20,8 @@ export function chooseExhausted(queue: Queue, offered: readonly Exhausted[]): Ex
 
 /** Call this when a `finish` has made its failed jobs dead. */
 export function applyExhausted(queue: Queue, { exhausted }: Data): void {
-  for (const { n, bytes } of Array.isArray(exhausted) ? exhausted.map(Object) : []) {
+  if (!Array.isArray(exhausted)) return
+  for (const { n, bytes } of exhausted.map(Object)) {
     const job = queue.jobs.get(n)
     if (job?.state === DEAD && job.key === 0 && isCount(bytes)) queue.lineup?.noteExhausted(job, bytes)
   }

@@ -73,7 +73,8 @@ export function withFences<Service extends WriteService<QueueState>>(service: Se
     const queue = findQueue(state, request.queue as string)
     if (queue !== undefined && isOtherQueue(request, queue)) return lacksQueue(queue.name)
     const prepared = service.prepare(request, state, occasion)
-    if ('body' in prepared) for (const field of givenFences) prepared.body[field] = request[field]
+    if ('body' in prepared)
+      for (let at = 0; at < givenFences.length; at++) prepared.body[givenFences[at]!] = request[givenFences[at]!]
     return prepared
   }
   return withTerm<QueueState, Service>({ ...service, prepare })
@@ -113,9 +114,9 @@ export function beginNumberedTake(
       releaseJob(allQueues, queue, job, now)
       job.lease = 0
     }
-  const earlierPeeks = peeksOf(queue)
+  const earlierPeeks = queue.lastTake?.isPeek || queue.lastTake?.earlierPeeks ? peeksOf(queue) : null
   queue.lastTake = { n, turn: turn as number, isPeek: peek === true }
-  if (earlierPeeks.length > 0) queue.lastTake.earlierPeeks = earlierPeeks
+  if (earlierPeeks?.length) queue.lastTake.earlierPeeks = earlierPeeks
   keepLeasesOfTerm(queue, now)
 }
 

@@ -103,13 +103,15 @@ export function extractKeys(
     const found = bytes.indexOf(OPEN_BRACE, start + 1)
     const brace = found === -1 || found > to ? to : found
     end = bytes[brace - 1] === NEWLINE ? brace : bytes.indexOf(NEWLINE, brace) + 1
-    for (const field of fields)
+    for (let index = 0; index < fields.length; index++) {
+      const field = fields[index]!
       for (let at = nextValue(field, bytes, start, end); at !== -1; at = nextValue(field, bytes, at, end)) {
         sink.key(keyAt(field.seed, bytes, at, end))
         // A match before the first nested object is the line's own field, so the rest need not be searched. A later
         // match may be inside a user's payload, so the search goes on, and every match is reported.
         if (at <= brace) break
       }
+    }
     if (lists !== null) noteJobs(lists, bytes, start, end, sink.job)
   }
 }
@@ -154,7 +156,7 @@ function noteJobs(lists: readonly Buffer[], bytes: Buffer, start: number, end: n
 }
 
 function beginsList(lists: readonly Buffer[], bytes: Buffer, at: number): boolean {
-  for (const text of lists) if (isAt(bytes, at, text)) return true
+  for (let index = 0; index < lists.length; index++) if (isAt(bytes, at, lists[index]!)) return true
   return false
 }
 
