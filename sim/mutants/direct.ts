@@ -33,9 +33,23 @@ const linked = (name: string, file: string, find: string, replace: string): Muta
 
 export const DIRECT_MUTANTS: readonly Mutant[] = [
   ...OF_BROKER,
+  {
+    name: 'D55: messages that a full socket has not taken stay leased',
+    profile: 'amqp hungConsumer',
+    seeds: 40,
+    file: 'amqp/listener/queues/queue.js',
+    find: 'at = next; at < entries.length',
+    replace: 'at = next; false',
+  },
   linked('D35: a request falls back with a new id', TURNS, '{ id, isCopy', '{ isCopy'),
   linked('D35: a request without an answer never falls back', LINK, 'this.#end(attempt, null)', 'void 0'),
   linked('D36: a watch never finds work', WATCHES, 'waitMs <= 0', 'false'),
+  linked(
+    'D37: a take that is under way can be ended, so that the next one begins beside it',
+    TAKES,
+    "if (take.stage !== 'idle' && take.stage !== 'due')",
+    'if (false)',
+  ),
   linked('D54: a lease that is received stays unknown', TAKES, 'this.known = lease || this.known', 'this.known = 0'),
   linked(
     'D53: a list is sent in the wrong order',
