@@ -1,7 +1,8 @@
 /**
  * Sends all that the replicated queues have for the cluster in one *turn* of the event loop as one request. It consists
- * of *parts*, each with its own id and answer: a queue's outcomes, its new messages, or its take. A *line take*
- * is attached to another part of its queue, and needs none of its own. No message has a promise; a part gets one only if it goes to the brokers.
+ * of *parts*, each with its own id and answer: a queue's outcomes, its new messages, or its take. A *line take* is
+ * attached to another part of its queue, and needs none of its own. No message has a promise; a part gets one only if
+ * it goes to the brokers.
  *
  * The invariants are D35 to D38, D53 and D54 in README.md.
  */
@@ -37,7 +38,7 @@ export class Part implements LinkRequest {
   take: Data | null = null
   /** With `take`. Called once, with the lease, or with undefined as soon as the link cannot bring one promptly. */
   onTaken: ((taken: Data | undefined) => void) | null = null
-  /** Lets the part fail before the term's end. */
+  /** Lets the part fail before the term's end. It must not be aborted when the part is made. */
   signal: AbortSignal | undefined = undefined
   /** Ends a part that waits in a broker. Such a part counts for no quota. */
   endPoll: AbortSignal | undefined = undefined

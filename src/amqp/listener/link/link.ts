@@ -13,6 +13,7 @@ export type LinkRequest = Readonly<Omit<DirectRequest, 'clock'> & { take: Data |
 /** With null, the request may or may not have had its effect, and the caller must `call` it with the same id. */
 export type OnAttempt<Request> = (request: Request, answer: Data | CallError | null) => void
 
+/** When the direct link falls back, it ends every watch that is not cancelled, even one that the server has ended. */
 export type ClusterLink = Pick<DirectServer, 'watchQueue' | 'watchTerm'> & {
   /** Whether requests go to the server in this thread at present. Only then do the watches tell anything. */
   readonly isDirect: boolean

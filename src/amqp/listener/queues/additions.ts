@@ -75,13 +75,15 @@ export class Additions implements Source {
     this.#queue.term.turns.request(this)
   }
 
-  /** Lets the list that is under way fail, and all later ones. */
+  /** Lets the list that is under way fail. Later ones fail without being sent, or a later queue might get them. */
   giveUp(reason: Error): void {
     this.#givingUp.abort(reason)
   }
 
-  nextPart(): Part {
+  nextPart(): Part | null {
     const { term, channel } = this.#queue
+    const signal = this.#givingUp.signal
+    if (signal.aborted) return this.#failAll(signal.reason)
     const list = this.#again.shift() ?? this.#nextList()
     const sentAt = performance.now()
     let bytes = 0
@@ -101,10 +103,16 @@ export class Additions implements Source {
       this.#isBusy = this.#again.length + this.#gathered.length > 0
       if (this.#isBusy) term.turns.request(this)
     })
-    part.signal = this.#givingUp.signal
+    part.signal = signal
     part.isChecked = hasOriginals
     this.#queue.onSending(part, hasOriginals)
     return part
+  }
+
+  #failAll(reason: Error): null {
+    this.#isBusy = false
+    for (const one of this.#again.splice(0).flat().concat(this.#gathered.splice(0))) one.onAnswer(reason)
+    return null
   }
 
   #nextList(): Outgoing[] {

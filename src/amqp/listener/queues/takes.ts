@@ -181,7 +181,7 @@ export class Takes implements Source {
     }
   }
 
-  /** The server calls this in the middle of a step. */
+  /** The server calls this in the middle of a step. It may come again while the queue is dormant (link.ts). */
   #noteWatch(take: Take, why: WatchEnd): void {
     // If the queue has work that a take does not get, a broker knows how often to try.
     take.polls = why === 'poll' || (why === 'already' && take.wasInVain)
@@ -189,7 +189,7 @@ export class Takes implements Source {
     take.wasInVain = true
     const { dormancy } = this.#term
     if (!take.polls || !dormancy.isOn || !this.#isDrained) return this.#sendSoon(take, 'due')
-    take.endPoll = dormancy.sleep(this.#queue.made, () => take.stage === 'idle' && this.#sendSoon(take, 'due'))
+    take.endPoll ??= dormancy.sleep(this.#queue.made, () => take.stage === 'idle' && this.#sendSoon(take, 'due'))
   }
 
   #endWait(take: Take): void {
