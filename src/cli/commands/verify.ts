@@ -3,6 +3,7 @@
 import { stat } from 'node:fs/promises'
 import type { Command } from 'commander'
 import { type Config, loadConfig } from '../../platform/config/config.ts'
+import { count } from '../../platform/logger/phrases.ts'
 import { escapeControls } from '../../platform/text/controls.ts'
 import { ARCHIVE } from '../../store/compaction/manifest.ts'
 import { type ChangedFile, fileOf, findChangedFiles } from '../../store/directory/audit.ts'
@@ -162,7 +163,7 @@ function show(
   )
   const verdict = isAlone
     ? `the files of ${servers[0]} are whole; this folder has no other server to compare them with`
-    : `${sum} (${servers.length} servers, ${logs.length} files)`
+    : `${sum} (${count(servers.length, 'server')}, ${count(logs.length, 'file')})`
   if (differing > 0 || (flaw === null && !isChanged)) print(verdict)
   if (flaw?.gap !== undefined) print(`GAP: ${describeGap(flaw.gap)}${isChanged ? '' : `\n${GAP_ADVICE}`}`)
   if (flaw?.damage !== undefined) print(`DAMAGE: ${escapeControls(flaw.damage)}`)

@@ -5,10 +5,11 @@ import { storageFindings } from '../../../src/cli/commands/doctor/storage.ts'
 import { readAge, readSize, showBytes, showPolicy } from '../../../src/cli/commands/storage/amounts.ts'
 import { readKeep } from '../../../src/cli/commands/storage/keep.ts'
 import { describeReceipt } from '../../../src/cli/commands/storage/receipt.ts'
+import { fileTable } from '../../../src/cli/commands/storage/report.ts'
 import { complete } from '../../../src/cli/complete.ts'
 import { explainGuess } from '../../../src/cli/guesses.ts'
 import { createProgram } from '../../../src/cli/program.ts'
-import type { ErasureReply, StorageReport } from '../../../src/protocol/storage-tools.ts'
+import type { ErasureReply, FileReport, StorageReport } from '../../../src/protocol/storage-tools.ts'
 
 const [HOUR, DAY] = [3_600_000, 86_400_000]
 
@@ -51,6 +52,17 @@ test('an age or a size that could mean two things is refused with the reason', (
   refused(readSize, { 100: /no unit/, '0MB': /more than 0/, '1,5GB': /a point/, '1.500GB': /thousands/, '2G': form })
   refused(readSize, { '7d': form, '0.1B': /from 1B/, '1001TB': /to 1000TB/ })
   assert.match(explainGuess(['keep', 'sensors', '-1d']) ?? '', /'-1d' is not an age or a size/)
+})
+
+test('storage does not say "everything" of a file whose lines go by the policies of their channels', () => {
+  const keeps = (file: string, rule: FileReport['rule'] = null): string | undefined => {
+    const [, row] = fileTable({ files: [{ file, rule, bytes: 1, pieces: 0, lines: 1, oldest: null, floor: 0 }] })
+    return row?.split(/ {2,}/).at(-1)
+  }
+  for (const file of ['publications', 'queues', '_pieces', 'skipped'])
+    assert.equal(keeps(file), 'as its channels', file)
+  assert.equal(keeps('skipped', { ms: 7 * DAY, bytes: 0 }), '7 days')
+  assert.equal(keeps('channels'), 'everything')
 })
 
 test('each form of keep makes its request', () => {

@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { count } from '../../../platform/logger/phrases.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
+import { keeperOf } from '../../../protocol/display/files.ts'
 import { isUnchosen } from '../../../protocol/storage.ts'
 import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
 import { learnAmqpNames } from '../../cluster/amqp-names.ts'
@@ -16,13 +17,7 @@ import { showProgress } from './receipt.ts'
 const SHOWN_CHANNELS = 20
 const SHOWN_RECEIPTS = 5
 
-/** Files that lose lines without a policy of their own. */
-const KEEPS: ReadonlyMap<string, string> = new Map([
-  ['publications', 'as its channels'],
-  ['queues', 'as its channels'],
-  ['cuts', 'what the servers need'],
-  ['routes', 'what the servers need'],
-])
+const KEEPS = { channels: 'as its channels', servers: 'what the servers need' }
 
 const HELP = `
 The size of a file is what it takes on one server's disk, with its segments in the archive. The size of a channel is
@@ -46,7 +41,7 @@ export function addStorageReport(program: Command): void {
       const report = await servers.ask((to, asking) => askStorage(to, 'storage', { fresh: true }, asking))
       if (json === true) return printJson(report)
       await learnAmqpNames(report.channels.map(({ channel }) => channel))
-      const parts = [summary(report), files(report), channels(report, all === true), erasures(report, all === true)]
+      const parts = [summary(report), fileTable(report), channels(report, all === true), erasures(report, all === true)]
       print(parts.flatMap((lines) => (lines.length === 0 ? [] : lines.join('\n'))).join('\n\n'))
     })
 }
@@ -67,14 +62,19 @@ function summary({ rank, files, freeBytes, diskFull, base, agreed, cut }: Storag
 
 const showOldest = (oldest: Oldest | null): string => (oldest === null ? '' : timeOf(oldest.time).slice(0, 16))
 
-function files(report: StorageReport): string[] {
+function showKept(file: string, policy: FileReport['rule']): string {
+  const keeper = keeperOf(file, policy)
+  return keeper === 'policy' ? showPolicy(policy) : KEEPS[keeper]
+}
+
+export function fileTable(report: Pick<StorageReport, 'files'>): string[] {
   const row = ({ file, bytes, lines, pieces, oldest, rule: policy }: FileReport): (string | number)[] => [
     file,
     showBytes(bytes),
     lines ?? '',
     pieces,
     showOldest(oldest),
-    KEEPS.get(file) ?? showPolicy(policy),
+    showKept(file, policy),
   ]
   const rows = report.files
     .filter(({ bytes, rule: policy, isFallback }) => bytes > 0 || (policy !== null && !isFallback))

@@ -1,5 +1,6 @@
 /** What each channel and each file holds, and its policy. */
 import { useState } from 'preact/hooks'
+import { keeperOf } from '../../../protocol/display/files.ts'
 import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
 import { Search } from '../parts.tsx'
 import { shownName } from '../queue-names.ts'
@@ -84,10 +85,10 @@ export function Files({ files }: { files: FileReport[] }) {
     .sort((a, b) => b.bytes - a.bytes)
   if (shown.length === 0) return null
   const keeps = ({ file, rule: policy }: FileReport): string => {
-    if (file === 'cuts' || file === 'routes')
+    const keeper = keeperOf(file, policy)
+    if (keeper === 'servers')
       return t('its newest lines, once there are policies', 'as linhas mais novas, se houver políticas')
-    const hasChannels = ['publications', 'queues', '_pieces', 'skipped'].includes(file)
-    return policy === null && hasChannels ? t('as each channel does', 'como cada canal') : policyNamed(policy)
+    return keeper === 'channels' ? t('as each channel does', 'como cada canal') : policyNamed(policy)
   }
   return (
     <section class="storage-files">
