@@ -110,7 +110,7 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
 
   const withLines = (taken: Taken): Data => {
     const jobs = taken.jobs.map(({ n, attempt }, index) => {
-      // server/queues/lines.ts reads forwards only.
+      // store/files/by-position.ts reads forwards only.
       if (n < (taken.jobs[index - 1]?.n ?? 0)) check.fail(`the jobs of lease ${taken.lease} are not in their order`)
       const item = itemAt(server, PUBLICATIONS, n)
       if (item === null) check.fail(`Q8: ${server.name} hands out job ${n}, but its files lack the line`)

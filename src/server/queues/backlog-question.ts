@@ -16,7 +16,7 @@ export function confirmingBacklog({ completion, afterReading, askAgain }: TaskHo
     const work = async (upTo: number): Promise<Data> => {
       // A loaded job may be urgent, or older than its channel's policy allows.
       const loaded = jobs.filter((n) => queue.jobs.has(n)).sort((a, b) => a - b)
-      const erased = await completion.erasedAmong(loaded, upTo)
+      const erased = await completion.erasedAmong(loaded)
       const notLoaded = jobs.filter((n) => !loaded.includes(n))
       const inBacklog = await completion.backlogAmong(queue, notLoaded, upTo)
       confirm(new Set([...inBacklog, ...loaded.filter((n) => !erased.includes(n))]))

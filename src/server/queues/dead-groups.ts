@@ -18,7 +18,6 @@ export async function readDeadGroups(
   queue: Queue,
   after: number,
   now: number,
-  position: number,
 ): Promise<DeadPage> {
   const { dead, next } = deadAfter(queue, after, now)
   // The jobs may change while the files are read.
@@ -33,7 +32,7 @@ export async function readDeadGroups(
   while (unread.length > 0 && groups.size < MOST_GROUPS) {
     const some = unread.splice(0, READ_AT_ONCE)
     const page = { jobs: some.map(({ view }) => view), next: null }
-    const { jobs } = await completion.jobs(page, some, { previews: false, meta: false }, position)
+    const { jobs } = await completion.jobs(page, some, { previews: false, meta: false })
     for (const { n, error = '' } of jobs) {
       const pattern = patternOf(error)
       if (!groups.has(pattern))

@@ -13,10 +13,10 @@ import { waitsForLoad } from '../../services/queues/backlog.ts'
 import { QUEUES_LOG } from '../../services/queues/logs.ts'
 import { isUrgent } from '../../services/queues/message.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
+import { readLinesAt } from '../../store/files/by-position.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
 import type { FileQuery } from '../../store/files/query.ts'
 import { type Files, MissingLines, snapshotOf } from './completion.ts'
-import { createLineReader } from './lines.ts'
 
 /** A queue's next messages, which are complete up to the position `to`. */
 export type NextMessages = { items: Data[]; to: number }
@@ -107,7 +107,7 @@ export function createBacklogReader(
     // Among messages, most other events are those of queues.
     const others = await readAgainIfMoved(async () => {
       const file = files.readable(QUEUES_LOG)
-      return file === null ? [] : createLineReader()(file, positions, upTo, files.manifest())
+      return file === null ? [] : readLinesAt(file, positions)
     })
     const unused = positions.filter((n, index) => others[index] == null && !queue.jobs.has(n) && !known.has(n))
     const guessed = await firstUnclosed(queue, unused, missing, upTo)

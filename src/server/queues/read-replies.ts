@@ -103,7 +103,7 @@ export function createReadReplies(
     return collectTimeline(Number(after), queue.waits?.records?.headOf(n).againAt ?? 0)
   }
 
-  const readingFor = ({ batch }: ReplyTo) => ({ completion, position, rights: batch.caller?.rights })
+  const readingFor = ({ batch }: ReplyTo) => ({ completion, rights: batch.caller?.rights })
 
   const replyToJob = (replyTo: ReplyTo, queue: Queue, seen: JobHistory, stale: boolean): void => {
     const { n } = seen
@@ -126,7 +126,7 @@ export function createReadReplies(
       if (isClosedIn(jobHistory)) park = undefined
       const isInBacklog = known.is === 'unloaded' && jobHistory.state === 'waiting'
       const wantsItem = showsItem(replyTo, queue, jobHistory)
-      const item = (isInBacklog || wantsItem) && (await completion.messageAt(n, upTo))
+      const item = (isInBacklog || wantsItem) && (await completion.messageAt(n))
       if (!isMap(item) || item.channel !== seen.channel) return jobHistory
       return {
         ...jobHistory,
@@ -173,13 +173,13 @@ export function createReadReplies(
     const wanted = { ...shown, meta: request.meta === true, head: request.head === true }
     const lines = wanted.head || !mayListBacklog(queue, request) ? linesOf(page) : null
     const readPage = async (upTo: number): Promise<JobPage> => {
-      if (lines !== null) return completion.jobs(page, lines, wanted, upTo)
+      if (lines !== null) return completion.jobs(page, lines, wanted)
       const whole = await pageWithBacklog(files, queue, request, time.agreed(), upTo)
-      return completion.jobs(whole, linesOf(whole), wanted, position())
+      return completion.jobs(whole, linesOf(whole), wanted)
     }
     replyFromFiles(replyTo, stale, async (upTo) => {
       const whole = await readPage(upTo)
-      if (queue.isWorkflow) await addIds(completion, whole.jobs, position())
+      if (queue.isWorkflow) await addIds(completion, whole.jobs)
       for (const job of whole.jobs) await addWaitsFor(readingFor(replyTo), queue, job, MAX_WAITS_LISTED.inList)
       return whole
     })
@@ -196,7 +196,7 @@ export function createReadReplies(
 
   const replyToDead = (replyTo: ReplyTo, queue: Queue, _: Data, stale: boolean): void =>
     replyFromScan(replyTo, stale, () =>
-      readDeadGroups(completion, queue, Number(fieldsOf(replyTo).after ?? 0), time.agreed(), position()),
+      readDeadGroups(completion, queue, Number(fieldsOf(replyTo).after ?? 0), time.agreed()),
     )
 
   const replyToQueues: Replier<QueuePage> = (replyTo, page, stale) => {
@@ -205,8 +205,7 @@ export function createReadReplies(
       troubles.addTo(page, stale)
       return false
     }
-    const withAges = (upTo: number) => completion.queues(page, time.agreed(), upTo)
-    replyFromFiles(replyTo, stale, async (upTo) => troubles.addTo(await withAges(upTo), stale))
+    replyFromFiles(replyTo, stale, async () => troubles.addTo(await completion.queues(page, time.agreed()), stale))
     return true
   }
 

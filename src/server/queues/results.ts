@@ -41,7 +41,7 @@ export class ResultReader {
   static async open(completion: Completion, jobs: readonly number[], position: number): Promise<ResultReader> {
     const reader = new ResultReader(completion, jobs, position)
     const rising = [...reader.#done.keys()].sort((a, b) => a - b)
-    reader.#hidden = new Set(await completion.hiddenAmong(rising, position))
+    reader.#hidden = new Set(await completion.hiddenAmong(rising))
     return reader
   }
 
@@ -61,7 +61,7 @@ export class ResultReader {
   /** @returns null if an erasure has removed the line */
   async lineAt(at: number): Promise<Data | null> {
     if (this.#last.at === at) return this.#last.line
-    const line = await this.#completion.outcomesAt(at, this.#position)
+    const line = await this.#completion.outcomesAt(at)
     if (line !== null) this.#note(line)
     this.#last = { at, line }
     return line

@@ -165,7 +165,7 @@ async function describe(searched: Searched, match: Match): Promise<FoundJob | nu
   const { seen, known } = see(match.n)
   const job = await completion.job(seen, known, null, position())
   if (job === null || job === 'erased' || (onlyOpen && isClosedIn(job))) return null
-  const message = await completion.messageAt(match.n, position())
+  const message = await completion.messageAt(match.n)
   if (message === null || message === 'hidden') return null
   const { n, state, attempt, error } = { ...job, ...match }
   const timestamp = message.timestamp as number

@@ -75,9 +75,9 @@ export function startQueueTasks(
   const now = (): number => time.agreed()
   const chains = createChainReplies()
   const loader = createLoader(host)
-  const sweeper = createSweeper({ ...host, erasedAmong: (jobs) => completion.erasedAmong(jobs, position()) })
+  const sweeper = createSweeper({ ...host, erasedAmong: (jobs) => completion.erasedAmong(jobs) })
   const deadExpiry = watchDeadExpiry({ ...host, logger, now })
-  const troubles = watchTroubles(state, now, (n) => completion.messageAt(n, position()), logger)
+  const troubles = watchTroubles(state, now, (n) => completion.messageAt(n), logger)
   measureQueues(state, troubles.watch, now)
   const fitToMemory = createMemoryFitter(jobsInMemory, CONTAINER_BYTES, extraDelayedJobs)
   const findRing = () => host.files.readable(PUBLICATIONS)?.lastLines

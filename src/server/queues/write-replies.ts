@@ -97,10 +97,10 @@ export function createWriteReplies(
     const onErased = (jobs: number[]): void => queue && sweeper.found(queue.name, jobs)
     const id = unusedId(data)
     const { isDirect } = replyTo.batch
-    const withJobs = async (upTo: number): Promise<Data> => {
+    const withJobs = async (): Promise<Data> => {
       try {
-        const lines = fieldsOf(replyTo).lines === true ? await completion.takeLines(data, upTo, !isDirect) : null
-        if (lines === null) return await completion.take(data, upTo, onErased)
+        const lines = fieldsOf(replyTo).lines === true ? await completion.takeLines(data, !isDirect) : null
+        if (lines === null) return await completion.take(data, onErased)
         if (isDirect) return { ...data, lines, isLocal: true }
         return { ...data, jobs: [], attempts: data.jobs.map(({ attempt }) => attempt), lines }
       } catch (error) {

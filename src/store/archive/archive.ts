@@ -178,10 +178,10 @@ export class Archive implements ArchivedSegments {
       if (this.#checksums.has(name)) this.#decodedSums.set(name, sums)
       const readThen = checkedReads(shown, descriptor, sums.snapshot())
       let unfinished = reads.length
-      for (const [start, end, buffer, then] of reads)
+      for (const [start, end, target, then] of reads)
         if (error !== null) then(failureOf(readErrorOf(shown, error)), NO_BYTES)
         else
-          readThen(start, end, buffer, (failure, bytes) => {
+          readThen(start, end, target, (failure, bytes) => {
             const tell = (): void => then(failure && failureOf(failure), bytes)
             // Closing a deleted file frees its blocks, which may take long.
             if (--unfinished === 0) close(descriptor, tell)

@@ -487,10 +487,10 @@ export class PublicFiles {
 /** Keeps a file's descriptor open during each read, and notes damage. */
 function whileOpen(log: string, file: PublicFile, readThen: ReadThen): ReadThen {
   const moved = (): MovedError => new MovedError(`${log}.jsonl was replaced by a compaction`)
-  return (start, end, buffer, then) => {
+  return (start, end, target, then) => {
     if (file.isReplaced) return then(moved(), NO_BYTES)
     file.activeReads++
-    readThen(start, end, buffer, (error, bytes) => {
+    readThen(start, end, target, (error, bytes) => {
       if (--file.activeReads === 0 && file.isReplaced) closeSync(file.descriptor)
       if (error instanceof DamageError) file.isSuspect = true
       // The switch may have truncated the old file to make a segment of it, so the failure is no sign of damage.

@@ -8,7 +8,8 @@ import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import { BLOCK_BYTES, BlockSums, type Checksummed, type Sums, wrongBlocks } from '../../core/records/sums.ts'
 import { DamageError, readErrorOf } from '../../platform/disk/damage.ts'
-import { fileName, fillThen, NO_BYTES, type Readable, type ReadThen, readsBy } from './lines.ts'
+import { readFromPageCache } from '../../platform/disk/page-cache.ts'
+import { fileName, fillThen, NO_BYTES, type OnRead, type Readable, type ReadThen, readsBy } from './lines.ts'
 
 /**
  * The offset at which a file's `checksum` last failed. Later calls read that block again, so that the damage is still
@@ -78,7 +79,7 @@ export function checkedReads(log: string, descriptor: number, sums: Sums): ReadT
     const place = `bytes ${wrongOffset} to ${Math.min(wrongOffset + BLOCK_BYTES, upTo)}`
     return new DamageError(`${fileName(log)}, ${place} differ from what was written (CRC-32)`)
   }
-  return (start, end, buffer, then) => {
+  const readBlocks = (start: number, end: number, buffer: Buffer | undefined, then: OnRead): void => {
     const stop = Math.min(end, length)
     if (start >= stop) return then(null, NO_BYTES)
     // Only whole blocks can be verified, so the range is widened to their boundaries.
@@ -91,5 +92,16 @@ export function checkedReads(log: string, descriptor: number, sums: Sums): ReadT
       if (failure !== null) then(failure, NO_BYTES)
       else then(null, stop - start === bytes.length ? bytes : bytes.subarray(start - from, stop - from))
     })
+  }
+  return (start, end, target, then) => {
+    if (target === undefined || target instanceof Uint8Array) return readBlocks(start, end, target, then)
+    const { into } = target
+    const onRead: OnRead = (_, bytes) => {
+      if (bytes === into && target.isIntact()) then(null, into)
+      else readBlocks(start, end, undefined, then)
+    }
+    const cachedBytes = readFromPageCache(descriptor, start, into)
+    if (cachedBytes === into.length) onRead(null, into)
+    else fillThen(descriptor, start, into, onRead, cachedBytes)
   }
 }

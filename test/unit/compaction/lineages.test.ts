@@ -99,11 +99,7 @@ test('while an erasure is open, reads hide only the results of its own jobs', as
     query: async () => ({ items: [], next: null, stale: false }),
   }
   const { hiddenAmong } = createCompletion(withoutMessages, history.state)
-  const hidden = (): Promise<number[]> =>
-    hiddenAmong(
-      jobs.map(({ n }) => n),
-      history.all.length,
-    )
+  const hidden = (): Promise<number[]> => hiddenAmong(jobs.map(({ n }) => n))
   history.event('erase', { kind: 'key', channel: 'jobs', key: 'customer-1' })
   assert.deepEqual(await hidden(), [jobs[1]!.n])
   history.event('erase', { kind: 'message', message: jobs[0]!.n })

@@ -1,11 +1,11 @@
 /** The data structures and readers that queues use, each against a naive model. */
 import assert from 'node:assert/strict'
-import { mock, test } from 'node:test'
+import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
 import { readHead } from '../../../src/core/records/head.ts'
-import { createLineReader } from '../../../src/server/queues/lines.ts'
 import { Dedupe } from '../../../src/services/queues/dedupe.ts'
 import { Heap } from '../../../src/services/queues/heap.ts'
+import { readLinesAt } from '../../../src/store/files/by-position.ts'
 import { LastLines } from '../../../src/store/files/last-lines.ts'
 
 test('a heap gives its items in order, whichever were removed', () => {
@@ -72,7 +72,6 @@ test('lines are found by position: at the end, far back, far apart, and missing'
     lines.set(n, `{"n":${n},"text":"${'x'.repeat(random.chance(0.002) ? 200_000 : random.between(0, 600))}"}\n`)
   const bytes = Buffer.from([...lines.values()].join(''))
   const read = async (start: number, end: number) => bytes.subarray(start, end)
-  const readLines = createLineReader()
   for (let round = 0; round < 300; round++) {
     const step = random.pick([1, 5, 900])
     const last = [...lines.values()].slice(-200).map((line) => Buffer.from(line))
@@ -81,32 +80,11 @@ test('lines are found by position: at the end, far back, far apart, and missing'
     const positions = [random.pick([1, 5900, 5990, random.between(1, 6010)])]
     for (let left = random.between(0, 30); left > 0; left--) positions.push(positions.at(-1)! + random.between(1, step))
     assert.deepEqual(
-      (await readLines({ log: 'a', length: bytes.length, read, lastLines }, positions, 6000, null)).map(
+      (await readLinesAt({ log: 'a', length: bytes.length, read, lastLines }, positions)).map(
         (line) => line?.toString() ?? null,
       ),
       positions.map((n) => lines.get(n) ?? null),
     )
   }
-  assert.deepEqual(await createLineReader()({ log: 'a', length: 0, read: async () => Buffer.alloc(0) }, [1], 0, null), [
-    null,
-  ])
-})
-
-test('the next jobs of a backlog need no read, unless a compaction may have removed their lines', async () => {
-  const fileWithout = (gone: number) => {
-    const kept = Array.from({ length: 9000 }, (_, i) => i + 1).filter((n) => n !== gone)
-    const bytes = Buffer.from(kept.map((n) => `{"n":${n},"text":"${'x'.repeat(100)}"}\n`).join(''))
-    return {
-      log: 'a',
-      length: bytes.length,
-      read: mock.fn(async (from: number, to: number) => bytes.subarray(from, to)),
-    }
-  }
-  const [readLines, file, snapshot] = [createLineReader(), fileWithout(0), {}]
-  await readLines(file, [10], 9000, snapshot)
-  file.read.mock.resetCalls()
-  for (let n = 11; n < 100; n++)
-    assert.match(`${await readLines(file, [n], 9000, snapshot)}`, new RegExp(`^{"n":${n},`))
-  assert.equal(file.read.mock.callCount(), 0)
-  assert.deepEqual(await readLines(fileWithout(100), [100], 9000, {}), [null])
+  assert.deepEqual(await readLinesAt({ log: 'a', length: 0, read: async () => Buffer.alloc(0) }, [1]), [null])
 })

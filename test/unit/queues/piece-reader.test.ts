@@ -25,7 +25,7 @@ async function readResult(kept: string[], switches = 0): Promise<string> {
   }
   const completion = { messageAt: async () => null, isErasedInSharedLine: () => false }
   const reader = createPieceReader(files as never, createUploadBench().state, completion as never)
-  return String((await reader({ queue: 'q', result: true, n: 3, upload: 'u', piece: 7 }, 10)).data)
+  return String((await reader({ queue: 'q', result: true, n: 3, upload: 'u', piece: 7 })).data)
 }
 
 test('the result of a removed message is read only if the compaction has kept it, whatever the files have', async () => {

@@ -55,7 +55,7 @@ function setUp(...options: Parameters<typeof createBench>) {
     add: (payload: unknown, more: Data = {}): number => call('enqueue', { channel: 'q', payload, ...more }).n,
     find: async (text: string, floor = 0) =>
       (await pages(text, floor)).flatMap(({ jobs }) => jobs.map(({ n, state }) => `${n} ${state}`)),
-    groups: (after = 0) => readDeadGroups(open().completion, queue, after, bench.now, position()),
+    groups: (after = 0) => readDeadGroups(open().completion, queue, after, bench.now),
     kill(max: number, errorOf: (n: number) => string): void {
       const { lease, jobs } = take(max)
       const failed = (jobs as { n: number }[]).map(({ n }) => ({ n, error: errorOf(n), final: true }))

@@ -30,7 +30,7 @@ function setUp() {
     state,
     position: () => lines.length,
     canWrite: () => true,
-    erasedAmong: (jobs) => completion.erasedAmong(jobs, lines.length),
+    erasedAmong: (jobs) => completion.erasedAmong(jobs),
     ask: async (service, data) => assert.equal(call(service, data).status, 'OK'),
     onError: (error) => errors.push(error),
   })
@@ -66,11 +66,11 @@ test("an erased user's jobs are dropped wherever they are, and no result is writ
 })
 
 test('a take leaves out erased jobs, and has no lease if none is left', async () => {
-  const { call, add, take, completion, lines } = setUp()
+  const { call, add, take, completion } = setUp()
   const [first, second, third] = [add('eva'), add('ana'), add('eva')]
   call('(erase)', { kind: 'user', user: 'eva' })
   const erased: number[] = []
-  const next = (max: number) => completion.take(take(max), lines.length, (jobs) => erased.push(...jobs))
+  const next = (max: number) => completion.take(take(max), (jobs) => erased.push(...jobs))
   assert.deepEqual(
     ((await next(2)).jobs as Data[]).map(({ n }) => n),
     [second],
@@ -80,10 +80,10 @@ test('a take leaves out erased jobs, and has no lease if none is left', async ()
 })
 
 test('a take gets no lines if one is missing, or if an erasure begins or ends while they are read', async () => {
-  const { call, add, take, completion, lines, disk, cut, state } = setUp()
+  const { call, add, take, completion, disk, cut, state } = setUp()
   const n = add('eva')
   const taken = take(1)
-  const read = () => completion.takeLines(taken, lines.length)
+  const read = () => completion.takeLines(taken)
   disk.has.delete(n)
   assert.equal(await read(), null)
   disk.has.add(n)
@@ -98,11 +98,11 @@ test('a take gets no lines if one is missing, or if an erasure begins or ends wh
 })
 
 test("a missing line counts as erased only before the server's snapshot, in a cluster that has erased", async () => {
-  const { call, add, disk, cut, completion, state, lines, until, errors, open } = setUp()
+  const { call, add, disk, cut, completion, state, until, errors, open } = setUp()
   const [gone, kept] = [add('eva'), add('ana')]
   disk.has.delete(gone)
   disk.base = cut()
-  await assert.rejects(completion.erasedAmong([gone], lines.length), MissingLines)
+  await assert.rejects(completion.erasedAmong([gone]), MissingLines)
   call('(erase)', { kind: 'user', user: 'eva' })
   disk.base = cut()
   state.storage.lingering = []

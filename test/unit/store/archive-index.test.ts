@@ -13,6 +13,7 @@ import { publicPath } from '../../../src/store/files/files.ts'
 import { ArchiveIndex, indexFolder } from '../../../src/store/files/index/archive-index.ts'
 import { indexPath } from '../../../src/store/files/index/file-index.ts'
 import { SHAPE } from '../../../src/store/files/index/nodes.ts'
+import { INDEX_FORMAT } from '../../../src/store/files/index/records.ts'
 import { inMemory } from '../../../src/store/files/lines.ts'
 import { type FileQuery, queryLines } from '../../../src/store/files/query.ts'
 import { joinFiles } from '../../../src/store/files/whole.ts'
@@ -173,7 +174,7 @@ test('K8: the index of a segment that goes is deleted at once, also while it is 
 test('the stored format of a segment’s index is read, and a start reads no segment that has one', async (t) => {
   const directory = newDirectory()
   const lines = linesOf(1, 40, finish)
-  const fixture = vector('segment-index-1.bin')
+  const fixture = vector(`segment-index-${INDEX_FORMAT}.bin`)
   await archiveOf(t, directory, [lines]).index.complete()
   if (process.env.UPDATE && !existsSync(fixture)) copyFileSync(pathsIn(directory)[0]!, fixture)
   copyFileSync(fixture, pathsIn(directory)[0]!)
@@ -184,7 +185,20 @@ test('the stored format of a segment’s index is read, and a start reads no seg
   assert.deepEqual([(await find({ job: 99 })).bytes, warnings], [0, []])
 })
 
-test('the index of release 0.3.0 has no fine keys, and is continued with them', async () => {
+test('a segment’s index in an earlier format is built again without a warning', async (t) => {
+  const directory = newDirectory()
+  const lines = linesOf(1, 40, finish)
+  await archiveOf(t, directory, [lines]).index.complete()
+  const [path] = pathsIn(directory)
+  const built = readFileSync(path!)
+  copyFileSync(vector('segment-index-1.bin'), path!)
+  const { index, find, warnings } = archiveOf(t, directory, [lines])
+  assert.deepEqual((await find({ job: 7 })).positions, [8])
+  await index.complete()
+  assert.deepEqual([readFileSync(path!), warnings], [built, []])
+})
+
+test('so is the index of a live file from release 0.3.0', async () => {
   const directory = newDirectory()
   writeFileSync(publicPath(directory, LOG), linesOf(1, 100, finish))
   copyFileSync(vector('index-1-queues.bin'), indexPath(directory, LOG))
@@ -198,5 +212,5 @@ test('the index of release 0.3.0 has no fine keys, and is continued with them', 
     )
   }
   assert.deepEqual(warnings, [])
-  assert.ok(readFileSync(indexPath(directory, LOG)).includes(readFileSync(vector('index-1-queues.bin')).subarray(24)))
+  assert.equal(readFileSync(indexPath(directory, LOG)).readUInt32LE(4), INDEX_FORMAT)
 })

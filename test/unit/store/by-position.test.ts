@@ -1,21 +1,20 @@
 /** A take reads only its own lines: src/store/files/last-lines.ts and by-position.ts. */
 import assert from 'node:assert/strict'
-import { closeSync, openSync, writeFileSync, writeSync } from 'node:fs'
+import { closeSync, fsyncSync, ftruncateSync, openSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
-import { setImmediate as nextTurn } from 'node:timers/promises'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { createRandom } from '../../../sim/random.ts'
 import { lastPosition, positionAt } from '../../../src/core/records/lines.ts'
 import { BLOCK_BYTES, BlockSums } from '../../../src/core/records/sums.ts'
+import { bindLibc } from '../../../src/platform/base/libc.ts'
 import { DamageError } from '../../../src/platform/disk/damage.ts'
-import { createLineReader } from '../../../src/server/queues/lines.ts'
+import { readFromPageCache } from '../../../src/platform/disk/page-cache.ts'
 import { emptyArchived, emptyPart, type Manifest, segmentName } from '../../../src/store/compaction/manifest.ts'
+import { readLinesAt } from '../../../src/store/files/by-position.ts'
 import { publicPath } from '../../../src/store/files/files.ts'
 import type { Shape } from '../../../src/store/files/index/nodes.ts'
 import { LastLines } from '../../../src/store/files/last-lines.ts'
-import { inMemory, type Readable, readsBy } from '../../../src/store/files/lines.ts'
+import { type Readable, readsBy } from '../../../src/store/files/lines.ts'
 import { checkedFile } from '../../../src/store/files/sums.ts'
 import { counting, lineOf, newDirectory, open, removeDirectories, TINY } from './index-harness.ts'
 
@@ -33,7 +32,21 @@ function randomLines(count: number, length: () => number, step = () => random.be
   return lines
 }
 
-/** A log after a start, with half of its lines in a segment. `read.bytes` counts whole blocks. */
+/** The same file without its ring. Unless a read is exact and passes its own check, it counts with a further block. */
+const metered = (file: Readable, read: { count: number; bytes: number }): Readable => ({
+  ...file,
+  lastLines: undefined,
+  ...readsBy((start, end, target, then) =>
+    file.readThen!(start, end, target, (error, bytes) => {
+      const isExact = target !== undefined && 'into' in target && bytes === target.into
+      read.count++
+      read.bytes += end - start + (isExact ? 0 : BLOCK_BYTES)
+      then(error, bytes)
+    }),
+  ),
+})
+
+/** A log after a start, with half of its lines in a segment. */
 async function started(t: TestContext, lines: Map<number, string>, shape: Shape | null = null) {
   const directory = newDirectory()
   const texts = [...lines.values()]
@@ -52,17 +65,8 @@ async function started(t: TestContext, lines: Map<number, string>, shape: Shape 
   Object.assign(files.archive, { manifest, segments: () => segments })
   files.indexArchive()
   await files.indexed()
-  const whole = files.whole(LOG)!
-  const read = { bytes: 0 }
-  const file: Readable = {
-    ...whole,
-    ...readsBy((start, end, room, then) => {
-      const origin = start < older.length ? 0 : older.length
-      read.bytes += BLOCK_BYTES * (Math.ceil((end - origin) / BLOCK_BYTES) - Math.floor((start - origin) / BLOCK_BYTES))
-      whole.readThen!(start, end, room, then)
-    }),
-  }
-  return { file, read, descriptor }
+  const read = { count: 0, bytes: 0 }
+  return { file: metered(files.whole(LOG)!, read), read, descriptor }
 }
 
 test('the ring has the last lines as they were written, and knows when it has all after a position', () => {
@@ -118,63 +122,113 @@ test('recent lines need no read, also under load and after a switch, unless it m
     const { files } = open(directory, LOG, null)
     files.append(LOG, Buffer.from([...lines.values()].join('')))
     const file = counting(files.whole(LOG)!)
-    assert.deepEqual(textsOf(await createLineReader()(file, [2], ALL, null)), [lines.get(2)])
+    assert.deepEqual(textsOf(await readLinesAt(file, [2])), [lines.get(2)])
     assert.equal(file.reads, 0)
     files.switchFile(LOG, openSync(join(directory, 'next'), 'a+'), new BlockSums(), [])
     Object.assign(files.archive, { manifest: { cut: 1, erasures: [], erasedAt: 0, files: {}, ...manifest } })
     files.indexArchive()
     const emptied = files.whole(LOG)!
-    assert.deepEqual(textsOf(await createLineReader()(emptied, [2], ALL, {})), [isKept ? lines.get(2) : null])
-    assert.deepEqual(await createLineReader()(emptied, [2], ALL, {}, 2), [null], 'it may have expired')
+    assert.deepEqual(textsOf(await readLinesAt(emptied, [2])), [isKept ? lines.get(2) : null])
+    assert.deepEqual(await readLinesAt(emptied, [2], 2), [null], 'it may have expired')
   }
 })
 
-test('a backlog that is spread over 50 queues costs under 25 KB for each job, and every block is checked', async (t) => {
-  const lines = randomLines(1000, () => random.between(1600, 4800))
-  const { file, read, descriptor } = await started(t, lines)
+/** The positions of 50 queues' jobs. */
+function spread(lines: Map<number, string>): number[][] {
   const queues = Array.from({ length: 50 }, (): number[] => [])
   for (const n of lines.keys()) random.pick(queues).push(n)
-  const readLines = createLineReader()
-  const taken = await Promise.all(queues.map((jobs) => readLines(file, jobs, ALL, null)))
+  return queues
+}
+
+async function assertReads(file: Readable, lines: Map<number, string>, takes: number[][]): Promise<void> {
+  const taken = await Promise.all(takes.map((jobs) => readLinesAt(file, jobs)))
   assert.deepEqual(
     textsOf(taken.flat()),
-    queues.flat().map((n) => lines.get(n)),
+    takes.flat().map((n) => lines.get(n) ?? null),
   )
-  assert.ok(read.bytes < 25_000 * lines.size, `${read.bytes / lines.size} bytes for each`)
-  writeSync(descriptor, 'y', 500)
-  // More failures than there are buffers to lend.
-  for (let round = 0; round < 60; round++) await assert.rejects(readLines(file, [2], ALL, {}), DamageError)
+}
+
+test('takes from 50 queues read exactly their lines, in a segment and in the live file', async (t) => {
+  const lines = randomLines(1500, () => random.between(1600, 4800))
+  const { file, read } = await started(t, lines)
+  await assertReads(file, lines, spread(lines))
+  assert.equal(read.bytes, [...lines.values()].join('').length)
 })
 
-test('lines are found however wrong the estimates are', async (t) => {
+test('a short line is read with at most 2 KiB of its neighbours, and a dense take needs one read', async (t) => {
+  const lines = randomLines(1000, () => (random.chance(0.02) ? 9000 : 100))
+  const { file, read } = await started(t, lines)
+  for (const [n, text] of lines) {
+    read.bytes = 0
+    await assertReads(file, lines, [[n]])
+    assert.ok(read.bytes <= Math.max(2048, text.length), `${read.bytes} bytes`)
+  }
+  read.count = 0
+  await assertReads(file, lines, [[...lines.keys()].slice(0, 400)])
+  assert.equal(read.count, 1)
+})
+
+test('a damaged byte is found in a short line, a usual one and a long one, and wherever it is in a take', async (t) => {
+  for (const length of [100, 3000, 40_000]) {
+    const lines = randomLines(40, () => length)
+    const { file, descriptor } = await started(t, lines)
+    const older = [...lines].slice(0, 20)
+    const positions = older.map(([n]) => n)
+    let start = 0
+    for (const [n, text] of older) {
+      const at = random.between(0, text.length - 1)
+      writeSync(descriptor, '#', start + at)
+      await assert.rejects(readLinesAt(file, [n]), DamageError)
+      await assert.rejects(readLinesAt(file, positions), DamageError)
+      writeSync(descriptor, text[at]!, start + at)
+      start += text.length
+    }
+    await assertReads(file, lines, [positions])
+    ftruncateSync(descriptor, start - 1)
+    await assert.rejects(readLinesAt(file, positions.slice(-1)), DamageError)
+  }
+})
+
+test('lines that are not in the page cache are read in the thread pool', async (t) => {
+  const lines = randomLines(400, () => 3000)
+  const { file, descriptor } = await started(t, lines)
+  const DONT_NEED = 4
+  const evict = (): unknown =>
+    bindLibc(({ dlopen }) => {
+      const signature = { arguments: ['i32', 'i64', 'i64', 'i32'], return: 'i32' } as const
+      return dlopen(null, { posix_fadvise: signature }).functions.posix_fadvise(descriptor, 0n, 0n, DONT_NEED)
+    })
+  fsyncSync(descriptor)
+  evict()
+  if (readFromPageCache(descriptor, 0, Buffer.alloc(100)) > 0) return t.skip('this file system is in memory')
+  evict()
+  await assertReads(file, lines, [[...lines.keys()].filter((_, index) => index % 2 === 0)])
+})
+
+test('lines of any length are found, and so are the gaps between them', async (t) => {
   for (const shape of [null, TINY]) {
     const length = (): number => random.between(0, random.chance(0.04) ? random.pick([30_000, 200_000]) : 900)
     const lines = randomLines(shape === null ? 500 : 60, length, () => (random.chance(0.05) ? 5000 : 1))
     const { file } = await started(t, lines, shape)
     const candidates = [...new Set([...lines.keys()].flatMap((n) => [n - 1, n, n + 1]))]
-    const readLines = createLineReader()
     for (let round = 0; round < 40; round++) {
       const share = random.pick([0.003, 0.02, 0.1, 1])
-      const positions = candidates.filter(() => random.chance(share))
-      assert.deepEqual(
-        textsOf(await readLines(file, positions, ALL, null)),
-        positions.map((n) => lines.get(n) ?? null),
-      )
+      await assertReads(file, lines, [candidates.filter(() => random.chance(share))])
     }
   }
 })
 
-test('a reader that is not used again keeps neither a replaced snapshot, nor lines of it', async () => {
-  const readLines = createLineReader()
-  const readOnce = async (): Promise<WeakRef<object>[]> => {
-    const snapshot = {}
-    const bytes = Buffer.from([...randomLines(50, () => 3000).values()].join(''))
-    await readLines(inMemory(LOG, bytes), [2], ALL, snapshot)
-    return [new WeakRef(snapshot), new WeakRef(bytes.buffer)]
+test('short lines that are appended one by one are read exactly, and later ones do not show', async () => {
+  const lines = randomLines(100, () => 50)
+  const { files } = open(newDirectory(), LOG, null)
+  const written = new Map<number, string>()
+  for (const [n, text] of lines) {
+    const earlier = files.find(LOG)!
+    files.append(LOG, Buffer.from(text))
+    await assertReads({ ...earlier, lastLines: undefined }, written, [[...written.keys(), n].slice(-3)])
+    written.set(n, text)
+    const read = { count: 0, bytes: 0 }
+    await assertReads(metered(files.find(LOG)!, read), written, [[n]])
+    assert.ok(read.bytes <= 2048, `${read.bytes} bytes`)
   }
-  const references = await readOnce()
-  await nextTurn()
-  setFlagsFromString('--expose-gc')
-  runInNewContext('gc')()
-  assert.equal(references.filter((one) => one.deref() !== undefined).length, 0)
 })

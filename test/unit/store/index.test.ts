@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
+import { crc32 } from 'node:zlib'
 import { createRandom, type Random } from '../../../sim/random.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { JobQuery, Query } from '../../../src/protocol/service.ts'
@@ -233,6 +234,18 @@ test('the format of the index has a fixture, which is used as it is', async () =
   const file = counting(files.find(LOG)!)
   assert.deepEqual(await positions(file, QUIET), [3, 120])
   assert.ok(file.bytes <= 1000, `${file.bytes} bytes`)
+  const table = (await file.index!.tableOf!(120))!
+  const { start, end, sum } = table.extents.find(120, table.start)
+  const extent = history([3, 120]).subarray(start, end)
+  assert.ok(extent.includes('{"n":120,') && sum === crc32(extent))
   assert.deepEqual(warnings, [])
   assert.deepEqual(readFileSync(indexPath(directory, LOG)), readFileSync(fixture))
+})
+
+test('an index in an earlier format is built again without a warning', async () => {
+  const directory = await indexedDirectory()
+  copyFileSync(join(import.meta.dirname, '../../../../test/vectors/index-1.bin'), indexPath(directory, LOG))
+  const opened = open(directory, LOG)
+  await assertFinds(opened, [3, 120])
+  assert.deepEqual([readFileSync(indexPath(directory, LOG)).readUInt32LE(4), opened.warnings], [INDEX_FORMAT, []])
 })

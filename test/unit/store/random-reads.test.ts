@@ -12,7 +12,7 @@ import type { Server } from './store-harness.ts'
 
 // The modules size their budgets as they load. In such a container, the ring has 1 MiB, and wraps often.
 process.constrainedMemory = () => 128 << 20
-const { createLineReader } = await import('../../../src/server/queues/lines.ts')
+const { readLinesAt } = await import('../../../src/store/files/by-position.ts')
 const { readAgainIfMoved } = await import('../../../src/store/files/moved.ts')
 const { createChannels: begin, call, cut, namesIn, publish } = await import('./archive-harness.ts')
 const { keepInMemory, newDirectory, removeDirectories, start } = await import('./store-harness.ts')
@@ -36,7 +36,6 @@ class Run {
   readonly seen = { fromRing: 0, overwritten: 0, wholeEnds: 0 }
   readonly #directory: string
   readonly #random: ReturnType<typeof createRandom>
-  #reader = createLineReader()
   #lines = new Map<number, string>()
   /** The positions that no policy removes, like those of open jobs. */
   readonly #kept = new Set<number>()
@@ -57,7 +56,7 @@ class Run {
       const first = this.server.replica.position + 1
       await publish(this.server, channel, random.between(1, text.length > 4000 ? 4 : 15), text)
       for (let n = first; channel === 'kept' && n <= this.server.replica.position; n++) this.#kept.add(n)
-      // Lines of other logs leave gaps, which mislead the estimates.
+      // Lines of other logs leave gaps.
       if (random.chance(0.3)) await call(this.server, 'login', { user: `user-${first}` })
     }
     const left = new Set(this.#inRing())
@@ -80,7 +79,6 @@ class Run {
   async restart(): Promise<void> {
     await (this.#random.chance(0.5) ? this.server.stop() : this.server.close())
     this.server = await start(this.#directory)
-    this.#reader = createLineReader()
   }
 
   /** Takes jobs until some work has ended. Their number varies with the machine, so they have their own choices. */
@@ -141,10 +139,10 @@ class Run {
   }
 
   #read(positions: number[], removedUpTo: number): Promise<(Buffer | null)[]> {
-    const { store, replica } = this.server
+    const { store } = this.server
     return readAgainIfMoved(async () => {
       const file = store.files.whole(LOG)
-      return file ? this.#reader(file, positions, replica.position, store.files.archive.manifest, removedUpTo) : []
+      return file ? readLinesAt(file, positions, removedUpTo) : []
     })
   }
 

@@ -6,9 +6,9 @@ import { createRandom, type Random } from '../../../sim/random.ts'
 import type { Query } from '../../../src/protocol/service.ts'
 import { checkFloor } from '../../../src/server/clients/expired.ts'
 import { Refused } from '../../../src/server/own-request.ts'
-import { createLineReader } from '../../../src/server/queues/lines.ts'
 import { CATALOG } from '../../../src/services/logs.ts'
 import { type ArchivedLog, emptyArchived, emptyPart, type Segment } from '../../../src/store/compaction/manifest.ts'
+import { readLinesAt } from '../../../src/store/files/by-position.ts'
 import { keptLines } from '../../../src/store/files/kept-lines.ts'
 import type { Readable } from '../../../src/store/files/lines.ts'
 import { queryLines } from '../../../src/store/files/query.ts'
@@ -96,7 +96,7 @@ test('a query over segments has the items of a plain filter, with and without th
       }
       const positions = Array.from({ length: last + 2 }, (_, n) => n + 1).filter(() => random.chance(0.3))
       assert.deepEqual(
-        (await createLineReader()(file, positions, last + 2, null)).map((line) => line?.toString() ?? null),
+        (await readLinesAt(file, positions)).map((line) => line?.toString() ?? null),
         positions.map((n) => all.filter((line) => line.n === n).map(textOf)[0] ?? null),
         `seed ${seed}: the lines of jobs are found below a floor too`,
       )

@@ -38,13 +38,13 @@ export function createReporter(options: ReporterOptions): Reporter {
   const isWanted = (queue: Queue): boolean =>
     queue.deaths !== undefined && (queue.deaths.unreported.length > 0 || fatalLeases(queue, now()).length > 0)
 
-  const read = async (queue: Queue, deaths: readonly Death[], upTo: number): Promise<(Report | null)[]> => {
+  const read = async (queue: Queue, deaths: readonly Death[]): Promise<(Report | null)[]> => {
     const reports: (Report | null)[] = []
     let last = { at: EXPIRED, outcomes: {} }
     for (const [n, at] of deaths) {
       // An erased job gets no report. A lost one does, without what only its line could tell.
-      const [line] = isLostMessage(state.storage, n) ? [{}] : await completion.linesOf([n], upTo)
-      if (at !== EXPIRED && at !== last.at) last = { at, outcomes: (await completion.outcomesAt(at, upTo)) ?? {} }
+      const [line] = isLostMessage(state.storage, n) ? [{}] : await completion.linesOf([n])
+      if (at !== EXPIRED && at !== last.at) last = { at, outcomes: (await completion.outcomesAt(at)) ?? {} }
       const error = at === EXPIRED ? LEASE_RAN_OUT : (errorIn(last.outcomes, n) ?? ERROR_ERASED)
       reports.push(line == null ? null : reportOf(queue, n, line, error))
     }
@@ -59,7 +59,7 @@ export function createReporter(options: ReporterOptions): Reporter {
     try {
       // The lines of the current step are written first.
       await Promise.resolve()
-      await ask(reportDeaths.name, { queue: queue.name, follows, readAt, reports: await read(queue, deaths, readAt) })
+      await ask(reportDeaths.name, { queue: queue.name, follows, readAt, reports: await read(queue, deaths) })
     } catch (error) {
       if (!(error instanceof Refused)) onError(error as Error)
     }

@@ -51,7 +51,7 @@ export async function completeSteps(
   const ended: EndedStep[] = []
   const lost: number[] = []
   const waits: EndedWait[] = []
-  const readWait = createWaitReader(completion, position)
+  const readWait = createWaitReader(completion)
   const endOf = (entry: EndedStep | EndedWait): number => ('kind' in entry ? entry : sourceOf(entry)).end
   const upTo = (after: number) => ({ reply: { ...reply, ended, ...(reply.waits && { waits }), after }, lost })
   for (const entry of [...reply.ended, ...(reply.waits ?? [])].sort((a, b) => endOf(a) - endOf(b))) {

@@ -9,7 +9,7 @@ import { createPieceReader } from './pieces.ts'
 export function serveUploads(host: FeatureHost): ServerHalf<typeof UPLOADS> {
   const pieceOf = createPieceReader(host.files, host.state, host.completion)
   const replyWithPiece = replierFor(readPiece, (replyTo, _, stale) => {
-    host.replyFromFiles(replyTo, stale, (upTo) => pieceOf(fieldsOf(replyTo), upTo, replyTo.batch.caller?.rights))
+    host.replyFromFiles(replyTo, stale, () => pieceOf(fieldsOf(replyTo), replyTo.batch.caller?.rights))
     return true
   })
   return { replies: [replyWithPiece], tasks: { endIdleUploads: watchIdleUploads(host) } }

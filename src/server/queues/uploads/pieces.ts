@@ -23,13 +23,12 @@ import { type Completion, type Files, MissingLines, snapshotOf } from '../comple
 const GONE = refuse('not_found', 'there is no such piece: its message may have been erased, or may have expired')
 
 /**
- * @param position the files have all lines up to it, unless the disk is full
  * @throws {Refused} or {MissingLines}
  */
-export type PieceReader = (request: Data, position: number, rights?: Rights | null) => Promise<{ data: Buffer }>
+export type PieceReader = (request: Data, rights?: Rights | null) => Promise<{ data: Buffer }>
 
 export function createPieceReader(files: Files, state: QueueState, completion: Completion): PieceReader {
-  return async (request, position, rights) => {
+  return async (request, rights) => {
     const n = Number(request.n)
     const piece = Number(request.piece)
     const snapshot = snapshotOf(files)
@@ -39,7 +38,7 @@ export function createPieceReader(files: Files, state: QueueState, completion: C
     // A step's result outlives its queue, which had the name of its channel.
     const channel = queue?.channel.name ?? state.channels.find((request.channel ?? request.queue) as string)
     // H4: only the message's line shows whether its pieces are erased.
-    const message = await completion.messageAt(n, position)
+    const message = await completion.messageAt(n)
     if (message === 'hidden' || completion.isErasedInSharedLine(n)) throw new Refused(GONE)
     if (request.result !== true) {
       if (message === null) throw lacking(n)

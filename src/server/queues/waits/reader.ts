@@ -26,13 +26,13 @@ export const nameIn = ({ waits }: Data, hash: number): string =>
   (waits as { name: string }[]).find(({ name }) => hashOf(name) === hash)!.name
 
 /** For one answer to `step:wait`. A loop uses the same names again, so each is read once. */
-export function createWaitReader(completion: Completion, position: number): (entry: EndedWait) => Promise<EndedWait> {
+export function createWaitReader(completion: Completion): (entry: EndedWait) => Promise<EndedWait> {
   const known = new Map<string, Pick<EndedWait, 'name' | 'value'>>()
   return async (entry) => {
     const { name, line: begunAt, signalledAt } = sourceOfWait(entry)
     const key = `${name} ${signalledAt}`
     if (!known.has(key)) {
-      const line = await completion.outcomesAt(signalledAt || begunAt, position)
+      const line = await completion.outcomesAt(signalledAt || begunAt)
       if (line === null) throw new Refused(ERASED)
       if (signalledAt === 0) known.set(key, { name: nameIn(line, name) })
       else known.set(key, { name: line.name as string, value: new Payload(line.json as string) })
@@ -41,7 +41,7 @@ export function createWaitReader(completion: Completion, position: number): (ent
   }
 }
 
-type Reading = { completion: Completion; position(): number; rights: Rights | null | undefined }
+type Reading = { completion: Completion; rights: Rights | null | undefined }
 
 /** Adds `waits_for` to a parked job: its newest open waits, and then some of its open steps. */
 export async function addWaitsFor(
@@ -63,18 +63,15 @@ export async function addWaitsFor(
   for (const step of steps) job.waits_for.push(await describeStep(reading, step))
 }
 
-async function describeWait({ completion, position }: Reading, wait: Wait): Promise<WaitedFor> {
+async function describeWait({ completion }: Reading, wait: Wait): Promise<WaitedFor> {
   const { kind, name, until } = wait
-  const line = await completion.outcomesAt(wait.line, position())
+  const line = await completion.outcomesAt(wait.line)
   return { kind, ...(line && { name: nameIn(line, name), since: line.now as number }), ...(until < NEVER && { until }) }
 }
 
-async function describeStep(
-  { completion, position, rights }: Reading,
-  { queue, n, workflow }: Step,
-): Promise<WaitedFor> {
+async function describeStep({ completion, rights }: Reading, { queue, n, workflow }: Step): Promise<WaitedFor> {
   const mayRead = !rights || allows(rights, 'read', queue)
-  const item = mayRead ? await completion.messageAt(n, position()) : null
+  const item = mayRead ? await completion.messageAt(n) : null
   if (!isMap(item)) return { kind: 'step' }
   const named = readStepDedupe(item.dedupe, workflow.parent, workflow.queue)
   return { kind: 'step', ...named, since: item.timestamp as number, queue, n }

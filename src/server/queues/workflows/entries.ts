@@ -68,8 +68,8 @@ export async function completeRecord(
   for (let start = 0; start < page.entries.length; start += ENTRIES_AT_ONCE) {
     const some = page.entries.slice(start, start + ENTRIES_AT_ONCE)
     const positions = some.map(sourceOfEntry).flatMap(({ line, signal = 0 }) => [line, signal])
-    const lines = await completion.outcomesOf(positions, position)
-    const messages = await completion.messagesOf(stepsIn(some), position)
+    const lines = await completion.outcomesOf(positions)
+    const messages = await completion.messagesOf(stepsIn(some))
     for (const entry of some) {
       const whole =
         entry.kind === 'step' ? await completeStep(entry, messages.get(entry.n!)) : completeOwn(entry, lines, page.n)

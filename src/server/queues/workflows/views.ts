@@ -5,13 +5,10 @@ import type { OpenJob } from '../../../services/queues/view.ts'
 import { type Completion, MESSAGES_AT_ONCE } from '../completion.ts'
 
 /** @param jobs in rising order */
-export async function addIds(completion: Completion, jobs: readonly OpenJob[], position: number): Promise<void> {
+export async function addIds(completion: Completion, jobs: readonly OpenJob[]): Promise<void> {
   for (let start = 0; start < jobs.length; start += MESSAGES_AT_ONCE) {
     const some = jobs.slice(start, start + MESSAGES_AT_ONCE)
-    const messages = await completion.messagesOf(
-      some.map(({ n }) => n),
-      position,
-    )
+    const messages = await completion.messagesOf(some.map(({ n }) => n))
     for (const job of some) {
       const message = messages.get(job.n)
       if (isMap(message) && typeof message.dedupe === 'string') job.id = message.dedupe

@@ -10,7 +10,7 @@
  * - X6: A start reads no index. Only the outlines that queries have needed stay in memory, and a few trees.
  * - X7: A segment that was a live file gets that file's tree, if the tree has exactly its lines.
  *
- * An index answers three lookups: `around` and `stretchOf` give a byte range for a position, and `narrow` gives the
+ * An index answers three lookups: `around` and `tableOf` say where a position is, and `narrow` gives the
  * next byte range that may match a query.
  */
 import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
@@ -24,6 +24,7 @@ import type { Index, Readable } from '../lines.ts'
 import type { IndexOptions } from './file-index.ts'
 import { type IndexedFields, indexedFieldsOf, wantedBy } from './keys.ts'
 import { SHAPE } from './nodes.ts'
+import { OtherFormat } from './records.ts'
 import { mayHave, type Outline, readOutline, writeSegmentIndex } from './segment-index.ts'
 import { Tree } from './tree.ts'
 
@@ -115,9 +116,9 @@ export class ArchiveIndex {
           this.#queryIndex(entry, { start: 0, end: bytes }, (outline) =>
             this.#search(entry, outline, (tree) => tree.around(n)),
           ),
-        stretchOf: (n) =>
-          this.#queryIndex(entry, null, (outline) => this.#search(entry, outline, (tree) => tree.stretchOf(n))),
-        cachedStretchOf: (n) => this.#trees.get(entry)?.tree.cachedStretchOf(n) ?? null,
+        tableOf: (n) =>
+          this.#queryIndex(entry, null, (outline) => this.#search(entry, outline, (tree) => tree.tableOf(n))),
+        cachedTableOf: (n) => this.#trees.get(entry)?.tree.cachedTableOf(n) ?? null,
         narrow: async (query, range, isBackwards) => {
           const wanted = wantedBy(entry.keys, query)
           if (wanted === null) return range
@@ -181,7 +182,7 @@ export class ArchiveIndex {
     } catch (error) {
       // Another lookup has already discarded this index, or the segment is gone, so there is nothing to rebuild.
       if (entry.outline !== outline || !this.#isCurrent(entry)) return withoutIndex
-      this.#warn(entry, `is built again: ${(error as Error).message}`)
+      if (!(error instanceof OtherFormat)) this.#warn(entry, `is built again: ${(error as Error).message}`)
       Object.assign(entry, { isStored: false, outline: null })
       this.#closeTree(entry)
       this.#delete(entry.path)

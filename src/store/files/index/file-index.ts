@@ -18,7 +18,7 @@ import { BLOCK_BYTES } from '../../../core/records/sums.ts'
 import { DamageError } from '../../../platform/disk/damage.ts'
 import { privateFolder } from '../../../platform/disk/private-folder.ts'
 import type { Application } from '../../../protocol/service.ts'
-import type { Index, Range, Readable, Stretch } from '../lines.ts'
+import type { Index, LineTable, Range, Readable } from '../lines.ts'
 import { type IndexedFields, indexedFieldsOf, wantedBy } from './keys.ts'
 import { SHAPE, type Shape } from './nodes.ts'
 import { IndexDamage } from './records.ts'
@@ -96,12 +96,12 @@ export class FileIndex implements Index {
     return this.#queryTree((tree) => tree.around(n), WHOLE_FILE)
   }
 
-  stretchOf(n: number): Promise<Stretch | null> {
-    return this.#queryTree((tree) => tree.stretchOf(n), null)
+  tableOf(n: number): Promise<LineTable | null> {
+    return this.#queryTree((tree) => tree.tableOf(n), null)
   }
 
-  cachedStretchOf(n: number): Stretch | null {
-    return this.#tree?.cachedStretchOf(n) ?? null
+  cachedTableOf(n: number): LineTable | null {
+    return this.#tree?.cachedTableOf(n) ?? null
   }
 
   async narrow(...[query, range, isBackwards]: Parameters<Index['narrow']>): Promise<Range | null> {
@@ -162,7 +162,7 @@ export class FileIndex implements Index {
     const failure = await tree.load(this.#file()).catch((error: NodeJS.ErrnoException) => error)
     if (this.#closing.signal.aborted) return tree.records.close()
     this.#tree = tree
-    // Damage is worth a warning. An index that is missing, or was made from other lines, is rebuilt silently.
+    // Damage is worth a warning. An index that is missing, or has another format or other lines, is rebuilt silently.
     if (failure instanceof IndexDamage) this.#rebuild(tree, failure)
     else if (failure !== undefined) this.#rebuild(tree, null)
     else void this.#queryTree(() => tree.warmUp(), undefined)

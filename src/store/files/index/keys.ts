@@ -4,8 +4,7 @@
  * matches a query has the keys that the query wants; other lines may have them too, which only costs time. Keys are
  * stored, so any change to them needs a new format (records.ts).
  *
- * Lines about jobs also have "fine" keys, for their kind and for single jobs. Index nodes that release 0.3 or an
- * earlier one has stored lack these, and are searched by the other, "coarse" keys alone.
+ * Lines about jobs also have keys for their kind and for single jobs.
  *
  * Lines are JSON, but are searched as bytes, because parsing every appended line would be too slow. For example, if
  * `channel` is indexed, a line with `,"channel":"news"` gets the key of "news", and a query for that channel wants the
@@ -19,11 +18,8 @@ import { closingQuote, isAt } from '../../../protocol/bytes.ts'
 import type { JobLines, LogDeclaration } from '../../../protocol/logs.ts'
 import type { JobQuery, Query } from '../../../protocol/service.ts'
 
-/**
- * For each alternative of a query, the keys that a matching line must have. `coarse` is for nodes without fine keys,
- * and `fine` for all others. `job` is the job that the line must name, if any.
- */
-export type WantedKeys = { coarse: number[][]; fine: number[][]; job: number | null }
+/** For each alternative of a query, the keys that a matching line must have. `job` is one that it must name, if any. */
+export type WantedKeys = { alternatives: number[][]; job: number | null }
 /** Receives the keys and the job numbers that are found in lines. `at` is the offset of the job's number. */
 export type KeySink = { key(key: number): void; job(job: number, at: number): void }
 
@@ -31,7 +27,7 @@ export type KeySink = { key(key: number): void; job(job: number, at: number): vo
  * An indexed field. `text` is how it begins in a line, and `skips` is the table of Horspool's search for that text.
  * `seed` starts its hash, so that equal values of different fields get different keys.
  */
-type Field = { name: string; text: Buffer; skips: Uint8Array; seed: number; isFine: boolean }
+type Field = { name: string; text: Buffer; skips: Uint8Array; seed: number }
 /** What is indexed in one log. `lists` has the texts with which the lists of jobs begin in a line. */
 export type IndexedFields = { fields: readonly Field[]; lists: readonly Buffer[] | null }
 
@@ -55,7 +51,7 @@ export function indexedFieldsOf({ indexed, jobs }: LogDeclaration): IndexedField
     const text = Buffer.from(`,"${name}":"`)
     const skips = new Uint8Array(256).fill(text.length)
     for (let at = 0; at < text.length - 1; at++) skips[text[at]!] = text.length - 1 - at
-    return { name, text, skips, seed: mix(index + 1), isFine: index >= indexed.length }
+    return { name, text, skips, seed: mix(index + 1) }
   })
   return { fields, lists: jobs ? listsOf(jobs) : null }
 }
@@ -63,17 +59,14 @@ export function indexedFieldsOf({ indexed, jobs }: LogDeclaration): IndexedField
 /** @returns null if the query can match lines with any keys */
 export function wantedBy({ fields, lists }: IndexedFields, query: Query | JobQuery): WantedKeys | null {
   const job = lists !== null && 'job' in query ? query.job : null
-  const keysIn = (indexedFields: readonly Field[]): number[][] =>
-    query.anyOf.map((alternative) =>
-      indexedFields.flatMap(({ name, seed }) => {
-        const value = alternative[name]
-        return typeof value === 'string' ? keyOfText(seed, value) : []
-      }),
-    )
-  const coarse = keysIn(fields.filter(({ isFine }) => !isFine))
-  const fine = keysIn(fields)
+  const alternatives = query.anyOf.map((alternative) =>
+    fields.flatMap(({ name, seed }) => {
+      const value = alternative[name]
+      return typeof value === 'string' ? keyOfText(seed, value) : []
+    }),
+  )
   // An alternative without an indexed field can match any line, so the index cannot help unless a job is wanted.
-  return job === null && fine.some((keys) => keys.length === 0) ? null : { coarse, fine, job }
+  return job === null && alternatives.some((keys) => keys.length === 0) ? null : { alternatives, job }
 }
 
 /** @returns a test of whether the line in bytes [start, end) names a job. It is much faster than parsing the line. */

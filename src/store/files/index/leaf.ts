@@ -2,10 +2,11 @@
  * A leaf of a log file's index while it is still in memory. It divides consecutive lines into "stretches" of about 64
  * KiB, its children, and records which keys occur in which stretch. A key is a hash of a field's value, a job, or a
  * group of neighbouring jobs (keys.ts), and an entry is one number that combines a key and a stretch. The leaf takes
- * lines until it has 32 full stretches, and can be searched meanwhile.
+ * lines until it has 32 full stretches, and can be searched meanwhile. It also knows where each line is (extents.ts).
  */
 
 import { NEWLINE, positionAt } from '../../../core/records/lines.ts'
+import { Extents } from './extents.ts'
 import { extractKeys, type IndexedFields, type KeySink, keyOfGroup, keyOfJob, keyOfRest } from './keys.ts'
 import { doubled, entryOf, type IndexedRange, type Node, type Shape } from './nodes.ts'
 
@@ -27,6 +28,7 @@ export class Leaf implements Node, IndexedRange {
   readonly children: IndexedRange[] = []
   readonly start: number
   end: number
+  extents = new Extents()
   /** The position of its last line. */
   last = 0
   /** The keys of its fields. With more than `MAX_LISTED_KEYS`, the set is incomplete. */
@@ -61,7 +63,7 @@ export class Leaf implements Node, IndexedRange {
   }
 
   get bytesInMemory(): number {
-    return FIXED_BYTES + this.#entries.byteLength
+    return FIXED_BYTES + this.#entries.byteLength + this.extents.bytesInMemory
   }
 
   /** A closed copy for a file that lacks so many of the earlier bytes. A search may still be using the original. */
@@ -71,8 +73,8 @@ export class Leaf implements Node, IndexedRange {
       leaf.children.push({ start: start - bytes, end: end - bytes, first })
     leaf.#entries = this.#entries.slice()
     leaf.#entryCount = this.#entryCount
-    const { last, fieldKeys, oldestJob } = this
-    return Object.assign(leaf, { end: this.end - bytes, last, fieldKeys, oldestJob, isClosed: true })
+    const { last, extents, fieldKeys, oldestJob } = this
+    return Object.assign(leaf, { end: this.end - bytes, last, extents, fieldKeys, oldestJob, isClosed: true })
   }
 
   /**
@@ -95,6 +97,7 @@ export class Leaf implements Node, IndexedRange {
       this.children.at(-1)!.end = this.end
       at = stop
     }
+    this.extents.add(lines, from, at)
     this.last = positionAt(lines, lines.lastIndexOf(NEWLINE, at - 2) + 1)
     return at
   }

@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import { crc32 } from 'node:zlib'
 import { readRange } from '../lines.ts'
 
-export const INDEX_FORMAT = 1
+export const INDEX_FORMAT = 2
 /** The header is little-endian. It begins with the CRC-32 of its other bytes, and then has these fields. */
 const HEADER_BYTES = 24
 const FORMAT_OFFSET = 4
@@ -24,6 +24,8 @@ export type Reference = [offset: number, length: number, crc: number]
 
 /** The index cannot be read, and must be built again. */
 export class IndexDamage extends Error {}
+/** Another release has written the index. It is built again, which is worth no warning. */
+export class OtherFormat extends Error {}
 
 const writeOnce = promisify(write)
 
@@ -58,7 +60,7 @@ export class Records {
     if (header.length < HEADER_BYTES || header.readUInt32LE(0) !== crc32(header.subarray(FORMAT_OFFSET)))
       throw new IndexDamage('its head is damaged')
     const format = header.readUInt32LE(FORMAT_OFFSET)
-    if (format !== INDEX_FORMAT) throw new IndexDamage(`it has format ${format}`)
+    if (format !== INDEX_FORMAT) throw new OtherFormat(`it has format ${format}`)
     const offset = header.readDoubleLE(ROOT_START_OFFSET)
     const length = header.readUInt32LE(ROOT_LENGTH_OFFSET)
     this.#committedEnd = this.#end = offset + length
@@ -76,11 +78,14 @@ export class Records {
     return bytes
   }
 
-  /** Reads a record through the cache. @throws {IndexDamage} */
-  async cached<T>(reference: Reference, parse: (bytes: Buffer) => T): Promise<T> {
+  /**
+   * Reads a record through the cache.
+   * @param growth how many times its length the parsed record takes in memory
+   * @throws {IndexDamage}
+   */
+  async cached<T>(reference: Reference, parse: (bytes: Buffer) => T, growth = 1): Promise<T> {
     const [offset, length] = reference
-    // Parsed JSON takes about three times its length.
-    const entry = this.#cache.get(offset) ?? { value: parse(await this.read(reference)), bytes: 3 * length + 256 }
+    const entry = this.#cache.get(offset) ?? { value: parse(await this.read(reference)), bytes: growth * length + 256 }
     if (!this.#cache.delete(offset)) this.#cachedBytes += entry.bytes
     if (this.#cachedBytes > CACHE_BYTES)
       for (const [oldest, { bytes }] of this.#cache) {

@@ -27,9 +27,9 @@ export type Outline = {
 }
 
 /** Whether a segment may have lines that match one of a query's alternatives. */
-export const mayHave = ({ keys, oldestJob }: Outline, { fine, job }: WantedKeys): boolean =>
+export const mayHave = ({ keys, oldestJob }: Outline, { alternatives, job }: WantedKeys): boolean =>
   (job === null || job >= oldestJob) &&
-  (keys === null || fine.some((alternative) => alternative.every((key) => keys.includes(key))))
+  (keys === null || alternatives.some((alternative) => alternative.every((key) => keys.includes(key))))
 
 /** @throws if the index is missing or damaged, or was made from other bytes */
 export async function readOutline(path: string, { bytes, sums }: Checksummed): Promise<Outline> {

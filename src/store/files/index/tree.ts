@@ -1,7 +1,7 @@
 /**
  * The search tree that indexes a log file from its beginning, without a gap. Its smallest units are "stretches" of
  * about 64 KiB of lines, and each node knows in which of its children a key (a hash of an indexed value) occurs. It
- * finds the byte ranges that may match a query, and the range that contains a position. New lines go into leaves in
+ * finds the byte ranges that may match a query, and the place of a position's line. New lines go into leaves in
  * memory, and full leaves are stored. As soon as 32 stored nodes have the same level, they get a parent, so only a few
  * nodes have none; those are the roots.
  *
@@ -13,7 +13,8 @@
  * the tree can be split too, and no stored node tells of a later line.
  */
 import { lastPosition, NEWLINE, offsetIn } from '../../../core/records/lines.ts'
-import type { Range, Readable, Stretch } from '../lines.ts'
+import type { LineTable, Range, Readable } from '../lines.ts'
+import type { Extents } from './extents.ts'
 import { type IndexedFields, keyOfGroup, keyOfJob, keyOfRest, type WantedKeys } from './keys.ts'
 import { Leaf, MAX_LISTED_KEYS } from './leaf.ts'
 import {
@@ -22,6 +23,7 @@ import {
   type IndexedRange,
   isBranch,
   type Node,
+  readExtents,
   readNode,
   type Shape,
   writeNode,
@@ -176,16 +178,8 @@ export class Tree {
     for (const [index, leaf] of leaves.entries()) {
       const { start, end, first, last, children } = leaf
       const node = await writeNode(records, this.#shape, children, [leaf.sortedEntries()])
-      roots.push({
-        start,
-        end,
-        first,
-        last,
-        level: 0,
-        sum: sums[index]!,
-        node,
-        ...(this.#keys.lists && { isFine: true }),
-      })
+      const extents = await records.append(leaf.extents.bytes)
+      roots.push({ start, end, first, last, level: 0, sum: sums[index]!, node, extents })
       // Like a carry in counting: whenever the last `fanOut` roots have the same level, their parent replaces them.
       while (roots.at(-fanOut)?.level === roots.at(-1)!.level)
         roots.push(await writeParent(records, this.#shape, roots.splice(-fanOut)))
@@ -218,20 +212,26 @@ export class Tree {
   /** A range in which, or at whose end, the first line after position `n` begins. @throws {IndexDamage} */
   async around(n: number): Promise<Range> {
     if (n >= (this.#newest()?.last ?? 0)) return { start: this.end, end: Number.POSITIVE_INFINITY }
-    const { start = 0, end = 0 } = (await this.#lastStretchFrom(n)) ?? {}
+    const leaf = await this.#leafAt(n)
+    const stretches = leaf === undefined ? [] : (await this.#open(leaf)).children
+    const { start = 0, end = 0 } = stretches[lastFrom(stretches, n)] ?? {}
     return { start, end }
   }
 
-  /** The stretch whose positions include `n`; null if it is not indexed. @throws {IndexDamage} */
-  async stretchOf(n: number): Promise<Stretch | null> {
-    const stretch = await this.#lastStretchFrom(n)
-    return stretch !== null && n <= stretch.last ? stretch : null
+  /** The table of the leaf that has position `n`, if any has; null if `n` is not indexed. @throws {IndexDamage} */
+  async tableOf(n: number): Promise<LineTable | null> {
+    const leaf = n > (this.#newest()?.last ?? 0) ? undefined : await this.#leafAt(n)
+    if (leaf === undefined) return null
+    const extents = leaf instanceof Leaf ? leaf.extents : await readExtents(this.records, leaf)
+    return { extents, start: leaf.start, last: leaf.last }
   }
 
-  /** The same if its nodes are in memory, and otherwise null. */
-  cachedStretchOf(n: number): Stretch | null {
-    const found = this.#descend(n)
-    return found === null || isBranch(found) || n > found.last ? null : found
+  /** The same if that takes only what is in memory, and otherwise null. */
+  cachedTableOf(n: number): LineTable | null {
+    const part = this.#descend(n, this.#topAt(n))
+    if (part === undefined || n > part.last) return null
+    const extents = part instanceof Leaf ? part.extents : part.extents && this.records.peek<Extents>(part.extents)
+    return extents === undefined ? null : { extents, start: part.start, last: part.last }
   }
 
   /** The first part of a range, or the last, that may have the wanted keys; null if none may. @throws {IndexDamage} */
@@ -243,7 +243,7 @@ export class Tree {
       for (const part of isBackwards ? parts.toReversed() : parts) {
         if (overlap(part, range) === null) continue
         const node = await this.#open(part)
-        const mask = await maskFor(node, wanted, part instanceof Leaf || part.isFine === true)
+        const mask = await maskFor(node, wanted)
         if (mask === 0) continue
         const children = node.children.filter((child, index) => (mask >>> index) & 1 && overlap(child, range) !== null)
         // Matching children are either nodes, which are searched in turn, or stretches, which are the answer.
@@ -259,28 +259,17 @@ export class Tree {
     return (await search([...this.#roots, ...this.#leaves])) ?? unindexed
   }
 
-  /** The last stretch that begins at or before a position. */
-  async #lastStretchFrom(n: number): Promise<Stretch | null> {
-    let found = this.#descend(n)
-    while (found !== null && isBranch(found))
-      found = this.#descend(n, found, (await readNode(this.records, found)).children)
-    return found
+  /** The last leaf that begins at or before a position. */
+  async #leafAt(n: number): Promise<Branch | Leaf | undefined> {
+    let part = this.#descend(n, this.#topAt(n))
+    while (hasNodes(part)) part = this.#descend(n, childAt((await readNode(this.records, part)).children, n))
+    return part
   }
 
-  /**
-   * Goes down towards that stretch through the nodes that are in memory.
-   * @param given the children of `part`, if they have just been read
-   * @returns the stretch, or else the branch whose node must be read
-   */
-  #descend(n: number, part = this.#topAt(n), given?: Node['children']): Stretch | Branch | null {
-    if (part === undefined) return null
-    const children = part instanceof Leaf ? part.children : (given ?? cachedChildren(this.records, part))
-    if (children === undefined) return part as Branch
-    const at = lastFrom(children, n)
-    const child = children[at]!
-    if (isBranch(child)) return this.#descend(n, child)
-    const next = children[at + 1]?.first ?? part.last + 1
-    return { start: child.start, end: child.end, first: child.first, last: next - 1, fileStart: 0 }
+  /** Goes down towards that leaf through the nodes that are in memory. @returns it, or the branch that must be read */
+  #descend(n: number, part: Branch | Leaf | undefined): Branch | Leaf | undefined {
+    const children = hasNodes(part) ? cachedChildren(this.records, part) : undefined
+    return children === undefined ? part : this.#descend(n, childAt(children, n))
   }
 
   #topAt(n: number): Branch | Leaf | undefined {
@@ -304,21 +293,22 @@ function lastFrom(ranges: readonly IndexedRange[], n: number): number {
   return at
 }
 
+const hasNodes = (part: Branch | Leaf | undefined): part is Branch =>
+  part !== undefined && !(part instanceof Leaf) && part.level > 0
+
+const childAt = (children: Node['children'], n: number): Branch => children[lastFrom(children, n)] as Branch
+
 const matchesFile = async ({ end, sum }: Branch, file: Readable): Promise<boolean> =>
   end <= file.length && (await file.checksum!(end)) === sum
 
-/**
- * A bit mask of the children that have all keys of one of the query's alternatives, and may name its job.
- * @param isFine whether the node has the `fine` keys, such as those of single jobs. Old releases did not store them.
- */
-async function maskFor(node: Node, { coarse, fine, job }: WantedKeys, isFine: boolean): Promise<number> {
-  // -1 has all bits set. A child that names a job has the key of the job's group of 64 neighbours. With fine keys, it
-  // also has either the job's own key, or the key that stands for the rest of the group.
+/** A bit mask of the children that have all keys of one of the query's alternatives, and may name its job. */
+async function maskFor(node: Node, { alternatives, job }: WantedKeys): Promise<number> {
+  // -1 has all bits set. A child that names a job has the key of the job's group of 64 neighbours. It also has either
+  // the job's own key, or the key that stands for the rest of the group.
   let jobMask = job === null ? -1 : await node.maskOf(keyOfGroup(job))
-  if (job !== null && isFine && jobMask !== 0)
-    jobMask &= (await node.maskOf(keyOfJob(job))) | (await node.maskOf(keyOfRest(job)))
+  if (job !== null && jobMask !== 0) jobMask &= (await node.maskOf(keyOfJob(job))) | (await node.maskOf(keyOfRest(job)))
   let matchingMask = 0
-  for (const keys of isFine ? fine : coarse) {
+  for (const keys of alternatives) {
     let alternativeMask = jobMask
     for (const key of keys) if (alternativeMask !== 0) alternativeMask &= await node.maskOf(key)
     matchingMask |= alternativeMask
