@@ -24,6 +24,7 @@ import { Pending } from './pending.ts'
 import { nextSlice, noteWork } from './slices.ts'
 import type { Vhost } from './vhost.ts'
 import type { Vhosts } from './vhosts.ts'
+import { type DeliverFields, DeliverFrame } from './wire/deliver.ts'
 import { announcedBytes, FRAME, type Frame, FrameReader, HEARTBEAT_FRAME, PROTOCOL_HEADER } from './wire/frames.ts'
 import { closing, type Method, methodFrame, readMethod } from './wire/methods.ts'
 import { Outlet } from './wire/outlet.ts'
@@ -171,7 +172,10 @@ export class Connection implements Link, Holder {
   }
 
   send(channel: number, name: string, fields?: object, message?: Message): void {
-    this.#outlet.add(methodFrame(channel, name, fields))
+    const isDeliver = name === 'BasicDeliver'
+    this.#outlet.add(
+      isDeliver ? new DeliverFrame(channel, fields as DeliverFields) : methodFrame(channel, name, fields),
+    )
     if (message === undefined) return
     noteWork(2 + (message.raw.length + message.body.length) / STEP_BYTES)
     this.#outlet.addContent(channel, message.raw, message.body, this.#handshake.frameBytes)

@@ -61,8 +61,11 @@ export class JsonMembers {
     return index < this.starts.length
   }
 
-  /** @returns undefined if there is no such member */
-  get(name: string): unknown {
+  /**
+   * @param likely if the value is this text, no new string is made
+   * @returns undefined if there is no such member
+   */
+  get(name: string, likely = ''): unknown {
     const { json } = this
     const start = this.starts[this.#names.byName.get(name)!]!
     if (start === -1) return undefined
@@ -75,7 +78,11 @@ export class JsonMembers {
           isPlainText &&= json[end] !== BACKSLASH
       else if ((byte | 0x20) === OPEN) depth++
       else if ((byte | 0x20) === CLOSE ? depth-- === 0 : byte === COMMA && depth === 0) break
-      if (isPlainText) return json.toString('utf8', start + 1, end)
+      if (!isPlainText) continue
+      let isLikely = likely.length === end - start - 1
+      for (let i = 0; isLikely && i < likely.length; i++)
+        isLikely = json[start + 1 + i] === likely.charCodeAt(i) && json[start + 1 + i]! < 0x80
+      return isLikely ? likely : json.toString('utf8', start + 1, end)
     }
     return JSON.parse(json.toString('utf8', start, end))
   }

@@ -32,7 +32,7 @@ export const isPayloadOfAnyCopy = (value: object): value is Payload => PAYLOAD_M
  * @internal
  */
 export class PayloadBytes extends Payload {
-  readonly bytes: Buffer
+  declare readonly bytes: Buffer
 
   constructor(bytes: Buffer) {
     super('')

@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { jobOf, messageOf } from '../../../src/amqp/listener/queues/jobs.ts'
+import { DeliverFrame } from '../../../src/amqp/listener/wire/deliver.ts'
 import { fieldOf } from '../../../src/amqp/listener/wire/from-json.ts'
 import { methodFrame, readMethod } from '../../../src/amqp/listener/wire/methods.ts'
 import { type Properties, readProperties, writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
 import { type Table, tableField } from '../../../src/amqp/listener/wire/tables.ts'
 import { plainPropertiesOf } from '../../../src/amqp/listener/wire/to-json.ts'
+import { viewOf } from '../../../src/protocol/bytes.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 
@@ -87,4 +89,27 @@ test("a native job's meta becomes the headers, and a payload that is no text bec
   assert.deepEqual(seen({ message: 'olá' }), ['q', { delivery_mode: 2 }, 'olá'])
   const wrong = { exchange: '', routing_key: 'k', raw: '!', priority: 300, type: 'x'.repeat(256), app_id: 'a' }
   assert.deepEqual(seen({ payload: '', meta: wrong }), ['k', { app_id: 'a' }, ''])
+})
+
+test('a delivery is written as amqplib writes it, and an ack is read as it was written', () => {
+  for (const deliveryTag of [1, 2 ** 31, 2 ** 32 + 5, Number.MAX_SAFE_INTEGER])
+    for (const name of ['', 'a', 'aé😀', 'x'.repeat(255)]) {
+      const flag = name.length % 2 === 1
+      const fields = { consumerTag: name, deliveryTag, redelivered: flag, exchange: 'e', routingKey: name }
+      const frame = new DeliverFrame(300, fields)
+      const bytes = Buffer.alloc(3 + frame.length, 0xff)
+      assert.equal(frame.put(bytes, viewOf(bytes), 3), bytes.length)
+      assert.deepEqual(bytes.subarray(3), methodFrame(300, 'BasicDeliver', fields))
+      const ack = methodFrame(1, 'BasicAck', { deliveryTag, multiple: flag }).subarray(7, -1)
+      assert.deepEqual(readMethod(ack).fields, { deliveryTag, multiple: flag })
+      for (const length of [0, 3, 11]) assert.throws(() => readMethod(ack.subarray(0, length)), /cannot be decoded/)
+    }
+})
+
+test('a routing key comes back from its job, whatever the name of its queue is', () => {
+  for (const routingKey of ['', 'q', 'é', 'a"b'])
+    for (const queue of ['', 'q', 'r', 'é', 'Ã©', 'a\\"b']) {
+      const job = jobOf({ ...messageWith({}), routingKey }) as Data
+      assert.equal(messageOf(job, queue).routingKey, routingKey)
+    }
 })

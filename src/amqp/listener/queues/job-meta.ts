@@ -85,7 +85,7 @@ export function metaOf(message: Message, withHeaders = true): OwnMeta | null {
 export function messageWith(meta: unknown, body: Buffer, isJson: boolean, queue: string): Message {
   const members = membersOf(meta)
   const exchange = members?.get('exchange')
-  const routingKey = members?.get('routing_key')
+  const routingKey = members?.get('routing_key', queue)
   if (members === null || !isShort(exchange) || !isShort(routingKey)) {
     const raw = propertiesIn(`{${isJson ? JSON_TYPE : ''}"delivery_mode":2,"headers":${members?.json ?? null}}`)
     return { exchange: '', routingKey: queue, properties: splitProperties(raw), raw, body }

@@ -20,6 +20,7 @@ import { type Payload, PayloadBytes } from '../../../protocol/payload/payload.ts
 import { bytesOfJson } from '../../../protocol/payload/text.ts'
 import { isLargeBody, LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
+import { copyOut, scratchFor } from '../wire/scratch.ts'
 import { LineMeta, messageWith, metaOf, type OwnMeta } from './job-meta.ts'
 
 export { acceptedAtOf, isFromListener, plainMetaOf } from './job-meta.ts'
@@ -31,6 +32,8 @@ export const REFERENCE_BYTES = 4096
 /** MessagePack's types for bytes. */
 const BINARY_TYPES = [0xc4, 0xc5, 0xc6]
 const QUOTE = 0x22
+const CLOSE_BRACE = 0x7d
+const HEAD_START = Buffer.from('{"timestamp":')
 const TIME_KEY = Buffer.from(',"time":')
 const META_KEY = Buffer.from(',"meta":{')
 const PAYLOAD_KEY = Buffer.from(',"payload":')
@@ -84,17 +87,37 @@ export const bytesOfPayloadIn = ({ payload }: Data): number =>
  */
 export function jobInLine(line: Buffer, { n, attempt }: { n: number; attempt: number }): Data {
   const end = line.length - '}\n'.length
-  const timeAt = line.indexOf(TIME_KEY)
+  const timeAt = findInHead(line, TIME_KEY, 0, end)
   const payloadAt = line.indexOf(PAYLOAD_KEY, timeAt)
-  const metaAt = line.indexOf(META_KEY, timeAt)
-  const hasMeta = metaAt !== -1 && metaAt < payloadAt
-  const head = line.toString('utf8', timeAt + TIME_KEY.length, hasMeta ? metaAt : payloadAt === -1 ? end : payloadAt)
-  const job: Data = JSON.parse(`{"timestamp":${head}}`)
+  const headEnd = payloadAt === -1 ? end : payloadAt
+  const metaAt = findInHead(line, META_KEY, timeAt, payloadAt)
+  const hasMeta = metaAt !== -1
+  const job = parseHead(line, timeAt + TIME_KEY.length, hasMeta ? metaAt : headEnd)
   job.n = n
   job.attempt = attempt
   if (hasMeta) job.meta = new LineMeta(line.subarray(metaAt + META_KEY.length - '{'.length, payloadAt))
   if (payloadAt !== -1) job.payload = new PayloadBytes(line.subarray(payloadAt + PAYLOAD_KEY.length, end))
   return job
+}
+
+/** Like `indexOf` in bytes [start, end). The keys of a line's head are so near that a loop is faster. */
+function findInHead(line: Buffer, key: Buffer, start: number, end: number): number {
+  for (let at = start; at < end; at++) {
+    let length = 0
+    while (length < key.length && line[at + length] === key[length]) length++
+    if (length === key.length) return at
+  }
+  return -1
+}
+
+/** Parses the value of `time` and the fields after it. Their JSON is joined as bytes, so only one string is made. */
+function parseHead(line: Buffer, start: number, end: number): Data {
+  const length = HEAD_START.length + end - start
+  const { bytes } = scratchFor(length + 1)
+  bytes.set(HEAD_START)
+  line.copy(bytes, HEAD_START.length, start, end)
+  bytes[length] = CLOSE_BRACE
+  return JSON.parse(bytes.toString('utf8', 0, length + 1))
 }
 
 /**
@@ -119,8 +142,8 @@ function contentOf(payload: unknown): Buffer | null {
   if (!(payload instanceof PayloadBytes)) return null
   const json = payload.bytes
   if (json[0] !== QUOTE) return binaryIn(json)
-  const text = Buffer.allocUnsafe(json.length)
-  return text.subarray(0, putUnescaped(viewOf(text), 0, viewOf(json), 1, json.length - 1))
+  const { bytes, view } = scratchFor(json.length)
+  return copyOut(bytes, putUnescaped(view, 0, viewOf(json), 1, json.length - 1))
 }
 
 /** Short texts and bytes become values, and long texts stay UTF-8. All else stays exact, so `1.0` is not `1`. */

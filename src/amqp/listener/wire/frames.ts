@@ -114,12 +114,16 @@ export const bytesOfFrame = ({ type, payload }: ContentFrame): number =>
   FRAMING_BYTES + (type === FRAME.header ? SIZES_BYTES : 0) + payload.length
 
 /** Writes what precedes a frame's payload. @returns where that begins */
-export function putHead(to: Buffer, at: number, { type, channel, payload, bodyBytes }: ContentFrame): number {
+export function putHead(to: DataView, at: number, { type, channel, payload, bodyBytes }: ContentFrame): number {
   const sizesBytes = type === FRAME.header ? SIZES_BYTES : 0
-  to[at] = type
-  to.writeUInt16BE(channel, at + 1)
-  const sizesAt = to.writeUInt32BE(sizesBytes + payload.length, at + 3)
+  const sizesAt = at + HEAD_BYTES
+  to.setUint8(at, type)
+  to.setUint16(at + 1, channel)
+  to.setUint32(at + 3, sizesBytes + payload.length)
   if (sizesBytes === 0) return sizesAt
   // The weight is 0, and so is the upper half of the size.
-  return to.writeUInt32BE(bodyBytes, to.writeUInt32BE(0, to.writeUInt32BE(BASIC_CLASS << 16, sizesAt)))
+  to.setUint32(sizesAt, BASIC_CLASS << 16)
+  to.setUint32(sizesAt + 4, 0)
+  to.setUint32(sizesAt + 8, bodyBytes)
+  return sizesAt + SIZES_BYTES
 }

@@ -1,6 +1,7 @@
 /** Reads and writes methods with the code that amqplib has generated from the specification. */
 import { isUtf8 } from 'node:buffer'
 import { createRequire } from 'node:module'
+import { uint32At } from '../../../protocol/bytes.ts'
 import { Refusal, refuse } from './refusal.ts'
 import { Cursor } from './tables.ts'
 
@@ -76,6 +77,8 @@ export type Method = {
   [Name in keyof Methods]: { id: number; name: Name; fields: Methods[Name] & { nowait?: boolean } }
 }[keyof Methods]
 
+const BASIC_ACK = definitions.BasicAck as number
+const ACK_BYTES = 13
 const SIZES: Record<string, number> = { octet: 1, short: 2, long: 4, longlong: 8 }
 
 /** The bytes of a method's text or table, without their length. */
@@ -94,8 +97,14 @@ function bytesOf(payload: Buffer, field: string): Buffer {
 
 /** @returns also the methods that only servers send, although the type does not say so */
 export function readMethod(payload: Buffer): Method {
+  const id = uint32At(payload, 0)
+  // There is an ack for each message, and amqplib would make a view and a BigInt for it.
+  if (id === BASIC_ACK && payload.length === ACK_BYTES) {
+    const deliveryTag = uint32At(payload, 4) * 2 ** 32 + uint32At(payload, 8)
+    return { id, name: 'BasicAck', fields: { deliveryTag, multiple: (payload[12]! & 1) === 1 } }
+  }
   try {
-    const id = payload.readUInt32BE(0)
+    if (payload.length < 4) throw new RangeError('a method has no id')
     const fields = definitions.decode(id, payload.subarray(4)) as Record<string, unknown>
     // amqplib replaces what is not UTF-8, so two names could become one.
     for (const field in fields)

@@ -1,5 +1,7 @@
 /** Writes the frames of one tick to a socket together, and says how much the client has not read. */
 import type { Duplex } from 'node:stream'
+import { viewOf } from '../../../protocol/bytes.ts'
+import { DeliverFrame } from './deliver.ts'
 import { bytesOfFrame, type ContentFrame, FRAME, FRAME_END, FRAMING_BYTES, putHead } from './frames.ts'
 import { borrowSlab, returnSlab } from './slabs.ts'
 
@@ -11,9 +13,9 @@ const WRITE_BYTES = 1024
 const PART_BYTES = 1 << 20
 
 /** Bytes that are written as they are, or a frame that is put together only when it is written. */
-type Piece = Buffer | ContentFrame
+type Piece = Buffer | DeliverFrame | ContentFrame
 
-const bytesOf = (piece: Piece): number => (piece instanceof Uint8Array ? piece.length : bytesOfFrame(piece))
+const bytesOf = (piece: Piece): number => ('payload' in piece ? bytesOfFrame(piece) : piece.length)
 
 /** The socket must be done with a chunk when it calls back, because the chunk's memory is used again. */
 export class Outlet {
@@ -36,7 +38,7 @@ export class Outlet {
     return this.#bytes + this.#socket.writableLength + this.#writes * WRITE_BYTES
   }
 
-  add(frame: Buffer): void {
+  add(frame: Buffer | DeliverFrame): void {
     if (this.#pieces.push(frame) === 1) process.nextTick(this.#writePart)
     this.#bytes += frame.length
   }
@@ -47,11 +49,12 @@ export class Outlet {
     const most = frameBytes - FRAMING_BYTES
     const header = { type: FRAME.header, channel, payload: properties, bodyBytes }
     if (this.#pieces.push(header) === 1) process.nextTick(this.#writePart)
+    this.#bytes += bytesOfFrame(header) + bodyBytes
     for (let at = 0; at < bodyBytes; at += most) {
       const payload = bodyBytes > most ? body.subarray(at, at + most) : body
       this.#pieces.push({ type: FRAME.body, channel, payload, bodyBytes })
+      this.#bytes += FRAMING_BYTES
     }
-    this.#bytes += bytesOfFrame(header) + Math.ceil(bodyBytes / most) * FRAMING_BYTES + bodyBytes
   }
 
   /** Writes all at once, as before the socket is closed. */
@@ -86,7 +89,7 @@ export class Outlet {
     let joinedBytes = bytes
     for (let index = 0; index < pieces.length; index++) {
       const piece = pieces[index]!
-      if (!(piece instanceof Uint8Array) && piece.payload.length >= JOINED_BYTES) joinedBytes -= piece.payload.length
+      if ('payload' in piece && piece.payload.length >= JOINED_BYTES) joinedBytes -= piece.payload.length
     }
     // Behind an earlier write, a slab might be kept for long.
     let slab = socket.writableLength === 0 ? borrowSlab(joinedBytes) : null
@@ -108,6 +111,7 @@ export class Outlet {
 
 /** Joins the pieces, except for long payloads, which the socket gets without a copy. @returns the last chunk */
 function writeAllButLast(socket: Duplex, pieces: readonly Piece[], joined: Buffer): Buffer {
+  const view = viewOf(joined)
   let start = 0
   let at = 0
   for (let index = 0; index < pieces.length; index++) {
@@ -117,8 +121,12 @@ function writeAllButLast(socket: Duplex, pieces: readonly Piece[], joined: Buffe
       at += piece.length
       continue
     }
+    if (piece instanceof DeliverFrame) {
+      at = piece.put(joined, view, at)
+      continue
+    }
     const { payload } = piece
-    at = putHead(joined, at, piece)
+    at = putHead(view, at, piece)
     if (payload.length < JOINED_BYTES) {
       joined.set(payload, at)
       at += payload.length

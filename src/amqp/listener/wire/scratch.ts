@@ -1,4 +1,4 @@
-/** The memory in which properties are converted. All writers share it, so each must finish before the next begins. */
+/** The memory in which messages are converted. All writers share it, so each must finish before the next begins. */
 import { viewOf } from '../../../protocol/bytes.ts'
 
 export type Scratch = { readonly bytes: Buffer; readonly view: DataView }
