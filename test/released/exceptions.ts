@@ -60,11 +60,27 @@ const PLAIN_STEPS: readonly ({ file: string } & Excused)[] = [
   },
 ]
 
+const BESIDE_WAITS: readonly ({ file: string } & Excused)[] = [
+  { file: 'e2e/queues/workflow-handle', test: /^a wait that has lost a race in an async function/, message: null },
+  {
+    file: PYTHON,
+    cases: {
+      'test_workflow_handle.py': [
+        'Tasks.test_ordinary_handlers_park',
+        'Tasks.__base__.test_a_run_beside_a_wait_is_stored_before_the_workflow_parks',
+      ],
+    },
+  },
+  { file: 'e2e/hosts/javascript', test: /^Bun runs and parks workflows/, message: null },
+  { file: PYTHON, test: /^test_workflow_signals\.py/, message: null },
+]
+
 const HELD =
   'It uses HOLD_RULES=1 to get a cluster at level 6, but that variable only keeps the rules of the last release.'
 
 export const EXCEPTIONS: readonly Exception[] = [
   ...PLAIN_STEPS.map((one) => ({ ...one, step: 'steps-in-plain-queues' })),
+  ...BESIDE_WAITS.map((one) => ({ ...one, step: 'beside-sleeps-and-waits' })),
   { file: 'e2e/clients/cases', test: /^a client takes the endpoint/, message: /live: true/, step: 'subscriptions' },
   { file: 'e2e/queues/workers', test: /has died with its lease$/, message: null, step: 'blocking-handlers' },
   {

@@ -46,8 +46,12 @@ class InThread:
     async def race(self, *branches: Coroutine[Any, Any, Any]) -> Any:
         return self.job.race(*(partial(drive, branch) for branch in branches))
 
+    async def all(self, *branches: Coroutine[Any, Any, Any]) -> Any:
+        return self.job.all(*(partial(drive, branch) for branch in branches))
+
 
 async def gather(job: Context, *branches: Coroutine[Any, Any, Any]) -> list[Any]:
+    """For branches with only runs and steps."""
     if isinstance(view := cast(object, job), InThread):
         return view.job.gather(*(partial(drive, branch) for branch in branches))
     return await asyncio.gather(*branches)
@@ -411,7 +415,7 @@ class Rules(Scene):
             await job.run("send", self.effect("send"))
 
         async def handler(job: Context) -> Any:
-            return (await gather(job, job.wait_for("approval"), mail(job)))[0]
+            return (await job.all(job.wait_for("approval"), mail(job)))[0]
 
         self.assert_parks("", handler)
         self.assertEqual(Counter(self.effects), {"write": 5, "send": 5})
@@ -635,7 +639,7 @@ class Tasks(Rules):
                 async with limit:
                     return await (job.wait_for(name) if name == "approval" else job.sleep(name, 0))
 
-            return (await asyncio.gather(wait("approval"), wait("later")))[0]
+            return (await job.all(wait("approval"), wait("later")))[0]
 
         async def completed(job: Context) -> Any:
             return await next(iter(asyncio.as_completed([job.wait_for("approval"), job.wait_for("never")])))
@@ -646,7 +650,7 @@ class Tasks(Rules):
             return done.pop().result()
 
         async def shielded(job: Context) -> Any:
-            return await asyncio.wait_for(asyncio.shield(job.wait_for("approval")), 3600)
+            return await asyncio.wait_for(asyncio.shield(job.wait_for("approval")), None)
 
         for handler in (limited, completed, waited, shielded):
             with self.subTest(handler.__name__):

@@ -4,32 +4,27 @@ The handler hears each signal once, and those of one name in their order. A late
 of a run is called twice.
 """
 
-import asyncio
 import time
-from collections.abc import Awaitable, Callable, Coroutine
-from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 import test_workflow_handle as handle
 from support import LIMIT_MS
-from test_workflow_handle import DAY, Context, drive, gather
+from test_workflow_handle import DAY, Context
 
 from compasso import RunContext, Workflow
 
-Branch = Coroutine[Any, Any, Any]
-Race = Callable[[Context, Branch, Branch], Awaitable[Any]]
-
 
 class Tools:
-    def __init__(self, job: Context, flows: Workflow, calls: list[str], race: Race) -> None:
-        self.job, self._flows, self._calls, self._race = job, flows, calls, race
+    def __init__(self, job: Context, flows: Workflow, calls: list[str]) -> None:
+        self.job, self._flows, self._calls = job, flows, calls
 
     async def wait(self) -> Any:
         return await self.job.wait_for("note")
 
     async def race(self) -> Any:
         """Races a wait against a sleep, which leaves a slow machine enough time to store the wait."""
-        return await self._race(self.job, self.wait(), self.job.sleep("pause", 300))
+        return await self.job.race(self.wait(), self.job.sleep("pause", 300))
 
     async def work(self, *signals: Any) -> None:
         """A run during which these signals arrive."""
@@ -70,7 +65,7 @@ async def several_waits_together(tools: Tools) -> Any:
     heard = []
     for first in (1, 4):
         waits = (tools.wait() for _ in range(3))
-        heard += (await gather(tools.job, *waits, tools.work(first, first + 1, first + 2)))[:3]
+        heard += (await tools.job.all(*waits, tools.work(first, first + 1, first + 2)))[:3]
     return [*heard, await tools.race()]
 
 
@@ -79,18 +74,17 @@ async def a_wait_beside_a_longer_branch(tools: Tools) -> Any:
         await tools.work()
         await tools.work(1)
 
-    return [(await gather(tools.job, tools.wait(), longer()))[0], await tools.race()]
+    return [(await tools.job.all(tools.wait(), longer()))[0], await tools.race()]
 
 
 async def branches_that_each_need_a_signal(tools: Tools) -> Any:
     async def later() -> Any:
         await tools.work()
         await tools.work(1)
-        heard = await tools.wait()
         await tools.work(2)
-        return heard
+        return await tools.wait()
 
-    return await gather(tools.job, tools.wait(), later())
+    return await tools.job.all(tools.wait(), later())
 
 
 async def a_flag_that_ends_a_loop(tools: Tools) -> Any:
@@ -106,7 +100,7 @@ async def a_flag_that_ends_a_loop(tools: Tools) -> Any:
             await tools.work()
         return await tools.race()
 
-    last = (await gather(tools.job, listen(), loop()))[1]
+    last = (await tools.job.all(listen(), loop()))[1]
     return [*heard, last]
 
 
@@ -123,49 +117,35 @@ async def a_value_that_only_the_next_payload_has(tools: Tools) -> Any:
         await tools.work(1)
         tools.job.begin_again({"round": 1, "heard": heard})
 
-    await gather(tools.job, listen(), work())
+    await tools.job.all(listen(), work())
 
 
-async def one_wait_that_is_raced_again(tools: Tools) -> Any:
-    cancel = asyncio.create_task(tools.wait())
-    for signals in ([], [1], [2]):
-        pause = asyncio.create_task(tools.job.sleep("turn", 0))
-        await asyncio.wait([cancel, pause], return_when=asyncio.FIRST_COMPLETED)
-        if cancel.done():
-            break
-        await tools.work(*signals)
-    return [cancel.result(), await tools.race()]
-
-
-Shapes = dict[Callable[[Tools], Awaitable[Any]], list[Any]]
-RACES: Shapes = {
+SHAPES: dict[Callable[[Tools], Awaitable[Any]], list[Any]] = {
     between_two_races: [None, 1, None],
     a_burst_after_lost_races: [1, 2, 3, 4, 5, None],
     before_the_next_round: [1, 2, None],
-}
-BRANCHES: Shapes = {
     several_waits_together: [1, 2, 3, 4, 5, 6, None],
     a_wait_beside_a_longer_branch: [1, None],
-    branches_that_each_need_a_signal: [2, 1],
+    branches_that_each_need_a_signal: [1, 2],
     a_flag_that_ends_a_loop: [1, None],
     a_value_that_only_the_next_payload_has: [1, None],
 }
 
 
 class Signals(handle.Scene):
-    def check(self, shapes: Shapes, race: Race) -> None:
+    def test_the_races_and_branches_of_the_job(self) -> None:
         """The shapes run side by side."""
-        checks = [self.begin(shape, race) for shape in shapes]
-        for (shape, expected), heard in zip(shapes.items(), checks, strict=True):
+        checks = [self.begin(shape) for shape in SHAPES]
+        for (shape, expected), heard in zip(SHAPES.items(), checks, strict=True):
             with self.subTest(shape.__name__):
                 self.assertEqual(heard(), [expected] * 2)
 
-    def begin(self, shape: Callable[[Tools], Awaitable[Any]], race: Race) -> Callable[[], Any]:
-        flows = self.flows(f"-{list({**RACES, **BRANCHES, shape: []}).index(shape)}", attempts=1)
+    def begin(self, shape: Callable[[Tools], Awaitable[Any]]) -> Callable[[], Any]:
+        flows = self.flows(f"-{list(SHAPES).index(shape)}", attempts=1)
         calls: list[str] = []
 
         async def handler(job: Context) -> Any:
-            heard = await shape(Tools(job, flows, calls, race))
+            heard = await shape(Tools(job, flows, calls))
             first = await job.run("note", lambda _: heard)
             await job.sleep("replay", DAY)
             return [first, heard]
@@ -180,32 +160,13 @@ class Signals(handle.Scene):
         flows.start("a", {"round": 0})
         return finish
 
-    def test_the_races_and_branches_of_the_job(self) -> None:
-        self.check({**RACES, **BRANCHES}, lambda job, *branches: job.race(*branches))
-
 
 class Threads(Signals):
     work = handle.Threads.work
 
-    def test_races_in_threads_of_the_program(self) -> None:
-        async def race(_: Context, *branches: Branch) -> Any:
-            pool = ThreadPoolExecutor()
-            done, _others = wait([pool.submit(drive, branch) for branch in branches], return_when=FIRST_COMPLETED)
-            pool.shutdown(wait=False)
-            return done.pop().result()
-
-        self.check(RACES, race)
-
 
 class Tasks(Signals):
     work = handle.Tasks.work
-
-    def test_races_whose_losers_nobody_cancels(self) -> None:
-        async def race(_: Context, *branches: Branch) -> Any:
-            done, _others = await asyncio.wait(map(asyncio.create_task, branches), return_when=asyncio.FIRST_COMPLETED)
-            return done.pop().result()
-
-        self.check({**RACES, one_wait_that_is_raced_again: [1, None]}, race)
 
 
 del Signals

@@ -8,7 +8,7 @@ from unittest.mock import patch
 import test_workflow_handle as handle
 from gate import Gate
 from support import LIMIT_MS
-from test_workflow_handle import Context, fail, gather
+from test_workflow_handle import Context, fail
 
 from compasso import CallError, JobError, WorkflowContext, aio
 
@@ -63,7 +63,7 @@ class Steps(handle.Scene):
 
     def test_the_workflows_of_a_serial_queue_keep_their_order(self) -> None:
         async def handler(job: Context) -> None:
-            await gather(job, job.sleep("a", 50 * (job.payload % 2)), job.step("b", steps, job.payload))
+            await job.all(job.sleep("a", 50 * (job.payload % 2)), job.step("b", steps, job.payload))
             await job.run("note", self.effect(job.payload))
 
         flows, steps = self.flows(serial=True), self.steps("-steps", lambda _: None)

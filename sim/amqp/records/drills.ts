@@ -46,7 +46,7 @@ export const DRILLS: readonly Drill[] = [
     await signal(scene, client, await stallSubscription(scene, client, true))
     await client.queue(CHORES).set({ paused: false })
   },
-  // The next wait takes the second signal before the worker has learnt that a loser has the first.
+  // The next wait takes the second signal before the worker has seen that a loser has the first.
   async (scene, client) => {
     const job = await stallSubscription(scene, client, false)
     await client.workflow(TRIPS).set({ paused: true })

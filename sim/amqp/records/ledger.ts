@@ -15,7 +15,6 @@ export const RECORD_CASES = [
   ...['dead job expired', 'steps purged', 'job erased', 'workflow diverged', 'plain worker refused'],
   ...['signal taken', 'signal kept', 'signal repeated', 'signal heard in a later round', 'deadline skipped'],
   ...['id in use', 'attempts came back', 'progress read', 'workers stopped'],
-  ...['signal moved', 'trial'],
 ] as const
 
 export type Count = (what: (typeof RECORD_CASES)[number]) => void
@@ -69,8 +68,6 @@ export class Job {
   /** The leases in which its handler has had changed code, and those in which it has thrown a final failure. */
   readonly changedIn = new Set<number>()
   readonly finalIn = new Set<number>()
-  /** The leases in which its handler was called. */
-  readonly calledIn = new Set<number>()
   /** How many outcomes its handler had got when it last failed for a drill. */
   stumbledAt = 0
   /** The takes since its last progress, and that number for each lease. */
@@ -170,7 +167,6 @@ export class RecordLedger {
 
   #change(job: Job, line: Line): void {
     const { op } = line
-    if (op === 'wait' && line.withdraw !== undefined) this.count('signal moved')
     if (op === 'run') this.#storeRun(job, line)
     else if (op === 'wait') for (const wait of entriesOf(line.waits)) storeWait(job, wait)
     else if (op === 'signal') storeSignal(job, line)

@@ -17,8 +17,11 @@ async function book(witness: Witness): Promise<void> {
   const { operations, isParallel } = witness.task
   const carryOut = (operation: Operation, index: number) => witness.await(operation, `book ${index}`)
   if (isParallel) {
-    for (const outcome of await Promise.allSettled(operations.map(carryOut)))
-      if (outcome.status === 'rejected') throw outcome.reason
+    const settle = (operation: Operation, index: number) => Promise.allSettled([carryOut(operation, index)])
+    const outcomes = operations.includes('sleep')
+      ? await witness.context.all(...operations.map((operation, index) => () => settle(operation, index)))
+      : await Promise.all(operations.map(settle))
+    for (const [outcome] of outcomes) if (outcome.status === 'rejected') throw outcome.reason
     return
   }
   for (const [index, operation] of operations.entries()) {

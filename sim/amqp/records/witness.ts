@@ -3,7 +3,7 @@
  * from which a handler has gone on must be the same in every later lease.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CallError, JobError, type WorkflowContext } from '../../../src/client/client.ts'
+import { CallError, type FullWorkflowContext, JobError } from '../../../src/client/client.ts'
 import { running } from '../../virtual/scheduler.ts'
 import { fail } from '../ledger/records.ts'
 import { CHORES, type Job, LEGS, type Operation, type Task } from './ledger.ts'
@@ -17,7 +17,7 @@ export const isFailure = (error: unknown): error is CallError =>
   error instanceof CallError && FAILURES.includes(error.code)
 
 /** A plain job has no operations. */
-export type Context = WorkflowContext<Task> & { lease: number }
+export type Context = FullWorkflowContext<Task> & { lease: number }
 
 export class Witness {
   readonly scene: Scene
@@ -28,8 +28,6 @@ export class Witness {
   readonly path: string
   /** How many signals the workflow has had, in all its rounds. */
   heard: number
-  /** A second call in one lease is the library's trial without some signals. It has no effects, and no faults. */
-  readonly #isTrial: boolean
   readonly #client: Client
   readonly #seen: [path: string, outcome: string][] = []
 
@@ -42,9 +40,6 @@ export class Witness {
     this.path = task.path ?? `job ${n} round ${task.round ?? 0}`
     this.heard = task.heard ?? 0
     this.#client = client
-    this.#isTrial = 'run' in context && this.job.calledIn.has(lease)
-    this.job.calledIn.add(lease)
-    if (this.#isTrial) scene.ledger.count('trial')
     const takes = this.job.takesAt.get(lease) ?? fail('doubled', `${this.job} runs without a lease`)
     if (!('run' in context)) return
     if (attempt > takes) fail('wrong', `${this.job} is in attempt ${attempt}, ${takes} takes after its last progress`)
@@ -80,7 +75,7 @@ export class Witness {
   /** Sometimes fails the attempt, as a handler's own code may. */
   stumble(): void {
     const { isBusy, random } = this.scene.stage
-    if (isBusy && !this.#isTrial && random.chance(this.scene.stumbling)) throw new Error('a passing fault')
+    if (isBusy && random.chance(this.scene.stumbling)) throw new Error('a passing fault')
     if (!this.task.stumbles || this.job.stumbledAt >= this.#seen.length) return
     this.job.stumbledAt = this.#seen.length
     throw new Error('a passing fault')
@@ -90,7 +85,7 @@ export class Witness {
   async quote(): Promise<void> {
     const { ledger, stage } = this.scene
     const { lease } = this.context
-    const mayChange = stage.isBusy && !this.#isTrial && ledger.effects.wasRecordedBefore(`${this.path}/quote`, lease)
+    const mayChange = stage.isBusy && ledger.effects.wasRecordedBefore(`${this.path}/quote`, lease)
     const isChanged = mayChange && stage.random.chance(0.04)
     if (isChanged) this.job.changedIn.add(lease)
     await this.#observe('quote', this.#run(isChanged ? 'price' : 'quote', `${this.path}/quote`))
@@ -103,33 +98,30 @@ export class Witness {
   }
 
   /**
-   * A story that undoes a loser behind an async function uses `job.race`, because `Promise.race` lets that go on.
+   * Contenders in async functions need `job.race`.
    * @param others contenders that were begun earlier
    * @returns the winner's value, which is undefined for a sleep
    */
   async race(name: string, contenders: [Operation, string][], ...others: Promise<unknown>[]): Promise<unknown> {
-    const [first, ...rest] = contenders.map((contender) => () => this.begin(...contender))
-    const race =
-      this.task.story === 'race' && this.task.isWrapped
-        ? this.context.race(async () => await first!(), ...rest)
-        : Promise.race([...others, first!(), ...rest.map((begin) => begin())])
+    const begins = [...others.map((other) => () => other), ...contenders.map((one) => () => this.begin(...one))]
+    const [first, ...rest] = begins
+    const race = this.task.isWrapped
+      ? this.context.race(async () => await first!(), ...rest)
+      : Promise.race(begins.map((begin) => begin()))
     const value = await this.#observe(name, race)
     if (String(value).startsWith(SIGNAL)) this.#hear(value)
     this.scene.ledger.count('race decided')
     return value
   }
 
-  /** @returns the library's own promise, so that it knows whether that is awaited, unless it is a wrapped wait */
+  /** @returns the library's own promise, so that it knows whether that is awaited */
   begin(operation: Operation, name: string, undoneName?: string): Promise<unknown> {
     const { context, task } = this
     const path = `${this.path}/${name}`
     const undoes = undoneName && `${this.path}/${undoneName}`
     if (operation === 'run') return this.#run(name, path, undoes)
     if (operation === 'sleep') return context.sleep(name, task.ms)
-    if (operation === 'signal') {
-      const wait = context.waitFor(SIGNAL, task.isTimed ? { timeoutMs: this.#timeoutMs } : {})
-      return task.isWrapped ? (async () => await wait)() : wait
-    }
+    if (operation === 'signal') return context.waitFor(SIGNAL, task.isTimed ? { timeoutMs: this.#timeoutMs } : {})
     const operations = task.operations.map((one) => (one === 'leg' || one === 'signal' ? 'run' : one)).slice(0, 2)
     const story = operation === 'leg' ? (task.isTimed ? 'saga' : 'order') : operation
     const step: Task = { ...task, story, operations, path, ...(undoes && { undoes }) }
@@ -156,7 +148,6 @@ export class Witness {
     const { ledger, attempts } = this.scene
     const seen = this.#seen.length
     return this.context.run(name, ({ id, attempt }) => {
-      if (this.#isTrial) fail('doubled', `${path} is called in a trial`)
       this.#goOn(seen)
       ledger.effects.checkRunId(path, id)
       if (attempt > attempts) fail('wrong', `${path} is in attempt ${attempt} of ${attempts}`)
@@ -179,7 +170,6 @@ export class Witness {
 
   /** @param before how many outcomes the handler had got when it began this operation */
   #see(name: string, outcome: string, isFailed: boolean, before: number): void {
-    if (this.#isTrial) return
     const { past, failures, ledger, stage } = this.scene
     const path = `${this.path}/${name}`
     stage.cluster.note(`OUTCOME ${path}, lease ${this.context.lease}: ${outcome}`)
@@ -206,7 +196,6 @@ export class Witness {
   /** The workflow gets each of its signals once, in the order of their arrival. */
   #hear(value: unknown): void {
     const expected = this.job.signals[this.heard++]?.value
-    if (this.#isTrial) return
     if (value !== expected) fail('wrong', `signal ${this.heard} of ${this.job} is ${expected}, and it gets ${value}`)
     if (this.task.round !== undefined) this.scene.ledger.count('signal heard in a later round')
   }

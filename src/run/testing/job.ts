@@ -4,9 +4,9 @@ import { CallError } from '../../client/error.ts'
 import { textOf } from '../../client/error-text.ts'
 import type { Job, PostponeOptions, StepOptions, WaitForOptions, WorkflowJob } from '../../client/queues/types.ts'
 import { refuseJobFields, refuseJobMethods } from '../../client/queues/upgrade/plain-steps.ts'
-import { isInLostBranch, race } from '../../client/queues/workflows/races.ts'
+import { Branches } from '../../client/queues/workflows/branches.ts'
 import { codeOf, RunError } from '../../client/queues/workflows/record.ts'
-import type { RunContext, WorkflowContext } from '../../client/queues/workflows/types.ts'
+import type { FullWorkflowContext, RunContext } from '../../client/queues/workflows/types.ts'
 
 export type JobFields = Partial<Omit<Job, 'payload'>> & {
   /** Sees a postponement, before the job throws `postponed`. */
@@ -71,18 +71,19 @@ export type WorkflowJobFields<Payload = unknown> = Pick<
 export function makeWorkflowJob<Payload>(
   payload: Payload,
   fields: WorkflowJobFields<Payload> = {},
-): WorkflowContext<Payload> {
+): FullWorkflowContext<Payload> {
   const { run = (_, call) => call(), step = refuseStep, sleep, waitFor = missSignal, beginAgain, ...others } = fields
   const { id, n, timestamp, attempt, key, priority, meta, signal, progress } = makeJob(payload, others)
   let runs = 0
-  /** A branch that has lost `job.race` begins no operation, and gets no outcome. */
+  const branches = new Branches()
+  /** A branch that has lost begins no operation, and gets no outcome. */
   const unlessLost =
     <Given extends unknown[]>(operation: (...given: Given) => Promise<unknown>) =>
     (...given: Given): Promise<never> => {
-      const haltIfLost = (): unknown => isInLostBranch(job) && new Promise(() => {})
+      const haltIfLost = (): unknown => branches.hasLost && new Promise(() => {})
       return (haltIfLost() || operation(...given).finally(haltIfLost)) as Promise<never>
     }
-  const job: WorkflowContext<Payload> = {
+  return {
     id,
     n,
     payload,
@@ -104,10 +105,10 @@ export function makeWorkflowJob<Payload>(
         throw new RunError(name, textOf(error), codeOf(error))
       }
     }),
-    race: (...branches) => race(job, branches) as never,
+    race: (...functions) => branches.race(functions) as never,
+    all: (...functions) => branches.all(functions) as never,
     beginAgain: unlessLost(async (next: Payload) => beginAgain?.(next)),
   }
-  return job
 }
 
 async function missSignal(name: string): Promise<never> {

@@ -135,8 +135,7 @@ test('no recorded run happens twice, when workers and the node are killed', { sk
 /** Its first wait loses a race unnoticed, and gets the signal that the second one needs. */
 const LOSER = `
 async def handle(job):
-    tasks = [asyncio.create_task(one) for one in (job.wait_for("note"), job.sleep("pause", 0))]
-    await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    await job.race(job.wait_for("note"), job.sleep("pause", 0))
     await job.run("send", lambda run: flows.signal(job.id, "note", "from Python"))
     heard = await job.wait_for("note")
     job.progress("heard")
@@ -148,7 +147,9 @@ async def main():
 asyncio.run(main())
 `
 
-test('each library replays a workflow whose signal the other has moved', { skip: packageIsMissing() }, async (t) => {
+test('each library replays a workflow in which the other has kept a signal', {
+  skip: packageIsMissing(),
+}, async (t) => {
   const cluster = await startCluster({ servers: 1, bots: 0 })
   const broker = cluster.config.brokerUrls[0]!
   const client = connect({ broker, log: { warn() {} } })
@@ -161,7 +162,10 @@ test('each library replays a workflow whose signal the other has moved', { skip:
   await flows.set()
   const startNode = () =>
     flows.work(async (job) => {
-      await Promise.race([(async () => job.waitFor('note'))(), job.sleep('pause', 0)])
+      await job.race(
+        async () => job.waitFor('note'),
+        () => job.sleep('pause', 0),
+      )
       await job.run('send', () => flows.signal(job.id, 'note', 'from Node'))
       const heard = await job.waitFor('note')
       job.progress('heard')

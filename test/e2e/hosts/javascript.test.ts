@@ -178,7 +178,7 @@ describe('hosts of the TypeScript library', { skip: isMissing() }, () => {
       await client.close()`,
     )
     const printed = await project.run([...bun(), 'workflows.mjs'])
-    const warning = /^compasso: a signal has changed nothing .*: queue hidden-losers, .*\n/gm
+    const warning = /^compasso: a workflow cannot follow .*: queue careless, .*\n/gm
     assert.match(printed, warning)
     assert.equal(printed.replace(warning, ''), `${Object.keys(WORKFLOW_CASES).join('\n')}\n`)
   })

@@ -1,20 +1,20 @@
-/** `job.race` abandons its losers, however deep their operations lie in async functions, and so does each replay. */
+/** `job.race` and `job.all` abandon their losers, however deep their operations lie, and so does each replay. */
 import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type FullClient, JobError, type WorkflowContext } from '../../../src/client/client.ts'
+import { type FullClient, type FullWorkflowContext, JobError } from '../../../src/client/client.ts'
 import { workflowTest } from './scene.ts'
 
 const MINUTE = 60_000
 type Tools = {
-  job: WorkflowContext<number>
+  job: FullWorkflowContext<number>
   /** A run that notes each call, and then calls the function. */
   effect(name: string, then?: () => unknown): Promise<unknown>
   /** Sends the signal `note`. */
   send(value: unknown): Promise<unknown>
 }
 
-const nap = (job: WorkflowContext<number>) => async () => job.sleep('nap', 1000).then(() => 'slept')
+const nap = (job: FullWorkflowContext<number>) => async () => job.sleep('nap', 1000).then(() => 'slept')
 
 const SHAPES: Record<string, [result: unknown, effects: string[], handler: (tools: Tools) => Promise<unknown>]> = {
   'a run in its back-off is not tried again after its undo': [
@@ -84,20 +84,35 @@ const SHAPES: Record<string, [result: unknown, effects: string[], handler: (tool
       return job.race(() => job.race(inner('a'), inner('b')), nap(job))
     },
   ],
-  'what the winner has begun goes on, and so does what was begun before the race': [
-    'at once',
-    ['before', 'within'],
+  'a run that was begun before the race goes on': [
+    ['at once', 'booked'],
+    ['before'],
     async ({ job, effect }) => {
-      const later = async (name: string, ms: number) => job.sleep(name, ms).then(() => effect(name))
-      const before = later('before', 1000)
-      return job.race(
-        () => before,
-        () => {
-          void later('within', 2000)
-          return 'at once'
-        },
-      )
+      const before = effect('before', () => 'booked')
+      return [
+        await job.race(
+          () => before,
+          () => 'at once',
+        ),
+        await before,
+      ]
     },
+  ],
+  'job.all gives the values in the order of its functions': [
+    [['slept', 'booked'], []],
+    ['book'],
+    async ({ job, effect }) => [await job.all(nap(job), () => effect('book', () => 'booked')), await job.all()],
+  ],
+  'after a failure in job.all, the other branches go no further': [
+    'run_failed',
+    ['book'],
+    ({ job, effect }) =>
+      job
+        .all(
+          async () => job.sleep('nap', 1000).then(() => effect('remind')),
+          () => effect('book', () => Promise.reject(new JobError('no', { final: true }))),
+        )
+        .catch(({ code }) => code),
   ],
   'an error wins too': [
     'run_failed',

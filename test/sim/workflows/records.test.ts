@@ -178,8 +178,8 @@ workflowTest('runs, steps and sleeps end in the same order in every replay', asy
   const orders: number[][] = []
   const { result } = await start(client, async (job) => {
     const order: number[] = []
-    await Promise.all(
-      numbers(30).map(async (i) => {
+    await job.all(
+      ...numbers(30).map((i) => async () => {
         const ms = (i * 37) % 11
         if (i % 3 === 0) await job.run(`run ${i}`, () => sleep(ms))
         else await (i % 3 === 1 ? job.step(`step ${i}`, slow, ms) : job.sleep(`sleep ${i}`, ms))

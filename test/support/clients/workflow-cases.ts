@@ -145,11 +145,24 @@ export const WORKFLOW_CASES: Record<string, (client: FullClient) => Promise<void
   async 'a wait that has lost a race in an async function does not swallow the approval'(client) {
     const orders = await create(client, 'hidden-losers')
     orders.work(async (job) => {
-      await Promise.race([approvalOf(job), job.sleep('a day', 20)])
+      await job.race(
+        () => approvalOf(job),
+        () => job.sleep('a day', 20),
+      )
       await job.run('remind', () => orders.signal(job.id, 'approval', 'ana'))
-      return Promise.race([approvalOf(job), job.sleep('a day', 20_000)])
+      return job.race(
+        () => approvalOf(job),
+        () => job.sleep('a day', 20_000),
+      )
     })
     assert.equal(await (await orders.start('order 17', null)).result(), 'ana')
+  },
+
+  async 'an async function that races a sleep by other means is stopped before it waits'(client) {
+    const orders = await create(client, 'careless')
+    orders.work((job) => Promise.race([approvalOf(job), job.sleep('a day', DAY)]))
+    await orders.start('order 17', null)
+    await until(async () => (await orders.get('order 17'))!.diverged === true, 'the stop')
   },
 
   async 'one approval runs one tool'(client) {

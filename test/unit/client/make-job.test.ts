@@ -69,6 +69,15 @@ test("a workflow's job for a test abandons the losers of job.race", async () => 
   assert.deepEqual(called, ['hotel'])
 })
 
+test("a workflow's job for a test has job.all", async () => {
+  const job = makeWorkflowJob(null, { waitFor: () => 'ana' })
+  const [price, manager]: [number, string] = await job.all(
+    () => job.run('quote', () => 7),
+    () => job.waitFor<string>('go'),
+  )
+  assert.deepEqual([price, manager], [7, 'ana'])
+})
+
 test("a wait of a workflow's job for a test loses its race against a sleep, unless the test answers it", async () => {
   const handler: WorkflowFunction<null, string> = async (job) =>
     (await Promise.race([job.waitFor<string>('cancel'), job.sleep('a month', 1e9)])) ?? 'renewed'

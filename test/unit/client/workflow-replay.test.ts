@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
+import { Branches } from '../../../src/client/queues/workflows/branches.ts'
 import { AwaitedPromise } from '../../../src/client/queues/workflows/promise.ts'
 import { type Kind, Replay } from '../../../src/client/queues/workflows/replay.ts'
 
@@ -57,10 +58,11 @@ test('promises that share a callback of the program do not race', async () => {
 
 /** A replay whose keys look like `signal go 0`. */
 function replayOf(record: string[] = []) {
-  const begun: string[] = []
+  const [begun, branches] = [[] as string[], new Branches()]
   const replay = new Replay<null>(record, {
     keyOf: (...parts) => parts.join(' '),
     onBegun: ({ key }) => void begun.push(key),
+    currentBranch: () => branches.current,
     onUse() {},
     onRejecting() {},
   })

@@ -1,6 +1,5 @@
 """One attempt at a workflow. It reads the record, runs the handler beside an `Execution`, and makes the outcome."""
 
-import pickle
 import threading
 from collections.abc import Callable
 from contextvars import copy_context
@@ -14,11 +13,10 @@ from .._job import Attempting, BaseJob, Deferral, Origin, Outcome, deferred, don
 from .._plans import Invoke, Plan, Until
 from .._stacks import with_frames
 from .context import BaseContext
-from .driver import Driver, Verdict
 from .execution import Execution, ExecutionHost
 from .parent import Parent
+from .reaction import Verdict
 from .record import Diverged, Record, read_record, record_of
-from .trial import Deliver
 
 OnError = Callable[[BaseException, Any], Any]
 
@@ -45,7 +43,6 @@ class WorkflowAttempt(BaseJob[Any]):
         inherit = {name: item[name] for name in INHERITED if item.get(name) is not None}
         self._parent = Parent(origin.brokers, origin.queue, self.n, lease, inherit, Flag())
         self._worker = origin
-        self._on_error = on_error
         self._started = Flag()
         self._concluded = Flag()
         self._verdict: Verdict | None = None
@@ -53,7 +50,7 @@ class WorkflowAttempt(BaseJob[Any]):
         """The newest progress."""
         self._holds_progress = False
         """A replay reports old progress again, so none is sent until it has caught up."""
-        self.context = kind(self, signal, self._on_error, self._over)
+        self.context = kind(self, signal, on_error)
 
     def _report_progress(self, plain: Any) -> None:
         self._progress = (plain,)
@@ -69,10 +66,6 @@ class WorkflowAttempt(BaseJob[Any]):
         was_held, self._holds_progress = self._holds_progress, False
         if was_held and (progress := self._progress) is not None:
             super()._report_progress(*progress)
-
-    def _note_root(self) -> None:
-        self.context._variables = copy_context() if self._context is None else self._context.copy()
-        self.context._note_root()
 
     def _attempt(self, handler: Callable[[Any], Any], following: int) -> Attempting:
         if not self._has_own_task:
@@ -91,12 +84,10 @@ class WorkflowAttempt(BaseJob[Any]):
         return self._failed(error, verdict.end if verdict.kind == "raised" else None), error
 
     def _execute(self, handler: Callable[[Any], Any]) -> Plan[Verdict]:
-        # The handler may change its payload, and `deepcopy` is slow.
-        self._start_trial = partial(self._start_handler, handler, pickle.dumps(self.payload))
         self._parent.brokers.loop.soon(self._read)
         yield Until(self._started)
         if self._verdict is None:
-            result, error = yield Invoke(handler, self.context, self._over, 0, self._context, self._note_root)
+            result, error = yield Invoke(handler, self.context, self._over, 0, self._context, self.context._note_root)
             self.context._end(Verdict("done", result) if error is None else Verdict("raised", error))
         yield Until(self._concluded)
         assert self._verdict is not None
@@ -133,7 +124,6 @@ class WorkflowAttempt(BaseJob[Any]):
             linger_seconds=self._worker.linger_seconds,
             is_cut_short=lambda: self._worker.interruption.is_noticed,
             deliver=self.context._deliver,
-            start_trial=self._start_trial,
             call_function=self.context._call_function,
             # A run's function may report progress, and is not called in a replay. So the progress up to the end of a
             # run is sent with its outcome, and a replay does not repeat it.
@@ -142,17 +132,8 @@ class WorkflowAttempt(BaseJob[Any]):
             on_caught_up=self._release_progress,
             on_verdict=self._conclude,
         )
-        self.context._driver = Execution(self._parent, record, host)
+        self.context._execution = Execution(self._parent, record, host)
         self._started.set()
-
-    def _start_handler(
-        self, handler: Callable[[Any], Any], first_payload: bytes, record: Record, trial: Driver, over: Flag
-    ) -> Deliver:
-        job = type(self.context)(self, threading.Event(), self._on_error, over)
-        job.payload = record.payload if record.round > 0 else pickle.loads(first_payload)
-        job._driver = trial
-        self.context._start_trial(job, handler)
-        return job._deliver
 
     def _conclude(self, verdict: Verdict) -> None:
         self._verdict = verdict

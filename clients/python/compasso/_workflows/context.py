@@ -5,20 +5,21 @@ import math
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from contextvars import Context, ContextVar
+from contextvars import ContextVar
 from functools import partial
 from typing import Any, ClassVar, Generic, Literal
 
 from .._codec import Data, encode
-from .._flag import Flag
 from .._generics import Payload
 from .._handle import BaseQueue
 from .._job import BaseJob
 from .._options import Duration, StepOptions, job_fields, whole_ms
-from .driver import Driver, Reaction, Verdict
+from .execution import Execution
+from .reaction import Reaction, Verdict
 from .record import Ending, label_of
 from .replay import Demand
 from .runs import OnCalled, RunContext
+from .side_by_side import Caller, Member, SideBySide, Strand
 
 NAME_LENGTH = 128
 
@@ -29,14 +30,12 @@ class BaseContext(Generic[Payload]):
     """A subclass carries out the operations, and calls `_react` whenever the handler has come to rest."""
 
     _has_own_task: ClassVar[bool]
-    _driver: Driver
-    _variables: Context
-    """The context variables at the start of the handler."""
+    _execution: Execution
     payload: Payload
     """That of `start`, or of the last `begin_again`."""
 
     def __init__(
-        self, attempt: BaseJob[Any], signal: threading.Event, on_error: Callable[[BaseException, Any], Any], over: Flag
+        self, attempt: BaseJob[Any], signal: threading.Event, on_error: Callable[[BaseException, Any], Any]
     ) -> None:
         self.id: str = attempt.id
         """The id that `start` was given."""
@@ -49,20 +48,19 @@ class BaseContext(Generic[Payload]):
         self.meta: Data | None = attempt.meta
         self.payload = attempt.payload
         self._job = attempt
-        self._over = over
-        """That of the attempt, unless this is the job of a trial."""
+        self._over = attempt._over
         assert attempt._origin is not None
         self._loop = attempt._origin.brokers.loop
         self._on_error = on_error
         self._changes: list[tuple[Literal["begun", "lost"], Demand]] = []
         self._deliveries = 0
+        self._side_by_side = SideBySide()
         self._handler_end: Verdict | None = None
         self._calling: set[Demand] = set()
 
     def progress(self, value: Any) -> None:
         """Reports up to 1 KiB of JSON, which `get` returns, also while the workflow waits. A replay keeps it."""
-        if self._over is self._job._over:
-            self._job.progress(value)
+        self._job.progress(value)
 
     @property
     def _is_over(self) -> bool:
@@ -123,17 +121,25 @@ class BaseContext(Generic[Payload]):
             self._calling.discard(run)
             _enclosing_run.reset(token)
 
+    def _enter(self, awaited: Demand | str, strand: Strand, caller: Caller, task: Any = None) -> Member:
+        """Notes that the strand awaits an operation, or the method of this name."""
+        if isinstance(awaited, str):
+            kind, label = "group", f"job.{awaited}"
+        else:
+            kind, label = awaited.kind, f"the {label_of(awaited.kind, awaited.name)}"
+        return self._side_by_side.enter(Member(kind, label, strand, caller, self._deliveries, task))
+
+    def _find_fault(self) -> str | None:
+        return self._side_by_side.find_fault()
+
     def _react(self, parks_after_seconds: float = 0) -> None:
         changes, self._changes = self._changes, []
-        reaction = Reaction(changes, self._deliveries, self._handler_end, parks_after_seconds)
-        self._loop.soon(partial(self._driver.react, reaction))
+        fault = None if self._is_over else self._find_fault()
+        reaction = Reaction(changes, self._deliveries, self._handler_end, fault, parks_after_seconds)
+        self._loop.soon(partial(self._execution.react, reaction))
 
     def _note_root(self) -> None:
         """The handler's thread or task calls this first."""
-        raise NotImplementedError
-
-    def _start_trial(self, job: Any, handler: Callable[[Any], Any]) -> None:
-        """Calls the handler with another job of this class, in a thread or task of its own. The loop calls this."""
         raise NotImplementedError
 
     def _deliver(self, demand: Demand, ending: Ending) -> None:

@@ -6,32 +6,32 @@ side tells it through `react` what the handler has done, whenever that has come 
 
 - Nothing new starts until the handler has begun all recorded operations, and has got all outcomes that it awaits.
 - The handler gets no error that is not in the record. If the execution ends early, the handler is abandoned.
-- The handler gets nothing, and nothing new starts, while trials decide about doubtful signals.
 - An execution ends only when no run is under way, unless it is aborted.
 """
 
 import unicodedata
 from collections.abc import Callable
 from functools import partial
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 
 from .._codec import Data
 from .._errors import CallError, ungrouped
 from .._flag import Flag
 from .._loop import Timer
 from .._threads import Task
-from .doubts import Doubts
-from .driver import Reaction, Verdict
 from .endings import Endings
 from .parent import Parent
-from .record import Diverged, Record, endings_of, key_of_operation, label_of
-from .replay import Operation, Replay
+from .reaction import Reaction, Verdict
+from .record import Diverged, Ending, Record, endings_of, key_of_operation, label_of
+from .replay import Demand, Operation, Replay
 from .runs import CallFunction, Runs, RunsHost
 from .senders import Senders
-from .trial import MISSING_SECONDS, Calls, Deliver, StartHandler, TrialHost, find_needless
 
 # How long a stopping worker waits for the cluster to store what a workflow has done.
 STORING_SECONDS = 15
+# A replay has left its path if it awaits an operation for this long, and has still not begun a recorded one. The time
+# is for a branch of the handler that waits for something else meanwhile.
+MISSING_SECONDS = 1
 # The causes of an error may form a cycle.
 DEEPEST_CAUSE = 8
 
@@ -41,8 +41,7 @@ class ExecutionHost(NamedTuple):
     stopping: Flag
     linger_seconds: float
     is_cut_short: Callable[[], bool]
-    deliver: Deliver
-    start_trial: StartHandler
+    deliver: Callable[[Demand, Ending], None]
     call_function: CallFunction
     on_called: Task
     on_run_replayed: Task
@@ -66,14 +65,10 @@ class Execution:
         self._handler_end: Verdict | None = None
         self._failure: BaseException | None = None
         """Why the execution cannot go on. The runs that are under way are still stored."""
-        self._calls = Calls()
-        self._doubts = Doubts()
-        self._is_reacting = True
-        """Whether the handler has started, or has got an outcome, and has not come to rest since."""
-        self._trials: Literal["none", "running", "moved"] = "none"
-        """`moved` means that signals have gone to other waits, so that only a new replay can go on."""
-        self._needless: list[Operation] = []
-        """The waits whose signals the handler has got and has not needed, when it begins again."""
+        self._is_beyond_record = False
+        """Whether the handler has begun an operation that the record lacks."""
+        self._tolerates_faults = False
+        """Whether the record has shown that an earlier release has let the handler go on in spite of one."""
         self._has_verdict = False
         self._is_turn_planned = False
         self._timer = Timer()
@@ -100,12 +95,12 @@ class Execution:
                 demand.is_awaited = False
             elif (operation := self._replay.begin(demand)) is not None:
                 self._note_begun(operation, self._record.entries.get(operation.key))
-        if self._calls.add(reaction):
-            self._calls.has_pauses |= not self._is_reacting or reaction.parks_after_seconds > 0
-            self._doubts.note_going_on()
-        if reaction.deliveries == self._deliveries:
-            self._is_reacting = False
-            self._doubts.note_rest()
+        if reaction.fault is not None and not self._tolerates_faults:
+            # Nothing more is stored, so that a retry without a change stops here again.
+            if self._is_beyond_record and self._replay.missing is None:
+                self.fail(Diverged(reaction.fault))
+            else:
+                self._tolerates_faults = True
         self._reaction = reaction
         self._handler_end = self._handler_end or reaction.end
         self._plan_turn()
@@ -117,6 +112,7 @@ class Execution:
 
     def _note_begun(self, operation: Operation, entry: Data | None) -> None:
         demand = operation.demand
+        self._is_beyond_record |= entry is None
         if demand.kind == "run":
             if entry is not None:
                 self._host.on_run_replayed()
@@ -124,9 +120,6 @@ class Execution:
                 self._runs.add(operation, entry or {})
         elif entry is None:
             self._unsent.append(operation)
-        elif demand.kind == "signal":
-            # The execution that has stored this wait has decided about the signals before it.
-            self._doubts.by_name.pop(demand.name, None)
         elif demand.kind == "step" and _normal(entry.get("queue", demand.queue)) != _normal(demand.queue):
             queues = f"to the queue {demand.queue!r}, but it is recorded for {entry['queue']!r}"
             self.fail(Diverged(f"the handler has sent the step {demand.name!r} {queues}"))
@@ -156,44 +149,10 @@ class Execution:
             self._end_when_stored(Verdict("failed", self._failure))
         elif host.is_cut_short():
             self._end_when_stored(Verdict("released"))
-        elif self._trials == "running":
-            self._limit_stop()
-        elif self._trials == "moved":
-            # The cluster has newer endings than this, so the workflow is due at once.
-            self._end_when_stored(Verdict("parked", end=self._replay.seen))
         elif self._reaction is None or self._reaction.deliveries != self._deliveries:
             return
-        elif not self._start_trials() and not self._deliver():
+        elif not self._deliver():
             self._go_on(self._reaction)
-
-    def _start_trials(self) -> bool:
-        end, seen = self._handler_end, self._replay.seen
-        if end is not None and end.kind != "again":
-            return False
-        if (suspicion := self._doubts.take_all() if end else self._doubts.take_for_heir(self._replay)) is None:
-            return False
-        # An earlier execution has come further, and has decided about these signals.
-        if self._replay.missing is not None:
-            return self._start_trials()
-        self._trials = "running"
-        host = TrialHost(self._parent, self._calls, seen, self._host.start_trial, self.fail)
-        find_needless(suspicion.lists, host, partial(self._pass_on, suspicion.heir))
-        self._limit_stop()
-        return True
-
-    def _pass_on(self, heir: Operation | None, needless: list[Operation]) -> None:
-        for name in dict.fromkeys(wait.demand.name for wait in needless):
-            why = "has changed nothing that the handler begins"
-            self._parent.warn(f"a signal {name!r} {why}, so it goes to the next wait of its name")
-        if heir is not None and needless:
-            self._senders.move_signals(needless, heir, self._replay.seen, partial(self._end_trials, "moved"))
-        else:
-            self._needless = needless
-            self._end_trials("none")
-
-    def _end_trials(self, outcome: Literal["none", "moved"]) -> None:
-        self._trials = outcome
-        self._plan_turn()
 
     def _deliver(self) -> bool:
         for ending in self._endings.take():
@@ -205,8 +164,6 @@ class Execution:
             self._host.on_run_replayed()
         self._stop_timing()
         self._deliveries += 1
-        self._is_reacting = True
-        self._doubts.note_delivery(delivery)
         self._host.deliver(delivery.receiver, delivery.ending)
         return True
 
@@ -237,7 +194,7 @@ class Execution:
     def _finish(self, end: Verdict) -> None:
         if (left := self._replay.awaited("run", "step")) is not None:
             self._parent.warn(f"a handler has ended before the {label_of(left.kind, left.name)}, whose value is unused")
-        self._end(end._replace(end=self._replay.seen, unread=(*self._replay.unread, *self._needless)))
+        self._end(end._replace(end=self._replay.seen, unread=tuple(self._replay.unread)))
 
     def _check_path(self, missing: Data) -> None:
         if self._handler_end is not None:

@@ -4,7 +4,7 @@ The handler gets their *endings* in the cluster's order, one at a time, so it ta
 has no timers and makes no requests. Only the loop uses it.
 
 - A wait that has lost a race is still open in the cluster, and takes the next signal of its name. That signal is *held*
-  for the next wait of that name. doubts.py deals with a wait that does not know this.
+  for the next wait of that name.
 - An operation of the record is *missing* until the handler has begun it again. No later ending is delivered.
 """
 
@@ -29,10 +29,6 @@ class Demand:
     """The job of a step, without its `dedupe`."""
     is_awaited: bool = True
     """False once it has its outcome, or has lost a race."""
-    since: int = 0
-    """`Replay.seen` when the handler made this call."""
-    work_before: int = 0
-    """How many runs and steps it had begun before."""
 
     @property
     def is_endless(self) -> bool:
@@ -53,10 +49,6 @@ class Operation:
 class Delivery(NamedTuple):
     receiver: Demand
     ending: Ending
-    operation: Operation
-    is_late_signal: bool
-    """Whether a wait has got a signal, and may have lost a race: since it was begun, the handler has got a newer
-    outcome, or has begun a run or step, as it may at once if the winner had ended already."""
 
 
 class Replay:
@@ -69,8 +61,6 @@ class Replay:
         """Append each ending once, in their order."""
         self._key_of = key_of
         self._last_failure = 0
-        self._work = 0
-        """How many runs and steps the handler has begun."""
         self._missing = deque(recorded)
         self._begun: set[str] = set()
         self._pending: dict[str, Operation] = {}
@@ -97,16 +87,9 @@ class Replay:
         demands = (operation.demand for operation in self._pending.values())
         return next((one for one in demands if one.is_awaited and (not kinds or one.kind in kinds)), None)
 
-    def newest_wait(self, name: str) -> Operation | None:
-        """The open wait of this name that the handler has begun last, or the first of those begun together."""
-        awaited = (one for one in self._waits[name] if one.demand.is_awaited)
-        return max(awaited, key=lambda one: one.demand.since, default=None)
-
     def begin(self, demand: Demand) -> Operation | None:
         """Returns None if it takes over the wait of a loser. So a loop of races keeps only one wait open."""
         kind, name = demand.kind, demand.name
-        demand.since, demand.work_before = self.seen, self._work
-        self._work += kind in ("run", "step")
         for spare in self._waits[name] if demand.is_endless else ():
             if spare.demand.is_endless and not spare.demand.is_awaited:
                 spare.demand = demand
@@ -150,12 +133,10 @@ class Replay:
             self._waits[operation.demand.name].remove(operation)
 
     def _deliver(self, receiver: Demand, ending: Ending) -> Delivery:
-        is_late_signal = self._is_signal(ending) and (receiver.since < self.seen or receiver.work_before < self._work)
-        delivery = Delivery(receiver, ending, self._pending[ending.key], is_late_signal)
         self._close(ending)
         receiver.is_awaited = False
         self.seen = max(self.seen, ending.end)
         if ending.error is not None:
             self.failures.append(ending)
             self._last_failure = max(self._last_failure, ending.end)
-        return delivery
+        return Delivery(receiver, ending)

@@ -61,21 +61,6 @@ class Senders:
             self._unstored[step] = operation.key
         self._wait_sender.send()
 
-    def move_signals(self, waits: list[Operation], heir: Operation, after: int, on_moved: Task) -> None:
-        """Takes the signals from these waits, which are then open again. The `heir` is stored, and gets the first."""
-        name = heir.demand.name
-        step = _wait("signal", name, heir.index, heir.demand.ms)
-        withdraw = [{"name": name, "index": wait.index} for wait in waits]
-        fields = self._parent.fields(waits=[step.wait], withdraw=withdraw, after=after)
-
-        def hear(reply: Data | CallError) -> None:
-            if isinstance(reply, CallError):
-                self._refuse(step, reply)
-            else:
-                on_moved()
-
-        Parent.ask(self._parent, "wait:add", fields, hear)
-
     def resume(self, key: str, entry: Data, now: int) -> None:
         """Goes on with what an earlier attempt has stored, and what was still open at the time `now`."""
         self._endings.expect(key, entry)

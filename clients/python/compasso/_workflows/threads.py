@@ -1,6 +1,6 @@
 """The job of a workflow whose handler runs in a thread.
 
-`gather` and `race` run each of their functions as a *branch*, in a thread of its own. The branches of a handler take
+`all` and `race` run each of their functions as a *branch*, in a thread of its own. The branches of a handler take
 turns: one runs until it waits for an operation, and then the next one that is ready. So every replay runs them in the
 same order, and the handler is at rest exactly when none is ready. Only the functions of runs are called side by side.
 
@@ -17,7 +17,6 @@ from functools import partial
 from typing import Any, NoReturn, TypeVar, Unpack, overload
 
 from .._errors import log
-from .._flag import Flag
 from .._generics import Next, NextResult, Payload, PayloadOf
 from .._handle import BaseQueue
 from .._job import BaseJob
@@ -25,10 +24,11 @@ from .._loop import Timer
 from .._options import Duration, StepOptions
 from .._threads import Task, run_handler, wait_for
 from .context import BaseContext
-from .driver import Verdict
+from .reaction import Verdict
 from .record import Ending
 from .replay import Demand
 from .runs import Called, OnCalled, RunContext
+from .side_by_side import Caller, Member, Strand
 
 Value = TypeVar("Value")
 Other = TypeVar("Other")
@@ -51,8 +51,11 @@ class Turns:
 
 
 class Branch:
-    def __init__(self, turns: Turns) -> None:
+    def __init__(self, turns: Turns, strand: Strand, caller: Caller = "own") -> None:
         self.turns = turns
+        self.strand = strand
+        self.caller = caller
+        self.member: Member | None = None
         self.is_waiting = False
         """Whether it neither has the turn nor is ready."""
         self.is_calling = False
@@ -85,19 +88,19 @@ class WorkflowContext(BaseContext[Payload]):
     _has_own_task = False
 
     def __init__(
-        self, attempt: BaseJob[Any], signal: threading.Event, on_error: Callable[[BaseException, Any], Any], over: Flag
+        self, attempt: BaseJob[Any], signal: threading.Event, on_error: Callable[[BaseException, Any], Any]
     ) -> None:
-        super().__init__(attempt, signal, on_error, over)
+        super().__init__(attempt, signal, on_error)
         self.signal = signal
         """Set when the handler is abandoned, as by a drop, the time limit or a lost lease."""
         # The loop may be a real thread beside greenlets, so this is the lock that gevent does not replace.
         self._lock = RLock()
-        self._root = Branch(Turns())
+        self._root = Branch(Turns(), self._side_by_side.root)
         self._branches: dict[threading.Thread, Branch] = {}
         self._waiting: dict[Demand, Branch] = {}
         self._has_other_threads = False
         self._resting = Timer()
-        over.listen(self._abandon)
+        self._over.listen(self._abandon)
 
     def run(self, name: str, function: Callable[[RunContext], Value]) -> Value:
         """Calls the function, and stores its value. A replay gets that value, and does not call the function.
@@ -131,21 +134,23 @@ class WorkflowContext(BaseContext[Payload]):
         """
         return self._perform(self._make_wait_for(name, timeout_ms))
 
-    def gather(self, *branches: Callable[[], Value]) -> list[Value]:
+    def all(self, *branches: Callable[[], Value]) -> list[Value]:
         """Runs functions that begin operations side by side, and returns their results.
 
         The first exception is raised here, and the other branches have then lost, as in a race.
         """
-        results = self._branch(branches, len(branches))
+        results = self._branch("all", branches, len(branches))
         return [results[index] for index in range(len(branches))]
+
+    gather = all
 
     @overload
     def race(self, first: Callable[[], Value], second: Callable[[], Other], /) -> Value | Other: ...
     @overload
     def race(self, first: Callable[[], Any], /, *others: Callable[[], Any]) -> Any: ...
     def race(self, first: Callable[[], Any], /, *others: Callable[[], Any]) -> Any:
-        """Like `gather`, but gives the outcome of the branch that ends first. A BaseException ends the others."""
-        return self._branch((first, *others), 1).popitem()[1]
+        """Like `all`, but gives the outcome of the branch that ends first. A BaseException ends the others."""
+        return self._branch("race", (first, *others), 1).popitem()[1]
 
     def begin_again(self, payload: Payload) -> NoReturn:
         """Ends the handler, and starts it again with this payload and an empty record.
@@ -162,21 +167,9 @@ class WorkflowContext(BaseContext[Payload]):
     def _note_root(self) -> None:
         self._branches[threading.current_thread()] = self._root
 
-    def _start_trial(self, job: "WorkflowContext[Payload]", handler: Callable[[Any], Any]) -> None:
-        def play() -> None:
-            job._note_root()
-            try:
-                end = Verdict("done", run_handler(handler, job))
-            except BaseException as error:
-                end = Verdict("raised", error)
-            job._end(end)
-
-        job._over.listen(job.signal.set)
-        threading.Thread(target=self._variables.copy().run, args=(play,), name="compasso", daemon=True).start()
-
     def _current(self) -> Branch:
         if (thread := threading.current_thread()) not in self._branches:
-            self._branches[thread] = Branch(Turns())
+            self._branches[thread] = Branch(Turns(), self._side_by_side.root, "foreign")
             self._has_other_threads = True
         return self._branches[thread]
 
@@ -192,11 +185,13 @@ class WorkflowContext(BaseContext[Payload]):
             self._check_goes_on(branch)
             branch.demand, branch.function, branch.ending = demand, function, None
             self._waiting[demand] = branch
+            member = branch.member = self._enter(demand, branch.strand, branch.caller)
             self._changes.append(("begun", demand))
             self._pause(branch)
         branch.await_turn()
         with self._lock:
             del self._waiting[demand]
+            self._side_by_side.leave(member)
             branch.demand = None
             self._check_goes_on(branch)
         assert branch.ending is not None
@@ -204,7 +199,7 @@ class WorkflowContext(BaseContext[Payload]):
             raise branch.ending.error
         return branch.ending.value
 
-    def _branch(self, functions: tuple[Callable[[], Any], ...], needed: int) -> dict[int, Any]:
+    def _branch(self, method: str, functions: tuple[Callable[[], Any], ...], needed: int) -> dict[int, Any]:
         """Returns the results of the branches that end first, by their indexes."""
         self._check_outside_runs("begin branches")
         if not all(map(callable, functions)):
@@ -234,10 +229,11 @@ class WorkflowContext(BaseContext[Payload]):
         with self._lock:
             parent = self._current()
             self._check_goes_on(parent)
+            group = parent.member = self._enter(method, parent.strand, parent.caller)
         children = parent.children = []
         try:
             for index in range(len(functions)):
-                child = Branch(parent.turns)
+                child = Branch(parent.turns, Strand(group))
                 thread = threading.Thread(target=copy_context().run, args=(follow, index, child), daemon=True)
                 thread.start()
                 with self._lock:
@@ -248,11 +244,13 @@ class WorkflowContext(BaseContext[Payload]):
             # A replay might get its threads, so the handler must not act on this.
             with self._lock:
                 self._lose(children)
-            self._loop.soon(partial(self._driver.fail, error))
+            self._loop.soon(partial(self._execution.fail, error))
         if functions:
             with self._lock:
                 self._pause(parent)
             parent.await_turn()
+        with self._lock:
+            self._side_by_side.leave(group)
             self._check_goes_on(parent)
         if errors:
             raise errors[0]
@@ -312,6 +310,8 @@ class WorkflowContext(BaseContext[Payload]):
             branch.has_lost = True
             if branch.demand is not None:
                 self._changes.append(("lost", branch.demand))
+            if branch.member is not None:
+                self._side_by_side.leave(branch.member)
             self._lose(branch.children)
             self._make_ready(branch)
 

@@ -7,30 +7,35 @@ has begun and cancelled nothing for a number of ticks, in which an outcome passe
 import asyncio
 import inspect
 import threading
-from collections.abc import Awaitable, Callable
-from contextvars import Context, copy_context
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from contextlib import asynccontextmanager
+from contextvars import Context, ContextVar, copy_context
 from functools import partial
 from typing import Any, NamedTuple, NoReturn, TypeVar, Unpack, overload
 
 from .._errors import log
-from .._flag import Flag
 from .._generics import Next, NextResult, Payload, PayloadOf
 from .._handle import BaseQueue
 from .._job import BaseJob
 from .._options import Duration, StepOptions
 from .._workflows.context import BaseContext
-from .._workflows.driver import Verdict
+from .._workflows.reaction import Verdict
 from .._workflows.record import Ending
 from .._workflows.replay import Demand
 from .._workflows.runs import Called, OnCalled, RunContext
+from .._workflows.side_by_side import Caller, Member, Strand
 from ._order import BranchOrder
 from ._plans import post, resolve
+from ._time_limits import find_time_limit
 
 Value = TypeVar("Value")
 Other = TypeVar("Other")
 
 # Each `gather`, `wait`, task group or lock between two operations takes up to three ticks.
 REST_TICKS = 48
+
+_enclosing_strand: "ContextVar[tuple[object, Strand] | None]" = ContextVar("compasso_strand", default=None)
+"""With its job. The tasks that a branch makes inherit it."""
 
 
 class Waiter(NamedTuple):
@@ -46,10 +51,11 @@ class WorkflowContext(BaseContext[Payload]):
     _event_loop: asyncio.AbstractEventLoop
 
     def __init__(
-        self, attempt: BaseJob[Any], signal: threading.Event, on_error: Callable[[BaseException, Any], Any], over: Flag
+        self, attempt: BaseJob[Any], signal: threading.Event, on_error: Callable[[BaseException, Any], Any]
     ) -> None:
-        super().__init__(attempt, signal, on_error, over)
-        self._root: asyncio.Task[Any] | None = None
+        super().__init__(attempt, signal, on_error)
+        self._strands: dict[asyncio.Future[Any], Strand] = {}
+        """The open branches, by their tasks."""
         self._has_other_tasks = False
         self._waiters: dict[Demand, Waiter] = {}
         self._functions: set[asyncio.Task[Called]] = set()
@@ -91,15 +97,17 @@ class WorkflowContext(BaseContext[Payload]):
     async def race(self, first: Awaitable[Any], /, *others: Awaitable[Any]) -> Any: ...
     async def race(self, first: Awaitable[Any], /, *others: Awaitable[Any]) -> Any:
         """Gives the outcome of the branch that ends first, and cancels the others."""
-        branches = [asyncio.ensure_future(branch) for branch in (first, *others)]
-        try:
+        async with self._group("race", (first, *others)) as branches:
             await asyncio.wait(branches, return_when=asyncio.FIRST_COMPLETED)
-            winner = next(branch for branch in branches if branch.done())
-        finally:
-            for branch in branches:
-                branch.cancel()
-            await asyncio.gather(*branches, return_exceptions=True)
-        return winner.result()
+            return next(branch for branch in branches if branch.done()).result()
+
+    async def all(self, *branches: Awaitable[Value]) -> list[Value]:
+        """Gives the results of the branches. The first exception is raised here, and cancels the others.
+
+        Branches that sleep or wait beside others need this in place of `asyncio.gather`.
+        """
+        async with self._group("all", branches) as tasks:
+            return list(await asyncio.gather(*tasks))
 
     def begin_again(self, payload: Payload) -> NoReturn:
         """See `compasso.WorkflowContext.begin_again`. It needs no `await`."""
@@ -111,27 +119,52 @@ class WorkflowContext(BaseContext[Payload]):
 
     def _note_root(self) -> None:
         self._event_loop = asyncio.get_running_loop()
-        self._root = asyncio.current_task()
+        self._side_by_side.root.task = asyncio.current_task()
         self._over.listen(partial(post, self._event_loop, self._cancel_functions))
 
-    def _start_trial(self, job: "WorkflowContext[Payload]", handler: Callable[[Any], Any]) -> None:
-        async def play() -> None:
-            job._note_root()
+    @asynccontextmanager
+    async def _group(self, method: str, branches: Iterable[Awaitable[Any]]) -> AsyncIterator[list[asyncio.Future[Any]]]:
+        """Gives each branch a task and a strand. In the end, it cancels those tasks, and waits for them."""
+        group = self._enter_from_task(method)
+        strands: list[Strand] = []
+        try:
+            for branch in branches:
+                strands.append(self._start_branch(group, branch))
+            yield [strand.task for strand in strands]
+        finally:
+            for strand in strands:
+                strand.task.cancel()
             try:
-                result = handler(job)
-                job._end(Verdict("done", await result if inspect.isawaitable(result) else result))
-            except (Exception, asyncio.CancelledError) as error:
-                job._end(Verdict("raised", error))
+                await asyncio.gather(*(strand.task for strand in strands), return_exceptions=True)
+            finally:
+                for strand in strands:
+                    self._strands.pop(strand.task, None)
+                self._side_by_side.end(group, strands)
 
-        def begin() -> None:
-            task = self._event_loop.create_task(play(), context=self._variables.copy())
-            job._over.listen(partial(post, self._event_loop, abandon, task))
+    def _start_branch(self, group: Member, branch: Awaitable[Any]) -> Strand:
+        strand = Strand(group)
+        context = copy_context()
+        context.run(_enclosing_strand.set, (self, strand))
+        strand.task = context.run(asyncio.ensure_future, branch)
+        self._strands[strand.task] = strand
+        # A task that the handler has made itself may be awaiting something already.
+        if strand.task is branch:
+            for member in [one for one in group.strand.members if one.task is branch]:
+                member.caller = "own"
+                self._side_by_side.move(member, strand)
+        return strand
 
-        def abandon(task: "asyncio.Task[None]") -> None:
-            task.cancel()
-            job._close()
+    def _enter_from_task(self, awaited: Demand | str) -> Member:
+        task = asyncio.current_task()
+        assert task is not None
+        job, inherited = _enclosing_strand.get() or (None, None)
+        strand = self._strands.get(task) or (inherited if job is self else None) or self._side_by_side.root
+        is_bare = getattr(task.get_coro(), "cr_code", None) in OPERATIONS
+        caller: Caller = "own" if task is strand.task else "bare" if is_bare else "foreign"
+        return self._enter(awaited, strand, caller, task)
 
-        post(self._event_loop, begin)
+    def _find_fault(self) -> str | None:
+        return find_time_limit(self._side_by_side) or super()._find_fault()
 
     async def _perform(self, demand: Demand, function: Callable[[RunContext], Any] | None = None) -> Any:
         if asyncio.get_running_loop() is not self._event_loop:
@@ -139,10 +172,11 @@ class WorkflowContext(BaseContext[Payload]):
         if self._is_over:
             raise asyncio.CancelledError
         if (refusal := self._order.refusal_of(demand, self._deliveries)) is not None:
-            self._loop.soon(partial(self._driver.fail, refusal))
+            self._loop.soon(partial(self._execution.fail, refusal))
         waiter = self._waiters[demand] = Waiter(self._event_loop.create_future(), function, copy_context())
+        member = self._enter_from_task(demand)
         self._changes.append(("begun", demand))
-        self._has_other_tasks |= asyncio.current_task() is not self._root
+        self._has_other_tasks |= asyncio.current_task() is not self._side_by_side.root.task
         # A handler with one task is at rest now. If it has made another, a run does not park it before that begins.
         if demand.kind == "run" and not self._has_other_tasks:
             self._ticks_left = 0
@@ -157,6 +191,7 @@ class WorkflowContext(BaseContext[Payload]):
             raise
         finally:
             del self._waiters[demand]
+            self._side_by_side.leave(member)
         if ending.error is not None:
             raise ending.error
         return ending.value
@@ -224,10 +259,13 @@ class WorkflowContext(BaseContext[Payload]):
 
     def _end(self, end: Verdict) -> None:
         self._coming_end = end
-        self._root = None
+        self._side_by_side.root.task = None
         self._expect_rest()
 
     def _close(self) -> None:
         """Ends the tasks that the handler has left behind."""
         for waiter in self._waiters.values():
             post(self._event_loop, waiter.ending.cancel)
+
+
+OPERATIONS = [getattr(WorkflowContext, name).__code__ for name in ("run", "step", "sleep", "wait_for")]

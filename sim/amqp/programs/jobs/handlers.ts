@@ -37,7 +37,10 @@ const INNER: Readonly<Record<string, Script>> = {
   /** A step, a wait and a sleep share one name. */
   async approval(witness, ms) {
     await witness.step('yes', 'chores')
-    await Promise.all([witness.waitFor('yes'), witness.sleep('yes', ms)])
+    await witness.job.all(
+      () => witness.waitFor('yes'),
+      () => witness.sleep('yes', ms),
+    )
   },
   async reminders(witness, ms) {
     for (let round = 0; ; round++) {

@@ -11,21 +11,19 @@ import { asRefusal } from '../../calls/fields.ts'
 import type { Requests } from '../../calls/requests.ts'
 import { CallError } from '../../error.ts'
 import { textOf } from '../../error-text.ts'
-import { captureValue, decodeCaptured } from '../../large/value.ts'
+import { captureValue } from '../../large/value.ts'
 import { ignoreRejections } from '../ignore-rejections.ts'
 import { Attempt, type AttemptHost, type Outcome, RELEASE_JOB } from '../job.ts'
 import { checkOptions, STEP_OPTIONS } from '../options.ts'
 import { pack } from '../parts.ts'
 import { callUntilAnswered } from '../polling.ts'
 import type { WorkflowHandler } from '../types.ts'
-import type { Driver, Work } from './driver.ts'
-import { Execution, type ExecutionHost, type Verdict } from './execution.ts'
-import { addToBranches, isInLostBranch, race } from './races.ts'
-import { Diverged, EMPTY_RECORD, labelOf, loadRecord, type WorkflowRecord } from './record.ts'
+import { Branches } from './branches.ts'
+import { Execution, type ExecutionHost, type Verdict, type Work } from './execution.ts'
+import { Diverged, EMPTY_RECORD, labelOf, loadRecord } from './record.ts'
 import type { Kind } from './replay.ts'
 import type { Ask, Parent } from './step.ts'
-import { copyOf } from './trial.ts'
-import type { WorkflowContext } from './types.ts'
+import type { FullWorkflowContext, WorkflowContext } from './types.ts'
 import { checkName, checkWait } from './wait.ts'
 
 /** What a workflow needs from its lease and its worker, beside what a plain job needs. */
@@ -50,9 +48,8 @@ export class WorkflowAttempt extends Attempt {
   readonly #host: WorkflowHost
   readonly #inherit: Inherited
   readonly #ended = new AbortController()
-  /** Makes the job for a trial. */
-  readonly #duplicate: () => WorkflowAttempt
-  #driver: Driver | null = null
+  readonly #branches = new Branches()
+  #execution: Execution | null = null
   /** Set when the lease has ended the attempt, or has lost the job. */
   #isAborted = false
   /** The number of the recorded failure that the handler has thrown on. */
@@ -64,7 +61,6 @@ export class WorkflowAttempt extends Attempt {
     const { user, schedule, lineage } = item as Inherited
     this.#inherit = { user, schedule, lineage }
     this.#host = host
-    this.#duplicate = () => new WorkflowAttempt(item, lease, attemptHost, host)
   }
 
   get run(): WorkflowContext['run'] {
@@ -90,7 +86,7 @@ export class WorkflowAttempt extends Attempt {
           if (options.priority === 0) packed.fields.priority = 0
           return packed
         }
-        return { queue: queue.name, payload, pack: packStep }
+        return { queue: queue.name, pack: packStep }
       })
   }
 
@@ -103,19 +99,23 @@ export class WorkflowAttempt extends Attempt {
   }
 
   get race(): WorkflowContext['race'] {
-    return (...branches) => race(this, branches) as never
+    return (...functions) => this.#branches.race(functions) as never
+  }
+
+  get all(): FullWorkflowContext['all'] {
+    return (...functions) => this.#branches.all(functions) as never
   }
 
   get beginAgain(): WorkflowContext['beginAgain'] {
     return (payload) => {
-      if (isInLostBranch(this)) return new Promise(() => {})
+      if (this.#branches.hasLost) return new Promise(() => {})
       try {
         this.#checkIsOutsideRuns('call beginAgain')
-        if (!this.#driver!.isOver) this.#nextPayload = captureValue(payload, 'payload')
+        if (!this.#execution!.isOver) this.#nextPayload = captureValue(payload, 'payload')
       } catch (error) {
         return Promise.reject(error instanceof TypeError ? error : asRefusal(error))
       }
-      this.#driver!.endHandler({ kind: 'again', payload })
+      this.#execution!.endHandler({ kind: 'again' })
       return new Promise(() => {})
     }
   }
@@ -151,14 +151,14 @@ export class WorkflowAttempt extends Attempt {
   }
 
   #begin(kind: Kind, name: string, workOf: () => Work): Promise<never> {
-    const driver = this.#driver!
+    const execution = this.#execution!
     // The handler is abandoned, or this is a branch that it no longer awaits.
-    if (driver.isOver || isInLostBranch(this)) return new Promise(() => {})
+    if (execution.isOver || this.#branches.hasLost) return new Promise(() => {})
     try {
       const work = workOf()
       this.#checkIsOutsideRuns(`begin the ${labelOf({ kind, name })}`)
-      const operation = driver.begin(kind, name, work)
-      addToBranches(this, operation)
+      const operation = execution.begin(kind, name, work)
+      this.#branches.add(operation)
       return operation as never
     } catch (error) {
       return Promise.reject(error)
@@ -166,7 +166,7 @@ export class WorkflowAttempt extends Attempt {
   }
 
   #checkIsOutsideRuns(action: string): void {
-    const run = this.#driver!.enclosingRun
+    const run = this.#execution!.enclosingRun
     if (run === undefined) return
     throw new TypeError(`the function of the ${labelOf(run)} cannot ${action}, because a replay does not call it`)
   }
@@ -182,8 +182,6 @@ export class WorkflowAttempt extends Attempt {
       forgetStop()
       signal.throwIfAborted()
       if (record.round > 0) this.payload = record.payload
-      // The handler may change its payload.
-      const payload = record.round > 0 ? undefined : copyOf(this.payload)
       return await new Promise((onVerdict) => {
         const execution = new Execution(record, {
           parent,
@@ -191,6 +189,7 @@ export class WorkflowAttempt extends Attempt {
           warn,
           stopping,
           linger,
+          branches: this.#branches,
           readPayload: this.#host.readPayload,
           ended: this.#ended,
           jobSignal: () => this.signal,
@@ -204,32 +203,17 @@ export class WorkflowAttempt extends Attempt {
           // The handler may have begun the operation in an async function that it awaits only later.
           onRejecting: () => ignoreRejections(this.handlerRun),
           onVerdict,
-          startHandler: (fresh, trial) => this.#startTrial(handler, payload, fresh, trial),
         })
-        this.#drive(execution, () => super.callHandler(parent.queue, handler))
+        this.#execution = execution
+        new Promise((resolve) => resolve(super.callHandler(parent.queue, handler))).then(
+          (result) => execution.endHandler({ kind: 'done', result }),
+          (error) => execution.endHandler({ kind: 'failed', error }),
+        )
       })
     } catch (error) {
       this.#ended.abort(error)
       return { kind: 'failed', error: signal.reason }
     }
-  }
-
-  #drive(driver: Driver, callHandler: () => unknown): void {
-    this.#driver = driver
-    new Promise((resolve) => resolve(callHandler())).then(
-      (result) => driver.endHandler({ kind: 'done', result }),
-      (error) => driver.endHandler({ kind: 'failed', error }),
-    )
-  }
-
-  /** @param firstPayload a copy of the payload of the first round */
-  #startTrial(handler: WorkflowHandler, firstPayload: unknown, record: WorkflowRecord, trial: Driver): () => void {
-    const job = this.#duplicate()
-    const { readPayload } = this.#host
-    job.payload = record.round > 0 ? record.payload : decodeCaptured(captureValue(firstPayload, 'payload'), readPayload)
-    job.holdProgress()
-    job.#drive(trial, () => this.handlerRun.start(() => handler(job)))
-    return () => this.handlerRun.start(() => job.abort(RELEASE_JOB))
   }
 
   /** Settles as a plain handler would. If it has ended the attempt itself, the lease ignores what it throws. */

@@ -6,28 +6,35 @@
  *
  * - Nothing new starts until the handler has begun all recorded operations, and has got all outcomes that it awaits.
  * - The handler gets no error that is not in the record. If the execution ends early, its promises stay pending.
- * - The handler gets nothing, and nothing new starts, while trials decide about doubtful signals.
  * - An execution ends only when no run is under way, unless it is aborted.
  */
 import { onAbort } from '../../../platform/base/waiting.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { outsideRuns } from '../../closing/run.ts'
-import { Doubts, type Suspicion } from './doubts.ts'
-import type { Driver, HandlerEnd, Work } from './driver.ts'
+import type { Packed } from '../parts.ts'
+import type { Branches } from './branches.ts'
 import { Endings } from './endings.ts'
 import type { Linger } from './linger.ts'
 import type { AwaitedPromise } from './promise.ts'
-import { Diverged, endingsOf, keyOfOperation, labelOf, loadRecord, type WorkflowRecord } from './record.ts'
-import { type Kind, type Operation, type OperationId, Replay, type ReplayHost } from './replay.ts'
-import { Runs, type RunsHost } from './runs.ts'
+import { Diverged, endingsOf, keyOfOperation, labelOf, type WorkflowRecord } from './record.ts'
+import { type Kind, type Operation, type OperationId, Replay } from './replay.ts'
+import { type RunFunction, Runs, type RunsHost } from './runs.ts'
 import { Senders, type SendersHost } from './senders.ts'
-import { Calls, copyOf, findNeedless, inputOf, MISSING_MS, type TrialHost } from './trial.ts'
+import { SideBySide } from './side-by-side.ts'
 import { lowestBehind } from './wait.ts'
 
 /** How long a stopping worker waits for the cluster to store what a workflow has done. */
 const MAX_STORING_MS = 15_000
+/**
+ * A replay has left its path if it awaits an operation for this long, and has still not begun a recorded one. The time
+ * is for a branch of the handler that awaits something else meanwhile, such as an `import()`.
+ */
+const MISSING_MS = 1000
 
-const NEEDLESS_SIGNAL = 'a signal has changed nothing that the handler begins, so it goes to the next wait of its name'
+/** What an operation does: a run, a step, or a sleep or wait. */
+export type Work = { fn: RunFunction } | { queue: string; pack(): Packed } | { ms: number | undefined }
+
+type HandlerEnd = { kind: 'done'; result: unknown } | { kind: 'failed'; error: unknown } | { kind: 'again' }
 
 /**
  * How the execution has ended. `isThrown` says that the error comes from the handler. `cause` is then the number of the
@@ -42,8 +49,8 @@ export type Verdict =
 
 export type ExecutionHost = Pick<RunsHost, 'parent' | 'ask' | 'jobSignal' | 'isCutShort' | 'onCalled' | 'onError'> &
   Pick<RunsHost, 'readPayload'> &
-  Pick<SendersHost, 'warn'> &
-  Pick<TrialHost, 'startHandler'> & {
+  Pick<SendersHost, 'warn'> & {
+    branches: Branches
     /** It is aborted when the execution has ended. Aborting it ends the execution as failed, with the reason. */
     ended: AbortController
     /** Aborted when the worker stops. */
@@ -59,22 +66,17 @@ export type ExecutionHost = Pick<RunsHost, 'parent' | 'ask' | 'jobSignal' | 'isC
     onVerdict(verdict: Verdict): void
   }
 
-export class Execution implements Driver {
+export class Execution {
   readonly #host: ExecutionHost
   readonly #record: WorkflowRecord
   readonly #replay: Replay<Work>
   readonly #endings: Endings
   readonly #runs: Runs
   readonly #senders: Senders
-  readonly #keyOf: ReplayHost<Work>['keyOf']
-  readonly #calls = new Calls()
-  readonly #doubts = new Doubts<Work>()
-  /** Whether the handler has started, or has got an outcome, since the last turn. */
-  #isReacting = true
-  /** `moved` means that signals have gone to other waits, so that only a new replay can go on. */
-  #trials: 'none' | 'running' | 'moved' = 'none'
-  /** The waits whose signals the handler has got and has not needed, when it begins again. */
-  #needless: OperationId[] = []
+  /** Null once the record has shown that an earlier release has let the handler go on in spite of such a fault. */
+  #sideBySide: SideBySide | null = new SideBySide()
+  /** Whether the handler has begun an operation that the record lacks. */
+  #isBeyondRecord = false
   /** Each of these hands a new step, sleep or wait to its sender. */
   readonly #unsent: (() => void)[] = []
   #handlerEnd: HandlerEnd | null = null
@@ -95,11 +97,14 @@ export class Execution implements Driver {
     this.#endings = new Endings(record.ends, shared)
     this.#runs = new Runs(record, { ...shared, endings: this.#endings })
     this.#senders = new Senders({ ...shared, endings: this.#endings })
-    this.#keyOf = (kind, name, index) => keyOfOperation(host.parent, record.round, kind, name, index)
     this.#replay = new Replay(record.entries.keys(), {
-      keyOf: this.#keyOf,
+      keyOf: (kind, name, index) => keyOfOperation(host.parent, record.round, kind, name, index),
       onBegun: (operation) => this.#onBegun(operation),
-      onUse: onChange,
+      currentBranch: () => host.branches.current,
+      onUse: (call, branch) => {
+        this.#sideBySide?.noteUse(call, branch)
+        onChange()
+      },
       onRejecting: host.onRejecting,
     })
     for (const ending of endingsOf(record, record.ends)) this.#replay.addEnding(ending)
@@ -115,44 +120,38 @@ export class Execution implements Driver {
     })
   }
 
+  /** Whether the handler has ended, or is abandoned. */
   get isOver(): boolean {
     return this.#handlerEnd !== null || this.#host.ended.signal.aborted
   }
 
+  /** The run from whose function this is read, if any. */
   get enclosingRun(): OperationId | undefined {
     return this.#runs.enclosing
   }
 
   begin(kind: Kind, name: string, work: Work): AwaitedPromise<unknown> {
-    this.#noteCall(kind, name, inputOf(work))
     return this.#replay.begin(kind, name, work, 'ms' in work && work.ms === undefined)
   }
 
+  /** Only the first call counts. */
   endHandler(end: HandlerEnd): void {
     if (this.#handlerEnd !== null) return
-    if (end.kind === 'again') this.#noteCall('again', '', end.payload)
     this.#handlerEnd = end
     this.#planTurn()
-  }
-
-  #noteCall(kind: Kind | 'again', name: string, input: unknown): void {
-    const id = this.#calls.add(kind, name)
-    this.#calls.hasPauses ||= !this.#isReacting
-    this.#doubts.noteGoingOn()
-    if (!this.#doubts.isEmpty) this.#calls.inputs.set(id, copyOf(input))
   }
 
   #onBegun(operation: Operation<Work>): void {
     const { work } = operation.call
     const entry = this.#record.entries.get(operation.key)
+    this.#isBeyondRecord ||= entry === undefined
+    this.#sideBySide?.noteBegun(operation.call)
     this.#planTurn()
     if ('fn' in work) {
       if (entry !== undefined) this.#host.onRunReplayed()
       if (entry === undefined || entry.state === 'open') this.#runs.add(operation, work.fn, entry)
     } else if ('ms' in work) {
       if (entry === undefined) this.#unsent.push(() => this.#senders.addWait(operation, work.ms))
-      // The execution that has stored this wait has decided about the signals before it.
-      else if (operation.kind === 'signal') this.#doubts.forget(operation.name)
     } else if (entry === undefined) {
       // The payload is copied now, because the handler may change it.
       try {
@@ -190,8 +189,6 @@ export class Execution implements Driver {
   #turn(): void {
     const { ended, stopping, isCutShort } = this.#host
     if (this.#hasVerdict) return
-    this.#isReacting = false
-    this.#doubts.noteRest()
     if (ended.signal.aborted) {
       // A function that still runs keeps the worker's slot.
       if (!this.#runs.isCalling) this.#end({ kind: 'failed', error: ended.signal.reason })
@@ -199,10 +196,7 @@ export class Execution implements Driver {
     }
     if (this.#failure !== null) return this.#endWhenStored({ kind: 'failed', error: this.#failure.error })
     if (isCutShort()) return this.#endWhenStored({ kind: 'released' })
-    if (this.#trials === 'none') this.#startTrials()
-    if (this.#trials === 'running') return this.#limitStop()
-    // The cluster has newer endings than this, so the workflow is due at once.
-    if (this.#trials === 'moved') return this.#endWhenStored({ kind: 'parked', after: this.#replay.seen })
+    if (this.#handlerEnd === null) this.#checkSideBySide()
     for (const ending of this.#endings.take()) {
       this.#senders.noteEnded(ending.key)
       this.#replay.addEnding(ending)
@@ -210,9 +204,8 @@ export class Execution implements Driver {
     const end = this.#handlerEnd
     const delivered = end === null ? this.#replay.deliverNext() : undefined
     if (delivered !== undefined) {
-      if (delivered.operation.kind === 'run') this.#host.onRunReplayed()
-      this.#isReacting = true
-      this.#doubts.noteDelivery(delivered)
+      if (delivered.kind === 'run') this.#host.onRunReplayed()
+      this.#sideBySide?.noteDelivery(delivered)
       this.#clearTimer()
       return this.#planTurn()
     }
@@ -235,35 +228,12 @@ export class Execution implements Driver {
     else if (this.#replay.awaited() !== undefined) this.#park()
   }
 
-  #startTrials(): void {
-    const end = this.#handlerEnd
-    if (this.#doubts.isEmpty || (end !== null && end.kind !== 'again')) return
-    const suspicion = end === null ? this.#doubts.takeForHeir(this.#replay) : undefined
-    if (end === null && suspicion === undefined) return
-    // An earlier execution has come further, and has decided about these signals.
-    if (this.#replay.missing !== undefined) return suspicion && this.#startTrials()
-    this.#trials = 'running'
-    this.#holdTrials(suspicion).then(this.#planTurn, this.#fail)
-  }
-
-  /** @param suspicion undefined if the workflow begins again, so that the next round is the heir of all signals */
-  async #holdTrials(suspicion: Suspicion<Work> | undefined): Promise<void> {
-    const { parent, ask, warn, ended } = this.#host
-    const { seen } = this.#replay
-    const logFields = { queue: parent.queue, n: parent.n }
-    const needless = await findNeedless(suspicion ? [suspicion.signals] : this.#doubts.takeAll(), {
-      ...this.#host,
-      keyOf: this.#keyOf,
-      calls: this.#calls,
-      seen,
-      signal: ended.signal,
-      loadRecord: () => loadRecord(parent, ask),
-      warn: (text) => warn(text, logFields),
-    })
-    for (const name of new Set(needless.map(({ name }) => name))) warn(NEEDLESS_SIGNAL, { ...logFields, name })
-    if (suspicion === undefined) this.#needless = needless
-    else if (needless.length > 0) await this.#senders.moveSignals(needless, suspicion.heir, seen)
-    this.#trials = suspicion !== undefined && needless.length > 0 ? 'moved' : 'none'
+  /** @throws {Diverged} before anything is stored, so that a retry without a change stops here again */
+  #checkSideBySide(): void {
+    const fault = this.#sideBySide?.findFault()
+    if (fault === undefined) return
+    if (this.#isBeyondRecord && this.#replay.missing === undefined) throw new Diverged(fault)
+    this.#sideBySide = null
   }
 
   #finish(end: HandlerEnd): void {
@@ -274,7 +244,7 @@ export class Execution implements Driver {
       warn('a handler has ended before a run or step, so the code that awaits it does not go on', logFields)
     }
     if (end.kind !== 'again') return this.#end(end)
-    this.#end({ kind: 'again', after: this.#replay.seen, unread: [...this.#replay.unread, ...this.#needless] })
+    this.#end({ kind: 'again', after: this.#replay.seen, unread: this.#replay.unread })
   }
 
   /** @throws {Diverged} */

@@ -9,8 +9,11 @@
  *   `all` for errors, and `any` for values. So once a callback is called, the other members that have it are ignored.
  */
 
-/** One call of `then`. `isDropped` is set when its combinator is settled. */
-type Listener = { derived: AwaitedPromise<unknown>; takesValue: boolean; isDropped: boolean }
+/** One call of `then`. If a combinator has made it, it has the `callbacks`, and `isDropped` once that is settled. */
+type Listener = { derived: AwaitedPromise<unknown>; takesValue: boolean; callbacks: object[]; isDropped: boolean }
+
+const isListening = ({ derived, takesValue, isDropped }: Listener): boolean =>
+  !isDropped && (takesValue ? !derived.hasLost : derived.isAwaited)
 
 /** The listeners of combinators, by each of their two callbacks. */
 const membersByCallback = new WeakMap<object, Listener[]>()
@@ -49,7 +52,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
     return { promise, resolve, reject }
   }
 
-  /** Call this when its branch of `job.race` has lost. It has then lost for good, whoever awaits it. */
+  /** Call this when its branch has lost. It has then lost for good, whoever awaits it. */
   abandon(): void {
     this.#isAbandoned = true
   }
@@ -60,13 +63,18 @@ export class AwaitedPromise<Value> extends Promise<Value> {
 
   /** Whether any code goes on when it is settled. A `catch` whose own result nobody uses does not count. */
   get isAwaited(): boolean {
-    if (this.#isAbandoned) return false
-    return (
-      this.#awaits > 0 ||
-      this.#listeners.some(
-        ({ derived, takesValue, isDropped }) => !isDropped && (takesValue ? !derived.hasLost : derived.isAwaited),
-      )
-    )
+    return !this.#isAbandoned && (this.#awaits > 0 || this.#listeners.some(isListening))
+  }
+
+  /**
+   * The callbacks of the combinator that alone awaits it, also behind `then` or `catch`, or else none. The members of
+   * one combinator have one in common, except in `allSettled`.
+   */
+  get combinator(): readonly object[] {
+    const listeners = this.#listeners.filter(isListening)
+    if (this.#awaits > 0 || listeners.length !== 1) return []
+    const { callbacks, derived } = listeners[0]!
+    return callbacks.length > 0 ? callbacks : derived.combinator
   }
 
   /** Whether only combinators have awaited it, and other members have settled them all. It may be awaited again. */
@@ -92,9 +100,10 @@ export class AwaitedPromise<Value> extends Promise<Value> {
     ) as AwaitedPromise<Done | Failed>
     isDeriving = false
     derived.#onUse = this.#onUse
-    const listener = { derived, takesValue: onValue != null, isDropped: false }
+    const callbacks = isMember ? [onValue, onError] : []
+    const listener = { derived, takesValue: onValue != null, callbacks, isDropped: false }
     this.#listeners.push(listener)
-    if (isMember) for (const callback of [onValue, onError]) addMember(callback, listener)
+    for (const callback of callbacks) addMember(callback, listener)
     this.#onUse()
     return derived
   }

@@ -7,9 +7,10 @@
  * - An ending is *held* until the handler awaits it. Among promises that are settled already, a race would simply take
  *   the first in its list.
  * - A wait that has lost a race is still open in the cluster, and takes the next signal of its name. That signal is
- *   held for the next wait of that name that the handler awaits. doubts.ts deals with a wait that does not know this.
+ *   held for the next wait of that name that the handler awaits.
  * - An operation of the record is *missing* until the handler has begun it again. No later ending is delivered.
  */
+import { type Branch, isLost } from './branches.ts'
 import { AwaitedPromise, type Settleable } from './promise.ts'
 
 export type Kind = 'run' | 'step' | 'sleep' | 'signal'
@@ -21,16 +22,14 @@ export type OperationId = { kind: Kind; name: string; index: number; key: string
 export type Ending = { key: string; end: number; value?: unknown; error?: Error }
 
 /** One call of `job.run`, `job.step`, `job.sleep` or `job.waitFor`. `Work` is what it takes to carry that out. */
-type Call<Work> = Settleable &
+export type Call<Work> = Settleable &
   Pick<OperationId, 'kind' | 'name'> & {
     work: Work
     /** Whether it is a wait without a time-out. Such waits of one name can stand in for each other. */
     isEndless: boolean
     isSettled: boolean
-    /** The value of `Replay.seen` when the handler made this call. */
-    since: number
-    /** How many runs and steps the handler had begun before. */
-    workBefore: number
+    /** Those that have awaited it, which need not have begun it. */
+    branches: Branch[]
     /** Null if it has lost a race, and another wait has got its operation or its signal. */
     operation: Operation<Work> | null
   }
@@ -41,26 +40,20 @@ export type Operation<Work> = OperationId & {
   after: number
 }
 
-export type Delivery = {
-  operation: OperationId
-  /** That of the call that has got the ending. */
-  since: number
-  /**
-   * Whether a wait has got a signal, and may have lost a race: since it was begun, the handler has got a newer outcome,
-   * or has begun a run or step, as it may at once if the winner was settled already.
-   */
-  isLateSignal: boolean
-}
-
 export type ReplayHost<Work> = {
   keyOf(kind: Kind, name: string, index: number): string
   /** Called while the handler begins an operation, whether or not the record has it. */
   onBegun(operation: Operation<Work>): void
-  /** Called when the handler may have begun to await an operation. */
-  onUse(): void
+  /** The branch in which the caller runs. */
+  currentBranch(): Branch
+  /** Called when a branch may have begun to await an operation. */
+  onUse(call: Call<Work>, branch: Branch): void
   /** Called just before a promise is rejected. */
   onRejecting(): void
 }
+
+/** Whether only lost branches have awaited it, as in `job.race(() => earlierWait, …)`. It may be awaited again. */
+const isLeft = ({ branches }: Call<unknown>): boolean => branches.length > 0 && branches.every(isLost)
 
 export class Replay<Work> {
   /** The highest number of an ending that the handler has got. */
@@ -68,8 +61,6 @@ export class Replay<Work> {
   /** The errors that the handler has got, each with the number of its ending. */
   readonly failures = new Map<unknown, number>()
   #lastFailure = 0
-  /** How many runs and steps the handler has begun. */
-  #work = 0
   readonly #host: ReplayHost<Work>
   readonly #missing: Set<string>
   /** The operations that the handler has begun, and whose endings it has not got. */
@@ -109,17 +100,6 @@ export class Replay<Work> {
     return undefined
   }
 
-  /** The open wait of this name that the handler has begun last, or the first of those that it has begun together. */
-  newestWait(name: string): Operation<Work> | undefined {
-    let newest: Operation<Work> | undefined
-    for (const operation of this.#waits.get(name) ?? []) {
-      const { isSettled, since, promise } = operation.call
-      if (isSettled || since <= (newest?.call.since ?? -1) || promise.hasLost) continue
-      if (!this.#held.some(({ key }) => key === operation.key)) newest = operation
-    }
-    return newest
-  }
-
   /** Call this with each ending once, in their order. */
   addEnding(ending: Ending): void {
     this.#endings.push(ending)
@@ -128,26 +108,26 @@ export class Replay<Work> {
   begin(kind: Kind, name: string, work: Work, isEndless = false): AwaitedPromise<unknown> {
     const settleable = AwaitedPromise.create(() => {
       if (call.operation === null && !call.isSettled && !call.promise.isAbandoned) this.#assign(call)
-      this.#host.onUse()
+      const branch = this.#host.currentBranch()
+      call.branches = [...call.branches.filter((other) => other !== branch && !isLost(other)), branch]
+      this.#host.onUse(call, branch)
     })
-    const moment = { since: this.seen, workBefore: this.#work }
     const call: Call<Work> = {
       ...settleable,
-      ...moment,
       kind,
       name,
       work,
       isEndless,
       isSettled: false,
+      branches: [],
       operation: null,
     }
-    if (kind === 'run' || kind === 'step') this.#work++
     this.#assign(call)
     return call.promise
   }
 
-  /** The handler must react to each delivery before the next call. */
-  deliverNext(): Delivery | undefined {
+  /** The handler must react to each delivery before the next call. @returns the receiver */
+  deliverNext(): Call<Work> | undefined {
     for (let at = 0; ; at++) {
       if (at === this.#held.length && !this.#holdNext()) return undefined
       const ending = this.#held[at]!
@@ -155,11 +135,8 @@ export class Replay<Work> {
       const receiver = this.#receiverOf(ending, operation.call)
       if (receiver === undefined) continue
       this.#held.splice(at, 1)
-      const { since, workBefore } = receiver
-      const isSignal = operation.kind === 'signal' && ending.error === undefined
-      const isLateSignal = isSignal && (since < this.seen || workBefore < this.#work)
       this.#deliver(ending, operation, receiver)
-      return { operation, since, isLateSignal }
+      return receiver
     }
   }
 
@@ -175,10 +152,12 @@ export class Replay<Work> {
   }
 
   #receiverOf(ending: Ending, owner: Call<Work>): Call<Work> | undefined {
-    const isUnwanted = owner.isSettled || owner.promise.hasLost
+    const isSignal = owner.kind === 'signal' && ending.error === undefined
+    const isUnwanted = owner.isSettled || owner.promise.hasLost || (isSignal && isLeft(owner))
     if (!isUnwanted) return owner.promise.isAwaited ? owner : undefined
-    if (owner.kind !== 'signal' || ending.error !== undefined) return owner
-    for (const { call } of this.#waits.get(owner.name)!) if (!call.isSettled && call.promise.isAwaited) return call
+    if (!isSignal) return owner
+    for (const { call } of this.#waits.get(owner.name)!)
+      if (!call.isSettled && call.promise.isAwaited && !isLeft(call)) return call
     return undefined
   }
 

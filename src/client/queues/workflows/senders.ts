@@ -6,10 +6,9 @@
 import { CallError } from '../../error.ts'
 import type { Warn } from '../../warnings.ts'
 import type { Packed } from '../parts.ts'
-import type { Work } from './driver.ts'
 import type { Endings } from './endings.ts'
 import { type Entry, labelOf } from './record.ts'
-import type { Kind, Operation, OperationId } from './replay.ts'
+import type { Kind, Operation } from './replay.ts'
 import { type Ask, FinalStepError, type Parent } from './step.ts'
 import { StepSender } from './step-sender.ts'
 import { keyOf, type Wait } from './wait.ts'
@@ -72,23 +71,6 @@ export class Senders {
   addWait({ kind, name, index, after }: Operation<unknown>, ms: number | undefined): void {
     this.#after = Math.max(this.#after, after)
     this.#waitSender.add({ kind: kind as Wait['kind'], name, index, ms, hasEnded: false })
-  }
-
-  /**
-   * Takes the signals from these waits, which are then open again. The `heir` is stored, and gets the first of them.
-   * @param after the highest number of an ending that the handler has got
-   */
-  async moveSignals(from: readonly OperationId[], heir: Operation<Work>, after: number): Promise<void> {
-    const { parent, ask } = this.#host
-    const { queue, n, lease } = parent
-    const { kind, name, index, call } = heir
-    const waits = [{ kind, name, index, ...call.work }]
-    const withdraw = from.map(({ index }) => ({ name, index }))
-    try {
-      await ask('wait:add', { queue, n, lease, waits, withdraw, after })
-    } catch (error) {
-      this.#refuse(kind, name, error)
-    }
   }
 
   /**

@@ -27,7 +27,7 @@ export type RunContext = {
 /** The error `run_failed`. `originalCode` is the `code` of what the function has thrown last, as a text. */
 export type RunFailure = CallError & { readonly originalCode: string | undefined }
 
-/** What a workflow's handler gets. */
+/** All of `FullWorkflowContext` that a hand-made job for a test must have. */
 export type WorkflowContext<Payload = unknown> = Pick<
   Job<Payload>,
   'n' | 'payload' | 'timestamp' | 'attempt' | 'key' | 'priority' | 'meta' | 'signal'
@@ -76,9 +76,20 @@ export type WorkflowContext<Payload = unknown> = Pick<
   readonly progress: (value: unknown) => void
 }
 
+/** What a workflow's handler gets. */
+export type FullWorkflowContext<Payload = unknown> = WorkflowContext<Payload> & {
+  /**
+   * Calls the functions side by side, and gives their values. If one throws, this throws too, and the others are
+   * abandoned as in a race. Functions that sleep or wait beside others need this in place of `Promise.all`.
+   */
+  readonly all: <Branches extends (() => unknown)[]>(
+    ...branches: Branches
+  ) => Promise<{ [At in keyof Branches]: Awaited<ReturnType<Branches[At]>> }>
+}
+
 /** A workflow's handler. What it returns is stored as the result. */
 export type WorkflowFunction<Payload = unknown, Result = unknown> = (
-  job: WorkflowContext<Payload>,
+  job: FullWorkflowContext<Payload>,
 ) => Result | PromiseLike<Result>
 
 export type WorkflowWorkOptions = Pick<WorkOptions, 'concurrency' | 'name' | 'signal' | 'waitForQueue'> & {

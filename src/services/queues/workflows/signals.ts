@@ -4,7 +4,7 @@
  *
  * A wait that has lost a race stays open, and may take a signal that the handler then does not get. The worker keeps
  * that signal for the next wait. When the workflow begins again, the worker *withdraws* the wait, so the signal is
- * unread again. It also withdraws a wait of which it learns only afterwards that it had lost.
+ * unread again. The libraries of 0.5.0 also withdraw waits when they add one.
  */
 import { hashOf } from '../../../protocol/hash.ts'
 import type { Queue } from '../types.ts'

@@ -1,6 +1,6 @@
-"""What passes between the job of a workflow's handler and its *driver*: the execution, or a trial."""
+"""What passes between the job of a workflow's handler and its execution."""
 
-from typing import Any, Literal, NamedTuple, Protocol
+from typing import Any, Literal, NamedTuple
 
 from .replay import Demand, Operation
 
@@ -23,13 +23,7 @@ class Reaction(NamedTuple):
     deliveries: int
     """How many outcomes it has got in all."""
     end: Verdict | None
+    fault: str | None
+    """What is wrong with the way in which it awaits a sleep or wait."""
     parks_after_seconds: float = 0
     """More than 0 if parts of the handler may still be on their way to an operation."""
-
-
-class Driver(Protocol):
-    """Only the loop calls these."""
-
-    def react(self, reaction: Reaction) -> None: ...
-
-    def fail(self, error: BaseException) -> None: ...
