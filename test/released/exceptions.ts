@@ -81,6 +81,11 @@ const HELD =
 export const EXCEPTIONS: readonly Exception[] = [
   ...PLAIN_STEPS.map((one) => ({ ...one, step: 'steps-in-plain-queues' })),
   ...BESIDE_WAITS.map((one) => ({ ...one, step: 'beside-sleeps-and-waits' })),
+  {
+    file: PYTHON,
+    cases: { 'test_workflow_handle.py': ['Tasks.__base__.test_mistakes_get_errors_that_name_them'] },
+    step: 'values-of-workflows',
+  },
   { file: 'e2e/clients/cases', test: /^a client takes the endpoint/, message: /live: true/, step: 'subscriptions' },
   { file: 'e2e/queues/workers', test: /has died with its lease$/, message: null, step: 'blocking-handlers' },
   {

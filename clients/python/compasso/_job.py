@@ -135,6 +135,9 @@ class BaseJob(Generic[Payload]):
         if not self._over.is_set:
             self._report_progress(plain_progress(value))
 
+    def _fail_to_store(self, error: JobError) -> "Outcome":
+        return failed(self, error)
+
     def _report_progress(self, plain: Any) -> None:
         if self._origin is not None:
             self._origin.progress.report(self.n, plain)
@@ -273,7 +276,7 @@ def unstorable(job: BaseJob, refusal: CallError) -> tuple[Outcome, CallError]:
     Only a follow-up's missing channel may be there the next time, and an upload that has ended may then succeed.
     """
     error = CallError(refusal.code, f"the handler has run, but its outcome cannot be stored: {refusal.description}")
-    return failed(job, JobError(str(error), final=refusal.code not in ("unknown_channel", "expired"))), error
+    return job._fail_to_store(JobError(str(error), final=refusal.code not in ("unknown_channel", "expired"))), error
 
 
 def failed(job: BaseJob, error: BaseException, text: str | None = None, **more: Any) -> Outcome:

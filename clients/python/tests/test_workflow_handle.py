@@ -10,7 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from decimal import Decimal
 from functools import partial
+from itertools import product
 from typing import Any, cast
 from unittest.mock import patch
 
@@ -486,14 +488,52 @@ class Rules(Scene):
         self.assert_parks("", handler)
         self.assertEqual(self.effects, [])
 
+    def test_a_value_that_cannot_be_stored_stops_the_workflow_where_no_handler_sees_it(self) -> None:
+        shipping, large = self.queue("-shipping"), b"x" * (17 << 20)
+
+        def charge(value: Any, _: RunContext) -> Any:
+            self.effects.append("charge")
+            return value
+
+        async def again(job: Context, value: Any) -> None:
+            job.begin_again(value)
+
+        async def result(_: Context, value: Any) -> Any:
+            return value
+
+        places: dict[str, Callable[[Context, Any], Awaitable[Any]]] = {
+            "run": lambda job, value: job.run("charge", partial(charge, value)),
+            "step": lambda job, value: job.step("ship", shipping, value),
+            "again": again,
+            "result": result,
+        }
+        values: list[Any] = [Decimal(1), large]
+
+        async def handler(job: Context) -> Any:
+            place, index = job.payload
+            try:
+                return await places[place](job, values[index])
+            except Exception:
+                await job.run("refund", self.effect("refund"))
+
+        flows = self.flows(attempts=3)
+        self.work(flows, handler, on_error=lambda *_: None)
+        for payload in product(places, range(len(values))):
+            with self.subTest(payload):
+                id = flows.start(str(payload), payload).id
+                self.until(lambda: self.status(flows, id)["state"] not in ("waiting", "leased"))  # noqa: B023
+                self.assertTrue(self.status(flows, id).get("diverged"))
+                self.assertIn("cannot be stored", self.status(flows, id)["error"])
+        values[0] = "paid"
+        flows.retry("('run', 0)")
+        self.assertEqual((self.finish(flows, "('run', 0)"), self.effects), ("paid", ["charge"] * 3))
+
     def test_mistakes_get_errors_that_name_them(self) -> None:
         anything: Any = None
         mistakes: dict[str, Callable[[Context], Awaitable[Any]]] = {
             "needs a function with one parameter": lambda job: job.run("now", cast(Any, lambda: 1)),
             "a run needs a name": lambda job: job.run(anything, self.effect(1)),
             "step needs a name and a queue": lambda job: job.step("ship", anything, None),
-            "its value cannot be stored": lambda job: job.run("set", self.effect({1})),
-            "must have at most": lambda job: job.run("long", lambda _: b"x" * (17 << 20)),
             "cannot call begin_again": lambda job: job.run("outer", lambda _: job.begin_again(None)),
             "the run 'outer' cannot begin the sleep": lambda job: job.run("outer", lambda _: drive(job.sleep("x", 1))),
         }

@@ -2,10 +2,12 @@
 import { setImmediate } from 'node:timers/promises'
 import { CallError } from '../../client/error.ts'
 import { textOf } from '../../client/error-text.ts'
+import { captureValue } from '../../client/large/value.ts'
 import type { Job, PostponeOptions, StepOptions, WaitForOptions, WorkflowJob } from '../../client/queues/types.ts'
 import { refuseJobFields, refuseJobMethods } from '../../client/queues/upgrade/plain-steps.ts'
 import { Branches } from '../../client/queues/workflows/branches.ts'
 import { codeOf, RunError } from '../../client/queues/workflows/record.ts'
+import { unstorable } from '../../client/queues/workflows/storable.ts'
 import type { FullWorkflowContext, RunContext } from '../../client/queues/workflows/types.ts'
 
 export type JobFields = Partial<Omit<Job, 'payload'>> & {
@@ -66,7 +68,8 @@ export type WorkflowJobFields<Payload = unknown> = Pick<
 /**
  * Like `makeJob`, for the handler of a workflow. Each run calls its function once, and fails with `run_failed` if that
  * throws. Its sleeps end at once, and without `step`, its steps are rejected. Without `waitFor`, no signal comes: a
- * wait loses its race against a sleep, and is rejected otherwise.
+ * wait loses its race against a sleep, and is rejected otherwise. After a value that a cluster could not store, all
+ * operations are rejected with that mistake.
  */
 export function makeWorkflowJob<Payload>(
   payload: Payload,
@@ -76,10 +79,21 @@ export function makeWorkflowJob<Payload>(
   const { id, n, timestamp, attempt, key, priority, meta, signal, progress } = makeJob(payload, others)
   let runs = 0
   const branches = new Branches()
+  let mistake: Error | null = null
+  function checkValue<Value>(subject: string, value: Value): Value {
+    try {
+      captureValue(value, 'the value')
+      return value
+    } catch (error) {
+      mistake = unstorable(subject, error)
+      throw mistake
+    }
+  }
   /** A branch that has lost begins no operation, and gets no outcome. */
   const unlessLost =
     <Given extends unknown[]>(operation: (...given: Given) => Promise<unknown>) =>
     (...given: Given): Promise<never> => {
+      if (mistake !== null) return Promise.reject(mistake)
       const haltIfLost = (): unknown => branches.hasLost && new Promise(() => {})
       return (haltIfLost() || operation(...given).finally(haltIfLost)) as Promise<never>
     }
@@ -95,19 +109,27 @@ export function makeWorkflowJob<Payload>(
     signal,
     progress,
     waitFor: unlessLost(async (...given: Parameters<typeof waitFor>) => (await waitFor(...given)) ?? null),
-    step: unlessLost(async (...given: Parameters<typeof step>) => step(...given)),
+    step: unlessLost(async (...given: Parameters<typeof step>) => {
+      checkValue(`the step ${JSON.stringify(given[0])}`, given[2])
+      return step(...given)
+    }),
     sleep: unlessLost(async (name: string, ms: number) => void (await sleep?.(name, ms))),
     run: unlessLost(async (name: string, fn: (run: RunContext) => unknown) => {
       const context = { id: `${id}-run-${++runs}`, attempt: 1, signal }
+      let value: unknown
       try {
-        return await run(name, () => fn(context))
+        value = await run(name, () => fn(context))
       } catch (error) {
         throw new RunError(name, textOf(error), codeOf(error))
       }
+      return checkValue(`the value of the run ${JSON.stringify(name)}`, value)
     }),
     race: (...functions) => branches.race(functions) as never,
     all: (...functions) => branches.all(functions) as never,
-    beginAgain: unlessLost(async (next: Payload) => beginAgain?.(next)),
+    beginAgain: unlessLost(async (next: Payload) => {
+      checkValue('the payload of beginAgain', next)
+      return beginAgain?.(next)
+    }),
   }
 }
 

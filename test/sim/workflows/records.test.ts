@@ -85,18 +85,6 @@ workflowTest('a failed run is called again with its id, and its worker is free m
   )
 })
 
-workflowTest('a value that cannot be stored fails its run at once', async ({ client }) => {
-  const calls: string[] = []
-  const { result } = await start(client, (job) =>
-    job.run(
-      'get',
-      noting(calls, 'get', () => new Set()),
-    ),
-  )
-  await assert.rejects(result(), /run "get" has failed: the function has run, but its value cannot be stored/)
-  assert.equal(calls.length, 1)
-})
-
 workflowTest('a run beyond the limit is not called, in any attempt', async ({ client }) => {
   let calls = 0
   const { flows, result } = await start(client, async (job) => {

@@ -69,6 +69,21 @@ test("a workflow's job for a test abandons the losers of job.race", async () => 
   assert.deepEqual(called, ['hotel'])
 })
 
+test("a workflow's job for a test refuses a value that cannot be stored, and lets no undo run", async () => {
+  const ships = { name: 'ships' } as never
+  for (const mistake of [
+    (job) => job.run('charge', (): unknown => new Response()),
+    (job) => job.step('ship', ships, new Set()),
+    (job) => job.beginAgain(new Set()),
+  ] satisfies WorkflowFunction[]) {
+    const job = makeWorkflowJob<unknown>(null, { step() {} })
+    await assert.rejects(
+      mistake(job).catch(() => job.run('refund', () => assert.fail())),
+      /cannot be stored/,
+    )
+  }
+})
+
 test("a workflow's job for a test has job.all", async () => {
   const job = makeWorkflowJob(null, { waitFor: () => 'ana' })
   const [price, manager]: [number, string] = await job.all(

@@ -29,6 +29,10 @@ const RIGHT = [
   "for await (const { src, message } of client.subscribe({ user: 'ana' }, { signal })) takesText(src + message)",
   "for await (const map of client.subscribe('samba', { live: true })) void map.whatever",
   "const orders: Queue<number, string> = client.queue('orders'); void orders",
+  "takesNumber((await job.run('rows', async ({ id }) => [{ id, at: new Date(), n: 1, bytes: Buffer.of() }]))[0]!.n)",
+  "await job.run('any', () => JSON.parse('1')); await job.run('nothing', () => {}); await job.run('url', () => new URL(''))",
+  "interface Tree { name?: string; children: Tree[] }; await job.run('tree', (): Tree => ({ children: [] }))",
+  "const named = <Value>(fn: RunFunction<Value>) => job.run('named', fn); takesNumber(await named(() => 1))",
   'takesNumber(client.clock); await client.close(100)',
   "connect({ broker: ['tcp://a:1', 'tcp://b:1'], proxy: 'tcp://a:2', log: console })",
   'try { } catch (error) { if (error instanceof CallError) { takesText(error.code + error.description); void error.retriable } }',
@@ -57,11 +61,15 @@ const WRONG = [
   "client.subscribe('samba', { from: 0, live: true })",
   "client.subscribe({ channel: 'samba' }, { from: 0 })",
   "connect({ proxy: 'tcp://127.0.0.1:5558' })",
+  "await job.run('charge', () => fetch('https://bank.example'))",
+  "await job.run('prices', () => ({ all: [new Map<string, number>()] }))",
+  "await job.run('users', async () => (client.clock > 0 ? new Set(['ana']) : null))",
   'client.clock = 7',
   "client.work('orders', (job) => job.waitFor('go'))",
   "client.work('orders', { park: true }, () => {})",
 ]
 const HEAD = `
+declare const job: WorkflowContext
 declare const signal: AbortSignal
 declare function takesNumber(value: number): void
 declare function takesText(value: string): void
@@ -71,7 +79,7 @@ const client = connect({ broker: 'tcp://127.0.0.1:5555' })
 test('valid calls compile, and invalid ones do not', () => {
   const folder = mkdtempSync(join(tmpdir(), 'compasso-types-'))
   try {
-    const head = `import { CallError, connect, type Queue } from ${JSON.stringify(join(root, 'src/client/client.ts'))}${HEAD}`
+    const head = `import { CallError, connect, type Queue, type RunFunction, type WorkflowContext } from ${JSON.stringify(join(root, 'src/client/client.ts'))}${HEAD}`
     const snippets = [...RIGHT, ...WRONG]
     writeFileSync(join(folder, 'snippets.ts'), `${head}${snippets.map((code) => `{ ${code} }\n`).join('')}`)
     writeFileSync(

@@ -57,6 +57,13 @@ class WorkflowAttempt(BaseJob[Any]):
         if not self._holds_progress:
             super()._report_progress(plain)
 
+    def _fail_to_store(self, error: JobError) -> Outcome:
+        """A dead workflow would look like failed work to its parent."""
+        return deferred(self, self._divergence(error)) if error.final else super()._fail_to_store(error)
+
+    def _divergence(self, error: BaseException) -> Deferral:
+        return Deferral("diverged", encode({"n": self.n, "error": text_of(JobError(str(error)))}))
+
     def _forget_held_progress(self) -> None:
         """The cluster may have a newer value, which a replay does not report."""
         if self._holds_progress:
@@ -161,7 +168,7 @@ class WorkflowAttempt(BaseJob[Any]):
             return
         elif isinstance(error, Diverged):
             self._parent.warn(f"the workflow {self.id!r} cannot follow its record, and waits for a retry: {error}")
-            defer(Deferral("diverged", encode({"n": self.n, "error": text_of(JobError(str(error)))})))
+            defer(self._divergence(error))
         elif isinstance(error, CallError) and error.code == "lease_lost":
             self._worker.on_loss(error)
         elif isinstance(error, CallError) and error.code == "full":

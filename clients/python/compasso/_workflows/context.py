@@ -10,13 +10,14 @@ from functools import partial
 from typing import Any, ClassVar, Generic, Literal
 
 from .._codec import Data, encode
+from .._errors import CallError
 from .._generics import Payload
 from .._handle import BaseQueue
 from .._job import BaseJob
 from .._options import Duration, StepOptions, job_fields, whole_ms
 from .execution import Execution
 from .reaction import Reaction, Verdict
-from .record import Ending, label_of
+from .record import Ending, label_of, unstorable
 from .replay import Demand
 from .runs import OnCalled, RunContext
 from .side_by_side import Caller, Member, SideBySide, Strand
@@ -86,8 +87,12 @@ class BaseContext(Generic[Payload]):
         if options.get("priority") == 0:
             job["priority"] = 0
         encode([name, queue.name], "the name or the queue of a step")
-        fields = {field: encode(value, f"step {name!r}") for field, value in self._job._with_trace(job).items()}
-        return self._checked(Demand("step", name, queue=queue.name, fields=fields))
+        demand = Demand("step", name, queue=queue.name)
+        try:
+            demand.fields = {field: encode(value, field) for field, value in self._job._with_trace(job).items()}
+        except CallError as refusal:
+            demand.mistake = unstorable(f"the step {name!r}", refusal)
+        return self._checked(demand)
 
     def _make_sleep(self, name: str, ms: Duration) -> Demand:
         _check_name(name, "a wait", 'job.sleep("a minute", 60_000)')
@@ -100,7 +105,10 @@ class BaseContext(Generic[Payload]):
 
     def _make_again(self, payload: Any) -> Verdict:
         self._check_outside_runs("call begin_again")
-        return Verdict("again", encode(payload, "the payload"))
+        try:
+            return Verdict("again", encode(payload, "it"))
+        except CallError as refusal:
+            return Verdict("failed", unstorable("the payload of begin_again", refusal))
 
     def _checked(self, demand: Demand) -> Demand:
         self._check_outside_runs(f"begin the {label_of(demand.kind, demand.name)}")

@@ -118,6 +118,8 @@ class Execution:
                 self._host.on_run_replayed()
             if entry is None or entry["state"] == "open":
                 self._runs.add(operation, entry or {})
+        elif entry is None and demand.mistake is not None:
+            self.fail(demand.mistake)
         elif entry is None:
             self._unsent.append(operation)
         elif demand.kind == "step" and _normal(entry.get("queue", demand.queue)) != _normal(demand.queue):

@@ -14,7 +14,7 @@ from urllib.parse import quote
 
 from .._codec import Data
 from .._connection import OnReply
-from .._errors import CallError, FinalStepError, RunError
+from .._errors import CallError, FinalStepError, RunError, text_of
 from .parent import Parent
 
 # The round and the index, which make the name of a step unique.
@@ -28,6 +28,11 @@ STALE_PAUSE_SECONDS = 0.1
 
 class Diverged(Exception):
     """The workflow cannot go on with this code or this record. It waits for a retry, and uses no attempt."""
+
+
+def unstorable(subject: str, why: Exception) -> Diverged:
+    """That is a mistake in the program, and no failure of its work. So no handler sees it, not even a parent's."""
+    return Diverged(f"{subject} cannot be stored: {why.description if isinstance(why, CallError) else text_of(why)}")
 
 
 class Record(NamedTuple):

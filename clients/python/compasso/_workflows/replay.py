@@ -27,6 +27,8 @@ class Demand:
     queue: str = ""
     fields: Fields | None = None
     """The job of a step, without its `dedupe`."""
+    mistake: Exception | None = None
+    """Why that job cannot be stored."""
     is_awaited: bool = True
     """False once it has its outcome, or has lost a race."""
 

@@ -11,14 +11,14 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from .._codec import Data, Fields, decode, encode, encode_fields
-from .._errors import CallError, FinalStepError, JobError, text_of
+from .._errors import CallError, FinalStepError, text_of
 from .._job import wishes_of
 from .._loop import Timer
 from .._stacks import MARK, with_frames
 from .._threads import Task
 from .endings import Endings, OnFailure
 from .parent import Parent
-from .record import Record, id_of_run
+from .record import Diverged, Record, id_of_run, unstorable
 from .replay import Demand, Operation
 
 # The pause before a value is sent again, if the servers have no capacity for it.
@@ -48,13 +48,12 @@ class Called(NamedTuple):
     """What a replay will find in the record."""
 
     @classmethod
-    def with_value(cls, value: Any) -> "Called":
-        """Raises JobError if the value cannot be stored."""
+    def with_value(cls, run: Demand, value: Any) -> "Called | Diverged":
         try:
             packed = encode(value, "it")
             return cls({"result": packed}, {"result": decode(packed)})
-        except CallError as refusal:
-            raise _unstorable(refusal) from None
+        except Exception as error:
+            return _unstorable(run, error)
 
     @classmethod
     def with_error(cls, error: BaseException) -> "Called":
@@ -74,11 +73,11 @@ def _code_of(error: BaseException) -> Data:
     return {"code": "".join(text)} if isinstance(text, str) and re.fullmatch(r"[ -~]{1,64}", text) else {}
 
 
-def _unstorable(refusal: CallError) -> JobError:
-    return JobError(f"the function has run, but its value cannot be stored: {refusal.description}", final=True)
+def _unstorable(run: Demand, why: Exception) -> Diverged:
+    return unstorable(f"the run {run.name!r} has had its effect, which a retry repeats, but its value", why)
 
 
-# It gets a BaseException if the function was interrupted, and None if nobody awaits the run any more.
+# It gets a BaseException if the execution cannot go on, and None if nobody awaits the run any more.
 OnCalled = Callable[[Called | BaseException | None], None]
 CallFunction = Callable[[Demand, RunContext, OnCalled], None]
 
@@ -199,10 +198,8 @@ class Runs:
 
     def _hear_stored(self, run: Run, called: Called, reply: Data | CallError) -> None:
         if isinstance(reply, CallError):
-            if reply.code in UNSTORABLE and "result" in called.fields:
-                self._store(run, Called.with_error(_unstorable(reply)))
-            else:
-                self._end(reply)
+            is_of_value = reply.code in UNSTORABLE and reply.reason != "too_many_waits" and "result" in called.fields
+            self._end(_unstorable(run.operation.demand, reply) if is_of_value else reply)
             return
         self._endings.note_newest(reply["ends"])
         if reply.get("state") == "open":

@@ -12,7 +12,7 @@ from .._errors import CallError, FinalStepError
 from .._threads import Task
 from .endings import Endings, OnFailure
 from .parent import Parent, SendingParent, Step
-from .record import label_of
+from .record import label_of, unstorable
 from .replay import Operation
 from .step_sender import StepSender
 from .wait_sender import WaitSender
@@ -111,6 +111,8 @@ class Senders:
 
     def _refuse(self, step: Step, refusal: CallError) -> None:
         label = label_of("step" if step.wait is None else step.wait["kind"], step.name)
+        if step.wait is None and refusal.code == "too_large" and refusal.reason != "too_many_waits":
+            return self._on_failure(unstorable(f"the {label}", refusal))
         # A workflow with too many waits would be refused in every attempt.
         kind = FinalStepError if refusal.reason == "too_many_waits" and refusal.code != "full" else CallError
         description = f"{label}: {refusal.description.removeprefix('jobs.0.')}"

@@ -278,7 +278,7 @@ class WorkflowContext(BaseContext[Payload]):
         called: Called | BaseException
         try:
             with self._inside(demand):
-                called = Called.with_value(run_handler(branch.function, run))
+                called = Called.with_value(demand, run_handler(branch.function, run))
         except Exception as error:
             called = Called.with_error(error)
             try:

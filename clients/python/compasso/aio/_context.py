@@ -20,7 +20,7 @@ from .._job import BaseJob
 from .._options import Duration, StepOptions
 from .._workflows.context import BaseContext
 from .._workflows.reaction import Verdict
-from .._workflows.record import Ending
+from .._workflows.record import Diverged, Ending
 from .._workflows.replay import Demand
 from .._workflows.runs import Called, OnCalled, RunContext
 from .._workflows.side_by_side import Caller, Member, Strand
@@ -58,7 +58,7 @@ class WorkflowContext(BaseContext[Payload]):
         """The open branches, by their tasks."""
         self._has_other_tasks = False
         self._waiters: dict[Demand, Waiter] = {}
-        self._functions: set[asyncio.Task[Called]] = set()
+        self._functions: set[asyncio.Task[Called | Diverged]] = set()
         self._order = BranchOrder()
         self._ticks_left = 0
         self._is_counting = False
@@ -229,7 +229,7 @@ class WorkflowContext(BaseContext[Payload]):
             self._functions.add(task)
             task.add_done_callback(end)
 
-        def end(task: "asyncio.Task[Called]") -> None:
+        def end(task: "asyncio.Task[Called | Diverged]") -> None:
             self._functions.discard(task)
             if task.cancelled():
                 on_called(RuntimeError(f"the function of the run {demand.name!r} was cancelled"))
@@ -238,12 +238,12 @@ class WorkflowContext(BaseContext[Payload]):
 
         post(self._event_loop, begin)
 
-    async def _call(self, demand: Demand, waiter: Waiter, run: RunContext) -> Called:
+    async def _call(self, demand: Demand, waiter: Waiter, run: RunContext) -> Called | Diverged:
         assert waiter.function is not None
         try:
             with self._inside(demand):
                 value = waiter.function(run)
-                return Called.with_value(await value if inspect.isawaitable(value) else value)
+                return Called.with_value(demand, await value if inspect.isawaitable(value) else value)
         except Exception as error:
             called = Called.with_error(error)
             try:

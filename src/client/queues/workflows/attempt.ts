@@ -7,13 +7,12 @@ import { onAbort } from '../../../platform/base/waiting.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { quote } from '../../../protocol/errors.ts'
 import type { Inherited } from '../../../protocol/lineage.ts'
-import { asRefusal } from '../../calls/fields.ts'
 import type { Requests } from '../../calls/requests.ts'
 import { CallError } from '../../error.ts'
 import { textOf } from '../../error-text.ts'
 import { captureValue } from '../../large/value.ts'
 import { ignoreRejections } from '../ignore-rejections.ts'
-import { Attempt, type AttemptHost, type Outcome, RELEASE_JOB } from '../job.ts'
+import { Attempt, type AttemptHost, type Outcome, RELEASE_JOB, Unstorable } from '../job.ts'
 import { checkOptions, STEP_OPTIONS } from '../options.ts'
 import { pack } from '../parts.ts'
 import { callUntilAnswered } from '../polling.ts'
@@ -23,8 +22,11 @@ import { Execution, type ExecutionHost, type Verdict, type Work } from './execut
 import { Diverged, EMPTY_RECORD, labelOf, loadRecord } from './record.ts'
 import type { Kind } from './replay.ts'
 import type { Ask, Parent } from './step.ts'
+import { refusesValue, unstorable } from './storable.ts'
 import type { FullWorkflowContext, WorkflowContext } from './types.ts'
 import { checkName, checkWait } from './wait.ts'
+
+const NEXT_PAYLOAD = 'the payload of beginAgain'
 
 /** What a workflow needs from its lease and its worker, beside what a plain job needs. */
 export type WorkflowHost = Pick<ExecutionHost, 'warn' | 'stopping' | 'linger' | 'readPayload'> & {
@@ -111,11 +113,16 @@ export class WorkflowAttempt extends Attempt {
       if (this.#branches.hasLost) return new Promise(() => {})
       try {
         this.#checkIsOutsideRuns('call beginAgain')
-        if (!this.#execution!.isOver) this.#nextPayload = captureValue(payload, 'payload')
       } catch (error) {
-        return Promise.reject(error instanceof TypeError ? error : asRefusal(error))
+        return Promise.reject(error)
       }
-      this.#execution!.endHandler({ kind: 'again' })
+      const execution = this.#execution!
+      try {
+        if (!execution.isOver) this.#nextPayload = captureValue(payload, 'payload')
+      } catch (error) {
+        execution.fail(unstorable(NEXT_PAYLOAD, error))
+      }
+      execution.endHandler({ kind: 'again' })
       return new Promise(() => {})
     }
   }
@@ -146,6 +153,8 @@ export class WorkflowAttempt extends Attempt {
   }
 
   override failed(thrown: unknown): Outcome {
+    // A dead workflow would look like failed work to its parent.
+    if (thrown instanceof Unstorable && thrown.final) return this.diverged(textOf(thrown.description))
     const outcome = super.failed(thrown)
     return outcome.kind === 'failed' ? { ...outcome, cause: this.#cause } : outcome
   }
@@ -246,7 +255,10 @@ export class WorkflowAttempt extends Attempt {
     try {
       await callUntilAnswered(call, 'workflow:again', fields, { signal: givenUp, isCopy: true })
     } catch (error) {
-      return this.#conclude(parent, { kind: 'failed', error })
+      return this.#conclude(parent, {
+        kind: 'failed',
+        error: refusesValue(error) ? unstorable(NEXT_PAYLOAD, error) : error,
+      })
     }
     if (!this.#isAborted) leave(this)
     throw RELEASE_JOB

@@ -18,9 +18,10 @@ import type { Linger } from './linger.ts'
 import type { AwaitedPromise } from './promise.ts'
 import { Diverged, endingsOf, keyOfOperation, labelOf, type WorkflowRecord } from './record.ts'
 import { type Kind, type Operation, type OperationId, Replay } from './replay.ts'
-import { type RunFunction, Runs, type RunsHost } from './runs.ts'
+import { type Callee, Runs, type RunsHost } from './runs.ts'
 import { Senders, type SendersHost } from './senders.ts'
 import { SideBySide } from './side-by-side.ts'
+import { unstorable } from './storable.ts'
 import { lowestBehind } from './wait.ts'
 
 /** How long a stopping worker waits for the cluster to store what a workflow has done. */
@@ -32,7 +33,7 @@ const MAX_STORING_MS = 15_000
 const MISSING_MS = 1000
 
 /** What an operation does: a run, a step, or a sleep or wait. */
-export type Work = { fn: RunFunction } | { queue: string; pack(): Packed } | { ms: number | undefined }
+export type Work = { fn: Callee } | { queue: string; pack(): Packed } | { ms: number | undefined }
 
 type HandlerEnd = { kind: 'done'; result: unknown } | { kind: 'failed'; error: unknown } | { kind: 'again' }
 
@@ -91,7 +92,7 @@ export class Execution {
   constructor(record: WorkflowRecord, host: ExecutionHost) {
     const { signal } = host.ended
     const onChange = this.#planTurn
-    const shared = { ...host, signal, onChange, onFailure: this.#fail }
+    const shared = { ...host, signal, onChange, onFailure: this.fail }
     this.#host = host
     this.#record = record
     this.#endings = new Endings(record.ends, shared)
@@ -158,15 +159,16 @@ export class Execution {
         const packed = work.pack()
         this.#unsent.push(() => this.#senders.addStep(operation, work.queue, packed))
       } catch (error) {
-        this.#fail(error)
+        this.fail(unstorable(`the ${labelOf(operation)}`, error))
       }
     } else if (entry.queue !== undefined && entry.queue.normalize() !== work.queue.normalize()) {
       const queues = `to the queue ${quote(work.queue)}, but it is recorded for ${quote(entry.queue)}`
-      this.#fail(new Diverged(`the handler has sent the ${labelOf(operation)} ${queues}`))
+      this.fail(new Diverged(`the handler has sent the ${labelOf(operation)} ${queues}`))
     }
   }
 
-  readonly #fail = (error: unknown): void => {
+  /** Ends the execution with an error that the handler does not see. */
+  readonly fail = (error: unknown): void => {
     this.#failure ??= { error }
     this.#planTurn()
   }
@@ -180,7 +182,7 @@ export class Execution {
         try {
           this.#turn()
         } catch (error) {
-          this.#fail(error)
+          this.fail(error)
         }
       }),
     )

@@ -12,16 +12,17 @@ import type { ReadPayload } from '../../../protocol/msgpack/split-payloads.ts'
 import type { RecordEntry, StoredRun } from '../../../protocol/records.ts'
 import { LONGEST_TIMER_MS } from '../../calls/waits.ts'
 import { CallError } from '../../error.ts'
-import { textOf } from '../../error-text.ts'
 import { captureValue, decodeCaptured } from '../../large/value.ts'
-import { failureOf, JobError } from '../job.ts'
+import { failureOf } from '../job.ts'
 import type { Endings } from './endings.ts'
-import { codeOf, idOfRun, type WorkflowRecord } from './record.ts'
+import { codeOf, idOfRun, labelOf, type WorkflowRecord } from './record.ts'
 import type { Operation } from './replay.ts'
 import { type Ask, FinalStepError, type Parent } from './step.ts'
+import { refusesValue, unstorable } from './storable.ts'
 import type { RunContext } from './types.ts'
 
-export type RunFunction = (run: RunContext) => unknown
+/** The function of a run. */
+export type Callee = (run: RunContext) => unknown
 
 export type RunsHost = {
   parent: Parent
@@ -46,15 +47,13 @@ export type RunsHost = {
 type Run = {
   operation: Operation<unknown>
   /** Calls the function in the asynchronous context of `job.run`, which may have a trace or a logger. */
-  call: RunFunction
+  call: Callee
   failures: number
   lastFailure: { error: string; code: string | undefined } | null
 }
 
 /** The pause before a value is sent again, if the servers have no capacity for it. */
 const FULL_PAUSE_MS = 1000
-/** After these refusals of a value, calling the function again would end in the same way. */
-const UNSTORABLE_CODES: readonly string[] = ['bad_request', 'too_large']
 const TOO_MANY_RUNS = `a workflow may have at most ${LIMITS.waits.runsOfJob} runs; let it begin again`
 
 const enclosingRun = new AsyncLocalStorage<Run>()
@@ -101,9 +100,9 @@ export class Runs {
    * Call this while the handler calls `job.run`.
    * @param entry if the run has failed before
    */
-  add(operation: Operation<unknown>, fn: RunFunction, entry: RecordEntry | undefined): void {
+  add(operation: Operation<unknown>, fn: Callee, entry: RecordEntry | undefined): void {
     const context = new AsyncResource('CompassoRun')
-    const call: RunFunction = (given) => context.runInAsyncScope(() => enclosingRun.run(run, fn, given))
+    const call: Callee = (given) => context.runInAsyncScope(() => enclosingRun.run(run, fn, given))
     const lastFailure = entry === undefined ? null : { error: entry.error ?? '', code: entry.code }
     const run: Run = { operation, call, failures: entry?.attempt ?? 0, lastFailure }
     void this.#makeDue(run, entry?.wait_ms ?? 0)
@@ -147,17 +146,17 @@ export class Runs {
     const outcome = await this.#call(run)
     if (signal.aborted || isCutShort()) return
     if ('error' in outcome) return this.#fail(run, outcome.error)
+    const subject = `the ${labelOf(run.operation)} has had its effect, which a retry repeats, but its value`
     let result: ReturnType<typeof captureValue>
     try {
       result = captureValue(outcome.value, 'the value')
     } catch (error) {
-      return this.#fail(run, unstorable(error))
+      throw unstorable(subject, error)
     }
     try {
       await this.#store(run, { result }, () => decodeCaptured(result, this.#host.readPayload))
     } catch (error) {
-      if (!(error instanceof CallError && UNSTORABLE_CODES.includes(error.code))) throw error
-      await this.#fail(run, unstorable(error))
+      throw refusesValue(error) ? unstorable(subject, error) : error
     }
   }
 
@@ -221,9 +220,4 @@ export class Runs {
       }
     }
   }
-}
-
-function unstorable(why: unknown): JobError {
-  const text = why instanceof CallError ? why.description : textOf(why)
-  return new JobError(`the function has run, but its value cannot be stored: ${text}`, { final: true })
 }

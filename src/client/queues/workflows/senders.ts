@@ -11,6 +11,7 @@ import { type Entry, labelOf } from './record.ts'
 import type { Kind, Operation } from './replay.ts'
 import { type Ask, FinalStepError, type Parent } from './step.ts'
 import { StepSender } from './step-sender.ts'
+import { refusesValue, unstorable } from './storable.ts'
 import { keyOf, type Wait } from './wait.ts'
 import { WaitSender } from './wait-sender.ts'
 
@@ -120,6 +121,8 @@ export class Senders {
   #refuse(kind: Kind, name: string, refusal: unknown): void {
     if (!(refusal instanceof CallError)) return this.#host.onFailure(refusal)
     const { code, reason } = refusal
+    if (kind === 'step' && code === 'too_large' && refusesValue(refusal))
+      return this.#host.onFailure(unstorable(`the ${labelOf({ kind, name })}`, refusal))
     const description = `${labelOf({ kind, name })}: ${refusal.description.replace(/^jobs\.0\./, '')}`
     // A workflow with too many waits would be refused in every attempt.
     const isFinal = reason === 'too_many_waits' && code !== 'full'

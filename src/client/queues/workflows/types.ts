@@ -24,6 +24,28 @@ export type RunContext = {
   readonly signal: AbortSignal
 }
 
+/** What arrives as it is, or says itself what is to be stored. */
+type Leaf = string | number | boolean | bigint | Date | Uint8Array | ArrayBuffer | { toJSON(): unknown }
+
+/** Whether a value has functions, as a `Response`, a `Set` or a `Map` does. It is searched to a depth of six. */
+type HasFunctions<Value, Depth extends unknown[] = []> = unknown extends Value
+  ? false
+  : Depth['length'] extends 6
+    ? false
+    : Value extends Leaf
+      ? false
+      : Value extends symbol | ((...given: never) => unknown)
+        ? true
+        : Value extends readonly (infer Item)[]
+          ? HasFunctions<Item, [...Depth, 0]>
+          : Value extends object
+            ? { [Key in keyof Value]-?: HasFunctions<Value[Key], [...Depth, 0]> }[keyof Value]
+            : false
+
+/** The function of a run. Its value must be plain data, because a replay gets only what is stored. */
+export type RunFunction<Value> = ((run: RunContext) => Value | PromiseLike<Value>) &
+  (true extends HasFunctions<Value> ? { 'must return plain data, without methods': never } : unknown)
+
 /** The error `run_failed`. `originalCode` is the `code` of what the function has thrown last, as a text. */
 export type RunFailure = CallError & { readonly originalCode: string | undefined }
 
@@ -39,7 +61,7 @@ export type WorkflowContext<Payload = unknown> = Pick<
    * it is called again by the workflow's `attempts` and back-off, or as a `JobError` says.
    * @throws {RunFailure} after the last attempt; unless the handler catches it, the workflow is dead
    */
-  readonly run: <Value>(name: string, fn: (run: RunContext) => Value | PromiseLike<Value>) => Promise<Value>
+  readonly run: <Value>(name: string, fn: RunFunction<Value>) => Promise<Value>
   /**
    * Adds a job to a queue, or starts a workflow, and waits for its result. A replay gets the same job.
    * @throws {CallError} `job_dead` or `job_dropped`; unless the handler catches these, the workflow is dead
