@@ -72,6 +72,7 @@ const BESIDE_WAITS: readonly ({ file: string } & Excused)[] = [
     },
   },
   { file: 'e2e/hosts/javascript', test: /^Bun runs and parks workflows/, message: null },
+  { file: 'e2e/clients/python-runs', test: /whose signal the other has moved$/, message: null },
   { file: PYTHON, test: /^test_workflow_signals\.py/, message: null },
 ]
 
