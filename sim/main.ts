@@ -95,7 +95,7 @@ async function main(): Promise<number> {
     )
   if (profile !== undefined && !isAmqp(profile) && !isProfile(profile))
     throw new Error(
-      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues", ", cuts", ", mixed", ", keys", ", priorities", ", terms" and ", large" appended`,
+      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues", ", cuts", ", mixed", ", keys", ", priorities", ", terms", ", large" and ", finishes" appended`,
     )
   const rage = values.rage === undefined ? {} : { rage: whole(values.rage, 1) }
   if (values.seed !== undefined)

@@ -40,7 +40,7 @@ export function checkAnswers(calls: readonly Call[], oracle: Oracle, { lines, fa
     if (service === 'enqueue' && reply!.lease !== undefined && !oracle.leases.has(reply!.lease as number))
       return 'a lease that its message has not made (Q95)'
     if (service === 'enqueue') return lines.get(reply!.n as number)?.id === id ? null : 'the number of another line'
-    if (service !== 'queue.take' || reply!.lease === null) return null
+    if (!['queue.take', 'queue.finish'].includes(service) || reply!.lease == null) return null
     const lease = reply!.lease as number
     if (lines.get(lease)?.id !== id) return 'the lease of another request'
     for (const { n, attempt, payload } of reply!.jobs as Data[]) {

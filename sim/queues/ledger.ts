@@ -76,7 +76,11 @@ export class Ledger {
 
   /** Q122. @param handed what the lease with the number of this line has got */
   takeInLine(line: ParsedLine, handed: readonly Handed[], isOfOldTerm: boolean): void {
-    const { made, term, now, turn, max, op } = line.body
+    const { made, term, now, turn, max, ahead, op } = line.body
+    if (term === undefined) {
+      if (handed.length > 0) this.#judge.count("worker's finish takes jobs")
+      return this.take({ ...line, body: { now, max, ahead, busy: true } }, handed)
+    }
     if (made !== this.#since || isOfOldTerm)
       return void (handed.length > 0 && this.#fail(`Q19, Q22: line ${line.n} takes for another term or queue`))
     if (handed.length > 0) this.#judge.count(op === 'finish' ? 'finish takes jobs' : 'message takes jobs')

@@ -212,7 +212,7 @@ export class Oracle {
   }
 
   #changed(line: ParsedLine): void {
-    const { id, n, body } = line
+    const { id, body } = line
     const { op } = body
     if (op !== 'add' && body.queue === undefined) {
       const owed = this.#schedules.flatMap((schedule) => schedule.follow(line, this.#leastQuorum))
@@ -241,17 +241,20 @@ export class Oracle {
     else if (op === 'purge') ledger.purge(body)
     else if (op === 'finish') {
       ledger.finish(body)
-      if (body.max !== undefined) ledger.takeInLine(line, handedBy(queue, n), false)
+      if (body.max !== undefined) ledger.takeInLine(line, this.#noteLease(line, queue), false)
       this.owed.set(id, [...((this.#calls.get(id)!.data.send as Data[] | undefined) ?? [])])
-    } else if (op === 'take') {
-      const handed = handedBy(queue, n)
-      this.leases.set(n, handed)
-      this.#checkLarge(id, handed)
-      ledger.take(line, handed)
-    } else ledger.manage(body)
+    } else if (op === 'take') ledger.take(line, this.#noteLease(line, queue))
+    else ledger.manage(body)
     if (op === 'retry') this.#names.noteRetry(body.jobs as number[])
     this.#compare(ledger, queue)
     this.#checkMemory()
+  }
+
+  #noteLease({ n, id }: ParsedLine, queue: Queue): Handed[] {
+    const handed = handedBy(queue, n)
+    this.leases.set(n, handed)
+    this.#checkLarge(id, handed)
+    return handed
   }
 
   #checkLarge(take: string, handed: readonly Handed[]): void {

@@ -11,6 +11,7 @@ import { NO_RIGHTS } from '../../src/protocol/rights.ts'
 import { PUBLICATIONS } from '../../src/services/publication.ts'
 import { enqueue } from '../../src/services/queues/enqueue.ts'
 import { findQueue, lacksQueue } from '../../src/services/queues/fields.ts'
+import { finish } from '../../src/services/queues/finish.ts'
 import { nextChange } from '../../src/services/queues/leasing.ts'
 import { QUEUES_LOG } from '../../src/services/queues/logs.ts'
 import { PROBE_MS, watchForOutages } from '../../src/services/queues/outages.ts'
@@ -179,6 +180,14 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
       return { ...request, caller: { key: request.data.user, rights: { ...NO_RIGHTS, send: ['*'] } } }
     if (request.service === enqueue.name && (request.data.jobs ?? request.data.large) !== undefined)
       return { ...request, replyTo: endOfChain(answer) }
+    const reply: Reply = (outcome, park) => answer(outcome, replica.clock, park)
+    if (request.service === finish.name && request.data.max !== undefined && request.data.term === undefined) {
+      const replyTo: ParkingAnswer = (outcome) =>
+        'data' in outcome && outcome.data.jobs !== undefined
+          ? replyToTake(request, outcome.data as Taken, reply, null)
+          : reply(outcome)
+      return { ...request, replyTo }
+    }
     if (request.service !== take.name && request.service !== readJob.name) return request
     const queue = findQueue(state, request.data.queue as string)
     const previous = previousOf(replica)
@@ -189,7 +198,6 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
       freesJob(state, previous, queue, agreed())
     )
       countFault(world, previous!.log === PUBLICATIONS ? 'take made after an enqueue' : 'take made after a finish')
-    const reply: Reply = (outcome, park) => answer(outcome, replica.clock, park)
     const again = (): void => {
       const requests = [attend({ ...request, stamp: 0 }, answer, true)]
       cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: agreed() })

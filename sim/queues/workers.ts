@@ -25,6 +25,8 @@ export function startWorker(world: World, callers: Callers, queue: string, onJob
   let finisher: Caller = callers.open(queue)
   let isFinishing = false
   let takes = 0
+  /** Whether the last reply lets a finish take jobs. */
+  let hasMore = false
 
   const stop = (): void => {
     caller.close()
@@ -41,16 +43,21 @@ export function startWorker(world: World, callers: Callers, queue: string, onJob
     countFault(world, kind)
     restart(random.between(0, RESTART_MS))
   }
-  const take = (): void => {
+  const drawCounts = (): Data => {
     const most = random.between(1, 6)
     // Every third take asks for all but one of its jobs ahead.
-    const counts = ++takes % 3 === 0 && most > 1 ? { max: 1, ahead: most - 1 } : { max: most }
-    const request = { queue, ...counts, wait_ms: WAIT_MS, worker: caller.name }
-    caller.call('queue.take', { ...request, busy: happens('busy') }, ({ code, lease, jobs }) => {
-      if (code !== undefined) return caller.after(NO_QUEUE_MS, take)
-      for (const { n } of jobs as Job[]) onJob(n)
-      work(lease as number, [...(jobs as Job[])])
-    })
+    return ++takes % 3 === 0 && most > 1 ? { max: 1, ahead: most - 1 } : { max: most }
+  }
+  const begin = ({ lease, jobs = [], more }: Data): void => {
+    hasMore = more === true
+    for (const { n } of jobs as Job[]) onJob(n)
+    work(lease as number, [...(jobs as Job[])])
+  }
+  const take = (): void => {
+    const request = { queue, ...drawCounts(), wait_ms: WAIT_MS, worker: caller.name }
+    caller.call('queue.take', { ...request, busy: happens('busy') }, (reply) =>
+      reply.code === undefined ? begin(reply) : caller.after(NO_QUEUE_MS, take),
+    )
     crashSoon()
   }
   /** Dies while a request is under way or parked. */
@@ -84,7 +91,9 @@ export function startWorker(world: World, callers: Callers, queue: string, onJob
     if (queue === FIRST.queue && world.weather.priorities)
       for (const output of request.send as Data[])
         Object.assign(output, random.pick([{}, { dedupe: `o${lease % 4}` }, output.key ? {} : { priority: 3 }]))
-    if (jobs.length > 0 || isFinishing || random.chance(0.5))
+    if (jobs.length === 0 && hasMore && world.weather.finishes && random.chance(0.5))
+      caller.call('queue.finish', { ...request, ...drawCounts() }, begin)
+    else if (jobs.length > 0 || isFinishing || random.chance(0.5))
       caller.call('queue.finish', request, () => work(lease, jobs))
     else {
       isFinishing = true

@@ -16,6 +16,9 @@ export const ID_REUSED: Refusal = refuse(
   'id_reused',
 )
 
+/** The identity of a request that only asks for the outcome of another with its id. It gets the fingerprint 0. */
+export const ANY_CONTENT: Data = Object.freeze({})
+
 /** Fingerprints have this many bits. */
 export const FINGERPRINT_BITS = 30
 

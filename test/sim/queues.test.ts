@@ -49,6 +49,13 @@ test('so do terms and routes', () => {
 
 test('so do large values, with compactions and erasures', () => check(1, 'calm, queues, cuts, large'))
 
+test('so do workers whose finishes take jobs', () => {
+  const profile = 'late copies, queues, finishes'
+  const { failures, faults } = runSeed(1, { profile })
+  assert.deepEqual(failures, [], `npm run sim -- --seed 1 --profile '${profile}'`)
+  assert.ok(faults.has("worker's finish takes jobs"))
+})
+
 test('the last job meets a parked take after the servers were starved', () =>
   check(1677262007, 'starved, queues, priorities'))
 

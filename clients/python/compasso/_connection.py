@@ -110,7 +110,7 @@ class Connection:
             try:
                 reply = decode(frames[-1])
                 data = reply["data"]
-                if "lines" in data and reply.get("service") == "queue.take":
+                if "lines" in data and reply.get("service") in ("queue.take", "queue.finish"):
                     expand_lines(data)
                 self._wire.merge(data.get("clock"))
             except Exception as error:

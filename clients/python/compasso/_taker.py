@@ -2,8 +2,9 @@
 
 An idle worker has one take under way. Each take that brings jobs allows one more at a time.
 
-A lease has a slot from its first handler until its finish is answered. The take for that slot is sent early, directly
-behind the finish, so that both can share a commit. If its jobs come before the slot is free, they wait for it.
+A lease has a slot from its first handler until its finish is answered. If the queue has more jobs, that finish takes
+the next ones. Otherwise the take for the slot is sent early, directly behind the finish, so that both can share a
+commit. If its jobs come before the slot is free, they wait for it.
 
 A suspect is a job on its last attempt whose previous lease ran out. It may be what ends its workers, so it runs alone.
 The servers give none to a take that says `busy`, and answer `alone` when one is given or is next.
@@ -16,10 +17,12 @@ from functools import cache, partial
 
 from ._budget import MOST_HOLDERS
 from ._calls import Brokers, Call, Pace
-from ._codec import Data, encode, encode_fields
+from ._codec import Data, Fields, encode, encode_fields
+from ._connection import OnReply
 from ._errors import CallError
 from ._job import MakeJob
 from ._lease.lease import Holder, Lease
+from ._lease.outbox import NextTake
 from ._lease.prefetch import plan_prefetch
 from ._loop import Loop, Timer
 from ._removed import UPGRADE_STEP
@@ -38,6 +41,7 @@ SUSPECT_WAIT_SECONDS = 60
 LINGER_SECONDS = 0.2
 # The pause after a refusal that only an operator can end.
 REFUSAL_PAUSE_SECONDS = 1
+OF_FINISH = encode_fields({"of_finish": True})
 NO_QUEUE = "queue %r does not exist yet, and the worker waits for it"
 NEEDS_CONVERSION = "a job has steps or waits, which only workflows can run; to convert the queue, " + UPGRADE_STEP
 
@@ -65,6 +69,8 @@ class Taker:
         """How long each job of the last lease has taken."""
         self._wants_prefetch = ahead
         self._prefetches = False
+        self._has_more = False
+        """Whether the last reply has said that a finish may take further jobs."""
         self._batch: int = request["max"]
         self._brokers = brokers
         self._queue = request["queue"]
@@ -130,10 +136,16 @@ class Taker:
                 return
             self._take(is_busy)
 
-    def follow(self, lease: Lease) -> None:
-        """Asks for the jobs that will have the slot of a lease whose finish has just been sent."""
-        self._followed[lease] = None
-        self.go_on()
+    def finish_and_take(self, lease: Lease) -> None:
+        """Sends the last outcomes of a lease, and asks for the jobs that will have its slot."""
+        take = None
+        if self._has_more and self._suspects.isdisjoint(self.leases):
+            fields = {"max": self._fields["max"], "lines": self._fields["lines"], **self._ahead()}
+            take = NextTake(fields, partial(self._watch_finish, lease))
+        lease.settle(take)
+        if lease.is_followable:
+            self._followed[lease] = None
+            self.go_on()
 
     def unfollow(self, lease: Lease) -> None:
         """The lease keeps its slot for longer, so no jobs wait for that."""
@@ -187,9 +199,7 @@ class Taker:
         says_busy = is_busy and not self._has_waited_enough()
         if not says_busy:
             self._width = 1
-        more = {"busy": encode(True)} if says_busy else {}
-        if self._prefetches and (prefetch := plan_prefetch(self.job_seconds, self._batch)):
-            more["ahead"] = encode(prefetch)
+        more = ({"busy": encode(True)} if says_busy else {}) | self._ahead()
         fields = self._fields | more
         is_early = len(self.leases) + len(self._takes) >= self._concurrency
         followed = next(reversed(self._followed)) if is_early else None
@@ -204,6 +214,29 @@ class Taker:
         self._takes.add(take)
         take.start(partial(self._hear, take, self.renewals.add_take(take.id, more), time.monotonic()))
 
+    def _ahead(self) -> Fields:
+        prefetch = plan_prefetch(self.job_seconds, self._batch) if self._prefetches else 0
+        return {"ahead": encode(prefetch)} if prefetch else {}
+
+    def _watch_finish(self, lease: Lease, id: str) -> OnReply:
+        return partial(self._hear_finish, lease, self.renewals.add_take(id, OF_FINISH))
+
+    def _hear_finish(self, lease: Lease, slot: int, reply: Data | CallError) -> None:
+        """Without jobs, a take follows when the slot is free, and learns why."""
+        if isinstance(reply, CallError) or not reply.get("jobs"):
+            self.renewals.remove_take(slot)
+            self._has_more = False
+            return
+        self._followed[lease] = None
+        self._adapt_to(reply)
+        self._begin(reply, slot)
+
+    def _adapt_to(self, taken: Data) -> None:
+        if "warning" in taken:
+            self._pass_on_warning(taken["warning"])
+        self._prefetches = self._wants_prefetch and len(taken["jobs"]) >= self._batch
+        self._has_more = "more" in taken
+
     def _has_waited_enough(self) -> bool:
         return self._suspect_seen_at - self._suspect_since >= SUSPECT_WAIT_SECONDS
 
@@ -212,12 +245,9 @@ class Taker:
         if isinstance(reply, CallError) or not reply["jobs"]:
             self.renewals.remove_take(slot)
         if not isinstance(reply, CallError):
-            if "warning" in reply:
-                self._pass_on_warning(reply["warning"])
-            has_backlog = len(reply["jobs"]) >= self._batch
-            if not has_backlog or time.monotonic() - sent_at > LINGER_SECONDS:
+            self._adapt_to(reply)
+            if len(reply["jobs"]) < self._batch or time.monotonic() - sent_at > LINGER_SECONDS:
                 self._linger_seconds = LINGER_SECONDS
-            self._prefetches = self._wants_prefetch and has_backlog
             if not reply["jobs"]:
                 # An answer without jobs is not recorded, so a late copy of that take may lease some.
                 take.hear_late(take.release_jobs)

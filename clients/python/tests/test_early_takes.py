@@ -1,4 +1,4 @@
-"""A worker sends its next take behind a finish, and runs its jobs only when the finish is answered."""
+"""A finish takes the next jobs, or a take follows it. Their handlers run only when the finish is answered."""
 
 import threading
 import time
@@ -13,7 +13,7 @@ from compasso import Client, Job, Worker
 from compasso._connection import Connection
 
 
-class EarlyTakes(Case):
+class Gated(Case):
     def setUp(self) -> None:
         super().setUp()
         self.gate = Gate()
@@ -41,6 +41,59 @@ class EarlyTakes(Case):
         self.until(lambda: any(n in data.get("released", []) for data in self.gate.sent("queue.finish")))
         self.until(lambda: self.job(n)["state"] == "waiting")
         self.assertEqual(self.job(n)["attempt"], 0)
+
+
+class TakingFinishes(Gated):
+    def taken_by_finishes(self) -> list[int | None]:
+        return [data.get("max") for data in self.gate.sent("queue.finish")]
+
+    def test_a_backlog_needs_one_take(self) -> None:
+        numbers = self.fill(1, b"two", 3, serial=True)
+        self.work()
+        self.result(numbers[2])
+        self.assertEqual([self.begun, self.taken_by_finishes()], [[1, b"two", 3], [1, 1, None]])
+        order = [one.service for one in self.gate.requests if one.service != "queue.extend"]
+        self.assertEqual(order[:4], ["queue.take"] + 3 * ["queue.finish"])
+
+    def test_a_finish_whose_reply_is_lost_gets_the_same_job_again(self) -> None:
+        numbers = self.fill(1, 2)
+        self.gate.lost.add("queue.finish")
+        self.work()
+        self.until(lambda: sum(one.service == "queue.finish" for one in self.gate.requests) > 1)
+        self.assertEqual([self.begun, self.states(numbers)], [[1], ["done", "leased"]])
+        self.gate.lost.clear()
+        self.result(numbers[1])
+        self.assertEqual([self.begun, self.job(numbers[1])["attempt"]], [[1, 2], 1])
+
+    def test_a_stop_gives_the_job_back(self) -> None:
+        numbers = self.fill(1, 2)
+        self.gate.unanswered.add("queue.finish")
+        worker = self.work()
+        self.until(lambda: self.states(numbers) == ["done", "leased"])
+        threading.Thread(target=worker.stop).start()
+        self.until(worker._stopping.is_set)
+        self.gate.unanswered.clear()
+        worker.wait()
+        self.until_given_back(numbers[1])
+        self.assertEqual([self.begun, self.taken_by_finishes()], [[1], [1, None]])
+
+    def test_a_take_follows_a_refused_finish(self) -> None:
+        numbers = self.fill("slow", 2)
+        self.work(on_error=lambda *_: None)
+        self.until(lambda: self.begun)
+        self.client.queue(self.name).drop(numbers[0])
+        self.may_end.set()
+        self.result(numbers[1])
+        self.assertEqual(self.job(numbers[1])["attempt"], 1)
+
+
+class EarlyTakes(Gated):
+    def setUp(self) -> None:
+        """No finish takes jobs, as with follow-ups or long results."""
+        super().setUp()
+        limit = patch("compasso._lease.outbox.MOST_BYTES_WITH_TAKE", 0)
+        limit.start()
+        self.addCleanup(limit.stop)
 
     def test_a_finish_leaves_only_when_its_take_is_made_so_that_they_can_share_a_commit(self) -> None:
         [n] = self.fill(1)

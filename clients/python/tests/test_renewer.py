@@ -189,6 +189,23 @@ class Kept(Blocked):
         child.terminate()
         self.assertEqual(child.communicate(timeout=LIMIT_SECONDS)[0], "third\n")
 
+    def test_so_is_a_job_that_a_finish_has_taken(self) -> None:
+        self.one_job()
+        [second] = self.fill("second")
+        child = self.blocked("""
+            from compasso._taker import Taker
+            hear = Taker._hear_finish
+            Taker._hear_finish = lambda *reply: (block(), hear(*reply))
+            client.work(NAME, lambda job: job.payload and print(job.payload)).wait()
+        """)
+        [job] = self.take(20_000)
+        self.assertEqual([job["n"], job["attempt"]], [second, 1])
+        self.client.queue(self.name).drop(second)
+        self.unblock(child)
+        self.result(self.fill("third")[0])
+        child.terminate()
+        self.assertEqual(child.communicate(timeout=LIMIT_SECONDS)[0], "third\n")
+
 
 class Lost(Blocked):
     def test_a_killed_worker_whose_child_lives_on(self) -> None:

@@ -18,6 +18,14 @@ export type Line = Data & { n: number; log: string } & Leases
 
 type Reader = { owner: Process; readAt: number; onEntry(entry: Entry): void }
 
+/** Q122: the ledgers judge a worker's finish that takes jobs as a finish, and a take directly behind it. */
+function partsOf(line: Line): Line[] {
+  if (line.op !== 'finish' || line.max === undefined || line.term !== undefined) return [line]
+  const { max, ahead, leased = [], stillLeased = new Set<number>(), ...finish } = line
+  const { n, log, queue, now, worker } = line
+  return [finish, { n, log, op: 'take', queue, now, worker, max, ahead, busy: true, leased, stillLeased }]
+}
+
 export class Log {
   /** The longest usual time from an append to its commit. */
   commitMs = 2
@@ -68,7 +76,7 @@ export class Log {
     for (const line of lines.sort((a, b) => a.n - b.n)) {
       if (line.n <= this.position) continue
       this.lines.push(line)
-      this.onLine(line)
+      for (const part of partsOf(line)) this.onLine(part)
     }
   }
 }

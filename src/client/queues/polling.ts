@@ -27,10 +27,10 @@ export async function callUntilAnswered(
   data: Data,
   options: WaitOptions & { signal: AbortSignal },
 ): Promise<Data> {
-  const id = nextId(Date.now())
+  const id = options.id ?? nextId(Date.now())
   for (;;) {
     try {
-      return await call(service, data, { id, deadlineMs: Number.POSITIVE_INFINITY, ...options })
+      return await call(service, data, { deadlineMs: Number.POSITIVE_INFINITY, ...options, id })
     } catch (error) {
       if (options.signal.aborted || !isRetriable(error)) throw error
       await pause(RETRY_PAUSE_MS, options.signal)

@@ -10,7 +10,7 @@
  *   window has that id once for each fingerprint.
  */
 import type { Data } from '../../protocol/envelope.ts'
-import { fingerprintOf, withoutFieldsOfCopy } from '../../protocol/fingerprint.ts'
+import { ANY_CONTENT, fingerprintOf, withoutFieldsOfCopy } from '../../protocol/fingerprint.ts'
 import { LEVELS, levelOf } from '../../protocol/levels.ts'
 import { isInternal } from '../../protocol/names.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'
@@ -28,7 +28,7 @@ export function fingerprintOfWrite(
   if (levelOf(state) < LEVELS.fingerprints || isStampId(id) || isInternal(service.name)) return 0
   // The schema of a plug-in may add values that differ for each copy, such as the time.
   const content = isOfPlugin(service) ? withoutFieldsOfCopy(data) : (service.identity?.(request) ?? asSent ?? request)
-  return fingerprintOf(service.name, content) + Number(service.ack === 'durable')
+  return content === ANY_CONTENT ? 0 : fingerprintOf(service.name, content) + Number(service.ack === 'durable')
 }
 
 /** Whether the request with this fingerprint may be answered before its event is ordered (I3). */

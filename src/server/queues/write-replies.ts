@@ -1,4 +1,4 @@
-/** Completes the answers to `queue.take`, and to the writes of operators. */
+/** Completes the answers that have leased jobs, and those to the writes of operators. */
 import { DamageError } from '../../platform/disk/damage.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { PREFETCH_VALID_MS } from '../../protocol/prefetch.ts'
@@ -91,7 +91,7 @@ export function createWriteReplies(
   }
 
   const replyToTake: Replier<Taken> = (replyTo, data, stale) => {
-    // A write that reuses the id of another request gets that request's answer.
+    // A finish has taken no jobs, or a write has reused the id of another request and got that request's answer.
     if (!Array.isArray(data.jobs)) return false
     const queue = findQueue(state, queueNameOf(replyTo))
     const onErased = (jobs: number[]): void => queue && sweeper.found(queue.name, jobs)
@@ -137,6 +137,7 @@ export function createWriteReplies(
 
   return [
     replierFor(take, replyToTake),
+    { service: finish, replier: replyToTake },
     replierFor(setQueue, (...reply) => replyAfterDeletion(...reply) || replyToSet(...reply)),
     replierFor(purge, replyAfterPrefetches),
     replierFor(retry, replyAfterLookup),

@@ -1,12 +1,14 @@
 /**
  * The fields with which a listener's `enqueue` or `queue.finish` also takes jobs (line-takes.ts). Its `term` shows that
- * it is the active listener, and `holder` is its name as a worker. The others are those of `queue.take`.
+ * it is the active listener, and `holder` is its name as a worker. The others are those of `queue.take`. A worker's
+ * `queue.finish` needs only `max`, because its lease has the worker's name.
  */
 
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { invalid, type Parsed } from '../../protocol/service.ts'
 import { oneOf, optional, optionalText } from '../schema.ts'
+import { flag } from './fields.ts'
 import { DELIVERY_ORDER_KINDS } from './job-hooks.ts'
 import type { Channel, Queue } from './types.ts'
 
@@ -26,6 +28,12 @@ export const MAX_FIELDS = {
 
 export const LINE_TAKE_FIELDS = { ...HOLDER_FIELDS, ...MAX_FIELDS }
 
+export const WORKER_TAKE_FIELDS = {
+  max: optional(1, LIMITS.leaseJobs, 'the maximum number of jobs to take directly after the outcomes'),
+  ahead: optional(1, LIMITS.leaseJobs, 'with max: as in `queue.take`'),
+  lines: flag('with max: as in `queue.take`'),
+}
+
 /** An erasure by user or key may not show in the state, and would then not end the lease. So the job has neither. */
 const NOT_WITH_TERM = ['user', 'key', 'dedupe', 'dedupe_until']
 const NAMES = Object.keys(LINE_TAKE_FIELDS)
@@ -42,8 +50,9 @@ export function checkSingleOfListener(data: Data): Parsed<never> | null {
  */
 export function checkLineTake(data: Data, needsMax = true): Parsed<never> | null {
   if (data.holder == null) {
-    // A `queue.finish` has `made` for a purpose of its own.
-    const loose = NAMES.find((field) => data[field] != null && (field !== 'made' || data.queue === undefined))
+    // A `queue.finish` has `made` for a purpose of its own, and a worker's may have `max`.
+    const isOwn = (field: string): boolean => field === 'made' || (field === 'max' && data.term == null)
+    const loose = NAMES.find((field) => data[field] != null && (data.queue === undefined || !isOwn(field)))
     return loose === undefined ? null : invalid([loose], 'needs holder')
   }
   if (data.term == null) return invalid(['holder'], 'needs term')

@@ -4,12 +4,12 @@
  * line. The lease has the line's position (invariant Q122 in README.md).
  *
  * A server leaves the take out whenever only `queue.take` could do all that is needed. So an answer without `taken`
- * does not mean that the queue is empty. The answer names the jobs, and never has their lines.
+ * does not mean that the queue is empty. A listener's answer names the jobs, and never has their lines. A worker's
+ * answer is that of a take.
  */
 
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
-import { LEVELS } from '../../protocol/levels.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Occasion, Prepared, Watch, WatchedLine, WriteService } from '../../protocol/service.ts'
 import { watchesLateLines } from '../../upgrade/stored-rules.ts'
@@ -20,11 +20,11 @@ import { watch as feed, isAtLimit, refill } from './feed.ts'
 import { findQueue } from './fields.ts'
 import { applyTake, leasesToEnd } from './leasing.ts'
 import { queueOfHolder } from './line-take-request.ts'
-import { take } from './take.ts'
+import { allowsLineTakes, take } from './take.ts'
 import type { Queue, QueueEvent, QueueState } from './types.ts'
 import { handOver } from './upgrade/handover.ts'
 
-/** Lets a write of the listener take jobs with its last line. */
+/** Lets a write take jobs with its last line. */
 export function withLineTake<Service extends WriteService<QueueState>>(service: Service): Service {
   const successAt = (n: number, request: Data, state: QueueState): Data =>
     withTaken(service.successAt?.(n, request, state) ?? service.success, n, request, state)
@@ -56,10 +56,11 @@ const queueOfRequest = (request: Data, state: QueueState): Queue | undefined =>
 function fieldsOfTake(request: Data, state: QueueState, now: number): Data | null {
   const queue = queueOfRequest(request, state)
   const hasOtherLines = request.hasUploads === true || (request.send as unknown[] | undefined)?.length
-  if (queue === undefined || hasOtherLines || state.level < LEVELS.lineTakes) return null
-  const hasSpecialJobs = queue.isWorkflow || queue.waits !== undefined
-  if (hasSpecialJobs || queue.settings.rate !== undefined || leasesToEnd(queue, now) !== undefined) return null
+  if (queue === undefined || hasOtherLines || !allowsLineTakes(state, queue)) return null
+  if (leasesToEnd(queue, now) !== undefined) return null
   const { term, holder, made, known, turn, max } = request
+  // The line has the worker's name only while its lease is running.
+  if (term == null) return queue.leases.has(request.lease as number) ? { max, ahead: request.ahead ?? undefined } : null
   // As in a take, `lineup` is needed only until the queue has a delivery order.
   const lineup = queue.lineup === undefined ? (request.lineup ?? undefined) : undefined
   return { term, holder, made, known, turn, max, lineup, now }
@@ -68,13 +69,19 @@ function fieldsOfTake(request: Data, state: QueueState, now: number): Data | nul
 function withTaken(reply: Data, n: number, request: Data, state: QueueState): Data {
   const queue = request.max == null ? undefined : queueOfRequest(request, state)
   if (!queue?.leases.has(n)) return reply
-  return { taken: take.successAt!(n, { queue: queue.name }, state), ...reply }
+  const taken = take.successAt!(n, { queue: queue.name }, state)
+  return request.term == null ? taken : { taken, ...reply }
 }
 
 /** Applies the take of a line that has had its own effect, and whose term is the current one. */
 export function applyLineTake({ n, rank, now, body }: QueueEvent, queue: Queue, state: QueueState): void {
-  const { max, holder: worker, term, turn, known, lineup } = body
-  applyTake({ n, rank, now, body: { max, worker, term, turn, known, lineup } }, queue, state.queues, state.level)
+  const { max, ahead, holder, term, turn, known, lineup } = body
+  // A worker may still have other jobs, so it gets none that must run alone.
+  const fields =
+    term === undefined
+      ? { max, ahead, worker: body.worker, busy: true }
+      : { max, worker: holder, term, turn, known, lineup }
+  applyTake({ n, rank, now, body: fields }, queue, state.queues, state.level)
   refill(state, queue, now)
 }
 

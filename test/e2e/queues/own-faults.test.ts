@@ -151,6 +151,19 @@ test('a handler that blocks its thread', { concurrency: true }, async (t) => {
       await (await unread.add('third')).result()
       assert.equal(worker.output(), 'first\nblocks\nthird\n')
     }),
+    t.test('costs no attempt of a job that a finish has taken', async (t) => {
+      const queue = await made('unread finish', 1)
+      const [first, { n }] = [await queue.add('ends first'), await queue.add('second')]
+      const worker = startBlocking(t, 'queue', queue.name)
+      await first.result()
+      const { jobs, lease } = await rival(queue.name, 30_000)
+      const { history } = await client.call('queue.job', { queue: queue.name, n })
+      assert.deepEqual([jobs[0]?.n, jobs[0]?.attempt, history.map(({ event }) => event)], [n, 1, ['released']])
+      await client.call('queue.finish', { queue: queue.name, lease: lease!, done: [{ n }] })
+      worker.unblock()
+      await (await queue.add('third')).result()
+      assert.equal(worker.output(), 'ends first\nblocks\nthird\n')
+    }),
   ])
 })
 

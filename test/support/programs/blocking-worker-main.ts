@@ -1,4 +1,7 @@
-/** Workers of queues or workflows that print each payload. The job "blocks" blocks the thread until a byte is typed. */
+/**
+ * Workers of queues or workflows that print each payload. The job "blocks" blocks the thread until a byte is typed.
+ * The job "ends first" does so as soon as its finish is sent.
+ */
 import { readSync, writeSync } from 'node:fs'
 import { connect } from '../../../src/client/client.ts'
 
@@ -9,6 +12,8 @@ process.on('SIGTERM', client.close)
 function handle(payload: unknown): unknown {
   writeSync(1, `${payload}\n`)
   if (payload === 'blocks') readSync(0, Buffer.alloc(1))
+  // The worker makes the request in the next turn of the event loop, and sends it in the turn after that.
+  if (payload === 'ends first') setImmediate(setImmediate, setImmediate, () => handle('blocks'))
   return payload
 }
 

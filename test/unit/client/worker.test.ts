@@ -16,6 +16,51 @@ test('the next take follows the finish, and its job runs when that is answered',
   assert.deepEqual([ran, services().join(' ').replaceAll('queue.', '')], [[1, 2], 'take finish take finish take'])
 })
 
+test('after a reply with `more`, the finish takes the next job, which begins after `onDone`', async (t) => {
+  const replies = [leaseOf(1, { more: true }), leaseOf(2, { more: true }), { status: 'OK' }]
+  const { client, services, sent } = await connectToFake(t, () => replies.shift() ?? null)
+  const steps: string[] = []
+  const onDone = (result: unknown) => void steps.push(`done ${result}`)
+  client.work('q', { concurrency: 1, onDone }, ({ n }) => steps.push(`run ${n}`) && n)
+  await waitFor(() => services().length === 4, 'the take after the finish that got no job')
+  assert.equal(services().join(' ').replaceAll('queue.', ''), 'take finish finish take')
+  const maxima = sent('queue.finish').map(({ data }) => data.max)
+  assert.deepEqual(
+    [steps, maxima],
+    [
+      ['run 1', 'done 1', 'run 2', 'done 2'],
+      [1, 1],
+    ],
+  )
+})
+
+test('a finish with a follow-up or a long result takes no jobs, and a take follows it at once', async (t) => {
+  let takes = 0
+  const { client, sent } = await connectToFake(t, ({ service }) => {
+    if (service !== 'queue.take') return { status: 'OK' }
+    return ++takes <= 2 ? leaseOf(takes, { more: true }) : null
+  })
+  client.work('q', (job) => (job.n === 1 ? job.send('next', {}) : 'x'.repeat(100_000)))
+  await waitFor(() => takes === 3, 'the third take')
+  assert.deepEqual(
+    sent('queue.finish').map(({ data }) => data.max),
+    [undefined, undefined],
+  )
+})
+
+test('a worker that stops releases the jobs that its finish has taken', async (t) => {
+  const { client, sent } = await connectToFake(t, ({ service, data }) => {
+    if (service === 'queue.take') return leaseOf(1, { more: true })
+    if (data.max !== undefined) void worker.stop()
+    return data.max === undefined ? { status: 'OK' } : leaseOf(2, { more: true })
+  })
+  const ran: number[] = []
+  const worker = client.work('q', ({ n }) => void ran.push(n))
+  await worker.done
+  const { released, max } = sent('queue.finish')[1]!.data
+  assert.deepEqual([ran, released, max], [[1], [2], undefined])
+})
+
 test('while a finish is not answered, a worker with a concurrency of 1 runs no job, and gives the next back', async (t) => {
   const state = { takes: 0, answers: false, ran: [] as number[] }
   const { client, sent } = await connectToFake(t, ({ service, data }) => {

@@ -50,3 +50,22 @@ export function createLineTakeBench() {
   finish({ done: [{ n: first.lease }], holder: 'listener', made: queue.since, turn: 3, max: 1, known: first.lease })
   return bench
 }
+
+/** `finish` reports the jobs of a reply as done. */
+export function createWorkerBench(settings: Data = {}, level: number = LEVELS.lineTakes) {
+  const bench = createListenerBench(settings, {}, level)
+  return Object.assign(bench, {
+    take: () => bench.call('queue.take', { queue: QUEUE, worker: 'ana' }),
+    finish: ({ lease, jobs }: Data, more: Data) =>
+      bench.call('queue.finish', { queue: QUEUE, lease, done: (jobs as Data[]).map(({ n }) => ({ n })), ...more }),
+  })
+}
+
+/** A worker's finishes take jobs, and the last one prefetches. */
+export function createFinishTakeBench() {
+  const bench = createWorkerBench()
+  const { add, take, finish } = bench
+  for (let i = 0; i < 6; i++) add()
+  finish(finish(take(), { max: 1 }), { max: 1, ahead: 2 })
+  return bench
+}

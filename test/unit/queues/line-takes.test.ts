@@ -103,7 +103,9 @@ test('the fields of a take need each other, and a term', () => {
     addAndTake({ term: null }),
     addAndTake({ payload: undefined, jobs: [{ payload: 1 }], max: null }),
     finishAndTake({ done, max: null }),
-    call('queue.finish', { queue: QUEUE, lease: done[0]!.n, done, max: 1 }),
+    finishAndTake({ done, ahead: 1 }),
+    finishAndTake({ done, holder: null, known: null, turn: null }),
+    call('queue.finish', { queue: QUEUE, lease: done[0]!.n, done, ahead: 1 }),
   ]
   assert.deepEqual(new Set(replies.map(({ code }) => code)), new Set(['bad_request']))
 })

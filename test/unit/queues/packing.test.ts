@@ -62,7 +62,8 @@ for (let seed = 1; seed <= 4; seed++)
       const [one, other] = [plain, packing].map((bench) => bench.call(service, { ...data }))
       // This estimate goes by the oldest job in memory.
       for (const view of [one, other].flatMap(({ queues }) => queues ?? [])) view.oldest_ms = 0
-      assert.deepEqual({ ...other, level: 0, entries: 0 }, { ...one, level: 0, entries: 0 }, service)
+      const ofLevel = { level: 0, more: 0, entries: 0 }
+      assert.deepEqual({ ...other, ...ofLevel }, { ...one, ...ofLevel }, service)
       return one
     }
     both('queue.set', { queue, attempts: 0, per_key: seed % 2 === 0 ? 2 : 0 })

@@ -22,7 +22,7 @@ import { SERVED_LEVEL } from '../../../src/upgrade/levels.ts'
 import { PLACED } from '../../support/occasion.ts'
 import { createAheadBench } from '../queues/ahead-state.ts'
 import { createFairBench } from '../queues/fair-state.ts'
-import { createHandoverBench, createLineTakeBench } from '../queues/handover-state.ts'
+import { createFinishTakeBench, createHandoverBench, createLineTakeBench } from '../queues/handover-state.ts'
 import { createBench } from '../queues/harness.ts'
 import { createHeldBench } from '../queues/held-state.ts'
 import { createLinkedBench } from '../queues/linked-state.ts'
@@ -38,7 +38,7 @@ const app = createApplication()
 
 const KNOWN: Record<number, object> = {
   18: { effects: '02e20a9a05e4f924', erasures: 'd45a617fa7914f84' },
-  19: { effects: '4c1ab61bcc0b5c8f', erasures: '0e5a9589562c9281' },
+  19: { effects: 'd5371906990e0506', erasures: '0e5a9589562c9281' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in docs/internals/levels.md'
 
@@ -55,7 +55,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: 'dde42165f74d93bc',
+      requests: 'fc93ab09ae5eb1e3',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
@@ -147,6 +147,7 @@ function effects(level: number): unknown {
   if (level >= LEVELS.conversions) {
     for (const day of [0, 1, 1, 8, 9]) apply('_sessions', { session: `${day}`, now: day * 86_400_000 })
     outcomes.push([...state.endedSessions], stateBytes(createLineTakeBench().state).toString('hex'))
+    outcomes.push(stateBytes(createFinishTakeBench().state).toString('hex'))
   }
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {

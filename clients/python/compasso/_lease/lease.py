@@ -27,7 +27,7 @@ from .._renewer.renewer import Renewals
 from .._threads import Task
 from .checker import Checker
 from .extender import Extender, first_term
-from .outbox import Outbox
+from .outbox import NextTake, Outbox
 from .prefetch import KEEP_SECONDS
 from .states import OVER, AttemptStates
 
@@ -219,17 +219,20 @@ class Lease:
 
         A serial queue has no jobs for it before they are applied. After the time limit, it might end this lease.
         """
-        must_wait = self._is_serial or self._signal.is_set() or self._holds_key() or self.outbox.refusals
-        return self.outbox.has_sent_all and not must_wait
+        return self.outbox.has_sent_all and not self._is_serial and self._frees_slot()
 
-    def settle(self) -> None:
+    def _frees_slot(self) -> bool:
+        """Whether nothing but the answer to the last outcomes is needed before other jobs may have the slot."""
+        return not (self._signal.is_set() or self._holds_key() or self.outbox.refusals)
+
+    def settle(self, take: NextTake | None = None) -> None:
         """Sends the outcomes so far, and gives back the other jobs. Only the first call counts."""
         if self._unwinding is None:
-            self.cut()
+            self.cut(take)
         else:
             self._settle(STOPPED, aborts=self._give_back())
 
-    def cut(self) -> None:
+    def cut(self, take: NextTake | None = None) -> None:
         """Like `settle`, with a warning if a handler has not ended."""
         with self._states.lock:
             was_running = self._states.is_running
@@ -238,7 +241,7 @@ class Lease:
             self.has_left_handler = self._states.current._deferral is not None
             text = "the worker of queue %r no longer waits, and running jobs are given back: job %d"
             self._loop.warn(text, self._queue, self._states.current.n)
-        self._settle(STOPPED, aborts=has_given_back)
+        self._settle(STOPPED, aborts=has_given_back, take=take)
 
     def interrupt(self, cancels: bool) -> None:
         """Asks the running handler to end. The lease is extended until it has."""
@@ -291,7 +294,7 @@ class Lease:
             has_given_back = self._give_back()
         self._settle(error, aborts=has_given_back or self.has_left_handler)
 
-    def _settle(self, reason: CallError, *, aborts: bool) -> None:
+    def _settle(self, reason: CallError, *, aborts: bool, take: NextTake | None = None) -> None:
         """Sends the last outcomes. All attempts must have ended."""
         if self._settling.is_set:
             return
@@ -304,7 +307,7 @@ class Lease:
             self._unwinding.cancel()
         if aborts:
             self._abort(reason)
-        self.outbox.offer_last(self._states.collect(), self._end)
+        self.outbox.offer_last(self._states.collect(), self._end, take if self._frees_slot() else None)
 
     def _abort(self, reason: CallError) -> None:
         self._abort_code = reason.code

@@ -1,19 +1,33 @@
 """Takes the attempts of a lease from `ended` to `settled`, one list of outcomes at a time. Only the loop uses it."""
 
 import math
+from collections.abc import Callable
 from functools import partial
+from typing import NamedTuple
 
 from .._calls import Brokers
 from .._codec import Data, Fields, encode_fields
+from .._connection import OnReply
 from .._errors import CallError
 from .._finish import Finishing, Refusals, finish_by_parent, service_for
 from .._job import Outcome, released
 from .._large.call import WholeCall
+from .._large.request import size_of
 from .._threads import Task
 from .states import AttemptStates
 
 # After the grace of a stop, the upload of an outcome has so long. Then its job is released.
 LAST_UPLOAD_SECONDS = 1
+# Longer outcomes may need an upload, and such a request takes no jobs.
+MOST_BYTES_WITH_TAKE = 32 * 1024
+
+
+class NextTake(NamedTuple):
+    """Lets the request with the last outcomes take the worker's next jobs."""
+
+    fields: Fields
+    on_send: Callable[[str], OnReply]
+    """Gets the id of that request before it is sent, and returns what gets its reply."""
 
 
 class Outbox:
@@ -31,12 +45,13 @@ class Outbox:
         self._finish_seconds = math.inf
         self._may_upload = True
         self._on_drained: Task | None = None
+        self._is_taking = False
 
     @property
     def has_sent_all(self) -> bool:
-        """Whether the last outcomes are under way, and need no upload."""
+        """Whether the last outcomes are under way, need no upload, and take no jobs themselves."""
         is_inline = self._finish is not None and not self._finish.looks_large
-        return self._on_drained is not None and is_inline and not self._unsent
+        return self._on_drained is not None and is_inline and not (self._unsent or self._is_taking)
 
     def accepted(self) -> list[Outcome]:
         """The results that the cluster has accepted."""
@@ -56,11 +71,11 @@ class Outbox:
         if self._finish is not None:
             self._finish.cut_upload()
 
-    def offer_last(self, outcomes: list[Outcome], on_drained: Task) -> None:
+    def offer_last(self, outcomes: list[Outcome], on_drained: Task, take: NextTake | None) -> None:
         self._on_drained = on_drained
-        self.offer(outcomes)
+        self.offer(outcomes, take)
 
-    def offer(self, outcomes: list[Outcome]) -> None:
+    def offer(self, outcomes: list[Outcome], take: NextTake | None = None) -> None:
         self._unsent += outcomes
         if self._sending:
             return
@@ -73,7 +88,7 @@ class Outbox:
             )
             if is_broken:
                 self._sending = [released(outcome.job) for outcome in self._sending]
-            self._follow(finish_by_parent(self._sending, self._is_serial, self.refusals), None)
+            self._follow(finish_by_parent(self._sending, self._is_serial, self.refusals), None, take)
         elif self._on_drained is not None:
             self._loop.soon(self._on_drained)
             # A cycle with the lease would keep its payloads in memory.
@@ -96,11 +111,18 @@ class Outbox:
         self._finish = WholeCall(self._brokers, "queue.extend", self._names | question, until_answered=True)
         self._finish.start(hear_closed, self._finish_seconds)
 
-    def _follow(self, plan: Finishing, reply: Data | CallError | None) -> None:
+    def _hear_with_jobs(self, plan: Finishing, on_taken: OnReply, reply: Data | CallError) -> None:
+        self._hear(plan, reply)
+        on_taken(reply)
+
+    def _follow(self, plan: Finishing, reply: Data | CallError | None, take: NextTake | None = None) -> None:
         self._finish = None
         try:
             fields = plan.send(reply if isinstance(reply, CallError) else None)
-            self._finish = WholeCall(self._brokers, service_for(fields), {**self._names, **fields}, until_answered=True)
+            if take is not None and ("send" in fields or size_of(fields) > MOST_BYTES_WITH_TAKE):
+                take = None
+            request = self._names | fields | (take.fields if take else {})
+            self._finish = WholeCall(self._brokers, service_for(fields), request, until_answered=True)
         except CallError as refusal:
             self._loop.soon(partial(self._follow, plan, refusal))
         except StopIteration:
@@ -109,6 +131,9 @@ class Outbox:
             self._sending = []
             self.offer([])
         else:
-            self._finish.start(partial(self._hear, plan), self._finish_seconds)
+            self._is_taking = take is not None
+            on_taken = take and take.on_send(self._finish.id)
+            hear = partial(self._hear_with_jobs, plan, on_taken) if on_taken else partial(self._hear, plan)
+            self._finish.start(hear, self._finish_seconds)
             if not self._may_upload:
                 self._loop.soon(self._finish.cut_upload)

@@ -3,7 +3,7 @@
 - It extends the worker's leases. The worker learns of a refusal from its own next extension.
 - A take that was sent before the block may lease jobs, whose reply nobody reads. So it repeats the take with the same
   id, which gives the same answer. If the block lasts, it releases those jobs, so that they lose no attempt. The worker
-  knows how long it was blocked, and then does not begin them.
+  knows how long it was blocked, and then does not begin them. For a finish that takes jobs, the take has `of_finish`.
 """
 
 import time
@@ -100,7 +100,7 @@ def _hear(repetition: Repetition, is_last: bool, reply: Data | CallError) -> Non
     repetition.is_under_way = False
     if isinstance(reply, CallError):
         repetition.is_over = not reply.retriable
-    elif reply["jobs"]:
+    elif reply.get("jobs"):
         repetition.taken = reply
     else:
         repetition.is_over = is_last

@@ -43,6 +43,8 @@ export class Lease {
   readonly #extender: Extender
   readonly #cancelTimeLimit: (() => void) | null = null
   #progress: Progress | null = null
+  /** Set only during `sendOutcomes`. */
+  #mayTake = false
 
   constructor(takeReply: TakeReply, worker: LeaseOwner, requestedJobs: number) {
     const { lease, until, timestamp, serial: isSerial = false, deadline = Number.POSITIVE_INFINITY } = takeReply
@@ -82,7 +84,7 @@ export class Lease {
     })
     this.#outbox = new Outbox(this.#states, {
       isSerial,
-      finish: (fields) => worker.ask('queue.finish', { lease, ...fields }, worker.givenUp),
+      finish: (fields) => worker.finish({ lease, ...fields }, this.#mayTake),
       isClosed: (job) => this.#checker.isClosed(job),
       onRefused: worker.onError,
       onDone: worker.onDone,
@@ -168,9 +170,13 @@ export class Lease {
     return this.#worker.flush
   }
 
-  /** Sends the outcomes now if all jobs have ended, so that the servers can commit them together with the next take. */
-  finishIfOver(): void {
-    if (this.unfinished === 0 && this.#outbox.hasUnsent) void this.#outbox.send()
+  /** Sends the outcomes now, so that their request takes the next jobs, or shares its commit with the next take. */
+  sendOutcomes(): void {
+    // Jobs that are about to begin may end in this turn too.
+    if (!this.#outbox.hasUnsent || this.hasPrefetched || this.#states.count('pending') > 0) return
+    this.#mayTake = this.#outbox.suitsTake
+    void this.#outbox.send()
+    this.#mayTake = false
   }
 
   /** Releases the jobs that have not begun. */

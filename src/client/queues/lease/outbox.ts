@@ -16,6 +16,9 @@ export type OutboxHost = Finishing & {
   onDrained(): void
 }
 
+/** Longer outcomes may need an upload, for which the worker's free slots must not wait. */
+const MAX_BYTES_WITH_TAKE = 32 * 1024
+
 export class Outbox {
   readonly #states: AttemptStates
   readonly #host: OutboxHost
@@ -34,6 +37,16 @@ export class Outbox {
 
   get hasUnsent(): boolean {
     return this.#unsent.length > 0
+  }
+
+  /** Whether the servers would let the request with the unsent outcomes take jobs. */
+  get suitsTake(): boolean {
+    let bytes = 0
+    for (const outcome of this.#unsent) {
+      if (outcome.kind === 'done' && outcome.send.length > 0) return false
+      bytes += outcome.bytes
+    }
+    return bytes <= MAX_BYTES_WITH_TAKE
   }
 
   /** Marks the attempt as ended. Its outcome is kept until `send` or `sendSoon`. */

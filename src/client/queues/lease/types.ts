@@ -31,6 +31,8 @@ export type TakeReply = {
   deadline?: number
   /** Whether the queue has further jobs that did not fit into this reply. */
   full?: boolean
+  /** Whether further jobs wait, and a finish may take them. */
+  more?: boolean
   /** The workflows that have no record yet. */
   fresh?: number[]
   warning?: string
@@ -50,6 +52,11 @@ export type LeaseOwner = {
   renewer: Renewer | null
   /** Makes a request about the queue, and repeats it until it is answered or the signal is aborted. */
   ask(service: string, fields: Data, signal: AbortSignal): Promise<Data>
+  /**
+   * Sends a `queue.finish` in the same way.
+   * @param mayTake whether the request may also take the worker's next jobs
+   */
+  finish(fields: Data, mayTake: boolean): Promise<unknown>
   /** Fetches a large payload, through any outage. */
   fetch(job: Attempt, signal: AbortSignal): Promise<unknown>
   /** Aborted when the worker stops. */

@@ -5,7 +5,8 @@
  * - A worker extends a lease after a third of its time. If half has passed, this class extends it.
  * - A take that was sent before the block may lease jobs, whose reply nobody reads. This class repeats the take with
  *   the same id, which gives the same answer. If the worker has not read its own answer after half of the lease, this
- *   class releases the jobs, so that they lose no attempt, and the worker does not begin them.
+ *   class releases the jobs, so that they lose no attempt, and the worker does not begin them. For a
+ *   finish that takes jobs, it sends a take with `of_finish`, so it needs no copy of the outcomes.
  */
 import { pause } from '../../../platform/base/waiting.ts'
 import type { Data } from '../../../protocol/envelope.ts'
