@@ -80,13 +80,6 @@ export function putText(to: DataView, start: number, from: DataView, first: numb
   return at
 }
 
-/** A length that the JSON of a text cannot exceed, with its quotes. For ASCII, it is exact. */
-export function mostBytesOfText(text: Uint8Array): number {
-  let bytes = '""'.length
-  for (let at = 0; at < text.length; at++) bytes += SHORT[text[at]!]! >> 16 || GROWTH
-  return bytes
-}
-
 const BACKSLASH = 0x5c
 
 /** What the byte after a backslash stands for, unless it is a `u`. */

@@ -36,11 +36,13 @@ class Meter {
  */
 export function countTraffic(kind: keyof Traffic, vhost: Counted, queues: Counted | readonly Counted[]): number {
   const now = performance.now()
-  const count = 'traffic' in queues ? 1 : queues.length
-  for (let at = -1; at < count; at++) {
-    const { traffic } = at === -1 ? vhost : 'traffic' in queues ? queues : queues[at]!
-    traffic[kind] ??= new Meter()
-    traffic[kind].add(1, now)
-  }
+  add(vhost, kind, now)
+  if ('traffic' in queues) add(queues, kind, now)
+  else for (let at = 0; at < queues.length; at++) add(queues[at]!, kind, now)
   return now
+}
+
+function add({ traffic }: Counted, kind: keyof Traffic, now: number): void {
+  traffic[kind] ??= new Meter()
+  traffic[kind].add(1, now)
 }

@@ -1,6 +1,7 @@
 /** A message as a job and back. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { jobOf, messageOf } from '../../../src/amqp/listener/queues/jobs.ts'
 import { DeliverFrame } from '../../../src/amqp/listener/wire/deliver.ts'
 import { fieldOf } from '../../../src/amqp/listener/wire/from-json.ts'
@@ -8,6 +9,7 @@ import { methodFrame, readMethod } from '../../../src/amqp/listener/wire/methods
 import { type Properties, readProperties, writeProperties } from '../../../src/amqp/listener/wire/properties.ts'
 import { type Table, tableField } from '../../../src/amqp/listener/wire/tables.ts'
 import { plainPropertiesOf } from '../../../src/amqp/listener/wire/to-json.ts'
+import { collectAll } from '../../../src/platform/process/garbage.ts'
 import { viewOf } from '../../../src/protocol/bytes.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
@@ -112,4 +114,16 @@ test('a routing key comes back from its job, whatever the name of its queue is',
       const job = jobOf({ ...messageWith({}), routingKey }) as Data
       assert.equal(messageOf(job, queue).routingKey, routingKey)
     }
+})
+
+test('the queues of a message share its job, and a large body does not stay in memory for that', async () => {
+  const convert = () => {
+    const message = messageWith({}, Buffer.alloc(4 << 20))
+    assert.equal(jobOf(message), jobOf(message))
+    return new WeakRef(message.body.buffer)
+  }
+  const body = convert()
+  await nextTurn()
+  collectAll()
+  assert.equal(body.deref(), undefined)
 })

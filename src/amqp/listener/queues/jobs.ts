@@ -22,6 +22,7 @@ import { isLargeBody, LISTENER_LIMITS } from '../limits.ts'
 import type { Message } from '../message.ts'
 import { copyOut, scratchFor } from '../wire/scratch.ts'
 import { LineMeta, messageWith, metaOf, type OwnMeta } from './job-meta.ts'
+import { LastMessage } from './last-message.ts'
 
 export { acceptedAtOf, isFromListener, plainMetaOf } from './job-meta.ts'
 
@@ -39,18 +40,17 @@ const META_KEY = Buffer.from(',"meta":{')
 const PAYLOAD_KEY = Buffer.from(',"payload":')
 
 /** A message for several queues is converted once. Nobody changes the job, so they can share it. */
-let lastJob: { message: Message; job: Data } | null = null
+const last = new LastMessage<Data>()
 
 /** @returns the job, or why there is none */
 export function jobOf(message: Message): Data | string {
-  if (lastJob?.message === message) return lastJob.job
+  if (last.message === message) return last.made!
   const { body, payload } = message
   if (body.length > LISTENER_LIMITS.bodyBytes && payload === undefined)
     return `the body has ${body.length} bytes, and a replicated queue takes at most ${LISTENER_LIMITS.bodyBytes}`
   const meta = metaOf(message)
   if (meta === null) return `the properties do not fit into ${LIMITS.listenerMeta.bytes} bytes`
-  lastJob = { message, job: { meta, payload: payload === undefined ? payloadOf(body) : payload } }
-  return lastJob.job
+  return last.keep(message, { meta, payload: payload === undefined ? payloadOf(body) : payload })
 }
 
 function payloadOf(body: Buffer): PayloadBytes | LargeValue {

@@ -2,6 +2,7 @@
 import { Heap } from '../../../services/queues/heap.ts'
 import { type Message, sizeOf, ttlOf, unpooled } from '../message.ts'
 import type { MessageMemory } from '../message-memory.ts'
+import { LastMessage } from './last-message.ts'
 import {
   DELETED,
   type Depth,
@@ -23,8 +24,7 @@ const ENTRY_BYTES = 256
 type Shared = { message: Message; queues: number }
 type Kept = Entry & { shared: Shared; heapIndex: number }
 
-/** A message goes to its queues one after the other. */
-let last: { given: Message; shared: Shared } | null = null
+const last = new LastMessage<Shared>()
 
 /** Whether the bytes of a message that is taken from memory stay for other queues. */
 export const isInOtherQueues = (entry: Entry): boolean => (entry as Kept).shared.queues > 1
@@ -66,8 +66,7 @@ export class MemoryStore implements LocalStore {
 
   put(given: Message, then: Stored): void {
     if (this.#isGone) return then(DELETED)
-    if (last?.given !== given) last = { given, shared: { message: unpooled(given), queues: 0 } }
-    const { shared } = last
+    const shared = last.message === given ? last.made! : last.keep(given, { message: unpooled(given), queues: 0 })
     const { message } = shared
     this.#budget.add(shared.queues++ === 0 ? sizeOf(message) : ENTRY_BYTES)
     this.bufferedBytes += sizeOf(message)
