@@ -205,6 +205,7 @@ test('a single server gives up the lost blocks of a segment, and everything else
   await listener.stop()
   await fails(['queue', 'retry', 'mail', String(lostMail[0])], env, /is damaged: its message is lost/)
   assert.match((await compasso(['queue', 'retry', 'mail', '--dead'], env)).errors, /damaged jobs stay dead/)
+  assert.match((await compasso(['job', 'mail', String(lostMail[0])], env)).out, /^payload: damage to a file has/m)
 
   t.diagnostic('a backup says what it lacks, keeps the one that has it, and restores')
   assert.match(await succeeds(['backup', join(folder, 'backup')], env), /skipped what is lost to damage/)

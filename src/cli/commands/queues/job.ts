@@ -6,6 +6,7 @@ import { CallError } from '../../../client/error.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { showLarge } from '../../../protocol/display/payloads.ts'
 import { NEVER } from '../../../protocol/frozen.ts'
+import { DAMAGED } from '../../../protocol/losses.ts'
 import { showPayload } from '../../../protocol/payload/shown.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import type { JobHistory } from '../../../services/queues/reads/job-history.ts'
@@ -107,6 +108,11 @@ function describeState(
   return `${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`
 }
 
+const whyNoPayload = ({ history }: JobHistory): string =>
+  history.some(({ error }) => error === DAMAGED)
+    ? 'damage to a file has destroyed it; `compasso damage` says what was lost'
+    : 'a retention policy has removed it from the history; a worker still gets it while the job is open'
+
 function printHistory(
   named: NamedJob,
   job: JobHistory,
@@ -119,8 +125,7 @@ function printHistory(
   for (const wait of job.waits_for ?? []) print(`waits for: ${escapeControls(describeWait(wait))}`)
   if (job.key_held_until !== undefined) print(`its key is held until ${timeOf(job.key_held_until)}, by a postponement`)
   if (item !== undefined) print(`payload: ${escapeControls(showPayload(item) ?? stringify(item.message))}`)
-  else
-    print('payload: a retention policy has removed it from the history; a worker still gets it while the job is open')
+  else print(`payload: ${whyNoPayload(job)}`)
   if (item?.key !== undefined) print(`key: ${escapeControls(item.key as string)}`)
   if (parent !== undefined)
     print(`parent: ${describeJob(parent)} of ${escapeControls(shownName(item!.parent_queue as string))}`)
