@@ -111,7 +111,8 @@ export function createWatch(
       seen = { takenAt, aliveAt: takenAt, lastLine: lease.n }
       leaseObservations.set(lease, seen)
     }
-    for (const { n, lastLine, lease: leaseNumber } of lease.jobs) {
+    for (let index = 0; index < lease.jobs.length; index++) {
+      const { n, lastLine, lease: leaseNumber } = lease.jobs[index]!
       if (leaseNumber !== lease.n || (lastLine <= seen.lastLine && !queue.workflows.get(n)?.open.size)) continue
       seen.aliveAt = now
       if (lastLine > seen.lastLine) seen.reportedAt = now
