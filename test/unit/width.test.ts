@@ -6,7 +6,7 @@ import { test } from 'node:test'
 
 const SOURCES = join(import.meta.dirname, '..', '..', '..', 'src')
 /** How many comment lines are too wide. Wrap one when you touch it, and lower this number. */
-const TOO_WIDE = 223
+const TOO_WIDE = 221
 
 test('no further comment in src is wider than 120 columns', () => {
   const wide = readdirSync(SOURCES, { recursive: true, encoding: 'utf8' })

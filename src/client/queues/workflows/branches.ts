@@ -1,8 +1,8 @@
 /**
- * `job.race` and `job.all`, which call their functions as a *group* of *branches*. Unlike `Promise.race`, they know which
- * operations each branch has begun, also in its async functions. So they can *abandon* the losers as parking abandons a
- * handler: these get no further outcome, and begin nothing more. A replay gets the outcomes in their first order, so it
- * abandons them at the same point.
+ * `job.race` and `job.all`, which call their functions as a *group* of *branches*. Unlike `Promise.race`, they know
+ * which operations each branch has begun, also in its async functions. So they can *abandon* the losers as parking
+ * abandons a handler: these get no further outcome, and begin nothing more. A replay gets the outcomes in their first
+ * order, so it abandons them at the same point.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { AwaitedPromise } from './promise.ts'

@@ -1,7 +1,7 @@
 /**
  * Finds a sleep or wait beside which the handler awaits something by its own means, as in
- * `Promise.race([shipOnApproval(), job.sleep('deadline', DAY)])`. Nothing can stop the loser of such a race, so it would
- * take a signal, or ship after the refund. A `Promise.all` of the same functions looks exactly alike.
+ * `Promise.race([shipOnApproval(), job.sleep('deadline', DAY)])`. Nothing can stop the loser of such a race, so it
+ * would take a signal, or ship after the refund. A `Promise.all` of the same functions looks exactly alike.
  *
  * So a branch that awaits a sleep or wait, itself or within a group, may await nothing else. The one exception are
  * operations that are themselves the members of one combinator, because they know when they have lost (promise.ts).
