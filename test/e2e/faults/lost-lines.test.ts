@@ -110,6 +110,14 @@ function zero(place: { path: string; at: number }): number[] {
     .map(([, n]) => Number(n))
 }
 
+/** The same for the whole block. Until that is given up, a worker would still get a job whose own line is intact. */
+function zeroBlock(place: { path: string; at: number }): number[] {
+  const positions = zero(place)
+  const at = place.at - (place.at % BLOCK_BYTES)
+  overwrite({ path: place.path, at }, Buffer.alloc(Math.min(BLOCK_BYTES, fs.statSync(place.path).size - at)))
+  return positions
+}
+
 /** A running server would begin a repair at the first damage, and so save the blocks that are still whole. */
 function whilePaused<T>(cluster: Cluster, damage: () => T, servers = ['server-1']): T {
   for (const server of servers) cluster.kill(server, 'SIGSTOP')
@@ -340,7 +348,7 @@ test('whole jobs keep their only attempt while a block waits to be given up, and
   cluster.kill('server-1')
   await cluster.back('server-1', starts)
   const places = ['mail-20-', '"order-20-', 'step-payload'].map((text) => fileWith(cluster, 'publications', text))
-  const [lostMail, lostOrders] = whilePaused(cluster, () => places.map(zero)) as [number[], number[]]
+  const [lostMail, lostOrders] = whilePaused(cluster, () => places.map(zeroBlock)) as [number[], number[]]
 
   const orders: ConsumeMessage[] = []
   await channel.consume('orders', (message) => {
