@@ -30,7 +30,11 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
     name: 'R10: told as soon as it is ordered',
     file: 'core/writes/answers.js',
     find: 'if (isRecorded(known) && log === REFUSALS)\n        return;',
-    replace: '',
+    replace: `if (isRecorded(known) && log === REFUSALS) {
+      replica.requests.writes.delete(id);
+      for (const replyTo of waiter.replyTos) reply(replica, replyTo, outcomeOf(replica, known, waiter));
+      return forgetDropped(replica);
+    }`,
     ...LATE,
   },
   {
