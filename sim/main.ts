@@ -8,8 +8,8 @@
  * `--careless` lets an operator make mistakes (careless/operator.ts); it is short for `--profile careless`.
  *
  * `--amqp` runs the listener and the library instead (amqp/run.ts). `--profile P` then names its programs, as in
- * `delays+topology`. `--profile jobs` runs all features of jobs on those clusters, and `--profile records` workflows;
- * these need no `--amqp`.
+ * `delays+topology`. `--profile jobs` runs all features of jobs on those clusters, `--profile records` workflows, and
+ * `--profile handlers` random handlers; these need no `--amqp`.
  *
  * `--year` lets a node grow old (year/run.ts). `--profile P` then chooses its trials, as in `checklist caps disk`.
  *
@@ -86,7 +86,7 @@ async function main(): Promise<number> {
     if (other !== undefined) throw new Error(`--careless cannot be combined with --${other}`)
     values.profile = CARELESS_PROFILE
   }
-  const runsAmqp = values.amqp || /^(jobs|records)\b/.test(values.profile ?? '')
+  const runsAmqp = values.amqp || /^(jobs|records|handlers)\b/.test(values.profile ?? '')
   const named = runsAmqp && !isAmqp(values.profile) ? `amqp ${values.profile ?? ''}`.trim() : values.profile
   const profile = isAmqp(named) && mixed ? `${named}, mixed` : named
   if (isAmqp(profile) && (queues || cuts || priorities || terms || large))
@@ -171,6 +171,7 @@ function describeWeather(seed: number, options: RunOptions): string {
 /** What must happen in enough seeds. */
 async function casesOf(plan: Plan): Promise<readonly string[]> {
   if (plan.profile === 'amqp jobs') return JOB_CASES
+  if (plan.profile === 'amqp handlers') return (await import('./amqp/handlers/run.ts')).HANDLER_CASES
   if (plan.profile === 'amqp records') return (await import('./amqp/records/ledger.ts')).RECORD_CASES
   if (plan.profile === 'amqp conversion') return (await import('./amqp/conversion/ledger.ts')).CONVERSION_CASES
   if (plan.profile === 'amqp losses') return (await import('./amqp/losses/ledger.ts')).LOSS_CASES
@@ -225,7 +226,7 @@ async function many(plan: Plan): Promise<number> {
   console.log(`${virtual} virtual seconds in ${seconds.toFixed(1)} s: ${Math.round(virtual / seconds)} per second`)
   const never = [...faults].filter(([, times]) => times === 0).map(([kind]) => kind)
   const lacking =
-    [undefined, 'amqp', 'amqp jobs', 'amqp records', 'amqp conversion'].includes(plan.profile) &&
+    [undefined, 'amqp', 'amqp jobs', 'amqp records', 'amqp handlers', 'amqp conversion'].includes(plan.profile) &&
     sum.seeds >= ENOUGH_SEEDS &&
     never.length > 0
   if (lacking) console.log(`these faults never happened: ${never.join(', ')}`)

@@ -9,6 +9,7 @@ import { Cluster, type ClusterOptions } from './cluster/cluster.ts'
 import type { Line } from './cluster/log.ts'
 import { CONVERSION_PROFILE, runConversion } from './conversion/run.ts'
 import { disturbDirectLinks, FAULTS, injectFaults, setClockWrong, skipAhead, upgrade } from './faults.ts'
+import { HANDLERS_PROFILE, runHandlers } from './handlers/run.ts'
 import { Ledger } from './ledger/ledger.ts'
 import { LineJudge } from './ledger/lines.ts'
 import { findOutstanding, STUCK_SECONDS, watchProgress } from './ledger/progress.ts'
@@ -90,6 +91,7 @@ export const AMQP_CASES: readonly string[] = [
 export async function runAmqpSeed(seed: number, profile = 'amqp', busyMs?: number): Promise<AmqpOutcome> {
   if (profile === LOSSES_PROFILE) return runLosses(seed)
   if (profile === CONVERSION_PROFILE) return runConversion(seed)
+  if (profile === HANDLERS_PROFILE) return runHandlers(seed, busyMs)
   if (profile === RECORDS_PROFILE) return runRecords(seed, busyMs)
   const [cluster, ledger] = [new Cluster(seed), new Ledger()]
   const [stage, judge] = [new Stage(cluster, ledger), new LineJudge(ledger)]

@@ -45,6 +45,8 @@ export type QueueErrorCode =
   | 'wait_timeout'
   /** The function of a workflow's `job.run` has no attempt left. The description has its last error. */
   | 'run_failed'
+  /** The workflow, or the branch that awaits this operation, is cancelled. */
+  | 'cancelled'
   /** `job.postpone` ends its handler with this. */
   | 'postponed'
 

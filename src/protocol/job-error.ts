@@ -7,6 +7,9 @@ export const STACK_MARK = '\n--- stack ---\n'
 
 export type Failure = { error: string; stack?: string }
 
+/** What the error of a run or step keeps beside its text, for the workflow that gets it. */
+export type ErrorDetails = { name?: string | undefined; code?: string | undefined; data?: unknown }
+
 /** Only the last mark counts. So a message that has a mark of its own stays whole if another one follows it. */
 export function splitError(text: string): Failure {
   const at = text.lastIndexOf(STACK_MARK)

@@ -46,6 +46,8 @@ export const LEVELS = {
   lineTakes: 19,
   /** The follow-ups of an event that is turned down with `unavailable` leave their ids to the retry. */
   retriedChains: 19,
+  /** Workflows and their operations can be cancelled, a late signal is refused, and a diverged one is tried again. */
+  cancellations: 19,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

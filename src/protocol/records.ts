@@ -2,10 +2,14 @@
  * What libraries and servers share about the *record* of a workflow: its runs, steps, sleeps and waits for signals,
  * with their outcomes. docs/reference/protocol.md specifies it.
  */
+import type { ErrorDetails } from './job-error.ts'
 import type { Large } from './large.ts'
 
-/** An entry of the kind `again` has the payload with which the workflow has begun again. */
-export type EntryKind = 'run' | 'step' | 'sleep' | 'signal' | 'again'
+/**
+ * An entry of the kind `again` has the payload with which the workflow has begun again, and one of the kind `cancel`
+ * ends when the workflow is cancelled. The `index` of `interrupt` is the lowest `seen` of a `workflow:interrupt`.
+ */
+export type EntryKind = 'run' | 'step' | 'sleep' | 'signal' | 'again' | 'cancel' | 'interrupt'
 
 export type RecordEntry = {
   kind: EntryKind
@@ -13,7 +17,7 @@ export type RecordEntry = {
   name?: string
   /** How many entries of this kind and name came before it. */
   index: number
-  state: 'open' | 'done' | 'failed' | 'dead' | 'dropped' | 'timeout' | 'erased' | 'hidden'
+  state: 'open' | 'done' | 'failed' | 'dead' | 'dropped' | 'timeout' | 'cancelled' | 'erased' | 'hidden'
   /** Its number among the outcomes of the workflow, or 0. */
   end: number
   /** When it was begun. For a run, when its last attempt was stored. */
@@ -24,6 +28,7 @@ export type RecordEntry = {
   large?: Large | undefined
   error?: string
   code?: string
+  details?: ErrorDetails | undefined
   /** How often a run has failed. */
   attempt?: number
   /**
@@ -35,6 +40,8 @@ export type RecordEntry = {
   queue?: string
   n?: number
   dedupe?: string
+  /** As the worker has sent it with the step. */
+  payload_hash?: string
 }
 
 /** `ends` counts the outcomes, and those up to `final` can no longer change. `round` counts the new beginnings. */

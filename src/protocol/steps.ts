@@ -1,9 +1,17 @@
 /** What libraries and servers share about the steps of workflows. docs/reference/protocol.md specifies it. */
+import type { ErrorDetails } from './job-error.ts'
 import type { Large } from './large.ts'
 
 /** The start of a step's `dedupe`, which its name follows. */
 export const stepPrefix = (parent: number, queue: string): string =>
   `${parent}/${encodeURIComponent(queue.normalize())}/`
+
+/** Ends the name of a step that is not the first of its name, or not in the first round. */
+export const STEP_SUFFIX = /#\d+\.\d+$/
+
+/** A step's name as its `dedupe` has it, which differs from those of all other steps of all rounds. */
+export const uniqueStepName = (name: string, round: number, index: number): string =>
+  round === 0 && index === 0 && !STEP_SUFFIX.test(name) ? name : `${name}#${round}.${index}`
 
 /** @returns null unless it is the `dedupe` of a step of that job. A name that was too long for it is missing. */
 export function readStepDedupe(dedupe: unknown, parent: number, queue: string): { name?: string } | null {
@@ -19,13 +27,14 @@ export type AddedSteps = { status: 'OK'; ns: number[]; after: number }
 /** A step is `hidden` from a key that may not read its queue. */
 export type EndedStep = {
   n: number
-  state: 'done' | 'dead' | 'dropped' | 'erased' | 'hidden'
+  state: 'done' | 'dead' | 'dropped' | 'cancelled' | 'erased' | 'hidden'
   result?: unknown
   /** @internal In place of `result`, together with the step's queue. */
   large?: Large | undefined
   /** @internal */
   queue?: string
   error?: string
+  details?: ErrorDetails | undefined
   /** For a request with `waits`: its number among the ends of its parent, or 0 if it is dead in its lease. */
   end?: number
 }
@@ -38,14 +47,17 @@ export type Deadlock = { step: number; needs: 'place' | 'key' | 'order'; queues:
 
 export type EndedSteps = { ended: EndedStep[]; after: number; deadlock?: Deadlock; waits?: EndedWait[]; ends?: number }
 
-/** State files have their indexes. */
-export const WAIT_KINDS = ['sleep', 'signal'] as const
+/** State files have their indexes. A wait of the kind `cancel` ends when its whole workflow is cancelled. */
+export const WAIT_KINDS = ['sleep', 'signal', 'cancel'] as const
 export type WaitKind = (typeof WAIT_KINDS)[number]
+
+/** The names of the waits of the kind `cancel`. */
+export const CANCELLED_BY = { request: 'request', deadline: 'deadline' } as const
 
 /** `ends` counts the ends of the job's steps and waits. An open wait has the `end` 0. */
 export type AddedWaits = {
   status: 'OK'
-  waits: { state: 'open' | 'done' | 'timeout'; end: number; until?: number }[]
+  waits: { state: 'open' | 'done' | 'timeout' | 'cancelled'; end: number; until?: number }[]
   ends: number
 }
 
@@ -53,7 +65,7 @@ export type EndedWait = {
   kind: WaitKind
   name: string
   index: number
-  state: 'done' | 'timeout'
+  state: 'done' | 'timeout' | 'cancelled'
   end: number
   value?: unknown
 }

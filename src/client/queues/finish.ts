@@ -148,12 +148,20 @@ function fieldsOf(outcomes: readonly Outcome[]): Data {
     if (outcome.kind === 'released') lists.released.push(n)
     else if (outcome.kind === 'parked')
       lists.parked.push({ n, after: outcome.after, ...('progress' in outcome && { progress: outcome.progress }) })
-    else if (outcome.kind === 'diverged') lists.diverged.push({ n, error: outcome.error })
+    else if (outcome.kind === 'diverged')
+      lists.diverged.push({ n, error: outcome.error, stays: outcome.stays || undefined })
     else if (outcome.kind === 'postponed')
       lists.postponed.push({ n, delay_ms: outcome.delayMs, whole_key: outcome.wholeKey || undefined })
     else if (outcome.kind === 'failed') {
-      const { error, delayMs, final, cause } = outcome
-      lists.failed.push({ n, error, delay_ms: delayMs, final, ...(cause !== undefined && { cause }) })
+      const { error, delayMs, final, cause, details } = outcome
+      lists.failed.push({
+        n,
+        error,
+        delay_ms: delayMs,
+        final,
+        ...(cause !== undefined && { cause }),
+        ...(details && { details }),
+      })
     } else {
       lists.done.push({ n, result: outcome.result })
       for (const followUp of outcome.send) lists.send.push(followUp)

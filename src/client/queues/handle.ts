@@ -61,6 +61,7 @@ export function createQueue<Payload, Result>(
   client: Calls,
   name: string,
   extraArgument?: unknown,
+  addOptions = JOB_OPTIONS,
 ): WorkflowQueue<Payload, Result> {
   if (typeof name !== 'string') throw new TypeError(`queue needs a name, as in queue('emails'), got ${quote(name)}`)
   // A number is tolerated as the second argument, because `names.map(client.queue)` passes an index.
@@ -75,7 +76,7 @@ export function createQueue<Payload, Result>(
   const call: Calls['call'] = (service, data, options) => client.call(service, data, { ...options, builtIn: true })
   const jobOf = ({ n, existed }: Added): AddedJob<Result> => ({ n, existed, result: (options) => result(n, options) })
   const add = async (payload: Payload, options: SendOptions, trace: Carrier | null): Promise<AddedJob<Result>> => {
-    checkOptions(options, JOB_OPTIONS)
+    checkOptions(options, addOptions)
     let job: Packed
     try {
       job = pack(payload, options, '', trace)

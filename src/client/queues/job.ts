@@ -9,6 +9,7 @@ import { recogniseInCopies } from '../../platform/base/copies.ts'
 import { capture } from '../../protocol/capture.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
+import type { ErrorDetails } from '../../protocol/job-error.ts'
 import { SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
 import type { Large } from '../../protocol/large.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -25,7 +26,7 @@ import type { Span } from './tracing/api.ts'
 import { addTrace, type Carrier } from './tracing/carrier.ts'
 import { carrierWithin, endSpan, isTracing, runInSpan, type SpanOutcome, startAttemptSpan } from './tracing/spans.ts'
 import type { Job, SendOptions, WorkflowHandler, WorkflowJob } from './types.ts'
-import { isFinalStepError } from './workflows/step.ts'
+import { detailsOf, isFinalStepError } from './workflows/errors.ts'
 
 export type JobErrorOptions = {
   /** With true, the job is dead at once: it is not retried, however many attempts it has left. */
@@ -74,7 +75,7 @@ export const RELEASE_JOB = new Error('the job is given back')
 /**
  * How an attempt has ended. `bytes` estimates how much the outcome adds to a stored `queue.finish` request. `cause` is
  * the number of the recorded failure that a workflow has died of, so that a retry repeats that operation. A workflow
- * has `diverged` if its replay cannot follow its record.
+ * has `diverged` if its replay cannot follow its record, and `stays` so until a retry.
  * @internal
  */
 export type Outcome = { job: Attempt; bytes: number } & (
@@ -85,10 +86,11 @@ export type Outcome = { job: Attempt; bytes: number } & (
       final?: true | undefined
       delayMs?: number | undefined
       cause?: number | undefined
+      details?: ErrorDetails
     }
   | { kind: 'released' }
   | { kind: 'parked'; after: number; progress?: unknown }
-  | { kind: 'diverged'; error: string }
+  | { kind: 'diverged'; error: string; stays: boolean }
   | { kind: 'postponed'; delayMs: number; wholeKey: boolean }
 )
 
@@ -139,6 +141,8 @@ export class Attempt implements WorkflowJob {
   message: string
   readonly user: string
   readonly handlerRun = new HandlerRun()
+  /** Whether it is a step that its parent has cancelled, so that an error is no failure. */
+  isCancelled = false
   #controller: AbortController | null = null
   /** Set by `abort`. It is not set by `interrupt`, which aborts only the handler's signal. */
   #isAborted = false
@@ -157,11 +161,11 @@ export class Attempt implements WorkflowJob {
   readonly #item: Data
 
   /** @param item one of the jobs in the reply to a take */
-  constructor(item: Data, lease: number, host: AttemptHost) {
+  constructor(item: Data, lease: number, host: AttemptHost, id: unknown = item.step_id ?? item.id) {
     this.#host = host
     this.#item = item
     this.n = item.n as number
-    this.id = item.id as string
+    this.id = id as string
     this.attempt = item.attempt as number
     this.lease = lease
     this.timestamp = item.timestamp as number
@@ -324,12 +328,13 @@ export class Attempt implements WorkflowJob {
     this.#endSpan({ error: thrown })
     const failure = failureOf(thrown)
     const bytes = ENTRY_BYTES + Buffer.byteLength(failure.error)
-    return { job: this, bytes, kind: 'failed', ...failure }
+    if (this.#item.step_id === undefined) return { job: this, bytes, kind: 'failed', ...failure }
+    return { job: this, bytes: bytes + LIMITS.progress.bytes, kind: 'failed', ...failure, details: detailsOf(thrown) }
   }
 
-  diverged(error: string): Outcome {
+  diverged(error: string, stays: boolean): Outcome {
     this.#endSpan({ error })
-    return { job: this, bytes: ENTRY_BYTES + Buffer.byteLength(error), kind: 'diverged', error }
+    return { job: this, bytes: ENTRY_BYTES + Buffer.byteLength(error), kind: 'diverged', error, stays }
   }
 
   /** @param after how many of the job's steps and waits the attempt knows to have ended */

@@ -7,7 +7,8 @@ import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import { SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import type { PostponeOptions, SendOptions } from './types.ts'
+import type { PostponeOptions, SendOptions, StepOptions } from './types.ts'
+import type { RunOptions } from './workflows/types.ts'
 
 export const JOB_OPTIONS: readonly string[] = [
   'key',
@@ -21,7 +22,10 @@ export const JOB_OPTIONS: readonly string[] = [
 ]
 
 /** A step's `dedupe` is made by the library, and that of a workflow is its id. */
-export const STEP_OPTIONS = JOB_OPTIONS.filter((option) => !option.startsWith('dedupe'))
+export const STEP_OPTIONS = [...JOB_OPTIONS.filter((option) => !option.startsWith('dedupe')), 'deadlineMs']
+
+/** The highest value of each option of a run, as for the queue's setting. */
+const RUN_OPTIONS = { attempts: 1_000_000, backoffMs: 3_600_000, timeoutMs: LIMITS.delayMs }
 
 /**
  * Refuses unknown options, because a misspelt one would silently change what happens to a job.
@@ -45,6 +49,17 @@ export function wholeMs(ms: unknown, label: string): number {
   throw new TypeError(`${label} must be a number of milliseconds up to ${LIMITS.delayMs}, got ${given}`)
 }
 
+/** They are checked before the function is called, because the servers see them only after its effect. */
+export function checkRunOptions(options: RunOptions): RunOptions {
+  checkOptions(options, Object.keys(RUN_OPTIONS))
+  for (const [name, max] of Object.entries(RUN_OPTIONS)) {
+    const value = options[name as keyof RunOptions] ?? 0
+    if (!Number.isInteger(value) || value < 0 || value > max)
+      throw new TypeError(`${name} must be a whole number from 0 to ${max}, got ${quote(value)}`)
+  }
+  return { ...options }
+}
+
 /** @throws {TypeError} if the arguments of `job.postpone` are invalid */
 export function postponementOf(ms: number, options: PostponeOptions): { delayMs: number; wholeKey: boolean } {
   checkOptions(options, ['wholeKey'])
@@ -53,14 +68,15 @@ export function postponementOf(ms: number, options: PostponeOptions): { delayMs:
   return { delayMs: wholeMs(ms, 'the time of a postponement'), wholeKey }
 }
 
-export function jobFieldsOf(options: SendOptions): Data {
-  const { key, delayMs, due, dedupe, dedupeUntil, priority, meta } = options
+export function jobFieldsOf(options: SendOptions & StepOptions): Data {
+  const { key, delayMs, due, dedupe, dedupeUntil, priority, meta, deadlineMs } = options
   const delay = typeof delayMs === 'number' ? Math.max(0, Math.ceil(delayMs)) : delayMs
   const fields: Data = { key, delay_ms: delay, due }
   if (dedupe != null) fields.dedupe = dedupe
   if (dedupeUntil != null) fields.dedupe_until = dedupeUntil
   if (priority != null && priority !== 0) fields.priority = priority
   if (meta != null) fields.meta = meta
+  if (deadlineMs != null) fields.deadline_ms = wholeMs(deadlineMs, 'deadlineMs')
   for (const { field, name } of SENDER_EXTENSIONS) if ((options as Data)[field]) fields[name] = (options as Data)[field]
   return fields
 }

@@ -58,13 +58,16 @@ type SendOptionParts = ExtensionOptions & {
   meta?: Record<string, unknown> | undefined
 }
 
-export type StepOptions = Omit<SendOptions, 'dedupe' | 'dedupeUntil'>
+export type StepOptions = Omit<SendOptions, 'dedupe' | 'dedupeUntil'> & {
+  /** For a workflow: how long after this call it is cancelled, unless it has ended. */
+  deadlineMs?: number | undefined
+}
 
 /** What a handler gets: one message of the queue's channel, during one attempt. */
 export type Job<Payload = unknown> = {
   /** The job's number: its position in the order of all events. */
   readonly n: number
-  /** The id of the request that made the job. It is the same in every attempt. */
+  /** The same in every attempt. It is that of the request that made the job, or derives from a step's workflow. */
   readonly id: string
   /** When a server accepted that request, in milliseconds since 1970. */
   readonly timestamp: number
@@ -85,7 +88,7 @@ export type Job<Payload = unknown> = {
   readonly message: string
   readonly user: string
   /**
-   * Aborted when the worker learns that the job was dropped or has lost its lease, at the queue's time limit, when
+   * Aborted when the worker learns that the job was dropped or cancelled or has lost its lease, at the queue's time limit, when
    * a stop releases it or a workflow is parked, and 5 s after `client.close()`.
    */
   readonly signal: AbortSignal

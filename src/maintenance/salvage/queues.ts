@@ -17,7 +17,7 @@ import { PUBLICATIONS } from '../../services/publication.ts'
 import { isMarkedDropped, waitsForLoad } from '../../services/queues/backlog.ts'
 import { hasLostWait, isDamaged } from '../../services/queues/damage.ts'
 import { admit, setLoaded } from '../../services/queues/feed.ts'
-import { resume } from '../../services/queues/job-hooks.ts'
+import { noteNumbering, resume } from '../../services/queues/job-hooks.ts'
 import { addJob, addLease, jobsLeasedBy, letWait, releaseJob, unpack } from '../../services/queues/jobs.ts'
 import { NO_TERM } from '../../services/queues/listeners/state.ts'
 import { JOB_LINES, QUEUES_LOG } from '../../services/queues/logs.ts'
@@ -35,6 +35,9 @@ type Head = Pick<Line, 'n' | 'time' | 'fields'> & { bytes: number }
 
 /** `lost` has the open jobs that lack their line, a piece of their payload, or the line of a wait. */
 export type QueueReport = { queue: string; isMadeAgain: boolean; lost: number[]; mayRunAgain: Ranges }
+
+/** The events that only a workflow has. */
+const WORKFLOW_OPS: readonly unknown[] = ['run', 'again', 'cancel', 'interrupt', 'rewind']
 
 /** A search in the files brings this many messages beyond the one that it is for. */
 const LOADED_AHEAD = 1000
@@ -154,12 +157,14 @@ export class QueueRepair {
     this.#noteKind(queue, line)
     if (op === 'expire') this.#doubts.set(queue, line.n)
     if (op === 'take') {
+      if (queue.isWorkflow) noteNumbering(queue, line.n, body, this.#state.level)
       if (body.ends !== undefined) this.#doubts.set(queue, line.n)
       return true
     }
     // The conditions of a deletion held once.
     if (op === 'delete') return this.#apply(line, { op, queue: name, now: body.now })
-    if (op === 'drop' || op === 'retry') {
+    if (op === 'cancel' || op === 'rewind') for (const n of numbers) this.#load(queue, n, line)
+    if ((op === 'drop' && body.lease === undefined) || op === 'retry') {
       const jobs = numbers.filter((n) => queue.jobs.has(n) || (n > queue.loaded && !isMarkedDropped(queue, n)))
       return this.#apply(line, { ...body, jobs, backlog: jobs })
     }
@@ -272,7 +277,7 @@ export class QueueRepair {
    */
   #noteKind(queue: Queue, line: ParsedLine): void {
     const { op, workflow, dedupe } = line.body
-    const isOfWorkflow = workflow === true || op === 'run' || op === 'again' || dedupe !== undefined
+    const isOfWorkflow = workflow === true || WORKFLOW_OPS.includes(op) || dedupe !== undefined
     if (!isOfWorkflow || queue.isWorkflow) return
     if (this.#madeAgain.has(queue)) queue.isWorkflow = true
     else this.#convert(queue, line)

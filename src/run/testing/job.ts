@@ -5,10 +5,10 @@ import { textOf } from '../../client/error-text.ts'
 import { captureValue } from '../../client/large/value.ts'
 import type { Job, PostponeOptions, StepOptions, WaitForOptions, WorkflowJob } from '../../client/queues/types.ts'
 import { refuseJobFields, refuseJobMethods } from '../../client/queues/upgrade/plain-steps.ts'
-import { Branches } from '../../client/queues/workflows/branches.ts'
-import { codeOf, RunError } from '../../client/queues/workflows/record.ts'
+import { detailsOf, runFailure } from '../../client/queues/workflows/errors.ts'
 import { unstorable } from '../../client/queues/workflows/storable.ts'
-import type { FullWorkflowContext, RunContext } from '../../client/queues/workflows/types.ts'
+import type { RunContext, WorkflowContext } from '../../client/queues/workflows/types.ts'
+import { InstantOperations } from './operations.ts'
 
 export type JobFields = Partial<Omit<Job, 'payload'>> & {
   /** Sees a postponement, before the job throws `postponed`. */
@@ -74,11 +74,12 @@ export type WorkflowJobFields<Payload = unknown> = Pick<
 export function makeWorkflowJob<Payload>(
   payload: Payload,
   fields: WorkflowJobFields<Payload> = {},
-): FullWorkflowContext<Payload> {
+): WorkflowContext<Payload> {
   const { run = (_, call) => call(), step = refuseStep, sleep, waitFor = missSignal, beginAgain, ...others } = fields
   const { id, n, timestamp, attempt, key, priority, meta, signal, progress } = makeJob(payload, others)
   let runs = 0
-  const branches = new Branches()
+  const operations = new InstantOperations()
+  const { branches } = operations
   let mistake: Error | null = null
   function checkValue<Value>(subject: string, value: Value): Value {
     try {
@@ -89,14 +90,10 @@ export function makeWorkflowJob<Payload>(
       throw mistake
     }
   }
-  /** A branch that has lost begins no operation, and gets no outcome. */
-  const unlessLost =
-    <Given extends unknown[]>(operation: (...given: Given) => Promise<unknown>) =>
-    (...given: Given): Promise<never> => {
-      if (mistake !== null) return Promise.reject(mistake)
-      const haltIfLost = (): unknown => branches.hasLost && new Promise(() => {})
-      return (haltIfLost() || operation(...given).finally(haltIfLost)) as Promise<never>
-    }
+  const operation =
+    <Given extends unknown[]>(work: (stop: AbortSignal, ...given: Given) => Promise<unknown>, isRun = false) =>
+    (...given: Given): Promise<never> =>
+      mistake === null ? operations.begin((stop) => work(stop, ...given), isRun) : Promise.reject(mistake)
   return {
     id,
     n,
@@ -108,25 +105,26 @@ export function makeWorkflowJob<Payload>(
     meta,
     signal,
     progress,
-    waitFor: unlessLost(async (...given: Parameters<typeof waitFor>) => (await waitFor(...given)) ?? null),
-    step: unlessLost(async (...given: Parameters<typeof step>) => {
+    waitFor: operation(async (_, ...given: Parameters<typeof waitFor>) => (await waitFor(...given)) ?? null),
+    step: operation(async (_, ...given: Parameters<typeof step>) => {
       checkValue(`the step ${JSON.stringify(given[0])}`, given[2])
       return step(...given)
     }),
-    sleep: unlessLost(async (name: string, ms: number) => void (await sleep?.(name, ms))),
-    run: unlessLost(async (name: string, fn: (run: RunContext) => unknown) => {
-      const context = { id: `${id}-run-${++runs}`, attempt: 1, signal }
+    sleep: operation(async (_, name: string, ms: number) => void (await sleep?.(name, ms))),
+    run: operation(async (stop, name: string, fn: (run: RunContext) => unknown) => {
+      const context = { id: `${id}-run-${++runs}`, attempt: 1, signal: AbortSignal.any([signal, stop]) }
       let value: unknown
       try {
         value = await run(name, () => fn(context))
       } catch (error) {
-        throw new RunError(name, textOf(error), codeOf(error))
+        throw runFailure(name, textOf(error), detailsOf(error))
       }
       return checkValue(`the value of the run ${JSON.stringify(name)}`, value)
-    }),
-    race: (...functions) => branches.race(functions) as never,
-    all: (...functions) => branches.all(functions) as never,
-    beginAgain: unlessLost(async (next: Payload) => {
+    }, true),
+    race: (...functions) => branches.start('race', functions) as never,
+    all: (...functions) => branches.start('all', functions) as never,
+    shield: (fn) => branches.start('shield', [fn]) as never,
+    beginAgain: operation(async (_, next: Payload) => {
       checkValue('the payload of beginAgain', next)
       return beginAgain?.(next)
     }),

@@ -8,7 +8,7 @@ import type { Queue } from '../../services/queues/types.ts'
 import type { OpenJob } from '../../services/queues/view.ts'
 import { type Files, MissingLines } from './completion.ts'
 
-/** Few jobs of a backlog may be delayed, so a page of those takes at most this many queries. */
+/** Few jobs of a backlog may be delayed, or have a key, so a page of those takes at most this many queries. */
 const MOST_QUERIES = 10
 
 export const mayListBacklog = (queue: Queue, { state, parked, diverged }: PageRequest): boolean =>
@@ -24,7 +24,7 @@ export async function pageWithBacklog(
   const page = pageOfLoaded(queue, request, now)
   if (page.next !== null && page.next <= queue.loaded) return page
   const most = jobsInPage(request)
-  const limit = request.state === 'delayed' ? LIMITS.historyItems : most
+  const limit = request.state === 'delayed' || request.key != null ? LIMITS.historyItems : most
   const query = { log: PUBLICATIONS, anyOf: [{ channel: queue.channel.name }], limit, before: null }
   const found: OpenJob[] = []
   let after: number | null = Math.max(request.after ?? 0, queue.loaded)
@@ -36,7 +36,8 @@ export async function pageWithBacklog(
       // The queue may have loaded more while the files were read.
       const isOpen = n > queue.loaded ? mayBeInBacklog(queue, n) : queue.jobs.has(n)
       const job = { n, attempt: 0, timestamp: item.timestamp as number, ...viewInBacklog(queue, item, now) }
-      if (isOpen && waitsForLoad(queue, item) && (request.state ?? job.state) === job.state) found.push(job)
+      const isWanted = (request.state ?? job.state) === job.state && (request.key ?? item.key) === item.key
+      if (isOpen && waitsForLoad(queue, item) && isWanted) found.push(job)
     }
     after = next
   }

@@ -8,5 +8,5 @@ export { createWatches } from './listeners/watches.ts'
 export { addWaitsFor, MAX_WAITS_LISTED } from './waits/reader.ts'
 // The timeline of a workflow, for `queue.job`.
 export { collectTimeline } from './workflows/timeline.ts'
-// The id and the current payload of a workflow, in the replies that describe jobs.
-export { addIds, withCurrentPayload } from './workflows/views.ts'
+// The id, the current payload and the running runs of a workflow, in the replies that describe jobs.
+export { addIds, RunsUnderWay, withCurrentPayload } from './workflows/views.ts'

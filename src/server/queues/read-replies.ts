@@ -45,7 +45,7 @@ import {
 import { mayListBacklog, pageWithBacklog } from './backlog.ts'
 import { floorOf, type KnownJob } from './completion.ts'
 import { readDeadGroups } from './dead-groups.ts'
-import { addIds, addWaitsFor, collectTimeline, MAX_WAITS_LISTED, withCurrentPayload } from './hooks.ts'
+import { addIds, addWaitsFor, collectTimeline, MAX_WAITS_LISTED, RunsUnderWay, withCurrentPayload } from './hooks.ts'
 import { type AskedJob, completeResults } from './results.ts'
 import { search } from './search.ts'
 import type { QueueTasks, TaskHost } from './tasks.ts'
@@ -114,13 +114,16 @@ export function createReadReplies(
     const work = async (upTo: number): Promise<Data> => {
       const { timeline, onLine } = timelineFor(replyTo, queue, n) ?? {}
       let lastAgain: Data | undefined
+      const underWay = new RunsUnderWay()
       const jobHistory = await completion.job(seen, known, steps, upTo, (line) => {
         if (line.op === 'again') lastAgain = line
+        if (line.op === 'run' && line.lease === known.lease) underWay.add(line)
         onLine?.(line)
       })
       if (jobHistory === null || jobHistory === 'erased') throw new Refused(lacksJob(queue, n, jobHistory))
       checkReadsLarge(replyTo, [jobHistory])
       if (timeline !== undefined) jobHistory.timeline = timeline
+      if (underWay.runs.length > 0) jobHistory.running = underWay.runs
       await addWaitsFor(readingFor(replyTo), queue, jobHistory, MAX_WAITS_LISTED.ofJob)
       // Only the files know that an urgent job behind the backlog is closed.
       if (isClosedIn(jobHistory)) park = undefined
@@ -159,7 +162,8 @@ export function createReadReplies(
     const request = fieldsOf(replyTo)
     const shown = { previews: request.previews === true, bodies: request.bodies === true }
     if (request.finished === true) {
-      const wanted = { older: (request.older as string | undefined) ?? null, limit: jobsInPage(request), ...shown }
+      const older = (request.older as string | undefined) ?? null
+      const wanted = { older, limit: jobsInPage(request), key: request.key, ...shown }
       wanted.previews &&= showsClosed(replyTo, queue)
       return replyFromFiles(replyTo, stale, (upTo) => completion.finished(queue, wanted, upTo))
     }

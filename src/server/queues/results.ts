@@ -14,7 +14,7 @@ const MOST_SEARCHES = 25
 /** What the state knew of a job when it was asked. */
 export type AskedJob = { seen: JobHistory; known: KnownJob }
 
-type Found = Pick<JobHistory, 'state' | 'result' | 'large' | 'error'> | 'erased' | null
+type Found = Pick<JobHistory, 'state' | 'result' | 'large' | 'error' | 'cancelled'> | 'erased' | null
 type Result = Pick<EndedJob, 'result' | 'large'>
 
 /** The field with the result, if there is one. */
@@ -73,9 +73,13 @@ export class ResultReader {
   }
 
   /** Counts an entry. @returns false if the answer must end before it; never for the first */
-  admits({ result, large, error = '' }: Result & { error?: string }, otherBytes = ENTRY_BYTES): boolean {
+  admits(
+    { result, large, error = '', details }: Result & { error?: string; details?: unknown },
+    otherBytes = ENTRY_BYTES,
+  ): boolean {
     const isFirst = this.#bytes === 0
     this.#bytes += otherBytes + Buffer.byteLength(error) + (result instanceof Payload ? bytesOfPayload(result) : 0)
+    if (details !== undefined) this.#bytes += LIMITS.progress.bytes
     // The caller fetches the large results of an answer before it uses any of them.
     this.#bytes += large?.bytes ?? 0
     return isFirst || (this.#bytes <= LIMITS.leaseBytes && this.#searches <= MOST_SEARCHES)
@@ -113,7 +117,7 @@ export async function completeResults(
     const { state, error } = found
     if (state === 'dead') return error === undefined ? { n, state } : { n, state, error }
     if (state !== 'done' && state !== 'dropped') return null
-    return { n, state, ...resultIn(found) }
+    return { n, state, ...resultIn(found), ...(found.cancelled && { cancelled: true }) }
   }
 
   const ended: EndedJob[] = []

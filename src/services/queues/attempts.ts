@@ -5,6 +5,7 @@
  * Only a replicated event ends a lease, and without workers none may come. So a job whose last lease has expired is
  * *dead in its lease*: it counts as dead while its state is still LEASED. Ask `isDead`, which knows both cases.
  */
+import { NEVER } from '../../protocol/frozen.ts'
 import { datesDeaths } from '../../upgrade/stored-rules.ts'
 import { jobsLeasedBy, letWait } from './jobs.ts'
 import { hasRunOut } from './outages.ts'
@@ -22,11 +23,14 @@ export const hasAttempts = (queue: Queue, job: Job): boolean => job.attempt < ma
  * The pause after a failure, in ms. It doubles with each attempt, and has up to 25 % of jitter, so that jobs which
  * failed together come back at different times. The jitter is a hash of the job's number, so all servers agree on it.
  */
-export function backoffOf(queue: Queue, job: Pick<Job, 'n' | 'attempt'>): number {
-  const pause = Math.min(queue.settings.backoff_ms * 2 ** Math.min(job.attempt - 1, 32), MAX_BACKOFF_MS)
+export function doubledPause(firstMs: number, job: Pick<Job, 'n' | 'attempt'>): number {
+  const pause = Math.min(firstMs * 2 ** Math.min(job.attempt - 1, 32), MAX_BACKOFF_MS)
   const tenBitHash = Math.imul(job.n, 2654435761) >>> 22
   return Math.floor(pause * (1 + tenBitHash / 4096))
 }
+
+export const backoffOf = ({ settings }: Queue, job: Pick<Job, 'n' | 'attempt'>): number =>
+  doubledPause(settings.backoff_ms, job)
 
 /** `failedAt` is the position of the event with the error, or EXPIRED. `retryAt` is the next attempt's due time. */
 type Failure = { failedAt: number; retryAt: number; isFinal?: boolean }
@@ -36,6 +40,8 @@ export function failAttempt(queue: Queue, job: Job, failure: Failure, now: numbe
   // If the job is not leased any more, the expiry of its lease has already been counted as this failure.
   if (job.state === LEASED) queue.failed++
   job.failedAt = failure.failedAt
+  // A step that its parent has cancelled neither runs again nor dies. It is dropped at the end of the event.
+  if (queue.stopping?.has(job.n)) return letWait(queue, job, NEVER, now)
   if (!failure.isFinal && hasAttempts(queue, job)) return letWait(queue, job, failure.retryAt, now)
   if (job.state !== DEAD) oweReport(queue, job, job.failedAt)
   move(queue, job, DEAD)
@@ -64,7 +70,7 @@ type Judge = 'server' | 'event'
 
 export function isDead(queue: Queue, job: Job, now: number, judge: Judge): boolean {
   if (job.state !== LEASED) return job.state === DEAD
-  if (hasAttempts(queue, job)) return false
+  if (hasAttempts(queue, job) || queue.stopping?.has(job.n)) return false
   const lease = leaseOf(queue, job)
   return judge === 'event' ? lease.until <= now : hasRunOut(queue, lease, now)
 }

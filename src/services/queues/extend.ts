@@ -36,12 +36,27 @@ const describeLostLease = ({ queue, lease }: { queue: string; lease: number }): 
   `lease ${lease} of queue ${quote(queue)} has ended`
 
 /** A job that is missing from `jobs` was finished, dropped, retried or erased, or the lease has ended. */
-type LeaseView = { status: 'OK'; until: number | null; lease_ms: number | null; jobs: number[]; closed?: number[] }
+type LeaseView = {
+  status: 'OK'
+  until: number | null
+  lease_ms: number | null
+  jobs: number[]
+  closed?: number[]
+  cancelled?: number[]
+}
 
 function viewLease(queue: Queue | undefined, n: number): LeaseView {
   const lease = queue?.leases.get(n)
   const jobs = lease === undefined ? [] : jobsLeasedBy(lease).map((job) => job.n)
-  return { status: 'OK', until: lease?.until ?? null, lease_ms: queue?.settings.lease_ms ?? null, jobs }
+  const view: LeaseView = {
+    status: 'OK',
+    until: lease?.until ?? null,
+    lease_ms: queue?.settings.lease_ms ?? null,
+    jobs,
+  }
+  const stopping = queue?.stopping
+  if (stopping === undefined) return view
+  return { ...view, jobs: jobs.filter((job) => !stopping.has(job)), cancelled: jobs.filter((job) => stopping.has(job)) }
 }
 
 /**
@@ -60,6 +75,9 @@ function closedAmong(queue: Queue, lease: number, asked: number[] | null | undef
  *
  * A job in `closed` was dropped, erased or done, and never runs again. So a worker can leave it out and finish the
  * later jobs, even in a serial queue. `closed` is missing if the server has not seen the take.
+ *
+ * A step that its parent has cancelled is in `cancelled` instead of `jobs`. Stop its work, and finish it with any
+ * outcome, because the parent waits for that.
  */
 export const extend = orderedService({
   name: 'queue.extend',

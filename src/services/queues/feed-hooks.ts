@@ -15,6 +15,8 @@ export { findOvertakers, freeOvertaken } from './keys/overtakers.ts'
 export { noteRun, scheduleOfJob, settleOwed } from './schedules/runs.ts'
 // A message that is a step of another job.
 export { linkLine } from './steps/line.ts'
+// The cancelled steps that have left their leases.
+export { dropStopped } from './steps/stopping.ts'
 // Whether a queue's waits leave memory for a new job or step.
 export { isWithinShare, mayPackMoreSteps, TOO_MANY_WAITS } from './waits/shares.ts'
 

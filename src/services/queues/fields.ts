@@ -3,9 +3,11 @@
  * lookup of a queue by its name, with the refusal for an unknown one. A schema's description appears in the reference.
  */
 import { z } from 'zod'
+import { isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { checkJson } from '../../protocol/json-values.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { name, optional, shown, whole } from '../schema.ts'
+import { name, optional, refusing, shown, whole } from '../schema.ts'
 import { unknownField } from './strict.ts'
 import type { Queue, QueueState } from './types.ts'
 
@@ -32,6 +34,16 @@ export const errorField = z
   .string({ error: ({ input }) => `must be text, got ${shown(input)}` })
   .transform((text) => text.slice(0, LIMITS.errorLength).toWellFormed())
   .describe('what went wrong')
+
+export const detailsField = z
+  .unknown()
+  .check(refusing((given) => checkJson('the value', given, LIMITS.progress)))
+  .refine((given) => isMap(given), 'must be a map')
+  .nullish()
+  .meta({
+    description: "the error's `name`, `code` and `data`, for the workflow that gets it",
+    type: ['object', 'null'],
+  })
 
 export const largeField = flag('whether the caller can read a payload or result that is stored in pieces')
 

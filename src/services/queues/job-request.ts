@@ -8,14 +8,14 @@ import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { type ExtensionName, SENDER_EXTENSIONS } from '../../protocol/job-fields.ts'
-import type { LevelState } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
 import { readTime } from '../../protocol/time.ts'
 import { refuseNewField } from '../levels.ts'
 import { name, oneOf, optional, optionalText, payloadField, shown } from '../schema.ts'
-import { checkKeyPriority, type KeyPriorityState } from './key-priority.ts'
+import { checkKeyPriority } from './key-priority.ts'
 import { metaField, metaInLine } from './meta.ts'
+import type { QueueState } from './types.ts'
 
 const DAY_MS = 86_400_000
 
@@ -69,6 +69,7 @@ export const jobFields = {
   priority: optional(0, LIMITS.priority, 'a job with a higher priority is handed out first; 0 by default'),
   meta: metaField,
   dedupe_until: untilField,
+  deadline_ms: delayField('for a workflow: after how many ms from now it is cancelled'),
   ...extensionFields,
 }
 
@@ -89,6 +90,7 @@ export type LineFields = {
   dedupe_until: string | undefined
   priority: number | undefined
   yields: number | undefined
+  deadline: number | undefined
   meta: Payload | undefined
 }
 
@@ -100,7 +102,7 @@ export type LineFields = {
 export function lineFieldsOf(
   sent: SentJob & { yields?: number | null | undefined },
   channel: string,
-  state: KeyPriorityState & LevelState,
+  state: QueueState,
   now: number,
   path = '',
 ): LineFields | Refusal {
@@ -112,6 +114,8 @@ export function lineFieldsOf(
   if (keyRefusal !== null) return keyRefusal
   if (dedupeUntil != null && dedupe == null)
     return refuse('bad_request', `${path}dedupe_until: needs dedupe, the job's name`)
+  if (sent.deadline_ms != null && !state.queues.channels.get(channel)?.queues.some(({ isWorkflow }) => isWorkflow))
+    return refuse('bad_request', `${path}deadline_ms: only a workflow has a deadline`, 'wrong_kind')
   const extensions = SENDER_EXTENSIONS.filter(({ name }) => (sent as Data)[name])
   const tooNew = refuseNewField(state, extensions, path)
   if (tooNew !== null) return tooNew.refusal
@@ -122,6 +126,7 @@ export function lineFieldsOf(
     dedupe_until: dedupeUntil ?? undefined,
     priority: priority || undefined,
     yields: sent.yields || undefined,
+    deadline: sent.deadline_ms == null ? undefined : now + sent.deadline_ms,
     meta: meta == null ? undefined : metaInLine(meta),
   }
 }
@@ -130,7 +135,7 @@ export function lineFieldsOf(
  * Adds the extensions that the sender has given to the body of a job's line, directly after the channel. The type of
  * `body` makes every caller list all other fields of a line.
  */
-export function withExtensions(body: Omit<LineFields, 'yields'> & Data, sent: Data): Data {
+export function withExtensions(body: Omit<LineFields, 'yields' | 'deadline'> & Data, sent: Data): Data {
   let extended: Data = body
   for (let at = 0; at < SENDER_EXTENSIONS.length; at++) {
     const { name } = SENDER_EXTENSIONS[at]!

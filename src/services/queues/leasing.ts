@@ -15,7 +15,7 @@ import { isCount } from '../../protocol/replica.ts'
 import { namesEndedLeases, notesWaits } from '../../upgrade/stored-rules.ts'
 import { endLease, maxAttempts } from './attempts.ts'
 import { findFirst } from './heap.ts'
-import { DELIVERY_ORDER_KINDS, hasBegunWait, isKeyHeld, resume } from './job-hooks.ts'
+import { DELIVERY_ORDER_KINDS, hasBegunWait, isKeyHeld, noteNumbering, resume } from './job-hooks.ts'
 import { addDeliveryOrder, addLease, isWaiting, letWait, noteWorker, stateWhenDue } from './jobs.ts'
 import type { MemoryState } from './memory-limits.ts'
 import { isLarge } from './message.ts'
@@ -174,6 +174,7 @@ export function applyTake(event: QueueEvent, queue: Queue, allQueues: Queues, le
   if (kind !== undefined && queue.lineup === undefined) addDeliveryOrder(queue, { kind })
   if (demand.isByDue) queue.lastTake!.isByDue = true
   if (queue.settings.paused) return null
+  if (queue.isWorkflow) noteNumbering(queue, event.n, body, level)
   queue.lastTakeMax = demand.max
   noteWorker(queue, demand.worker, now)
   if (namesEndedLeases(level)) endLeases(queue, body.ends, now, level)
@@ -253,8 +254,9 @@ function leaseJobs(event: QueueEvent, queue: Queue, demand: Demand, jobs: Iterab
   if (count > 1) lease!.jobs.sort((a, b) => a.n - b.n)
 }
 
-function beginLease({ n, now }: QueueEvent, queue: Queue, { worker, isOfTerm, hasWaits }: Demand): Lease {
-  const deadline = now + (queue.settings.timeout_ms ?? Number.POSITIVE_INFINITY)
+function beginLease({ n, now, body }: QueueEvent, queue: Queue, { worker, isOfTerm, hasWaits }: Demand): Lease {
+  const limitMs = body.cancels === true ? undefined : queue.settings.timeout_ms
+  const deadline = now + (limitMs ?? Number.POSITIVE_INFINITY)
   const lease = addLease(queue, n, Math.min(now + queue.settings.lease_ms, deadline), worker, deadline)
   lease.isOfTerm = isOfTerm
   lease.hasWaits = hasWaits

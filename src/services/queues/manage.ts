@@ -32,6 +32,7 @@ import { QUEUES_LOG } from './logs.ts'
 import { forgetNamesOf, releaseNames } from './name-keeping.ts'
 import {
   afterRetry,
+  beforeCancelledDrop,
   DELETE_FENCES,
   describePlainQueue,
   forgetRevival,
@@ -278,6 +279,9 @@ export function applyDrop(event: QueueEvent, queue: Queue, allQueues: Queues, le
   const named = jobsOf(event, queue)
   if (named === null) return 'not_found'
   const { jobs, backlog } = named
+  const refusal =
+    event.body.cancelled === true && jobs[0] ? beforeCancelledDrop(allQueues, queue, jobs[0].n, event) : null
+  if (refusal !== null) return refusal
   endLeases(queue, event.body.ends, event.now, level)
   noteDrop(allQueues, queue, jobs, event.n)
   const mayExpire = expiresDeadJobs(queue)

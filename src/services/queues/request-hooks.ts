@@ -62,6 +62,8 @@ export { withUploads } from './uploads/commit.ts'
 export { withClaims } from './uploads/state.ts'
 // A worker gives a job back until one of its waits or steps ends.
 export { applyParking } from './waits/parking.ts'
+// A workflow that is cancelled ends by a drop.
+export { beforeCancelledDrop } from './workflows/cancel.ts'
 // A handler begins a step or wait, and so goes on from the outcomes that it has had.
 export { afterField, applyWentOn, caughtField, checkGoingOn, goingOnOf, goOn, wentOnOf } from './workflows/going-on.ts'
 // Queues of workflows: their ids, which takes and retries they refuse, and what a `queue.finish` records for them.

@@ -304,5 +304,6 @@ export function applySet(event: QueueEvent, state: QueueState): Queue | ErrorCod
     loadedBy: rank,
   })
   queue.isWorkflow = workflow === true
+  if (queue.isWorkflow && state.level >= LEVELS.cancellations) queue.numberedUpTo = 0
   return queue
 }

@@ -91,7 +91,7 @@ export const waitEvent = z.object({
   jobs: oneJob,
   waits: z.array(
     z.object({
-      kind: z.enum(['sleep', 'signal']),
+      kind: z.enum(['sleep', 'signal', 'cancel']),
       name: z.string(),
       index: storedWhole(0),
       ms: storedWhole(0).optional(),
@@ -119,12 +119,28 @@ export const runEvent = z.object({
   attempt: storedWhole(1).optional(),
   final: flag,
   delay_ms: storedWhole(0).optional(),
+  attempts: storedWhole(0).optional(),
+  seen: storedWhole(0).optional(),
 })
 
 export const againEvent = z.object({
   ...ofRunningWorkflow,
   withdraw: withdrawn,
 })
+
+/** The names are hashes, because they may quote a job that is being erased. */
+export const interruptEvent = z.object({
+  lease: storedWhole(1),
+  jobs: oneJob,
+  seen: storedWhole(0),
+  waits: z.array(z.object({ kind: z.enum(['sleep', 'signal']), name: storedWhole(1), index: storedWhole(0) })),
+  steps: z.array(storedWhole(1)),
+})
+
+export const cancelEvent = z.object({ jobs: oneJob })
+
+/** `from` is an end. */
+export const rewindEvent = z.object({ jobs: oneJob, round: storedWhole(0), from: storedWhole(1) })
 
 /** `name` is a hash. */
 export const skipEvent = z.object({ jobs: oneJob, name: storedWhole(1).optional() })

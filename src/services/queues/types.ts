@@ -105,6 +105,10 @@ export type Queue = Counts & {
   settings: Settings
   /** Whether its jobs are workflows (workflows/README.md). Only a conversion changes this. */
   isWorkflow: boolean
+  /**
+   * The runs of its workflows up to this position have ids that derive from the jobs' numbers (workflows/numbering.ts).
+   */
+  numberedUpTo: number | undefined
   /** @internal Only while an open job keeps its `dedupe` name here (name-keeping.ts). */
   names: JobNames | undefined
   /** @internal Only while a closed job keeps its name here. */
@@ -152,6 +156,8 @@ export type Queue = Counts & {
   unloadedSteps: Set<number>
   /** The unloaded steps whose parent has been dropped. They are dropped when they are loaded. */
   cancelled: Set<number>
+  /** The leased steps that their parents have cancelled, if there are any (steps/stopping.ts). */
+  stopping: Set<number> | undefined
   /** @internal Only while any of its jobs has waited, or has a signal. */
   waits: Waits | undefined
   /** @internal `Workflows.ended`, which all queues share. */
@@ -175,14 +181,16 @@ export type Step = {
   workflow: Workflow
   /**
    * A dropped or erased step is `void` after a retry of its parent, which may then add it again. A `failed` step was
-   * dropped while it was dead, and its parent still gets its error.
+   * dropped while it was dead, and its parent still gets its error. A `cancelled` one was dropped at its parent's
+   * request.
    */
-  state: 'open' | 'done' | 'dead' | 'dropped' | 'erased' | 'void' | 'failed'
+  state: 'open' | 'done' | 'dead' | 'dropped' | 'erased' | 'void' | 'failed' | 'cancelled'
   /** Set for a dead step of a plain parent that has gone on from its error (invariant Q109 in workflows/README.md). */
   isCaught?: boolean
   /**
    * The position of the line with its result, or with the error that its parent keeps; 0 if it has none, or was closed
-   * before it had a link.
+   * before it had a link. A step that its parent has cancelled has the position of that event, already while it is
+   * open; but a workflow that has cleaned up has 0 again.
    */
   line: number
   /** Its index in `ends`, from 1; or 0. */

@@ -24,6 +24,8 @@ export type FinishedJob = {
   n: number
   id?: string
   state: 'done' | 'dropped'
+  /** Set if a dropped workflow was cancelled. */
+  cancelled?: true
   /** When it was added, and when it was closed. */
   timestamp: number
   ended: number
@@ -113,9 +115,7 @@ export type OpenJob = {
   /** Since when it is parked. It is then `delayed`, and has `due` only if a deadline will wake it. */
   parked?: number
   waits_for?: WaitedFor[]
-  /**
-   * Set if a workflow's replay has left its recorded path. It is then `delayed` until a retry, and `error` says where.
-   */
+  /** Set if a workflow's replay has left its recorded path. It is then `delayed`, and `error` says where. */
   diverged?: true
   /** The newest progress that a worker has reported since the last outcome. It stays while the job is parked. */
   progress?: unknown
@@ -136,7 +136,8 @@ export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
   if (lease !== undefined && !hasLeaseExpired)
     return { ...view, state: 'leased', until: lease.until, ...(lease.worker !== '' && { worker: lease.worker }) }
   if (isDead(queue, job, now, 'server')) return { ...view, state: 'dead' }
-  if (hasDiverged(queue, n)) return { ...view, state: 'delayed', diverged: true }
+  if (hasDiverged(queue, n))
+    return { ...view, state: 'delayed', diverged: true, ...(job.due < NEVER && { due: job.due }) }
   const heldUntil = keyHeldUntil(queue, job.key)
   if (heldUntil > now) view.key_held_until = heldUntil
   const parking = parkingAt(queue, n, now)

@@ -58,11 +58,12 @@ test('promises that share a callback of the program do not race', async () => {
 
 /** A replay whose keys look like `signal go 0`. */
 function replayOf(record: string[] = []) {
-  const [begun, branches] = [[] as string[], new Branches()]
+  const [begun, branches] = [[] as string[], new Branches(() => {})]
   const replay = new Replay<null>(record, {
     keyOf: (...parts) => parts.join(' '),
     onBegun: ({ key }) => void begun.push(key),
-    currentBranch: () => branches.current,
+    branches,
+    onCancelled() {},
     onUse() {},
     onRejecting() {},
   })

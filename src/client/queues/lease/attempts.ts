@@ -20,7 +20,7 @@ export function createAttempts(
   // A job in its last attempt always has a lease to itself, and a suspect is always in its last attempt.
   const host: AttemptHost = { isLast: reply.last === true || isSuspect, report, fail }
   if (!worker.runsWorkflows) return reply.jobs.map((item) => new Attempt(item, lease, host))
-  const { queue, call, warn, stopping, givenUp, onError, readPayload } = worker
+  const { queue, call, warn, stopping, givenUp, onError, readPayload, hasFreeSlot } = worker
   const fresh = new Set(reply.fresh)
   const workflowHost: WorkflowHost = {
     call,
@@ -32,6 +32,10 @@ export function createAttempts(
     suspend,
     leave,
     hurryProgress,
+    hasFreeSlot,
+    timeoutMs: reply.timeout_ms,
+    numberedUpTo: reply.numbered_up_to ?? 0,
+    clockOffset: reply.timestamp - performance.now(),
     onLost: (job, refusal) => onGone(refusal, (other) => other === job),
     onNoCapacity(job, { message }) {
       warn('a job is postponed, because the cluster has no room to park it', { queue, n: job.n, why: message })

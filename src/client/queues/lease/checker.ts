@@ -20,11 +20,13 @@ export type OnGone = (refusal: unknown, isGone?: (job: Attempt) => boolean) => v
 export class Checker {
   readonly #ask: (fields?: Data) => Promise<Data>
   readonly #onGone: OnGone
+  readonly #onCancelled: (jobs: number[]) => void
   #secondsUnchecked = 0
   #answeredAt = performance.now()
 
-  /** @param ask sends a check */
-  constructor(ask: (fields?: Data) => Promise<Data>, onGone: OnGone) {
+  /** @param ask sends a check  @param onCancelled gets the steps that their parents have cancelled */
+  constructor(ask: (fields?: Data) => Promise<Data>, onGone: OnGone, onCancelled: (jobs: number[]) => void) {
+    this.#onCancelled = onCancelled
     this.#ask = ask
     this.#onGone = onGone
   }
@@ -67,7 +69,9 @@ export class Checker {
   /** Reports the jobs that are missing from a reply to `queue.extend`. */
   handleReply(reply: Data): void {
     if (!Array.isArray(reply.jobs)) return
-    const stillLeased = new Set(reply.jobs)
+    const { cancelled = [] } = reply as { cancelled?: number[] }
+    if (cancelled.length > 0) this.#onCancelled(cancelled)
+    const stillLeased = new Set([...reply.jobs, ...cancelled])
     const why = 'the job has left its lease: it was dropped, retried or erased, or the lease has ended'
     this.#onGone(new CallError('lease_lost', why, false), ({ n }) => !stillLeased.has(n))
   }

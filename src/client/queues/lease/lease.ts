@@ -48,6 +48,7 @@ export class Lease {
 
   constructor(takeReply: TakeReply, worker: LeaseOwner, requestedJobs: number) {
     const { lease, until, timestamp, serial: isSerial = false, deadline = Number.POSITIVE_INFINITY } = takeReply
+    const clockOffset = timestamp - performance.now()
     this.#worker = worker
     this.#requestedJobs = requestedJobs
     const report = (n: number, value: unknown): void => {
@@ -93,7 +94,7 @@ export class Lease {
       onDrained: () => this.#onDrained(),
     })
     const check = (fields = {}) => worker.ask('queue.extend', { lease, check: true, ...fields }, worker.givenUp)
-    this.#checker = new Checker(check, this.#onJobsGone)
+    this.#checker = new Checker(check, this.#onJobsGone, (jobs) => this.#stopCancelled(jobs))
     this.#extender = new Extender(takeReply.lease_ms, until - timestamp, {
       extend: (signal) =>
         worker.ask('queue.extend', { lease }, signal).then((reply) => {
@@ -101,7 +102,12 @@ export class Lease {
           this.#checker.handleReply(reply)
           return reply
         }),
-      onRenewed: (leaseMs, leftMs) => worker.renewer?.keep({ queue: worker.queue, lease, leaseMs, leftMs, deadline }),
+      onRenewed(leaseMs, leftMs) {
+        // Only the worker times the runs of workflows. If its event loop is blocked for that long, the lease must end.
+        const blockedUntil = clockOffset + performance.now() + (takeReply.timeout_ms ?? Number.POSITIVE_INFINITY)
+        const kept = { queue: worker.queue, lease, leaseMs, leftMs }
+        worker.renewer?.keep({ ...kept, deadline: Math.min(deadline, blockedUntil) })
+      },
       onStopped: () => worker.renewer?.forget(lease),
       onOverdue: worker.onOverdue,
       onRefused: this.#onJobsGone,
@@ -265,6 +271,16 @@ export class Lease {
     for (const job of running) this.#states.move(job, 'lost')
     this.#worker.onLost(refusal, running)
     for (const job of running) job.abort(refusal)
+  }
+
+  /** A workflow has cancelled these steps, and waits until they have left the lease. */
+  #stopCancelled(numbers: readonly number[]): void {
+    const isCancelled = ({ n }: Attempt): boolean => numbers.includes(n)
+    if (this.#states.all('prefetched', 'pending', 'fetching').some(isCancelled)) this.release()
+    for (const job of this.#states.all('running').filter(isCancelled)) {
+      job.isCancelled = true
+      job.abort(new CallError('cancelled', "the job's workflow has cancelled it", false))
+    }
   }
 
   /** Every attempt ends here, exactly once. If the outcome is null, nothing is sent to the cluster. */

@@ -162,7 +162,7 @@ export class Runner {
   /** Ends an attempt without a result. `RELEASE_JOB` releases the job, and a postponed job stays postponed. */
   #fail(job: Attempt, error: unknown): void {
     if (this.#hasEnded(job)) return
-    const outcome = error === RELEASE_JOB ? job.released() : job.failed(error)
+    const outcome = error === RELEASE_JOB || job.isCancelled ? job.released() : job.failed(error)
     // The loss of the lease has probably caused this error. Nothing is sent, so the job's history shows that loss.
     const isCausedByLoss = this.#states.of(job) === 'lost' && !(error instanceof JobError)
     this.#host.end(job, isCausedByLoss ? null : outcome)

@@ -35,6 +35,10 @@ export type TakeReply = {
   more?: boolean
   /** The workflows that have no record yet. */
   fresh?: number[]
+  /** A library of 0.5.0 may have run the workflows up to this number. */
+  numbered_up_to?: number
+  /** For workflows, in place of `deadline`: the queue's time limit. */
+  timeout_ms?: number
   warning?: string
 }
 
@@ -49,6 +53,7 @@ export type LeaseOwner = {
   /** Gives a payload or result the form in which the worker's client reads it. */
   readPayload: ReadPayload
   linger: Linger
+  hasFreeSlot(): boolean
   renewer: Renewer | null
   /** Makes a request about the queue, and repeats it until it is answered or the signal is aborted. */
   ask(service: string, fields: Data, signal: AbortSignal): Promise<Data>

@@ -13,23 +13,31 @@ import { textOf } from '../../error-text.ts'
 import { captureValue } from '../../large/value.ts'
 import { ignoreRejections } from '../ignore-rejections.ts'
 import { Attempt, type AttemptHost, type Outcome, RELEASE_JOB, Unstorable } from '../job.ts'
-import { checkOptions, STEP_OPTIONS } from '../options.ts'
+import { checkOptions, checkRunOptions, STEP_OPTIONS } from '../options.ts'
 import { pack } from '../parts.ts'
 import { callUntilAnswered } from '../polling.ts'
 import type { WorkflowHandler } from '../types.ts'
-import { Branches } from './branches.ts'
-import { Execution, type ExecutionHost, type Verdict, type Work } from './execution.ts'
-import { Diverged, EMPTY_RECORD, labelOf, loadRecord } from './record.ts'
+import { type Group, isAbandoned } from './branches.ts'
+import { Execution, type ExecutionHost, Hanging, type Verdict, type Work } from './execution.ts'
+import { idsOf } from './ids.ts'
+import { Diverged, EMPTY_RECORD, Halted, labelOf, loadRecord } from './record.ts'
 import type { Kind } from './replay.ts'
 import type { Ask, Parent } from './step.ts'
 import { refusesValue, unstorable } from './storable.ts'
-import type { FullWorkflowContext, WorkflowContext } from './types.ts'
+import type { WorkflowContext } from './types.ts'
 import { checkName, checkWait } from './wait.ts'
 
 const NEXT_PAYLOAD = 'the payload of beginAgain'
 
 /** What a workflow needs from its lease and its worker, beside what a plain job needs. */
-export type WorkflowHost = Pick<ExecutionHost, 'warn' | 'stopping' | 'linger' | 'readPayload'> & {
+export type WorkflowHost = Pick<
+  ExecutionHost,
+  'warn' | 'stopping' | 'linger' | 'readPayload' | 'timeoutMs' | 'hasFreeSlot'
+> & {
+  /** See `numbered_up_to` in the reply to a take. */
+  numberedUpTo: number
+  /** The servers' time minus `performance.now()`. */
+  clockOffset: number
   call: Requests['call']
   /** Aborted when a stopping worker no longer waits for the cluster. */
   givenUp: AbortSignal
@@ -48,9 +56,8 @@ export type WorkflowHost = Pick<ExecutionHost, 'warn' | 'stopping' | 'linger' | 
 
 export class WorkflowAttempt extends Attempt {
   readonly #host: WorkflowHost
-  readonly #inherit: Inherited
+  readonly #item: Data
   readonly #ended = new AbortController()
-  readonly #branches = new Branches()
   #execution: Execution | null = null
   /** Set when the lease has ended the attempt, or has lost the job. */
   #isAborted = false
@@ -59,17 +66,16 @@ export class WorkflowAttempt extends Attempt {
   #nextPayload: ReturnType<typeof captureValue>
 
   constructor(item: Data, lease: number, attemptHost: AttemptHost, host: WorkflowHost) {
-    super({ ...item, id: item.dedupe ?? item.id }, lease, attemptHost)
-    const { user, schedule, lineage } = item as Inherited
-    this.#inherit = { user, schedule, lineage }
+    super(item, lease, attemptHost, item.dedupe)
+    this.#item = item
     this.#host = host
   }
 
   get run(): WorkflowContext['run'] {
-    return (name, fn) =>
+    return (name, fn, options = {}) =>
       this.#begin('run', name, () => {
         checkName('run', name)
-        if (typeof fn === 'function') return { fn }
+        if (typeof fn === 'function') return { fn, options: checkRunOptions(options) }
         throw new TypeError(`the run ${quote(name)} needs a function, as in job.run('now', () => Date.now())`)
       })
   }
@@ -101,16 +107,20 @@ export class WorkflowAttempt extends Attempt {
   }
 
   get race(): WorkflowContext['race'] {
-    return (...functions) => this.#branches.race(functions) as never
+    return (...functions) => this.#startGroup('race', functions)
   }
 
-  get all(): FullWorkflowContext['all'] {
-    return (...functions) => this.#branches.all(functions) as never
+  get all(): WorkflowContext['all'] {
+    return (...functions) => this.#startGroup('all', functions)
+  }
+
+  get shield(): WorkflowContext['shield'] {
+    return (fn) => this.#startGroup('shield', [fn])
   }
 
   get beginAgain(): WorkflowContext['beginAgain'] {
     return (payload) => {
-      if (this.#branches.hasLost) return new Promise(() => {})
+      if (this.#isAbandoned) return new Promise(() => {})
       try {
         this.#checkIsOutsideRuns('call beginAgain')
       } catch (error) {
@@ -141,7 +151,8 @@ export class WorkflowAttempt extends Attempt {
   }
 
   override callHandler(queue: string, handler: WorkflowHandler): Promise<unknown> {
-    const parent = { queue, n: this.n, lease: this.lease, inherit: this.#inherit }
+    const { user, schedule, lineage } = this.#item as Inherited
+    const parent = { queue, n: this.n, lease: this.lease, inherit: { user, schedule, lineage } }
     this.holdProgress()
     return this.#execute(parent, handler).then((verdict) => this.#conclude(parent, verdict))
   }
@@ -154,21 +165,27 @@ export class WorkflowAttempt extends Attempt {
 
   override failed(thrown: unknown): Outcome {
     // A dead workflow would look like failed work to its parent.
-    if (thrown instanceof Unstorable && thrown.final) return this.diverged(textOf(thrown.description))
+    if (thrown instanceof Unstorable && thrown.final) return this.diverged(textOf(thrown.description), true)
     const outcome = super.failed(thrown)
     return outcome.kind === 'failed' ? { ...outcome, cause: this.#cause } : outcome
   }
 
+  /** Whether the caller runs in a branch that is abandoned. */
+  get #isAbandoned(): boolean {
+    return isAbandoned(this.#execution!.branches.current)
+  }
+
+  #startGroup(method: Group['method'], functions: readonly unknown[]): Promise<never> {
+    return this.#execution!.branches.start(method, functions) as never
+  }
+
   #begin(kind: Kind, name: string, workOf: () => Work): Promise<never> {
     const execution = this.#execution!
-    // The handler is abandoned, or this is a branch that it no longer awaits.
-    if (execution.isOver || this.#branches.hasLost) return new Promise(() => {})
+    if (execution.isOver || this.#isAbandoned) return new Promise(() => {})
     try {
       const work = workOf()
       this.#checkIsOutsideRuns(`begin the ${labelOf({ kind, name })}`)
-      const operation = execution.begin(kind, name, work)
-      this.#branches.add(operation)
-      return operation as never
+      return execution.begin(kind, name, work) as never
     } catch (error) {
       return Promise.reject(error)
     }
@@ -181,7 +198,9 @@ export class WorkflowAttempt extends Attempt {
   }
 
   async #execute(parent: Parent, handler: WorkflowHandler): Promise<Verdict> {
-    const { call, isFresh, warn, stopping, linger, hurryProgress, onError } = this.#host
+    const { call, isFresh, warn, stopping, linger, hurryProgress, onError, timeoutMs, hasFreeSlot } = this.#host
+    const isNumbered = this.n <= this.#host.numberedUpTo
+    const deadline = this.#item.deadline as number | undefined
     const { signal } = this.#ended
     const ask: Ask = (service, fields) =>
       callUntilAnswered(call, service, fields, { signal, isCopy: true, keepsLarge: false })
@@ -198,7 +217,11 @@ export class WorkflowAttempt extends Attempt {
           warn,
           stopping,
           linger,
-          branches: this.#branches,
+          timeoutMs,
+          hasFreeSlot,
+          isNumbered,
+          idOf: idsOf(parent.queue, this.#item, isNumbered),
+          deadlineAt: deadline && deadline - this.#host.clockOffset,
           readPayload: this.#host.readPayload,
           ended: this.#ended,
           jobSignal: () => this.signal,
@@ -229,7 +252,12 @@ export class WorkflowAttempt extends Attempt {
   async #conclude(parent: Parent, verdict: Verdict): Promise<unknown> {
     const { suspend, warn, onLost, onNoCapacity } = this.#host
     if (verdict.kind === 'done') return verdict.result
-    if (verdict.kind === 'again') return this.#beginAgain(parent, verdict)
+    if (verdict.kind === 'cancelled') return this.#leaveBy('workflow:cancel', parent, {})
+    if (verdict.kind === 'again') {
+      const withdraw = verdict.unread.map(({ name, index }) => ({ name, index }))
+      const fields = { after: verdict.after, withdraw, payload: this.#nextPayload ?? null }
+      return this.#leaveBy('workflow:again', parent, fields)
+    }
     if (verdict.kind !== 'failed') {
       if (!this.#isAborted) suspend(verdict.kind === 'parked' ? this.parked(verdict.after) : this.released())
       throw RELEASE_JOB
@@ -239,21 +267,22 @@ export class WorkflowAttempt extends Attempt {
     if (this.#isAborted || verdict.isThrown) throw error
     if (error instanceof Diverged) {
       const why = textOf(error.message)
-      warn('a workflow cannot follow its record, and waits for a retry', { queue: parent.queue, id: this.id, why })
-      suspend(this.diverged(why))
-    } else if (error instanceof CallError && error.code === 'lease_lost') onLost(this, error)
+      const next = error instanceof Halted ? 'waits for a retry' : 'will be tried again'
+      warn(`a workflow cannot follow its record, and ${next}`, { queue: parent.queue, id: this.id, why })
+      suspend(this.diverged(why, error instanceof Halted))
+    } else if (error instanceof Hanging) super.abort(error)
+    else if (error instanceof CallError && error.code === 'lease_lost') onLost(this, error)
     else if (error instanceof CallError && error.code === 'full') onNoCapacity(this, error)
     throw error
   }
 
-  async #beginAgain(parent: Parent, { after, unread }: Verdict & { kind: 'again' }): Promise<unknown> {
+  /** Makes a request that takes the workflow out of its lease. */
+  async #leaveBy(service: string, parent: Parent, fields: Data): Promise<unknown> {
     const { call, givenUp, hurryProgress, leave } = this.#host
     const { queue, n, lease } = parent
-    const withdraw = unread.map(({ name, index }) => ({ name, index }))
-    const fields = { queue, n, lease, after, withdraw, payload: this.#nextPayload ?? null }
     hurryProgress(n)
     try {
-      await callUntilAnswered(call, 'workflow:again', fields, { signal: givenUp, isCopy: true })
+      await callUntilAnswered(call, service, { queue, n, lease, ...fields }, { signal: givenUp, isCopy: true })
     } catch (error) {
       return this.#conclude(parent, {
         kind: 'failed',

@@ -2,12 +2,13 @@
  * Collects the *endings* of a running workflow's operations, and puts them into the cluster's order. The ending of a
  * run is in the reply to the request that stores it, while those of steps, sleeps and waits come from a long poll,
  * `step:wait`. So an ending may arrive before one with a lower number. It is then kept until no lower one can come:
- * all requests from before its arrival are answered, and the poll has come as far.
+ * all requests from before its arrival are answered, and the poll has come as far. The poll also brings the workflow's
+ * cancellation, which nobody expects, but which leaves a gap in the numbers.
  */
 import { pause } from '../../../platform/base/waiting.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { firstWhere } from '../../../protocol/search.ts'
-import { type EndedSteps, readStepDedupe } from '../../../protocol/steps.ts'
+import { CANCELLED_BY, type EndedSteps, readStepDedupe } from '../../../protocol/steps.ts'
 import { isEarly, pauseAfter } from '../polling.ts'
 import { endingOf, type Outcome } from './record.ts'
 import type { Ending } from './replay.ts'
@@ -29,7 +30,10 @@ type Open = { key: string } & Pick<Outcome, 'kind' | 'name' | 'queue' | 'n'>
  * `id` is the job number of a step, or the key of another operation. `requests` says how many requests had been sent
  * when the ending arrived.
  */
-type Arrival = { id: string | number; requests: number } & Pick<Outcome, 'state' | 'end' | 'result' | 'error' | 'code'>
+type Arrival = { id: string | number; requests: number } & Pick<
+  Outcome,
+  'state' | 'end' | 'result' | 'error' | 'code' | 'details'
+>
 
 export class Endings {
   readonly #host: EndingsHost
@@ -49,6 +53,7 @@ export class Endings {
   /** The serial numbers of the unanswered requests, oldest first. */
   readonly #unanswered = new Set<number>()
   #isPolling = false
+  #watchesAll = false
 
   /** @param ends the number up to which the caller has the endings */
   constructor(ends: number, host: EndingsHost) {
@@ -60,9 +65,7 @@ export class Endings {
 
   /** The number up to which all endings are taken, or null if a later one is known to exist. */
   get caughtUpTo(): number | null {
-    if (this.#arrivals.length > 0) return null
-    if (this.#polledCount === 0) return Math.max(this.#cursor, this.#newest)
-    return this.#cursor >= this.#newest ? this.#cursor : null
+    return this.#arrivals.length === 0 && this.#cursor >= this.#newest ? this.#cursor : null
   }
 
   /** Wraps each request that may end an operation. */
@@ -108,7 +111,7 @@ export class Endings {
       // A step may have ended before the reply with its number has arrived.
       const open = this.#open.get(id)
       const isNext = open !== undefined && outcome.end === this.#taken + 1
-      const isComplete = oldestRequest >= requests && (this.#polledCount === 0 || this.#cursor >= outcome.end - 1)
+      const isComplete = oldestRequest >= requests && this.#cursor >= outcome.end - 1
       if (!isNext && !isComplete) break
       count++
       this.#taken = outcome.end
@@ -122,17 +125,28 @@ export class Endings {
     return endings
   }
 
-  /** Polls for as long as a step, sleep or wait is open. A workflow that is parked at once needs no poll. */
+  /** Polls for as long as that can bring an ending. A workflow that is parked at once needs no poll. */
   watch(): void {
-    if (this.#isPolling || this.#polledCount === 0) return
+    if (this.#isPolling || !this.#needsPoll) return
     this.#isPolling = true
     this.#poll().catch(this.#host.onFailure)
+  }
+
+  /** Polls from now on, so that a cancellation is noticed even if only runs are open. */
+  watchAll(): void {
+    this.#watchesAll = true
+    this.watch()
+  }
+
+  get #needsPoll(): boolean {
+    const hasGap = this.#cursor < this.#newest && this.#unanswered.size === 0
+    return this.#watchesAll || this.#polledCount > 0 || hasGap
   }
 
   async #poll(): Promise<void> {
     const { parent, ask, signal } = this.#host
     const { queue, n, lease } = parent
-    for (let earlyAnswers = 0; this.#polledCount > 0 && !signal.aborted;) {
+    for (let earlyAnswers = 0; this.#needsPoll && !signal.aborted;) {
       const sentAt = performance.now()
       const after = this.#cursor
       const waitMs = after < this.#newest ? undefined : LIMITS.waitMs
@@ -148,11 +162,13 @@ export class Endings {
 
   #handleReply({ ended, waits = [], after, ends = after }: EndedSteps): void {
     // A step whose last lease has run out has the number 0, until the servers have ended that lease.
-    for (const { n, state, end = 0, result, error } of ended)
-      if (end > this.#cursor) this.#arrive({ id: n, state, end, result, error })
-    for (const wait of waits)
-      if (wait.end > this.#cursor)
-        this.#arrive({ id: keyOf(wait), state: wait.state, end: wait.end, result: wait.value })
+    for (const { n, state, end = 0, result, error, details } of ended)
+      if (end > this.#cursor) this.#arrive({ id: n, state, end, result, error, details })
+    for (const wait of waits.filter(({ end }) => end > this.#cursor)) {
+      const [key, { kind, name, state, end }] = [keyOf(wait), wait]
+      if (kind === 'cancel' && name === CANCELLED_BY.request && !this.#open.has(key)) this.expect({ key, kind, name })
+      this.#arrive({ id: key, state, end, result: wait.value })
+    }
     this.#cursor = Math.max(this.#cursor, after)
     this.noteNewest(ends)
     this.#host.onChange()

@@ -11,7 +11,8 @@ import { type Calls, createQueue, fieldsOfSettings } from '../handle.ts'
 import { checkOptions, STEP_OPTIONS } from '../options.ts'
 import { callUntilAnswered } from '../polling.ts'
 import type { Handler, ResultOptions } from '../types.ts'
-import type { Workflow, WorkflowFunction, WorkflowWorkOptions } from './types.ts'
+import { listWorkflows } from './list.ts'
+import type { RetryOptions, Workflow, WorkflowFunction, WorkflowWorkOptions } from './types.ts'
 
 const WORK_OPTIONS: readonly (keyof WorkflowWorkOptions)[] = [
   'concurrency',
@@ -36,7 +37,7 @@ export function createWorkflow<Payload, Result>(
     throw new TypeError(`workflow needs a name, as in workflow('orders'), got ${quote(name)}`)
   if (typeof extraArgument === 'function' || (typeof extraArgument === 'object' && extraArgument !== null))
     throw new TypeError('workflow takes only a name; give settings to its set(), and the handler to its work()')
-  const queue = createQueue<Payload, Result>(client, name)
+  const queue = createQueue<Payload, Result>(client, name, undefined, [...STEP_OPTIONS, 'dedupe'])
   const call = (service: string, fields: Data): Promise<Data> =>
     client.call(service, { queue: name, ...fields }, { builtIn: true })
   const callForIds = async (service: string, given: string | readonly string[]): Promise<Data> => {
@@ -82,9 +83,22 @@ export function createWorkflow<Payload, Result>(
       const { n } = await (currentRun()?.wait(options.signal, find) ?? find(options.signal))
       return resultOf(id, n as number, options)
     },
-    async retry(ids) {
-      await callForIds('queue.retry', ids)
+    async retry(ids: string | readonly string[], options: RetryOptions = {}) {
+      // A number is tolerated, because `ids.map(orders.retry)` passes an index.
+      if (typeof options !== 'number') checkOptions(options, ['from'])
+      const { from } = options
+      if (from === undefined) await callForIds('queue.retry', ids)
+      else await call('workflow:rewind', { id: checkedId(ids), from })
     },
+    async cancel(id) {
+      await call('workflow:cancel', { id: checkedId(id) })
+    },
+    list: (options = {}) => listWorkflows(call, options),
+    async schedule(schedule, times, payload, options = {}) {
+      checkOptions(options, ['key', 'priority', 'overlap', 'paused'])
+      return queue.schedule(schedule, times, payload, options)
+    },
+    unschedule: queue.unschedule,
     async drop(ids) {
       const { leased = [] } = await callForIds('queue.drop', ids)
       return { leased: leased as number[] }

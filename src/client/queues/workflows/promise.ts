@@ -52,7 +52,7 @@ export class AwaitedPromise<Value> extends Promise<Value> {
     return { promise, resolve, reject }
   }
 
-  /** Call this when its branch has lost. It has then lost for good, whoever awaits it. */
+  /** Call this when its branch is abandoned. It has then lost for good, whoever awaits it. */
   abandon(): void {
     this.#isAbandoned = true
   }

@@ -1,60 +1,43 @@
 /**
  * Reads a workflow's *record*: the runs, steps, sleeps and waits that the cluster has stored for it, each as one
  * *entry*. It also says how a replay finds an entry again, and what the handler gets for one that has ended. A workflow
- * that has begun again is in a further *round*, with an empty record. All names and ids here must be the same in all
- * libraries and releases.
+ * that has begun again is in a further *round*, with an empty record. All names here must be the same in all libraries
+ * and releases.
  */
-import { createHash } from 'node:crypto'
 import { pause } from '../../../platform/base/waiting.ts'
 import { quote } from '../../../protocol/errors.ts'
 import type { RecordEntry, RecordPage } from '../../../protocol/records.ts'
-import type { EndedStep } from '../../../protocol/steps.ts'
+import { CANCELLED_BY, type EndedStep, STEP_SUFFIX, uniqueStepName } from '../../../protocol/steps.ts'
 import { RETRY_PAUSE_MS } from '../polling.ts'
+import { Cancelled, FinalStepError, runFailure } from './errors.ts'
 import type { Ending, Kind } from './replay.ts'
-import { type Ask, dedupeOf, errorOfStep, FinalStepError, type Parent } from './step.ts'
-import type { RunFailure } from './types.ts'
+import { type Ask, dedupeOf, errorOfStep, type Parent } from './step.ts'
 import { keyOf } from './wait.ts'
 
-/** The entry of an operation. */
-export type Entry = RecordEntry & { kind: Kind }
+/** The entry of an operation, or of the workflow's cancellation or deadline. */
+export type Entry = RecordEntry & { kind: Kind | 'cancel' }
 
 export type WorkflowRecord = Pick<RecordPage, 'ends' | 'final' | 'round'> & {
   /** The payload of this round, unless it is the first. */
   payload?: unknown
   /** By their keys. */
   entries: Map<string, Entry>
+  /** The highest end that the handler had got when a worker first cancelled any of its operations. */
+  firstInterrupt?: number | undefined
   /** When it was read, by the servers' clock. */
   timestamp: number
 }
 
 export const EMPTY_RECORD: WorkflowRecord = { entries: new Map(), ends: 0, final: 0, round: 0, timestamp: 0 }
 
-/** The workflow cannot go on with this code or this record. It waits for a retry, and uses no attempt. */
+/** The workflow cannot go on with this code or this record. It uses no attempt, and is tried again after a pause. */
 export class Diverged extends Error {}
 
-const lacking = (what: string): Diverged =>
-  new Diverged(`${what} was erased, or is lost; no retry can help, so drop the workflow`)
+/** Another replay would not help, or would repeat an effect. So the workflow waits for an operator's retry. */
+export class Halted extends Diverged {}
 
-/** What `job.run` throws. It has only what the record keeps, so that it is the same in every replay. */
-export class RunError extends FinalStepError implements RunFailure {
-  readonly originalCode: string | undefined
-
-  constructor(name: string, text: string, originalCode: string | undefined) {
-    super('run_failed', `run ${quote(name)} has failed: ${text}`)
-    this.originalCode = originalCode
-  }
-}
-
-/** The `code` of an error, if the servers can store it. Never throws. */
-export function codeOf(thrown: unknown): string | undefined {
-  try {
-    const { code } = thrown as { code?: unknown }
-    const text = typeof code === 'number' ? String(code) : code
-    return typeof text === 'string' && /^[ -~]{1,64}$/.test(text) ? text : undefined
-  } catch {
-    return undefined
-  }
-}
+const lacking = (what: string): Halted =>
+  new Halted(`${what} was erased, or is lost; no retry can help, so drop the workflow`)
 
 const NEVER = new AbortController().signal
 
@@ -89,9 +72,10 @@ export async function loadRecord(parent: Parent, ask: Ask): Promise<WorkflowReco
   for (const entry of all) {
     // Such an entry has no name, so it cannot be matched.
     if (entry.state === 'erased') throw lacking(`the value of a ${kindOf(entry.kind)}`)
-    if (entry !== beginning) entries.set(keyOfEntry(entry), entry as Entry)
+    if (entry !== beginning && entry.kind !== 'interrupt') entries.set(keyOfEntry(entry), entry as Entry)
   }
-  return { entries, ends, final, round, timestamp, payload: beginning?.result ?? null }
+  const firstInterrupt = all.find(({ kind }) => kind === 'interrupt')?.index
+  return { entries, ends, final, round, firstInterrupt, timestamp, payload: beginning?.result ?? null }
 }
 
 /**
@@ -105,20 +89,12 @@ export function endingsOf({ entries }: WorkflowRecord, upTo: number): Ending[] {
 
 const kindOf = (kind: string): string => (kind === 'signal' ? 'wait' : kind)
 
-/** A step's key is its `dedupe`, which must differ from those of all other steps of all rounds. */
-export function keyOfOperation(parent: Parent, round: number, kind: Kind, name: string, index: number): string {
-  if (kind !== 'step') return keyOf({ kind, name, index })
-  const isUnique = round === 0 && index === 0 && !/#\d+\.\d+$/.test(name)
-  return dedupeOf(parent, isUnique ? name : `${name}#${round}.${index}`)
-}
-
-export function idOfRun({ queue, n }: Parent, round: number, name: string, index: number): string {
-  const hash = createHash('sha256').update(JSON.stringify([queue.normalize(), n, round, name, index]))
-  return `${n}-${hash.digest('hex').slice(0, 24)}`
-}
+/** A step's key is its `dedupe`. */
+export const keyOfOperation = (parent: Parent, round: number, kind: Kind, name: string, index: number): string =>
+  kind === 'step' ? dedupeOf(parent, uniqueStepName(name, round, index)) : keyOf({ kind, name, index })
 
 export type Outcome = Pick<Entry, 'kind' | 'state' | 'end' | 'result'> & {
-  [Field in 'name' | 'error' | 'code' | 'queue' | 'n']?: Entry[Field] | undefined
+  [Field in 'name' | 'error' | 'code' | 'details' | 'queue' | 'n']?: Entry[Field] | undefined
 }
 
 export const labelOf = ({ kind, name }: Pick<Outcome, 'kind' | 'name'>): string =>
@@ -130,12 +106,18 @@ export const labelOf = ({ kind, name }: Pick<Outcome, 'kind' | 'name'>): string 
  */
 export function endingOf(key: string, outcome: Outcome): Ending {
   const { kind, name = '…', state, end, result } = outcome
+  if (kind === 'cancel') {
+    const why = name === CANCELLED_BY.deadline ? "the workflow's deadline has passed" : 'the workflow is cancelled'
+    return { key, end, error: new Cancelled(why), cancels: 'workflow' }
+  }
+  if (state === 'cancelled') return { key, end, cancels: 'operation' }
   if (state === 'done') return { key, end, value: kind === 'signal' ? (result ?? null) : result }
   if (state === 'erased') throw lacking(`the value of the ${labelOf(outcome)}`)
-  if (kind === 'run') return { key, end, error: new RunError(name, outcome.error ?? '', outcome.code) }
+  if (kind === 'run')
+    return { key, end, error: runFailure(name, outcome.error ?? '', { code: outcome.code, ...outcome.details }) }
   if (kind !== 'step')
     return { key, end, error: new FinalStepError('wait_timeout', `the signal ${quote(name)} has not come in time`) }
-  const step = { name: name.replace(/#\d+\.\d+$/, ''), queue: outcome.queue!, n: outcome.n! }
+  const step = { name: name.replace(STEP_SUFFIX, ''), queue: outcome.queue!, n: outcome.n! }
   const error = errorOfStep(step, outcome as EndedStep)
   if (state === 'hidden') throw error
   return { key, end, error }

@@ -3,13 +3,15 @@
  * `Endings` is told of each that is stored. A refusal fails the attempt, and the handler does not see it: a replay
  * might not be refused, and would then take another path.
  */
+import { CANCELLED_BY } from '../../../protocol/steps.ts'
 import { CallError } from '../../error.ts'
 import type { Warn } from '../../warnings.ts'
 import type { Packed } from '../parts.ts'
 import type { Endings } from './endings.ts'
+import { FinalStepError } from './errors.ts'
 import { type Entry, labelOf } from './record.ts'
-import type { Kind, Operation } from './replay.ts'
-import { type Ask, FinalStepError, type Parent } from './step.ts'
+import type { Operation } from './replay.ts'
+import type { Ask, Parent } from './step.ts'
 import { StepSender } from './step-sender.ts'
 import { refusesValue, unstorable } from './storable.ts'
 import { keyOf, type Wait } from './wait.ts'
@@ -24,6 +26,8 @@ export type SendersHost = {
   endings: Endings
   onChange(): void
   onFailure(error: unknown): void
+  /** Called with the key of a withdrawn step that will not be stored. */
+  onWithdrawn(key: string): void
 }
 
 export class Senders {
@@ -60,6 +64,24 @@ export class Senders {
   /** Whether nothing is left to store but steps whose queues are full. */
   get isIdleOrBlocked(): boolean {
     return this.#waitSender.isIdle && [...this.#stepSenders.values()].every(({ isIdle, isFull }) => isIdle || isFull)
+  }
+
+  get isWithdrawing(): boolean {
+    return [...this.#stepSenders.values()].some(({ isWithdrawing }) => isWithdrawing)
+  }
+
+  /** Whether each cancelled operation is either stored, or never will be. */
+  get hasSettledWithdrawn(): boolean {
+    return this.#waitSender.isIdle && !this.isWithdrawing
+  }
+
+  /** For cancelled operations. A step that waits for space in its queue must not be added any more. */
+  withdraw(keys: ReadonlySet<string>): void {
+    for (const sender of this.#stepSenders.values()) sender.withdraw(keys)
+  }
+
+  addDeadline(ms: number): void {
+    this.#waitSender.add({ kind: 'cancel', name: CANCELLED_BY.deadline, index: 0, ms, hasEnded: false })
   }
 
   addStep({ name, key, after }: Operation<unknown>, queue: string, { fields, bytes }: Packed): void {
@@ -114,11 +136,12 @@ export class Senders {
         onChange()
       },
       onRefused: (step, error) => this.#refuse('step', step.name, error),
-      onFull: onChange,
+      onChange,
+      onWithdrawn: ({ key }) => this.#host.onWithdrawn(key),
     })
   }
 
-  #refuse(kind: Kind, name: string, refusal: unknown): void {
+  #refuse(kind: Entry['kind'], name: string, refusal: unknown): void {
     if (!(refusal instanceof CallError)) return this.#host.onFailure(refusal)
     const { code, reason } = refusal
     if (kind === 'step' && code === 'too_large' && refusesValue(refusal))

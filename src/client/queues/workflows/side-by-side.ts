@@ -7,7 +7,7 @@
  * operations that are themselves the members of one combinator, because they know when they have lost (promise.ts).
  * Such a loser must then not begin an operation in a callback of `then`.
  */
-import { type Branch, type Group, isLost } from './branches.ts'
+import { type Branch, type Group, isAbandoned } from './branches.ts'
 import { labelOf } from './record.ts'
 import type { Call } from './replay.ts'
 
@@ -62,7 +62,7 @@ export class SideBySide {
     this.#hasChanged = false
     const checked = new Set<Branch>()
     for (const wait of this.#waits) {
-      if (!this.#isOpen(wait) || isLost(this.#branches.get(wait)!)) {
+      if (!this.#isOpen(wait) || isAbandoned(this.#branches.get(wait)!)) {
         this.#remove(wait)
         continue
       }
@@ -93,7 +93,7 @@ export class SideBySide {
   #isOpen(member: Member): boolean {
     if (!isGroup(member)) return !member.isSettled && member.promise.isAwaited
     const awaits = (branch: Branch): boolean => [...(this.#members.get(branch) ?? [])].some((one) => this.#isOpen(one))
-    return !member.hasEnded || member.branches.some((branch) => !branch.hasLost && awaits(branch))
+    return !member.hasEnded || member.branches.some((branch) => branch.state !== 'abandoned' && awaits(branch))
   }
 
   #place(member: Member, branch: Branch): void {

@@ -27,7 +27,10 @@ export type SenderHost = {
   signal: AbortSignal
   onStored(steps: readonly Step[]): void
   onRefused(step: Step, error: unknown): void
-  onFull(): void
+  /** Called when `isFull` or `isWithdrawing` may have changed. */
+  onChange(): void
+  /** Called for a withdrawn step that will not be stored. */
+  onWithdrawn(step: Step): void
 }
 
 export class StepSender {
@@ -38,6 +41,8 @@ export class StepSender {
   readonly #host: SenderHost
   readonly #queue: string
   readonly #unsent: Step[] = []
+  /** The keys of the cancelled steps among those. */
+  readonly #withdrawn = new Set<string>()
   #isSending = false
   /** The most steps in the next request. It is halved after a refusal, and doubled after a success. */
   #batchSize: number = LIMITS.leaseJobs
@@ -53,6 +58,17 @@ export class StepSender {
     return this.#unsent.length === 0
   }
 
+  /** Whether it is still open if a withdrawn step will be stored. */
+  get isWithdrawing(): boolean {
+    return this.#withdrawn.size > 0
+  }
+
+  /** Leaves out these steps, unless they are stored, or the request that is under way stores them. */
+  withdraw(keys: ReadonlySet<string>): void {
+    for (const { key } of this.#unsent) if (keys.has(key)) this.#withdrawn.add(key)
+    if (this.isWithdrawing) this.capacityFreed.ring()
+  }
+
   add(step: Step): void {
     this.#unsent.push(step)
     if (this.#isSending) return
@@ -61,7 +77,7 @@ export class StepSender {
   }
 
   async #sendAll(): Promise<void> {
-    while (!this.isIdle && !this.#host.signal.aborted) {
+    for (this.#leaveOutWithdrawn(); !this.isIdle && !this.#host.signal.aborted; this.#leaveOutWithdrawn()) {
       // `part` is as many of the next steps as fit into one request. `hush` resets the bell for this try.
       const part = partsOf(this.#unsent.slice(0, this.#batchSize))[0]!
       this.capacityFreed.hush()
@@ -72,6 +88,16 @@ export class StepSender {
       }
     }
     this.#isSending = false
+  }
+
+  #leaveOutWithdrawn(): void {
+    if (!this.isWithdrawing) return
+    for (const step of this.#unsent.splice(0))
+      if (this.#withdrawn.has(step.key)) this.#host.onWithdrawn(step)
+      else this.#unsent.push(step)
+    this.#withdrawn.clear()
+    this.isFull = false
+    this.#host.onChange()
   }
 
   async #send(part: readonly Step[]): Promise<void> {
@@ -109,7 +135,7 @@ export class StepSender {
     else if (code === 'full') {
       this.#batchSize = 1
       this.isFull = true
-      this.#host.onFull()
+      this.#host.onChange()
       if ((await this.capacityFreed.wait(this.#pauseMs)) || this.#pauseMs === MAX_PAUSE_MS) return
       this.#pauseMs = Math.min(2 * this.#pauseMs, MAX_PAUSE_MS)
       if (this.#pauseMs === MAX_PAUSE_MS) warn('a job waits, because the queue of its step is full', logFields)

@@ -4,12 +4,12 @@
  */
 import { CallError } from '../../error.ts'
 import { textOf } from '../../error-text.ts'
-import { Diverged } from './record.ts'
+import { Halted } from './record.ts'
 
 /** Whether the servers would refuse the same value again. */
 export const refusesValue = (error: unknown): boolean =>
   error instanceof CallError && ['bad_request', 'too_large'].includes(error.code) && error.reason !== 'too_many_waits'
 
 /** @param subject as in `the value of the run "charge"` */
-export const unstorable = (subject: string, why: unknown): Diverged =>
-  new Diverged(`${subject} cannot be stored: ${why instanceof CallError ? why.description : textOf(why)}`)
+export const unstorable = (subject: string, why: unknown): Halted =>
+  new Halted(`${subject} cannot be stored: ${why instanceof CallError ? why.description : textOf(why)}`)

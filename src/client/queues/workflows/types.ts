@@ -1,4 +1,5 @@
 /** The public types of workflows. */
+import type { FinishedJob, OpenJob } from '../../../services/queues/view.ts'
 import type { CallError } from '../../error.ts'
 import type {
   GetOptions,
@@ -8,6 +9,9 @@ import type {
   Queue,
   QueueSettings,
   ResultOptions,
+  ScheduleOptions,
+  ScheduleTimes,
+  SetSchedule,
   StepOptions,
   WaitForOptions,
   Worker,
@@ -20,8 +24,18 @@ export type RunContext = {
   readonly id: string
   /** 1, plus the number of this run's failures. */
   readonly attempt: number
-  /** The same as `job.signal`. */
+  /** Aborted when the run is cancelled, at its time limit, and with `job.signal`. */
   readonly signal: AbortSignal
+}
+
+/** Each defaults to the queue's setting of the same name. */
+export type RunOptions = {
+  /** How often the function may fail; 0 is no limit. */
+  attempts?: number | undefined
+  /** The pause after its first failure, which doubles with each further one. */
+  backoffMs?: number | undefined
+  /** After this time, its `signal` is aborted, and the attempt has failed with the code `timeout`; 0 is no limit. */
+  timeoutMs?: number | undefined
 }
 
 /** What arrives as it is, or says itself what is to be stored. */
@@ -46,10 +60,17 @@ type HasFunctions<Value, Depth extends unknown[] = []> = unknown extends Value
 export type RunFunction<Value> = ((run: RunContext) => Value | PromiseLike<Value>) &
   (true extends HasFunctions<Value> ? { 'must return plain data, without methods': never } : unknown)
 
-/** The error `run_failed`. `originalCode` is the `code` of what the function has thrown last, as a text. */
-export type RunFailure = CallError & { readonly originalCode: string | undefined }
+/**
+ * The error `run_failed`, or `job_dead` of a step. It has the `name`, the `code` as a text, and the `data` of what was
+ * thrown last. The `data` is missing unless all three are JSON of up to 1 KiB.
+ */
+export type RunFailure = CallError & {
+  readonly originalName: string | undefined
+  readonly originalCode: string | undefined
+  readonly data: unknown
+}
 
-/** All of `FullWorkflowContext` that a hand-made job for a test must have. */
+/** What a workflow's handler gets. Any operation throws `cancelled` if its branch or the workflow is cancelled. */
 export type WorkflowContext<Payload = unknown> = Pick<
   Job<Payload>,
   'n' | 'payload' | 'timestamp' | 'attempt' | 'key' | 'priority' | 'meta' | 'signal'
@@ -58,10 +79,10 @@ export type WorkflowContext<Payload = unknown> = Pick<
   readonly id: string
   /**
    * Calls the function, and stores its value. A replay gets that value, and does not call the function. If it throws,
-   * it is called again by the workflow's `attempts` and back-off, or as a `JobError` says.
+   * it is called again by its `attempts` and back-off, or as a `JobError` says.
    * @throws {RunFailure} after the last attempt; unless the handler catches it, the workflow is dead
    */
-  readonly run: <Value>(name: string, fn: RunFunction<Value>) => Promise<Value>
+  readonly run: <Value>(name: string, fn: RunFunction<Value>, options?: RunOptions) => Promise<Value>
   /**
    * Adds a job to a queue, or starts a workflow, and waits for its result. A replay gets the same job.
    * @throws {CallError} `job_dead` or `job_dropped`; unless the handler catches these, the workflow is dead
@@ -80,12 +101,21 @@ export type WorkflowContext<Payload = unknown> = Pick<
    */
   readonly waitFor: <Value = unknown>(name: string, options?: WaitForOptions) => Promise<Value>
   /**
-   * Calls the functions, and gives the outcome of the one that ends first. The others are abandoned: they get no
-   * further outcome, begin no further operation, and their runs are not tried again.
+   * Calls the functions, and gives the outcome of the one that ends first. The others are cancelled first,
+   * and may clean up.
    */
   readonly race: <Branches extends [() => unknown, ...(() => unknown)[]]>(
     ...branches: Branches
   ) => Promise<Awaited<ReturnType<Branches[number]>>>
+  /**
+   * Calls the functions side by side, and gives their values. If one throws, the others are cancelled as in a race,
+   * and then this throws too. Functions that sleep or wait beside others need this in place of `Promise.all`.
+   */
+  readonly all: <Branches extends (() => unknown)[]>(
+    ...branches: Branches
+  ) => Promise<{ [At in keyof Branches]: Awaited<ReturnType<Branches[At]>> }>
+  /** Calls a function that no cancellation may interrupt, such as an undo. Only then does this throw `cancelled`. */
+  readonly shield: <Value>(fn: () => Value) => Promise<Awaited<Value>>
   /**
    * Ends the handler, and starts it again with this payload and an empty record. The workflow keeps its id and its
    * unread signals. Return or await the promise, which is never settled.
@@ -98,20 +128,9 @@ export type WorkflowContext<Payload = unknown> = Pick<
   readonly progress: (value: unknown) => void
 }
 
-/** What a workflow's handler gets. */
-export type FullWorkflowContext<Payload = unknown> = WorkflowContext<Payload> & {
-  /**
-   * Calls the functions side by side, and gives their values. If one throws, this throws too, and the others are
-   * abandoned as in a race. Functions that sleep or wait beside others need this in place of `Promise.all`.
-   */
-  readonly all: <Branches extends (() => unknown)[]>(
-    ...branches: Branches
-  ) => Promise<{ [At in keyof Branches]: Awaited<ReturnType<Branches[At]>> }>
-}
-
 /** A workflow's handler. What it returns is stored as the result. */
 export type WorkflowFunction<Payload = unknown, Result = unknown> = (
-  job: FullWorkflowContext<Payload>,
+  job: WorkflowContext<Payload>,
 ) => Result | PromiseLike<Result>
 
 export type WorkflowWorkOptions = Pick<WorkOptions, 'concurrency' | 'name' | 'signal' | 'waitForQueue'> & {
@@ -143,6 +162,22 @@ export type SentSignal = {
   duplicate: boolean
 }
 
+export type RetryOptions = {
+  /** The name of a run, step, sleep or wait. The workflow forgets its outcome, and all that may have followed from it. */
+  from?: string | undefined
+}
+
+export type ListOptions = {
+  /** By default, all open workflows are listed. `parked` and `diverged` ones are also `delayed`. */
+  state?: OpenJob['state'] | FinishedJob['state'] | 'parked' | 'diverged' | undefined
+  /** The `key` with which they were started. */
+  key?: string | undefined
+  /** By default, there is no limit. */
+  limit?: number | undefined
+}
+
+export type ListedWorkflow = (OpenJob | FinishedJob) & Partial<Pick<OpenJob, 'error' | 'progress' | 'waits_for'>>
+
 /** A queue of workflows, whose ids their starters choose. Its methods reject unknown options with a `TypeError`. */
 export type Workflow<Payload = unknown, Result = unknown> = {
   readonly name: string
@@ -159,14 +194,15 @@ export type Workflow<Payload = unknown, Result = unknown> = {
   start(id: string, payload: Payload, options?: StepOptions): Promise<StartedWorkflow<Result>>
   /**
    * Sends a value to one `waitFor` of this name, now or when the workflow reaches it.
-   * @throws {CallError} `not_found` if the workflow is done, dropped or unknown
+   * @throws {CallError} `not_found` if the workflow is done, dropped or unknown, and `expired` if its last wait of this
+   * name has timed out
    */
   signal(id: string, name: string, value?: unknown, options?: SignalOptions): Promise<SentSignal>
   /** The result is undefined if the workflow is unknown, erased or expired. */
   get(id: string, options?: GetOptions): Promise<JobStatus<Result, Payload> | undefined>
   /**
    * Waits until the workflow is done, through any outage.
-   * @throws {CallError} `job_dead` with its last error, `job_dropped`, `expired`, or `not_found`
+   * @throws {CallError} `job_dead` with its last error, `job_dropped`, `cancelled`, `expired`, or `not_found`
    */
   result(id: string, options?: ResultOptions): Promise<Result>
   /**
@@ -175,6 +211,28 @@ export type Workflow<Payload = unknown, Result = unknown> = {
    * @throws {CallError} with the reason `final` if one has gone on from that failure; nothing changes then
    */
   retry(ids: string | readonly string[]): Promise<void>
+  /** Lets one workflow go on from an earlier operation. What it forgets runs again, with the same ids. */
+  retry(id: string, options: RetryOptions): Promise<void>
+  /**
+   * Asks a workflow to end. Its open operations are stopped and throw `cancelled`, so its `catch` and `finally` run.
+   * This does not wait for that; `result` does.
+   * @throws {CallError} `not_found` if the workflow is done, dropped or unknown
+   */
+  cancel(id: string): Promise<void>
+  /** Open workflows come oldest first, and the done or dropped ones newest first. */
+  list(options?: ListOptions): Promise<ListedWorkflow[]>
+  /**
+   * Starts a workflow at each of these times, with an id such as `nightly 2027-01-09T03:00Z`. It is safe to call at
+   * every start.
+   */
+  schedule(
+    name: string,
+    times: ScheduleTimes,
+    payload: Payload,
+    options?: Omit<ScheduleOptions, 'dedupe' | 'dedupeUntil'>,
+  ): Promise<SetSchedule>
+  /** @throws {CallError} `not_found` */
+  unschedule(name: string): Promise<void>
   /**
    * Ends up to 1,000 open workflows with their steps, without running their handlers.
    * @returns the job numbers of those that a worker had, or whose steps one had

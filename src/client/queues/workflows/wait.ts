@@ -8,9 +8,6 @@ import type { WaitForOptions } from '../types.ts'
 /** `index` counts the earlier calls of the attempt with the same kind and name. */
 export type WaitId = { kind: WaitKind; name: string; index: number }
 
-/** The depth to which the causes of an error are followed, because they may form a cycle. */
-const MAX_CAUSE_DEPTH = 8
-
 export const keyOf = ({ kind, index, name }: Omit<WaitId, 'kind'> & { kind: string }): string =>
   `${kind} ${index} ${name}`
 
@@ -24,7 +21,7 @@ const EXAMPLES = {
 }
 
 /** @throws {TypeError} */
-export function checkName(kind: WaitKind | 'run', name: unknown): void {
+export function checkName(kind: keyof typeof EXAMPLES, name: unknown): void {
   const maxLength = LIMITS.waits.nameLength
   if (typeof name === 'string' && name !== '' && [...name].length <= maxLength && name.isWellFormed()) return
   const subject = kind === 'run' ? 'a run' : 'a wait'
@@ -39,29 +36,10 @@ export function checkName(kind: WaitKind | 'run', name: unknown): void {
  * @returns the wait's `ms`
  * @throws {TypeError}
  */
-export function checkWait(kind: WaitKind, name: unknown, time: unknown): number | undefined {
+export function checkWait(kind: 'sleep' | 'signal', name: unknown, time: unknown): number | undefined {
   checkName(kind, name)
   if (kind === 'sleep') return wholeMs(time, `the time of the sleep ${quote(name)}`)
   checkOptions(time, ['timeoutMs'])
   const { timeoutMs } = time as WaitForOptions
   return timeoutMs == null ? undefined : wholeMs(timeoutMs, 'timeoutMs')
-}
-
-/** The lowest number that `endOf` gives for an error or any of its causes. */
-export function lowestBehind(
-  thrown: unknown,
-  endOf: (error: unknown) => number | undefined,
-  depth = 0,
-): number | undefined {
-  if (depth === MAX_CAUSE_DEPTH || thrown == null) return undefined
-  try {
-    const end = endOf(thrown)
-    if (end !== undefined) return end
-    const causes: unknown[] = thrown instanceof AggregateError ? thrown.errors : [(thrown as Error).cause]
-    const ends = causes.flatMap((cause) => lowestBehind(cause, endOf, depth + 1) ?? [])
-    return ends.length > 0 ? Math.min(...ends) : undefined
-  } catch {
-    // A getter or a proxy has thrown.
-    return undefined
-  }
 }

@@ -26,6 +26,7 @@ export function stateNamed(state: Named): string {
     signalled: t('got the signal', 'recebeu o sinal'),
     retried: t('retried', 'repetida'),
     again: t('began again', 'recomeçou'),
+    cancelled: t('cancelled', 'cancelado'),
     diverged: t('left its recorded path', 'saiu do caminho registrado'),
   }
   return names[state] ?? state

@@ -6,7 +6,7 @@
 import { jobsIn } from '../../../protocol/logs.ts'
 import type { EndedStep, EndedSteps, EndedWait } from '../../../protocol/steps.ts'
 import { JOB_LINES } from '../../../services/queues/logs.ts'
-import { errorIn, type JobHistory } from '../../../services/queues/reads/job-history.ts'
+import { detailsIn, errorIn, type JobHistory } from '../../../services/queues/reads/job-history.ts'
 import { sourceOf } from '../../../services/queues/steps/wait.ts'
 import type { QueueState } from '../../../services/queues/types.ts'
 import type { Completion } from '../completion.ts'
@@ -31,7 +31,10 @@ export function createStepReader(
     if (reader.isHidden(n)) return { n, state: 'erased' }
     if (at === 0) return state === 'done' ? searchAdopted(n, queue) : entry
     const line = await reader.lineAt(at)
-    if (state === 'dead') return { n, state, error: (line && errorIn(line, n)) ?? 'its error was erased' }
+    if (state === 'dead') {
+      const details = (line && detailsIn(line, n)) ?? undefined
+      return { n, state, error: (line && errorIn(line, n)) ?? 'its error was erased', ...(details && { details }) }
+    }
     const isKept = line !== null && jobsIn(JOB_LINES, line).includes(n)
     return isKept ? { n, state, ...reader.resultOf(n) } : { n, state: 'erased' }
   }

@@ -8,7 +8,7 @@ import { NEVER } from '../../../protocol/frozen.ts'
 import { hashOf } from '../../../protocol/hash.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
 import { allows, type Rights } from '../../../protocol/rights.ts'
-import { type EndedWait, readStepDedupe } from '../../../protocol/steps.ts'
+import { CANCELLED_BY, type EndedWait, readStepDedupe } from '../../../protocol/steps.ts'
 import { sourceOfWait } from '../../../services/queues/steps/wait.ts'
 import type { Queue, Step } from '../../../services/queues/types.ts'
 import type { OpenJob, WaitedFor } from '../../../services/queues/view.ts'
@@ -22,8 +22,9 @@ export const MAX_WAITS_LISTED = { ofJob: 10, inList: 3 }
 
 const ERASED = refuse('lease_lost', 'the job was erased, or a line of it is lost')
 
-export const nameIn = ({ waits }: Data, hash: number): string =>
-  (waits as { name: string }[]).find(({ name }) => hashOf(name) === hash)!.name
+/** Only the cancellation of a workflow is begun by another event than `wait`. */
+export const nameIn = ({ op, waits }: Data, hash: number): string =>
+  op === 'wait' ? (waits as { name: string }[]).find(({ name }) => hashOf(name) === hash)!.name : CANCELLED_BY.request
 
 /** For one answer to `step:wait`. A loop uses the same names again, so each is read once. */
 export function createWaitReader(completion: Completion): (entry: EndedWait) => Promise<EndedWait> {
@@ -51,7 +52,9 @@ export async function addWaitsFor(
   max: number,
 ): Promise<void> {
   if (job.parked === undefined) return
-  const waits = openWaitsOf(queue, job.n).slice(-max)
+  const waits = openWaitsOf(queue, job.n)
+    .filter(({ kind }) => kind !== 'cancel')
+    .slice(-max)
   const steps: Step[] = []
   for (const open of queue.workflows.get(job.n)?.open.values() ?? [])
     for (const step of open) {
@@ -64,7 +67,8 @@ export async function addWaitsFor(
 }
 
 async function describeWait({ completion }: Reading, wait: Wait): Promise<WaitedFor> {
-  const { kind, name, until } = wait
+  const { name, until } = wait
+  const kind = wait.kind as WaitedFor['kind']
   const line = await completion.outcomesAt(wait.line)
   return { kind, ...(line && { name: nameIn(line, name), since: line.now as number }), ...(until < NEVER && { until }) }
 }

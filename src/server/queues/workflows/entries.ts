@@ -26,6 +26,7 @@ type Lines = Map<number, Data | null>
 const erased = ({ kind, index, end }: RecordEntry): RecordEntry => ({ kind, index, state: 'erased', end })
 
 function completeOwn(entry: RecordEntry, lines: Lines, job: number): RecordEntry {
+  if (entry.kind === 'interrupt') return entry
   const { line: at, name, signal = 0 } = sourceOfEntry(entry)
   const line = lines.get(at)
   const signalLine = lines.get(signal)
@@ -37,8 +38,10 @@ function completeOwn(entry: RecordEntry, lines: Lines, job: number): RecordEntry
   }
   const named = { ...entry, name: (line.name as string | undefined) ?? '', timestamp }
   if (entry.state === 'done') return { ...named, ...resultIn(line), ...(line.large !== undefined && { n: job }) }
-  const code = line.code as string | undefined
-  return { ...named, error: splitError(String(line.error)).error, ...(code !== undefined && { code }) }
+  if (line.cancelled === true) return { ...named, state: 'cancelled' }
+  const { code, details } = line as Pick<RecordEntry, 'code' | 'details'>
+  const { error } = splitError(String(line.error))
+  return { ...named, error, ...(code !== undefined && { code }), ...(details && { details }) }
 }
 
 /** @returns the page, which may end early, and the steps that turn out to have no result */
@@ -60,8 +63,9 @@ export async function completeRecord(
     const outcome = ended && (await readStep(ended))
     if (entry.state === 'done' && outcome?.state !== 'done') lost.push(entry.n!)
     if (!isMap(message)) return { ...entry, state: 'erased' }
-    const { dedupe, timestamp } = message as { dedupe: string; timestamp: number }
-    return { ...entry, ...readStepDedupe(dedupe, page.n, queue.name), dedupe, timestamp, ...outcome }
+    const { dedupe, timestamp, payload_hash } = message as { dedupe: string; timestamp: number; payload_hash?: string }
+    const named = { ...entry, ...readStepDedupe(dedupe, page.n, queue.name), dedupe, timestamp }
+    return { ...named, ...(payload_hash !== undefined && { payload_hash }), ...outcome }
   }
 
   const entries: RecordEntry[] = []
@@ -73,7 +77,7 @@ export async function completeRecord(
     for (const entry of some) {
       const whole =
         entry.kind === 'step' ? await completeStep(entry, messages.get(entry.n!)) : completeOwn(entry, lines, page.n)
-      const texts = Buffer.byteLength([whole.name, whole.dedupe, whole.queue, whole.code].join(''))
+      const texts = Buffer.byteLength([whole.name, whole.dedupe, whole.queue, whole.code, whole.payload_hash].join(''))
       if (!reader.admits(whole, FIELD_BYTES + texts))
         return { reply: { ...page, entries, next: sourceOfEntry(entry).cursor }, lost }
       entries.push(whole)

@@ -4,11 +4,13 @@ import type { RecordEntry, RecordPage } from '../../../protocol/records.ts'
 import { damage, isLostJob } from '../../../services/queues/damage.ts'
 import { loseSteps } from '../../../services/queues/steps/wait.ts'
 import type { Queue } from '../../../services/queues/types.ts'
+import { cancel } from '../../../services/queues/workflows/cancel.ts'
 import type { WORKFLOWS } from '../../../services/queues/workflows/index.ts'
 import { readRecord } from '../../../services/queues/workflows/read.ts'
 import { answer, type ReplyTo } from '../../clients/replies.ts'
 import { Refused } from '../../own-request.ts'
 import { fieldsOf, replierFor, withQueue } from '../answering.ts'
+import { confirmingBacklog } from '../backlog-question.ts'
 import type { FeatureHost, ServerHalf } from '../feature.ts'
 import { checkReadsLarge } from '../read-replies.ts'
 import { completeRecord } from './entries.ts'
@@ -41,5 +43,8 @@ export function serveWorkflows(host: FeatureHost): ServerHalf<typeof WORKFLOWS> 
       return reply
     })
   }
-  return { replies: [replierFor(readRecord, withQueue(state, replyWithRecord))], tasks: {} }
+  return {
+    replies: [replierFor(readRecord, withQueue(state, replyWithRecord)), replierFor(cancel, confirmingBacklog(host))],
+    tasks: {},
+  }
 }

@@ -33,9 +33,10 @@ export function closedIn(lines: Data[], older: string | null, limit: number): { 
   return { jobs, older: null }
 }
 
-function closedBy({ op, jobs = [], done = [], now, worker }: Data): Closed[] {
+function closedBy({ op, jobs = [], done = [], now, worker, cancelled }: Data): Closed[] {
   const ended = now as number
-  if (op === 'drop') return (jobs as number[]).map((n) => ({ n, state: 'dropped', ended }))
+  if (op === 'drop')
+    return (jobs as number[]).map((n) => ({ n, state: 'dropped', ended, ...(cancelled === true && { cancelled }) }))
   const workerField = typeof worker === 'string' ? { worker } : {}
   const entries = done as { n: number; attempt?: number }[]
   return entries.map(({ n, attempt = 1 }) => ({ n, state: 'done', ended, attempt, ...workerField }))

@@ -10,7 +10,7 @@
  */
 
 import type { Data } from '../../../protocol/envelope.ts'
-import { splitError } from '../../../protocol/job-error.ts'
+import { type ErrorDetails, splitError } from '../../../protocol/job-error.ts'
 import type { Large } from '../../../protocol/large.ts'
 import { LEASE_RAN_OUT, type OpenJob, type OpenState } from '../view.ts'
 
@@ -29,6 +29,7 @@ export type EndedJob = {
   large?: Large | undefined
   error?: string
   code?: string
+  cancelled?: true
 }
 
 export type EndedJobs = { ended: EndedJob[] }
@@ -45,6 +46,7 @@ export type JobEvent = {
     | 'signalled'
     | 'diverged'
     | 'again'
+    | 'cancelled'
   /** The signal's name, for `signalled`. */
   name?: string
   attempt?: number | undefined
@@ -77,6 +79,8 @@ export type TimelineEvent = {
 /** `from` is the position at which an open workflow has last begun again, or 0. */
 export type Timeline = { events: TimelineEvent[]; next: number | null; from: number }
 
+export type RunUnderWay = { name: string; attempt: number; since: number }
+
 export type JobHistory = Omit<OpenJob, 'state' | 'timestamp' | 'preview' | 'meta'> & {
   state: OpenState | 'done' | 'dropped'
   channel: string
@@ -85,6 +89,10 @@ export type JobHistory = Omit<OpenJob, 'state' | 'timestamp' | 'preview' | 'meta
   result?: unknown
   /** @internal */
   large?: Large | undefined
+  /** Set if a dropped workflow was cancelled. */
+  cancelled?: true
+  /** The runs of a leased workflow whose functions have been running for half a second or longer. */
+  running?: RunUnderWay[]
   steps?: Steps
   timeline?: Timeline
   item?: Data
@@ -103,6 +111,10 @@ export function errorIn(line: Data, n: number): string | undefined {
   return entry && splitError(String(entry.error)).error
 }
 
+/** What else it gives of that error. */
+export const detailsIn = (line: Data, n: number): ErrorDetails | undefined =>
+  entryOf(line.failed, n)?.details as ErrorDetails | undefined
+
 /** The progress that a line of `extend` or `finish` gives for a job. */
 export const progressIn = (line: Data, n: number): unknown => entryOf(line.progress, n)?.value
 
@@ -116,7 +128,8 @@ function postponementIn(line: Data, n: number): Pick<JobEvent, 'due' | 'whole_ke
  * Adds a line to a job's history. A lease that ran out has no line, but leaves a gap in the numbers of the attempts.
  */
 export function addToHistory(job: JobHistory, line: Data): void {
-  if (line.op === 'wait' || line.op === 'run' || line.op === 'skip') return
+  if (line.op === 'wait' || line.op === 'run' || line.op === 'skip' || line.op === 'interrupt') return
+  if (line.op === 'cancel') return addEvent(job, { event: 'cancelled', timestamp: line.now as number })
   if (line.op === 'signal') return addSignal(job, line)
   if (line.op === 'extend') {
     job.progress = progressIn(line, job.n)
@@ -152,6 +165,7 @@ export function addToHistory(job: JobHistory, line: Data): void {
     addEvent(job, { event: 'released', timestamp, worker, ...postponementIn(line, job.n) })
   else addEvent(job, { event: isDropped ? 'dropped' : 'retried', timestamp })
   if (isDropped) Object.assign(job, { state: 'dropped', attempt: attemptsIn(job) })
+  if (line.cancelled === true) job.cancelled = true
 }
 
 /** Adds what must have happened before an attempt, although no line names the job: a retry, and expired leases. */

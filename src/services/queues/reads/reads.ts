@@ -18,6 +18,7 @@ import { mayBeInBacklog } from '../backlog.ts'
 import { findDedupe } from '../dedupe-names.ts'
 import { isBehind } from '../feed.ts'
 import { findQueue, flag, jobField, lacksQueue, largeField, queueField, waitField } from '../fields.ts'
+import { keyOf } from '../message.ts'
 import { headOf, viewForListener } from '../request-hooks.ts'
 import { BLOCKED, DEAD, type Queue, type QueueState, TIMED } from '../types.ts'
 import type { DeadPage, FinishedJob, FoundPage, ListenerView, QueueDetails } from '../view.ts'
@@ -125,6 +126,7 @@ export type PageRequest = {
   limit?: number | null | undefined
   after?: number | null | undefined
   state?: OpenState | null | undefined
+  key?: string | null | undefined
 }
 
 export const jobsInPage = ({ limit, previews, meta, finished }: PageRequest): number =>
@@ -167,6 +169,7 @@ export const listJobs = readService({
       bodies: flag('with previews: whether a JSON body from AMQP is shown as JSON, not as a quoted text'),
       parked: flag('whether to list only the jobs that are parked'),
       diverged: flag('whether to list only the workflows whose replay has left its recorded path'),
+      key: optionalText(LIMITS.keyLength, 'only the jobs with this key'),
     })
     .refine(({ finished, state, after }) => !finished || (state ?? after) == null, 'finished takes no state or after')
     .refine(({ finished, parked }) => !finished || !parked, 'give either finished or parked')
@@ -199,9 +202,10 @@ export function pageOfLoaded(queue: Queue, request: PageRequest, now: number): J
   const jobs: OpenJob[] = []
   let visited = 0
   let last = 0
+  const key = keyOf(request.key)
   for (const n of queue.jobs.numbersAfter(request.after ?? 0, request.state ? PACKED_IN[request.state] : undefined)) {
     const job = queue.jobs.get(n)
-    const jobView = job && viewJob(queue, job, now)
+    const jobView = job && (key === 0 || job.key === key) ? viewJob(queue, job, now) : undefined
     const hasState = jobView !== undefined && (request.state == null || jobView.state === request.state)
     const isWanted =
       hasState && (!request.parked || jobView.parked !== undefined) && (!request.diverged || jobView.diverged === true)

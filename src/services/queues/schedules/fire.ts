@@ -109,6 +109,12 @@ export function mustNotFire(state: QueueState, schedule: Schedule): boolean {
 const spanOf = ({ owed }: Schedule, due: number, missed: number): Span =>
   owed === undefined ? { due, missed } : { due: owed.due, missed: owed.missed + 1 + missed }
 
+/** A workflow is reached by its id, so it gets one such as `nightly 2027-01-09T03:00Z`. */
+function idOfWorkflow({ queues }: QueueState, schedule: Schedule, due: number): { dedupe: string } | undefined {
+  if (!queuesOf(queues, schedule).some(({ isWorkflow }) => isWorkflow)) return undefined
+  return { dedupe: `${schedule.name} ${new Date(due).toISOString().replace(/(:00)?\.000Z$/, 'Z')}` }
+}
+
 export const fire = orderedService({
   name: '(fire)',
   summary: "Adds a schedule's job, and says its next time.",
@@ -139,7 +145,9 @@ export const fire = orderedService({
     // A job with a priority must stay in memory. If there is no capacity, it loses its priority and is still added.
     const priority = schedule.priority && hasCapacityForUrgent(state, channel) ? schedule.priority : undefined
     const meta = { schedule: name, ...spanOf(schedule, due, missed) }
-    const dedupeFields = until && { dedupe: dedupeOf(schedule), dedupe_until: until }
+    const dedupeFields = until
+      ? { dedupe: dedupeOf(schedule), dedupe_until: until }
+      : idOfWorkflow(state, schedule, due)
     const job = { channel, key, ...dedupeFields, priority, with: id, schedule: name, meta, payload: new Payload(json) }
     return {
       body: { ...head, due, missed, ...cursorAt(next, since) },

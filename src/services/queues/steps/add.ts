@@ -44,7 +44,13 @@ export const PARENT_FIELDS = {
 }
 
 /** A step takes no `dedupe_until`, because its name must last for as long as its parent may ask for it. */
-const { dedupe_until: _, ...stepFields } = jobFields
+const { dedupe_until: _, ...fieldsOfJob } = jobFields
+
+const stepFields = {
+  ...fieldsOfJob,
+  step_id: optionalText(LIMITS.nameLength, "the id that the step's worker gets, which survives a restore"),
+  payload_hash: optionalText(LIMITS.nameLength, "any hash of the payload, which the parent's record returns"),
+}
 
 const schema = z.object({
   ...PARENT_FIELDS,
@@ -192,7 +198,7 @@ function prepareLines(
   })
   const followUps = prepared.followUps!
   for (const [index, line] of followUps.entries()) {
-    const { dedupe, payload } = asked[index]!
+    const { dedupe, payload, step_id, payload_hash } = asked[index]!
     const head = {
       channel,
       parent: n,
@@ -200,6 +206,8 @@ function prepareLines(
       parent_lease: lease,
       lineage,
       digest: digestOf(payload),
+      step_id: step_id ?? undefined,
+      payload_hash: payload_hash ?? undefined,
     }
     line.body = Object.assign(head, line.body, { dedupe })
   }

@@ -8,10 +8,11 @@ import { noteChange } from '../activity.ts'
 import { isDead, reportIfDeadInLease } from '../attempts.ts'
 import { refill } from '../feed.ts'
 import { reopen, whyStaysDead } from '../job-hooks.ts'
-import { closeJob, restartJob } from '../jobs.ts'
+import { restartJob } from '../jobs.ts'
 import type { MemoryState } from '../memory-limits.ts'
 import type { Job, Queue, QueueEvent, Queues } from '../types.ts'
 import { isInherited, unlink, voidIfLost } from './links.ts'
+import { dropStep } from './stopping.ts'
 
 /** Drops the steps of the parents that an event has dropped. Call this at the end of each event that can drop jobs. */
 export function dropOrphans(state: MemoryState, now: number): void {
@@ -21,14 +22,8 @@ export function dropOrphans(state: MemoryState, now: number): void {
   while (workflows.dropped.length > 0)
     for (const step of unlink(state.queues, workflows.dropped.pop()!)) {
       const queue = byName.get(step.queue)!
-      const job = queue.jobs.get(step.n)
       changed.add(queue)
-      // A step that is still only on disk cannot be closed here. `cancelled` makes its queue drop it when it is loaded.
-      if (job !== undefined) {
-        reportIfDeadInLease(queue, job, now)
-        closeJob(state.queues, queue, job, now)
-        queue.dropped++
-      } else queue.cancelled.add(step.n)
+      dropStep(state.queues, queue, step.n, now)
     }
   for (const queue of changed) refill(state, queue, now)
 }

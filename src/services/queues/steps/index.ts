@@ -10,6 +10,8 @@ import { createWorkflows, forgetStepsIn } from './links.ts'
 import { restoreWorkflows, type StoredWorkflows, storeWorkflows } from './stored.ts'
 import { applyLose, loseSteps, waitForSteps } from './wait.ts'
 
+type StoredSteps = { withWaits?: number[] | undefined; stopping?: number[] | undefined }
+
 /** @internal */
 export const STEPS = {
   services: [withUploads(strict(addSteps)), waitForSteps],
@@ -19,9 +21,13 @@ export const STEPS = {
   createState: createWorkflows,
   snapshot: {
     // Whether a lease's take had `waits` decides which dead steps go when their parent is done (inheritance.ts).
-    encodeQueue: (queue) => ({ withWaits: leasesWith(queue, 'hasWaits') }),
-    restoreQueue({ leases }, { withWaits = [] }) {
-      for (const n of withWaits) leases.get(n)!.hasWaits = true
+    encodeQueue: (queue) => ({
+      withWaits: leasesWith(queue, 'hasWaits'),
+      stopping: queue.stopping && [...queue.stopping],
+    }),
+    restoreQueue(queue, { withWaits = [], stopping }) {
+      for (const n of withWaits) queue.leases.get(n)!.hasWaits = true
+      queue.stopping = stopping && new Set(stopping)
     },
     encodeShared(allQueues) {
       const { head, numbers } = storeWorkflows(allQueues)
@@ -36,4 +42,4 @@ export const STEPS = {
     if (subject.kind === 'channel') forgetStepsIn(queues, subject.channel)
   },
   server: { replies: [waitForSteps], tasks: [] },
-} as const satisfies Feature<{ withWaits?: number[] | undefined }, { workflows?: StoredWorkflows | undefined }>
+} as const satisfies Feature<StoredSteps, { workflows?: StoredWorkflows | undefined }>

@@ -13,7 +13,7 @@ import type { Data } from '../../../protocol/envelope.ts'
 import { dropsOnlyReceivedSteps } from '../../../upgrade/stored-rules.ts'
 import { isDead } from '../attempts.ts'
 import type { Lease, Queue, QueueEvent, Queues, Step } from '../types.ts'
-import { inheritedBy, isClosed, link } from './links.ts'
+import { inheritedBy, isClosed, link, unlink } from './links.ts'
 
 /** Whether a step still counts as open, although the lease of its last attempt has run out. */
 export function isDeadInLease({ byName }: Queues, step: Step, now: number, judge: 'server' | 'event'): boolean {
@@ -79,4 +79,12 @@ export function handOverSteps(
     workflow.steps.delete(step.name)
   }
   if (dead.size > 0) allQueues.workflows.dropped.push({ ...workflow, steps: dead })
+}
+
+/** Call this when a workflow leaves its steps without being done. They fare as if it were. */
+export function leaveSteps(allQueues: Queues, queue: Queue, parent: number, event: QueueEvent): void {
+  handOverSteps(allQueues, queue, parent, event, () => true)
+  const workflow = queue.workflows.get(parent)
+  queue.workflows.delete(parent)
+  if (workflow !== undefined) unlink(allQueues, workflow)
 }

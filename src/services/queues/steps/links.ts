@@ -116,6 +116,9 @@ export const isNamedAfter = (queue: string, channel: string): boolean =>
 
 export const isClosed = ({ state }: Step): boolean => state !== 'open' && state !== 'dead'
 
+/** Whether its parent has cancelled the step, which has not ended yet (stopping.ts). */
+export const isStopping = ({ state, line }: Pick<Step, 'state' | 'line'>): boolean => state === 'open' && line > 0
+
 /**
  * A copy of a step for the grandparent that *inherits* it when its parent is done. Names are hashes, which are never
  * negative, so the new parent's handler cannot ask for this one.
@@ -182,7 +185,8 @@ export function voidIfLost(step: Step): void {
 /** Call this when a job dies, and when it stops being dead. */
 export function updateLinks(queue: Queue, job: Job, to: JobState): void {
   const step = queue.steps.get(job.n)
-  if (step !== undefined && !(keepsFailure(step) && (to === DEAD || to === CLOSED))) {
+  // A workflow that dies in its clean-up has not ended for the parent that has cancelled it (Q124).
+  if (step !== undefined && !isStopping(step) && !(keepsFailure(step) && (to === DEAD || to === CLOSED))) {
     setState(step, to === DEAD ? 'dead' : 'open')
     keepFailure(step, job)
     if (to === DEAD) queue.endedSteps.push(step)
@@ -197,8 +201,9 @@ export function closeStep(allQueues: Queues, queue: Queue, n: number, state: 'do
   queue.steps.delete(n)
   if (keepsFailure(step)) return void Object.assign(step, { state: 'failed', isCaught: false })
   queue.endedSteps.push(step)
-  step.line = line
-  setState(step, state)
+  const isCancelled = state === 'dropped' && isStopping(step)
+  if (!isCancelled || queue.isWorkflow) step.line = line
+  setState(step, isCancelled ? 'cancelled' : state)
   if (!isInherited(step)) return
   step.workflow.steps.delete(step.name)
   allQueues.workflows.steps.delete(n)

@@ -37,13 +37,13 @@ export class LeasedSpans {
   /** Call this with each stored event that names the job, oldest first. */
   add(line: Data): void {
     // These events end no attempt.
-    if (['extend', 'wait', 'signal', 'run', 'skip'].includes(line.op as string)) return
+    if (['extend', 'wait', 'signal', 'run', 'skip', 'cancel', 'interrupt'].includes(line.op as string)) return
     const outcomes = [line.done, line.failed, line.parked].flatMap((list) => (list as Data[] | undefined) ?? [])
     const outcome = outcomes.find(({ n }) => n === this.#job)
     const attempt = outcome && ((outcome.attempt as number | undefined) ?? 1)
     this.#spans.push([this.#beginning(attempt, line.lease as number), line.n as number])
     this.#lastEventAt = line.n as number
-    this.#attempts = line.op === 'retry' ? 0 : (attempt ?? this.#attempts)
+    this.#attempts = line.op === 'retry' || line.op === 'rewind' ? 0 : (attempt ?? this.#attempts)
     // A worker *parks* a job to let it wait without a lease. That gives the attempt back.
     const isParked = outcome?.after !== undefined
     if (isParked) this.#attempts--

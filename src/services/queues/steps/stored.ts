@@ -9,7 +9,7 @@
 import type { Queues, Step } from '../types.ts'
 import { link, workflowOf } from './links.ts'
 
-const STATES: readonly Step['state'][] = ['open', 'done', 'dead', 'dropped', 'erased', 'void', 'failed']
+const STATES: readonly Step['state'][] = ['open', 'done', 'dead', 'dropped', 'erased', 'void', 'failed', 'cancelled']
 
 /** Each queue that has any links, with the counts of what follows for it among the numbers. */
 type StoredQueue = [name: string, parents: number, unloaded: number, cancelled: number]

@@ -8,17 +8,19 @@
  * - `withdraw` names waits that have taken a signal after they had lost a race. They give it to the first wait asked
  *   for.
  *
- * A wait is `void` if it was cancelled, as a time-out is by the retry of the job that has died of it. It keeps its row,
- * and counts as not begun.
+ * A wait is `void` if a retry has reopened it, as the time-out of which its job has died. It keeps its row, and counts
+ * as not begun.
  */
 
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
 import { NEVER } from '../../../protocol/frozen.ts'
 import { hashOf } from '../../../protocol/hash.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { type AddedWaits, WAIT_KINDS, type WaitKind } from '../../../protocol/steps.ts'
 import { orderedService } from '../../define.ts'
+import { untilLevel } from '../../levels.ts'
 import { optional } from '../../schema.ts'
 import { awaitsSweep, SWEEPING } from '../erased.ts'
 import {
@@ -56,11 +58,11 @@ import { mayWait, refuseForShare } from './shares.ts'
 import { type Wait, Waits } from './tables.ts'
 
 const askedWait = mapOf({
-  kind: z.enum(WAIT_KINDS, { error: 'must be sleep or signal' }).describe('what the job waits for'),
+  kind: z.enum(WAIT_KINDS, { error: 'must be sleep, signal or cancel' }).describe('what the job waits for'),
   name: waitNameField('the name of the sleep or signal'),
   index: optional(0, Number.MAX_SAFE_INTEGER, 'how many waits with this kind and name came before it; 0 by default'),
   ms: delayField('how long the sleep lasts, or when the wait for a signal times out, ms'),
-}).refine(({ kind, ms }) => kind !== 'sleep' || ms != null, 'a sleep needs ms')
+}).refine(({ kind, ms }) => kind === 'signal' || ms != null, 'a sleep or a deadline needs ms')
 
 const schema = z.object({
   queue: queueField,
@@ -111,6 +113,8 @@ function describe(code: ErrorCode, request: Request): string {
  * Read the outcomes and values with `step:wait`. While a wait is open, [park](#queuefinish) the job. A deadline ends a
  * wait only with the job's next take, signal, ended step or `wait:add`.
  *
+ * A wait of the kind `cancel` is a workflow's deadline: when its time is over, the workflow is cancelled.
+ *
  * If a wait is new, `after` and `received` count as in `step:add`, and a plain queue refuses it as it does a step.
  *
  * With `withdraw`, a workflow moves signals to the first wait of the request. The listed waits of that name are open
@@ -137,6 +141,12 @@ export const addWaits = orderedService({
     if (misplaced !== null) return misplaced
     const withdraw = request.withdraw?.length ? request.withdraw : undefined
     if (withdraw !== undefined && !queue.isWorkflow) return needsWorkflows(queue, 'withdraw')
+    if (request.waits.some(({ kind }) => kind === 'cancel')) {
+      const refused = queue.isWorkflow
+        ? untilLevel(state, LEVELS.cancellations, 'cancel')
+        : needsWorkflows(queue, 'cancel')
+      if (refused !== null) return refused
+    }
     const known = waitsById(queue, n)
     const toBegin = request.waits.filter((askedFor) => !isStored(known.get(idOfAsked(askedFor))))
     const plain = toBegin.length > 0 ? checkBeginning(state, queue) : null

@@ -22,7 +22,7 @@ export function parkingAt({ waits }: Queue, n: number, now: number): Parking | u
 
 export const isParked = (queue: Queue, n: number, now: number): boolean => parkingAt(queue, n, now) !== undefined
 
-/** Whether the replay of a workflow has left its recorded path, so that it waits for a retry. */
+/** Whether the replay of a workflow has left its recorded path, and no later one has got further. */
 export const hasDiverged = ({ waits }: Queue, n: number): boolean => waits?.records?.diverged.find([n]) !== undefined
 
 /** Uses up the job's next end position for a wait or run. The list of ended steps gets a gap there. */
@@ -33,13 +33,13 @@ export function nextEndPosition(queue: Queue, n: number): number {
   return endPosition
 }
 
-export function endWait(queue: Queue, wait: Wait, state: 'done' | 'timeout'): void {
+export function endWait(queue: Queue, wait: Wait, state: 'done' | 'timeout' | 'cancelled'): void {
   queue.waits!.setWait({ ...wait, state, end: nextEndPosition(queue, wait.job) })
 }
 
 export function endByTime(queue: Queue, waits: readonly Wait[]): void {
   for (const wait of waits.toSorted((a, b) => a.until - b.until))
-    endWait(queue, wait, wait.kind === 'sleep' ? 'done' : 'timeout')
+    endWait(queue, wait, wait.kind === 'signal' ? 'timeout' : 'done')
 }
 
 /**
@@ -64,5 +64,5 @@ export function resume(allQueues: Queues, queue: Queue, { n }: Job, now: number)
 /** Call this for a workflow that a retry has made due. Its record stays as it is. */
 export function restartWorkflow({ waits }: Queue, n: number): void {
   waits?.unpark(n)
-  waits?.records?.diverged.delete([n])
+  waits?.records?.forgetDivergence(n)
 }

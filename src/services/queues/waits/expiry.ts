@@ -10,9 +10,10 @@ import { orderedService } from '../../define.ts'
 import { deadInLeases } from '../dead-expiry.ts'
 import { endLeases } from '../leasing.ts'
 import { QUEUES_LOG } from '../logs.ts'
+import { hasRunOut } from '../outages.ts'
 import type { Job, Queue, QueueEvent, QueueState, Queues } from '../types.ts'
 
-/** The leases that have run out with the last attempt of a step whose parent has waited. */
+/** The leases that have run out with the last attempt of a step whose parent has waited, or has cancelled it. */
 export function leasesToExpire({ byName, waiting }: Queues, queue: Queue, now: number): number[] {
   if (waiting.rows === 0 || queue.steps.size === 0) return []
   const isAwaited = ({ n }: Job): boolean => {
@@ -20,6 +21,10 @@ export function leasesToExpire({ byName, waiting }: Queues, queue: Queue, now: n
     return workflow !== undefined && byName.get(workflow.queue)?.waits?.hasWaited(workflow.parent) === true
   }
   const leases = deadInLeases(queue, now, now).flatMap((job) => (isAwaited(job) ? job.lease : []))
+  for (const n of queue.stopping ?? []) {
+    const lease = queue.leases.get(queue.jobs.get(n)?.lease ?? 0)
+    if (lease !== undefined && hasRunOut(queue, lease, now)) leases.push(lease.n)
+  }
   return [...new Set(leases)].sort((a, b) => a - b).slice(0, LIMITS.leaseJobs)
 }
 

@@ -6,7 +6,7 @@
  */
 import { Table } from '../packing/table.ts'
 
-const CLOSED_STATES = ['done', 'dropped', 'erased', 'void', 'failed'] as const
+const CLOSED_STATES = ['done', 'dropped', 'erased', 'void', 'failed', 'cancelled'] as const
 const COLUMNS = { parent: 0, order: 1, n: 2, name: 3, digest: 4, target: 5, state: 6, line: 7, end: 8 }
 
 /**

@@ -60,9 +60,18 @@ export class Records {
   readonly #dedupes = new Table()
   /** Rows of job and position of its newest progress. */
   readonly #progress = new Table()
+  /** Whether any of the following tables has had a row. Until then, they take no bytes in a snapshot. */
+  hasLaterTables = false
+  /** Rows of job and the time since which it has diverged. */
+  readonly #divergedSince = new Table()
+  /** Rows of job and the lowest `seen` of its `workflow:interrupt`. */
+  readonly #interrupts = new Table()
+  /** Rows of job, name, index and `seen`, for the runs during which something else has ended. */
+  readonly #seen = new Table()
 
   get tables(): Table[] {
-    return [this.diverged, this.#heads, this.#runs, this.#taken, this.#dedupes, this.#progress]
+    const first = [this.diverged, this.#heads, this.#runs, this.#taken, this.#dedupes, this.#progress]
+    return this.hasLaterTables ? [...first, this.#divergedSince, this.#interrupts, this.#seen] : first
   }
 
   get size(): number {
@@ -120,6 +129,44 @@ export class Records {
 
   deleteRun({ job, name, index }: Run): void {
     this.#runs.delete([job, name, index])
+    this.#seen.delete([job, name, index])
+  }
+
+  /** @returns the highest end that the handler may have got when it began the run */
+  seenBefore({ job, name, index, end }: Run): number {
+    return this.#seen.find([job, name, index])?.[3] ?? (end > 0 ? end - 1 : Number.POSITIVE_INFINITY)
+  }
+
+  /** Call this after `setRun`. */
+  setSeenBefore({ job, name, index }: Run, seen: number): void {
+    this.#addLater(this.#seen, [job, name, index, seen])
+  }
+
+  firstInterruptOf(job: number): number | undefined {
+    return this.#interrupts.find([job])?.[1]
+  }
+
+  noteInterrupt(job: number, seen: number): void {
+    const lowest = Math.min(seen, this.firstInterruptOf(job) ?? seen)
+    this.#interrupts.delete([job])
+    this.#addLater(this.#interrupts, [job, lowest])
+  }
+
+  /** @returns since when the job has diverged, which is `now` if that is new */
+  noteDivergedSince(job: number, now: number): number {
+    const since = this.#divergedSince.find([job])?.[1]
+    if (since === undefined) this.#addLater(this.#divergedSince, [job, now])
+    return since ?? now
+  }
+
+  forgetDivergence(job: number): void {
+    this.diverged.delete([job])
+    this.#divergedSince.delete([job])
+  }
+
+  #addLater(table: Table, row: number[]): void {
+    this.hasLaterTables = true
+    table.add(row)
   }
 
   /** @returns the position of the signal that a wait has taken, or 0 */
@@ -161,9 +208,8 @@ export class Records {
 
   /** For a workflow that begins again. */
   forgetEntries(job: number): void {
-    deleteJob(this.#progress, job)
-    deleteJob(this.#runs, job)
-    deleteJob(this.#taken, job)
+    for (const table of [this.#progress, this.#runs, this.#taken, this.#interrupts, this.#seen]) deleteJob(table, job)
+    this.forgetDivergence(job)
   }
 
   /** For a workflow that is closed. */

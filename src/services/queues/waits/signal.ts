@@ -19,7 +19,7 @@ import { askFiles, confirmedFor } from '../backlog-question.ts'
 import { lastSweptErasure } from '../erased.ts'
 import { isBehind } from '../feed.ts'
 import { findQueue, jobField, lacksQueue, queueField, waitNameField } from '../fields.ts'
-import { deliverSignals } from '../job-hooks.ts'
+import { deliverSignals, isLate } from '../job-hooks.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import {
   checkSignal,
@@ -75,6 +75,8 @@ const mayBeUnloaded = (queue: Queue, n: number): boolean => isBehind(queue) && m
 function describe(code: ErrorCode, request: Request): string {
   const job = labelOf(request)
   if (code === 'bad_request') return describePlainOperation(request.queue)
+  if (code === 'expired')
+    return `${job} has stopped waiting for the signal ${quote(request.name)}, because the time for it was over`
   if (code === 'full') return refuseForShare(request.queue).description
   if (code === 'too_large')
     return `${job} has ${LIMITS.waits.signalsOfJob} signals, and takes only those that it awaits`
@@ -144,6 +146,8 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
   const needsFiles = !isLoaded || lastSweptErasure(state) > n
   if (needsFiles && !isConfirmed) return askFiles(allQueues, question, [n])
   if (firstLike(queue, n, request) > 0) return { data: replyAt(0, request, state) }
+  if (isLate(queue, n, hashOf(name), now, state.level))
+    return { refusal: refuse('expired', describe('expired', request)) }
   const refusal = refuseEarly(request, allQueues, queue, n, occasion)
   if (refusal !== null) return { refusal }
   const job = { made: queue.since, jobs: [n], backlog: isLoaded ? undefined : true }
@@ -165,7 +169,8 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
  * @contract queue:signal
  * In a [workflow](protocol.md#workflows), the signal ends one wait with this name. The reply has the workflow's `n`,
  * and `taken` if that wait was open; otherwise the next one takes the signal. It has `duplicate` if one of the
- * workflow's last 1,000 signals with a `dedupe` had the same `name` and `dedupe`.
+ * workflow's last 1,000 signals with a `dedupe` had the same `name` and `dedupe`. If the newest wait with this name
+ * has timed out, the answer is `expired`, until the workflow waits for the name again.
  *
  * A plain queue takes a signal only for a job that it [keeps](converting.md#until-it-is-converted), and otherwise
  * answers `bad_request`. There, only the first value of a name counts; the reply to a further one has `duplicate`.
@@ -186,13 +191,14 @@ export const signal = orderedService({
   successAt: replyAt,
 })
 
-export function applySignal(event: QueueEvent, queue: Queue, allQueues: Queues): ErrorCode | null {
+export function applySignal(event: QueueEvent, queue: Queue, allQueues: Queues, level: number): ErrorCode | null {
   const { data } = signalEvent.safeParse(event.body)
   if (data === undefined) return 'bad_request'
   const [n] = data.jobs
   const name = hashOf(data.name)
   const isLoaded = queue.jobs.has(n)
   if (!isLoaded && !(data.backlog && mayBeUnloaded(queue, n))) return 'not_found'
+  if (firstLike(queue, n, data) === 0 && isLate(queue, n, name, event.now, level)) return 'expired'
   queue.waits ??= new Waits()
   // Two requests may both have passed `prepare`. Only the first of them counts.
   if (firstLike(queue, n, data) > 0) {

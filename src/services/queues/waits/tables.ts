@@ -11,7 +11,7 @@ import { Table } from '../packing/table.ts'
 import { PackedSteps, type Target } from './packed-steps.ts'
 import { Records } from './record-tables.ts'
 
-const STATES = ['open', 'done', 'timeout', 'void'] as const
+const STATES = ['open', 'done', 'timeout', 'void', 'cancelled'] as const
 const COLUMNS = { job: 0, order: 1, kind: 2, name: 3, index: 4, until: 5, line: 6, state: 7, end: 8 }
 
 export type Wait = {

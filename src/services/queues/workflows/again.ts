@@ -11,11 +11,11 @@ import { payloadField } from '../../schema.ts'
 import { noQueue } from '../fields.ts'
 import { letWait, unpack } from '../jobs.ts'
 import { QUEUES_LOG } from '../logs.ts'
-import { handOverSteps } from '../steps/inheritance.ts'
+import { leaveSteps } from '../steps/inheritance.ts'
 import { describeLostParent, isJobInLease } from '../steps/line.ts'
-import { unlink } from '../steps/links.ts'
 import { againEvent } from '../stored-events.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
+import { cancelledAt, recordCancellation } from './cancel.ts'
 import { describePlainQueue } from './kind.ts'
 import { recordsFor } from './rows.ts'
 import { findRunning, RUNNING_FIELDS, withdrawField } from './running.ts'
@@ -28,7 +28,7 @@ import { returnUnheard } from './signals.ts'
  *
  * The workflow keeps its unread signals, those of the waits in `withdraw`, and those that waits have taken with an
  * `end` above `after`. Its steps fare like those of a job that is done: the dead ones are dropped, and the open ones go
- * on.
+ * on. If it was cancelled, so is its new round.
  */
 export const beginAgain = orderedService({
   name: 'workflow:again',
@@ -59,12 +59,11 @@ export function applyAgain(event: QueueEvent, queue: Queue, allQueues: Queues): 
   if (!queue.isWorkflow || !isJobInLease(queue, n, data.lease)) return 'lease_lost'
   const records = recordsFor(queue, n)
   returnUnheard(queue, n, after, data.withdraw ?? [])
-  handOverSteps(allQueues, queue, n, event, () => true)
-  const workflow = queue.workflows.get(n)
-  queue.workflows.delete(n)
-  if (workflow !== undefined) unlink(allQueues, workflow)
+  leaveSteps(allQueues, queue, n, event)
+  const cancellation = cancelledAt(queue, n)
   queue.waits!.forgetEntries(n)
   records.changeHead(n, { final: 0, round: records.headOf(n).round + 1, againAt: line })
+  if (cancellation > 0) recordCancellation(allQueues, queue, n, cancellation, now)
   const job = unpack(allQueues, queue, n, now)
   letWait(queue, job, now, now)
   Object.assign(job, { attempt: 0, lease: 0, failedAt: 0, lastLine: line })

@@ -52,7 +52,7 @@ export function goingOnOf({ after, received }: GoingOn, queue: Queue, { workflow
 }
 
 /** Call this for the queue of a step that has changed, because the event need not name that queue. */
-function noteStepChange(allQueues: Queues, queue: Queue, { n: position, rank, now }: QueueEvent): void {
+export function noteStepChange(allQueues: Queues, queue: Queue, { n: position, rank, now }: QueueEvent): void {
   Object.assign(queue, { lastEventAt: position, lastEventBy: rank })
   refill({ queues: allQueues, level: SERVED_LEVEL }, queue, now)
 }
@@ -94,6 +94,7 @@ function renewAttempts(allQueues: Queues, queue: Queue, n: number, now: number):
 export function goOn(allQueues: Queues, queue: Queue, n: number, { after, received }: Data, event: QueueEvent): void {
   if (queue.isWorkflow) {
     makeFinal(allQueues, queue, n, isCount(after) ? after : Number.POSITIVE_INFINITY, event)
+    queue.waits!.records!.forgetDivergence(n)
     return renewAttempts(allQueues, queue, n, event.now)
   }
   for (const number of Array.isArray(received) ? received : []) {

@@ -6,27 +6,53 @@ import type { Feature } from '../feature.ts'
 import { withUploads } from '../request-hooks.ts'
 import { strict } from '../strict.ts'
 import { applyAgain, beginAgain } from './again.ts'
+import { applyCancel, cancel } from './cancel.ts'
+import { applyInterrupt, interrupt } from './interrupt.ts'
 import { readRecord } from './read.ts'
+import { applyRewind, rewind } from './rewind.ts'
 import { applyRun, storeRun } from './run.ts'
 import { applySkip, skipDeadline } from './skip.ts'
 
 /** The queue's kind, and whether it has tables of records. */
-type StoredRecords = { isWorkflow?: true | undefined; hasRecords?: true | undefined }
+type StoredRecords = {
+  isWorkflow?: true | undefined
+  hasRecords?: true | undefined
+  hasLaterTables?: true | undefined
+  numberedUpTo?: number | undefined
+}
 
 /** @internal */
 export const WORKFLOWS = {
-  services: [withUploads(strict(storeRun)), withUploads(strict(beginAgain)), strict(skipDeadline), readRecord],
-  queueEvents: { run: applyRun, again: applyAgain, skip: applySkip },
+  services: [
+    withUploads(strict(storeRun)),
+    withUploads(strict(beginAgain)),
+    strict(skipDeadline),
+    readRecord,
+    strict(cancel),
+    strict(interrupt),
+    strict(rewind),
+  ],
+  queueEvents: {
+    run: applyRun,
+    again: applyAgain,
+    skip: applySkip,
+    cancel: applyCancel,
+    interrupt: applyInterrupt,
+    rewind: applyRewind,
+  },
   snapshot: {
-    encodeQueue: ({ isWorkflow, waits }) => ({
+    encodeQueue: ({ isWorkflow, waits, numberedUpTo }) => ({
       isWorkflow: isWorkflow || undefined,
       hasRecords: waits?.records && true,
+      hasLaterTables: waits?.records?.hasLaterTables || undefined,
+      numberedUpTo,
     }),
-    restoreQueue(queue, { isWorkflow, hasRecords }) {
+    restoreQueue(queue, { isWorkflow, hasRecords, hasLaterTables, numberedUpTo }) {
       queue.isWorkflow = isWorkflow === true
-      if (hasRecords) queue.waits!.withRecords()
+      queue.numberedUpTo = numberedUpTo
+      if (hasRecords) queue.waits!.withRecords().hasLaterTables = hasLaterTables === true
     },
     tablesOf: ({ waits }) => waits?.records?.tables ?? [],
   },
-  server: { replies: [readRecord], tasks: [] },
+  server: { replies: [readRecord, cancel], tasks: [] },
 } as const satisfies Feature<StoredRecords>

@@ -15,14 +15,17 @@ import { readService } from '../../define.ts'
 import { omissible, optional } from '../../schema.ts'
 import { mayBeInBacklog } from '../backlog.ts'
 import { isBehind } from '../feed.ts'
-import { findQueue, jobField, lacksQueue, largeField, leaseField, queueField } from '../fields.ts'
+import { findQueue, jobField, lacksQueue, largeField, leaseField, queueField, waitNameField } from '../fields.ts'
 import { describeLostParent, isJobInLease } from '../steps/line.ts'
 import { countEnds } from '../steps/links.ts'
 import { endedStepOf } from '../steps/wait.ts'
-import type { Queue, QueueState, Queues } from '../types.ts'
+import type { Queue, QueueState, Queues, Step } from '../types.ts'
+import { NO_HEAD, type Run } from '../waits/record-tables.ts'
 import { refuseForShare } from '../waits/shares.ts'
+import type { Wait } from '../waits/tables.ts'
 import { GIVE_N_OR_ID, idField, labelOf, namesOneJob, needsWorkflows, numberOf } from './kind.ts'
 import { headOf } from './reopening.ts'
+import { entriesOf, findOutcome, forgottenFrom } from './rewind.ts'
 import { viewRun } from './run.ts'
 import { mayStart } from './running.ts'
 
@@ -42,37 +45,34 @@ export const sourceOfEntry = (entry: RecordEntry): EntrySource => sources.get(en
 
 type Listed = { began: number; entry: RecordEntry; source: Omit<EntrySource, 'cursor'> }
 
-function* listRuns(queue: Queue, n: number, now: number): Generator<Listed> {
-  const { round, againAt } = headOf(queue, n)
+function* listHead({ waits }: Queue, n: number): Generator<Listed> {
+  const { round, againAt } = waits?.records?.headOf(n) ?? NO_HEAD
   if (round > 0)
     yield { began: againAt, entry: { kind: 'again', index: round, state: 'done', end: 0 }, source: { line: againAt } }
-  for (const run of queue.waits?.records?.runsOf(n) ?? [])
-    yield {
-      began: run.began,
-      entry: { kind: 'run', index: run.index, ...viewRun(run, now) },
-      source: { line: run.line },
-    }
+  const seen = waits?.records?.firstInterruptOf(n)
+  // As an entry, it also keeps the workers of 0.5.0 from a record with cancelled operations, because they lack it.
+  if (seen !== undefined)
+    yield { began: 0, entry: { kind: 'interrupt', index: seen, state: 'done', end: 0 }, source: { line: 0 } }
 }
 
-function* listWaits({ waits }: Queue, n: number): Generator<Listed> {
-  for (const wait of waits?.waitsOf(n) ?? []) {
-    const { kind, name, index, state, end, until, line } = wait
-    if (state === 'void') continue
-    const entry = { kind, index, state, end, ...(until < NEVER && { until }) }
-    yield { began: line, entry, source: { line, name, signal: waits!.signalFor(wait) } }
-  }
+const listRun = (run: Run, now: number): Listed => ({
+  began: run.began,
+  entry: { kind: 'run', index: run.index, ...viewRun(run, now) },
+  source: { line: run.line },
+})
+
+function listWait({ waits }: Queue, wait: Wait): Listed {
+  const { kind, name, index, state, end, until, line } = wait
+  const entry = { kind, index, state, end, ...(until < NEVER && { until }) } as RecordEntry
+  return { began: line, entry, source: { line, name, signal: waits!.signalFor(wait) } }
 }
 
-function* listSteps(allQueues: Queues, queue: Queue, parent: number, rights: Rights | undefined): Generator<Listed> {
-  for (const step of queue.workflows.get(parent)?.steps.values() ?? queue.waits?.packedSteps.stepsOf(parent) ?? []) {
-    const { n, name, state, end } = step
-    // An inherited step has a negative name.
-    if (state === 'void' || name < 0) continue
-    const isShown = state === 'erased' || rights === undefined || allows(rights, 'read', step.queue)
-    const ended = state === 'open' ? undefined : endedStepOf(allQueues, step, isShown)
-    const entry: RecordEntry = { kind: 'step', index: 0, state: ended?.state ?? 'open', end, queue: step.queue, n }
-    yield { began: n, entry, source: { line: 0, ...(ended && { ended }) } }
-  }
+function listStep(allQueues: Queues, step: Omit<Step, 'workflow'>, rights: Rights | undefined): Listed {
+  const { n, state, end } = step
+  const isShown = state === 'erased' || rights === undefined || allows(rights, 'read', step.queue)
+  const ended = state === 'open' ? undefined : endedStepOf(allQueues, step, isShown)
+  const entry: RecordEntry = { kind: 'step', index: 0, state: ended?.state ?? 'open', end, queue: step.queue, n }
+  return { began: n, entry, source: { line: 0, ...(ended && { ended }) } }
 }
 
 function pageOf(listed: Listed[], from: number): Pick<RecordPage, 'entries' | 'next'> {
@@ -110,6 +110,7 @@ export const readRecord = readService({
       lease: omissible(leaseField),
       from: optional(0, Number.MAX_SAFE_INTEGER, 'the value of `next` in the previous page'),
       large: largeField,
+      rewind: omissible(waitNameField('lists only the entries that `workflow:rewind` with this `from` would forget')),
     })
     .refine(namesOneJob, GIVE_N_OR_ID),
   needs: ({ queue, lease }) => (lease == null ? { read: [queue] } : { work: [queue] }),
@@ -126,7 +127,15 @@ export const readRecord = readService({
       return { refusal: refuse('not_found', `${labelOf(request)} is not open, so it has no record`, 'not_open') }
     if (lease != null && queue.isWorkflow && !queue.waits?.hasWaited(n) && !mayStart(allQueues, queue, n))
       return { refusal: refuseForShare(queue.name) }
-    const listed = [...listRuns(queue, n, now), ...listWaits(queue, n), ...listSteps(allQueues, queue, n, rights)]
+    const from = request.rewind == null ? null : findOutcome(queue, n, request, request.rewind)
+    if (from !== null && typeof from !== 'number') return from
+    const { runs, waits, steps } = from === null ? entriesOf(queue, n) : forgottenFrom(queue, n, from)
+    const listed = [
+      ...(from === null ? listHead(queue, n) : []),
+      ...runs.map((run) => listRun(run, now)),
+      ...waits.map((wait) => listWait(queue, wait)),
+      ...steps.map((step) => listStep(allQueues, step, rights)),
+    ]
     const { final, round } = headOf(queue, n)
     return { data: { n, ...pageOf(listed, request.from ?? 0), ends: countEnds(queue, n), final, round } }
   },

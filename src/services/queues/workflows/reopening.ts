@@ -13,9 +13,14 @@ export const headOf = ({ waits }: Queue, n: number): Head => waits?.records?.hea
 
 const labelOf = (queue: string, n: number): string => `job ${n} of queue ${quote(queue)}`
 
-/** A step that was a workflow has lost its record when it closed, so a new one would repeat all its effects. */
-const wasWorkflow = ({ byName }: Queues, step: Pick<Step, 'queue' | 'state'>): boolean =>
-  (step.state === 'failed' || step.state === 'dropped') && byName.get(step.queue)?.isWorkflow === true
+const hasFailed = ({ state }: Pick<Step, 'state'>): boolean => ['failed', 'dropped', 'cancelled'].includes(state)
+
+/**
+ * A step that was a workflow has lost its record when it closed, so a new one would repeat all its effects. One that
+ * was cancelled before it began has had none.
+ */
+const wasWorkflow = ({ byName }: Queues, step: Pick<Step, 'queue' | 'state' | 'line'>): boolean =>
+  hasFailed(step) && !(step.state === 'cancelled' && step.line > 0) && byName.get(step.queue)?.isWorkflow === true
 
 /** @returns why a dead workflow cannot repeat the failure of which it has died, or null */
 export function whyStaysDead(allQueues: Queues, queue: Queue, n: number): string | null {
@@ -23,7 +28,7 @@ export function whyStaysDead(allQueues: Queues, queue: Queue, n: number): string
   if (cause === 0) return null
   const workflow = labelOf(queue.name, n)
   if (cause <= final)
-    return `${workflow} has gone on after the failure that it died of, so that failure is final; drop it, and start a new workflow for the work that is left`
+    return `${workflow} has gone on after the failure that it died of, so that failure is final; retry it from that operation, or drop it`
   const step =
     queue.workflows.get(n)?.ends[cause - 1] ?? queue.waits!.packedSteps.stepsOf(n).find(({ end }) => end === cause)
   if (step === undefined) return null
@@ -38,13 +43,18 @@ export function whyStaysDead(allQueues: Queues, queue: Queue, n: number): string
  */
 export function whyFinal(allQueues: Queues, queue: Queue, n: number, skipsCaught: boolean): string | null {
   if (!queue.isWorkflow && !queue.steps.has(n)) return null
+  return whyKeptByParent(allQueues, queue, n, skipsCaught) ?? whyStaysDead(allQueues, queue, n)
+}
+
+/** The part of `whyFinal` that also applies to a retry from an earlier outcome. */
+export function whyKeptByParent(allQueues: Queues, queue: Queue, n: number, skipsCaught: boolean): string | null {
   for (const job of withAncestors(allQueues, queue, n)) {
     const step = job.queue.steps.get(job.n)
     if (step === undefined || !keepsFailure(step) || !(skipsCaught || step.workflow.hasRecord)) continue
     const parent = labelOf(step.workflow.queue, step.workflow.parent)
     return `${labelOf(queue.name, n)} has failed for the workflow ${parent}; only a retry of that workflow can repeat it`
   }
-  return whyStaysDead(allQueues, queue, n)
+  return null
 }
 
 /** Reopens the failures of a workflow that was dead, apart from its steps that are still dead jobs. */
@@ -56,10 +66,10 @@ export function reopen(allQueues: Queues, queue: Queue, n: number): void {
   if (cause > 0) records.changeHead(n, { cause: 0 })
   for (const run of records.runsOf(n)) if (run.state === 'failed' && run.end > final) records.deleteRun(run)
   for (const wait of waits.waitsOf(n))
-    if (wait.state === 'timeout' && wait.end > final) waits.setWait({ ...wait, state: 'void', end: 0 })
+    if ((wait.state === 'timeout' || wait.state === 'cancelled') && wait.end > final)
+      waits.setWait({ ...wait, state: 'void', end: 0 })
   const reopenStep = (step: Step): void => {
-    const hasFailed = step.state === 'failed' || step.state === 'dropped'
-    if (hasFailed && step.end > final && !wasWorkflow(allQueues, step)) setState(step, 'void')
+    if (hasFailed(step) && step.end > final && !wasWorkflow(allQueues, step)) setState(step, 'void')
   }
   for (const step of queue.workflows.get(n)?.steps.values() ?? []) reopenStep(step)
   changePackedSteps(allQueues, queue, n, reopenStep)

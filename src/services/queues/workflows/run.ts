@@ -8,13 +8,15 @@ import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
 import { NEVER } from '../../../protocol/frozen.ts'
 import { hashOf } from '../../../protocol/hash.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { StoredRun } from '../../../protocol/records.ts'
 import type { Occasion, Prepared } from '../../../protocol/service.ts'
 import { orderedService } from '../../define.ts'
+import { untilLevel } from '../../levels.ts'
 import { omissible, optional, optionalText, payloadField } from '../../schema.ts'
-import { backoffOf, maxAttempts } from '../attempts.ts'
-import { errorField, findQueue, flag, noQueue, waitNameField } from '../fields.ts'
+import { backoffOf, doubledPause, maxAttempts } from '../attempts.ts'
+import { detailsField, errorField, findQueue, flag, noQueue, waitNameField } from '../fields.ts'
 import { delayField } from '../job-request.ts'
 import { unpack } from '../jobs.ts'
 import { QUEUES_LOG } from '../logs.ts'
@@ -42,6 +44,12 @@ const schema = z
     code: optionalText(LIMITS.nameLength, "with error: the error's code, for the handler"),
     final: flag('with error: whether the run is not tried again'),
     delay_ms: delayField("with error: the pause before its next attempt, ms; by default the queue's back-off"),
+    attempts: optional(0, 1_000_000, "with error: replaces the queue's `attempts`"),
+    backoff_ms: optional(0, 3_600_000, "with error: replaces the queue's `backoff_ms`"),
+    details: detailsField,
+    cancelled: flag('with error: whether the run ends because it was cancelled'),
+    seen: optional(0, Number.MAX_SAFE_INTEGER, 'the highest `end` that the handler had got when it began the run'),
+    running: flag('instead of an outcome: whether the function is still being called, which `queue.job` then shows'),
   })
   .refine(({ result, error }) => result === undefined || error == null, 'give either result or error')
   .refine(({ name, result, error }) => name != null || (result === undefined && error == null), {
@@ -72,11 +80,14 @@ function replyOf(request: Request, queue: Queue | undefined, now?: number): Stor
   const reply = { status: 'OK', ends: countEnds(queue, n), final: headOf(queue, n).final } as const
   if (run === undefined) return reply
   // The reply to an event has no clock, and the failure was stored just now.
-  return { ...reply, ...viewRun(run, now ?? run.until - pauseOf(queue, n, run.failures, request.delay_ms)) }
+  return { ...reply, ...viewRun(run, now ?? run.until - pauseOf(queue, n, run.failures, delayOf(request))) }
 }
 
 const pauseOf = (queue: Queue, n: number, failures: number, delay: number | null | undefined): number =>
   delay ?? backoffOf(queue, { n, attempt: failures })
+
+const delayOf = ({ n, attempt, delay_ms: delay, backoff_ms: first }: Request): number | undefined =>
+  delay ?? (first == null ? undefined : doubledPause(first, { n, attempt: attempt ?? 1 }))
 
 function describe(code: ErrorCode, request: Request): string {
   const { queue, n } = request
@@ -93,6 +104,11 @@ function prepare(request: Request, state: QueueState, { now }: Occasion): Prepar
   if ('refusal' in queue) return queue
   const head = { op: 'run', queue: queue.name, now, lease, jobs: [n], after: request.after ?? undefined }
   if (name == null) return { body: head }
+  const tooEarly = (request.attempts ?? request.seen) == null ? null : untilLevel(state, LEVELS.cancellations, 'seen')
+  if (tooEarly !== null) return tooEarly
+  const index = request.index ?? 0
+  // Without `name`, the event changes nothing.
+  if (request.running) return { body: { ...head, after: 0, running: { name, index, attempt: request.attempt ?? 1 } } }
   const attempt = error == null ? undefined : (request.attempt ?? 1)
   const known = runIn(queue, request)
   if (isStored(known, attempt)) return { data: replyOf(request, queue, now) }
@@ -100,17 +116,20 @@ function prepare(request: Request, state: QueueState, { now }: Occasion): Prepar
     return { refusal: refuse('too_large', describe('too_large', request), 'too_many_waits') }
   // The run has had its effect, so it is refused only far beyond the share at which no further workflow may start.
   if (known === undefined && !mayPackMoreSteps(state.queues, queue)) return { refusal: refuseForShare(queue.name) }
-  const named = { ...head, name, index: request.index ?? 0 }
+  const named = { ...head, name, index, seen: request.seen ?? undefined }
   if (error == null) return { body: { ...named, result: request.result } }
-  const { code, final, delay_ms: delay } = request
+  const { code, final, cancelled, attempts, details } = request
   return {
     body: {
       ...named,
       attempt,
       error,
       code: code ?? undefined,
-      final: final || undefined,
-      delay_ms: delay ?? undefined,
+      final: final || cancelled || undefined,
+      delay_ms: delayOf(request),
+      attempts: attempts ?? undefined,
+      cancelled: cancelled || undefined,
+      details: details ?? undefined,
     },
   }
 }
@@ -119,8 +138,9 @@ function prepare(request: Request, state: QueueState, { now }: Occasion): Prepar
  * @contract workflow:run
  * `name` and `index` identify a run within its [workflow](protocol.md#workflows). The reply has the run's `state`. A
  * run that is `done` or `failed` has its `end`. An `open` one has failed `attempt` times, and is to be called again in
- * `wait_ms`; a parked workflow wakes at that time, which is `until`. The queue's `attempts` and `backoff_ms` apply. An
- * outcome that is stored already stays. The reply has no `state` if the workflow has left its lease meanwhile.
+ * `wait_ms`; a parked workflow wakes at that time, which is `until`. An outcome that is stored already stays. The
+ * reply has no `state` if the workflow has left its lease meanwhile. A run that was `cancelled` counts as `failed`, but
+ * its entry has the state `cancelled`.
  *
  * All outcomes up to `after` become final. If one of them is a failure, send the request without `name` before you call
  * the function, so that no retry can reopen that failure while the function has its effect.
@@ -161,10 +181,13 @@ export function applyRun(event: QueueEvent, queue: Queue, allQueues: Queues): Er
   goOn(allQueues, queue, job, body, event)
   endDueWaits(queue, job, now)
   const failures = (known?.failures ?? 0) + (attempt === undefined ? 0 : 1)
-  const state = attempt === undefined ? 'done' : data.final || failures >= maxAttempts(queue) ? 'failed' : 'open'
+  const attempts = data.attempts === undefined ? maxAttempts(queue) : data.attempts || Number.POSITIVE_INFINITY
+  const state = attempt === undefined ? 'done' : data.final || failures >= attempts ? 'failed' : 'open'
   const until = state === 'open' ? Math.max(1, Math.min(now + pauseOf(queue, job, failures, data.delay_ms), NEVER)) : 0
   const end = state === 'open' ? 0 : nextEndPosition(queue, job)
-  records.setRun({ job, name, index, began: known?.began ?? line, line, state, failures, until, end })
+  const run: Run = { job, name, index, began: known?.began ?? line, line, state, failures, until, end }
+  records.setRun(run)
+  if (data.seen !== undefined && data.seen < records.seenBefore(run)) records.setSeenBefore(run, data.seen)
   // The watch for troubles takes this as a sign of life.
   unpack(allQueues, queue, job, now).lastLine = line
   return null

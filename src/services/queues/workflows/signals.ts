@@ -2,11 +2,12 @@
  * Decides which wait of a *workflow* takes which signal (invariant Q104 in README.md). A signal is *unread* while it is
  * among the signals of the queue's `Waits`. A wait that takes it removes it there, so it ends no second wait.
  *
- * A wait that has lost a race stays open, and may take a signal that the handler then does not get. The worker keeps
- * that signal for the next wait. When the workflow begins again, the worker *withdraws* the wait, so the signal is
- * unread again. The libraries of 0.5.0 also withdraw waits when they add one.
+ * A wait that has lost a race may take a signal before it is cancelled. The handler then does not get that signal, so
+ * the worker keeps it for the next wait. When the workflow begins again, the worker *withdraws* the wait, so the signal
+ * is unread again. The libraries of 0.5.0 also withdraw waits when they add one.
  */
 import { hashOf } from '../../../protocol/hash.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
 import type { Queue } from '../types.ts'
 import { endWait, openWaitsOf } from '../waits/ending.ts'
 import type { Wait } from '../waits/tables.ts'
@@ -34,6 +35,15 @@ export function deliverSignals(queue: Queue, n: number, heir?: Wait): void {
     waits.withRecords().setTaken(n, wait!.order, position)
     endWait(queue, wait!, 'done')
   }
+}
+
+/** Whether a signal comes after its wait has timed out. It was meant for that wait, and must not answer the next one. */
+export function isLate({ isWorkflow, waits }: Queue, n: number, name: number, now: number, level: number): boolean {
+  if (!isWorkflow || waits === undefined || level < LEVELS.cancellations) return false
+  const named = waits.waitsOf(n).filter((wait) => wait.kind === 'signal' && wait.name === name && wait.state !== 'void')
+  if (named.some(({ state, until }) => state === 'open' && until > now)) return false
+  const newest = named.sort((a, b) => a.line - b.line || a.order - b.order).at(-1)
+  return newest?.state === 'timeout' || newest?.state === 'open'
 }
 
 function isAmong(withdrawn: readonly Withdrawn[]): (wait: Wait) => boolean {

@@ -1,0 +1,14 @@
+/**
+ * The ids of a workflow's runs are idempotency keys, so they must not change while it is open. They derive from the
+ * workflow's id, but the libraries of 0.5.0 derive them from its number. So a workflow that such a worker may have had
+ * is *numbered*, and all workers go on with those ids.
+ */
+import type { Data } from '../../../protocol/envelope.ts'
+import { LEVELS } from '../../../protocol/levels.ts'
+import type { Queue } from '../types.ts'
+
+/** Call this for each take from a queue of workflows. A queue from an earlier level has no `numberedUpTo` at first. */
+export function noteNumbering(queue: Queue, position: number, take: Data, level: number): void {
+  if (level >= LEVELS.cancellations && (take.cancels !== true || queue.numberedUpTo === undefined))
+    queue.numberedUpTo = position
+}
