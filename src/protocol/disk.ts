@@ -18,7 +18,7 @@ const DRAINS: ReadonlySet<string> = new Set([
   ...['(load jobs)', '(lose steps)', '(report deaths)', '(damage jobs)', 'listener.hold', 'routes.set'],
   // `queue:signal` itself refuses a signal that no job awaits.
   ...['wait:add', 'queue:signal', '(end leases)', 'workflow:run', 'workflow:again', 'workflow:skip'],
-  ...['workflow:cancel', 'workflow:interrupt'],
+  ...['workflow:cancel', 'workflow:interrupt', 'workflow:rewind'],
   // Jobs that a plain queue keeps can only finish after this.
   'queue:convert',
   // Dead jobs expire by these readings.

@@ -88,8 +88,8 @@ export type Job<Payload = unknown> = {
   readonly message: string
   readonly user: string
   /**
-   * Aborted when the worker learns that the job was dropped or cancelled or has lost its lease, at the queue's time limit, when
-   * a stop releases it or a workflow is parked, and 5 s after `client.close()`.
+   * Aborted when the worker learns that the job was dropped or cancelled or has lost its lease, at the queue's time
+   * limit, when a stop releases it or a workflow is parked, and 5 s after `client.close()`.
    */
   readonly signal: AbortSignal
   /**

@@ -12,6 +12,7 @@
  */
 import { CallError } from '../../error.ts'
 import type { Attempt, Outcome } from '../job.ts'
+import { startTimeLimit } from '../time-limit.ts'
 import { processState } from '../yielding.ts'
 import { createAttempts } from './attempts.ts'
 import { Checker, type OnGone } from './checker.ts'
@@ -21,7 +22,6 @@ import { PrefetchBuffer } from './prefetch.ts'
 import { Progress } from './progress.ts'
 import { Runner } from './runner.ts'
 import { AttemptStates } from './states.ts'
-import { startTimeLimit } from './time-limit.ts'
 import type { LeaseOwner, TakeReply } from './types.ts'
 
 const PARKED = new CallError('timeout', 'the job waits without a worker, and will be replayed', true)

@@ -12,7 +12,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { Cancelled, lowestBehind } from './errors.ts'
-import type { Settleable } from './promise.ts'
+import { AwaitedPromise, type Settleable } from './promise.ts'
 
 /** One call of an operation. `cancelledWith` is set from when it is cancelled. */
 export type Cancellable = Settleable & { isSettled: boolean; cancelledWith: Error | null }
@@ -97,6 +97,13 @@ export class Branches {
   /** Call this when the caller may have begun to await the operation. */
   noteUse(call: Cancellable): void {
     this.current.awaited.add(call)
+  }
+
+  /** For a doomed branch. The promise stands for no operation, and throws when that branch is cancelled. */
+  awaitCancellation(): Promise<never> {
+    const call: Cancellable = { ...AwaitedPromise.create(this.#onChange), isSettled: false, cancelledWith: null }
+    this.add(call)
+    return call.promise as never
   }
 
   cancelHandler(error: Error): void {

@@ -1,6 +1,6 @@
 /** Calls the function of a run once, with its signal and its time limit. */
 import { CallError } from '../../error.ts'
-import { startTimeLimit } from '../lease/time-limit.ts'
+import { startTimeLimit } from '../time-limit.ts'
 import type { RunContext } from './types.ts'
 
 export type Callee = (run: RunContext) => unknown

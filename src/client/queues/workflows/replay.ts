@@ -57,7 +57,7 @@ export type ReplayHost<Work> = {
   onCancelled(error: Error): void
 }
 
-/** Whether only abandoned branches have awaited it, as in `job.race(() => earlierWait, …)`. It may be awaited again. */
+/** Whether only abandoned branches have awaited it, as in `job.race(() => earlierWait, …)`. Others still may. */
 const isLeft = ({ branches }: Call<unknown>): boolean => branches.length > 0 && branches.every(isAbandoned)
 
 const hasValue = ({ error, cancels }: Ending): boolean => error === undefined && cancels === undefined
@@ -122,8 +122,8 @@ export class Replay<Work> {
   /** @returns the operations that have still to end. Each needs an ending, or a call of `forget`. */
   cancel(cancellation: Cancellation): Operation<Work>[] {
     const held = new Set(this.#held.map(({ key }) => key))
-    const calls = cancellation.calls as Call<Work>[]
-    const left = calls.flatMap(({ operation }) => (operation === null || held.has(operation.key) ? [] : operation))
+    const calls: Partial<Call<Work>>[] = cancellation.calls
+    const left = calls.flatMap(({ operation }) => (operation == null || held.has(operation.key) ? [] : operation))
     this.#cancellations.set(cancellation, new Set(left.map(({ key }) => key)))
     return left
   }

@@ -163,7 +163,7 @@ export type SentSignal = {
 }
 
 export type RetryOptions = {
-  /** The name of a run, step, sleep or wait. The workflow forgets its outcome, and all that may have followed from it. */
+  /** The name of a run, step, sleep or wait. The workflow forgets its outcome, and all that may have followed it. */
   from?: string | undefined
 }
 

@@ -62,8 +62,8 @@ const replyOf = (queue: Queue | undefined, n: number) =>
  * workflow is [cancelled](#workflowcancel), and ends when it is closed. Read the outcomes with `step:wait`. Operations
  * that have ended are ignored, and so are unknown ones. The reply has the workflow's `ends`.
  *
- * The record keeps the lowest `seen`. So a replay can tell a race whose losers were cancelled from an earlier one, whose
- * losers a worker of 0.5.0 has only abandoned.
+ * The record keeps the lowest `seen`. So a replay can tell a race whose losers were cancelled from an earlier one,
+ * whose losers a worker of 0.5.0 has only abandoned.
  */
 export const interrupt = orderedService({
   name: 'workflow:interrupt',

@@ -37,7 +37,7 @@ export function deliverSignals(queue: Queue, n: number, heir?: Wait): void {
   }
 }
 
-/** Whether a signal comes after its wait has timed out. It was meant for that wait, and must not answer the next one. */
+/** Whether a signal comes after its wait has timed out. It was meant for that wait, and not for the next one. */
 export function isLate({ isWorkflow, waits }: Queue, n: number, name: number, now: number, level: number): boolean {
   if (!isWorkflow || waits === undefined || level < LEVELS.cancellations) return false
   const named = waits.waitsOf(n).filter((wait) => wait.kind === 'signal' && wait.name === name && wait.state !== 'void')

@@ -2,7 +2,7 @@
  * The timer for a queue's time limit, after which a running attempt fails. That limit may exceed the 24.8 days that one
  * `setTimeout` supports, so this chains as many timers as it needs.
  */
-import { LONGEST_TIMER_MS } from '../../calls/waits.ts'
+import { LONGEST_TIMER_MS } from '../calls/waits.ts'
 
 /**
  * Calls `onReached` after `ms`.
