@@ -22,6 +22,7 @@ export const SEARCHES: readonly Search[] = [
   { share: 3, command: simulate('--amqp') },
   { share: 1, command: simulate('--profile', 'jobs') },
   { share: 1, command: simulate('--profile', 'records') },
+  { share: 1, command: simulate('--profile', 'handlers') },
   { share: 2, command: simulate('--cuts') },
   { share: 1, command: simulate('--cuts', '--mixed') },
   { share: 1, command: simulate('--careless') },

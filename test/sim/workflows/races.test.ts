@@ -1,4 +1,4 @@
-/** `job.race` and `job.all` abandon their losers, however deep their operations lie, and so does each replay. */
+/** `job.race` and `job.all` cancel their losers, however deep their operations lie, and so does each replay. */
 import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -27,15 +27,16 @@ const SHAPES: Record<string, [result: unknown, effects: string[], handler: (tool
       return winner
     },
   ],
-  'a run that is under way is stored, and its branch goes no further': [
+  'a run that is under way is waited for, and its branch only cleans up': [
     'slept',
-    ['hotel'],
+    ['hotel', 'undo'],
     ({ job, effect }) =>
       job.race(async () => {
         try {
           await effect('hotel', () => sleep(3000))
-        } finally {
           await effect('flight')
+        } finally {
+          await effect('undo')
         }
       }, nap(job)),
   ],

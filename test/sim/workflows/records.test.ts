@@ -3,17 +3,10 @@ import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  type CallError,
-  type FullClient,
-  JobError,
-  type QueueSettings,
-  type WorkflowFunction,
-} from '../../../src/client/client.ts'
-import { numbers, workflowTest } from './scene.ts'
+import type { CallError, FullClient, QueueSettings, WorkflowFunction } from '../../../src/client/client.ts'
+import { decline, numbers, QUIET, workflowTest } from './scene.ts'
 
 const DAY = 86_400_000
-const QUIET = { concurrency: 10, onError() {} }
 const codeOf = (error: CallError): string => error.code
 
 /** Starts the workflow `a` with this handler. */
@@ -32,10 +25,6 @@ const noting =
     calls.push(name)
     return fn()
   }
-
-function decline(): never {
-  throw new JobError('declined', { final: true })
-}
 
 workflowTest('a run is called once, and each execution gets the same value, of any size', async ({ client }) => {
   const values = [undefined, null, new Date(5), { list: [2n ** 60n, Buffer.of(1)] }, 'x'.repeat(400_000)]
@@ -128,18 +117,21 @@ workflowTest('a retry repeats the failure that a workflow has died of, and nothi
 
 workflowTest('a failure is final before its compensation has an effect', async ({ client }) => {
   const calls: string[] = []
+  const finals: number[] = []
+  async function undo(): Promise<string> {
+    finals.push((await client.call('workflow:record', { queue: 'flows', id: 'a' })).final)
+    return calls.push('undo') === 2 ? sleep(5000, 'late') : 'undone'
+  }
   const { flows, result } = await start(
     client,
-    (job) =>
-      job
-        .run('charge', noting(calls, 'charge', decline))
-        .catch(() => job.run('undo', () => (calls.push('undo') === 2 ? sleep(5000, 'late') : 'undone'))),
+    (job) => job.run('charge', noting(calls, 'charge', decline)).catch(() => job.run('undo', undo)),
     { attempts: 1, timeoutMs: 1000 },
   )
-  await assert.rejects(result(), /time limit/)
+  await assert.rejects(result(), /has not ended within 1000 ms/)
   await flows.retry('a')
   assert.equal(await result(), 'undone')
   assert.deepEqual(calls, ['charge', 'undo', 'undo'])
+  assert.deepEqual(finals, [1, 1])
 })
 
 workflowTest('a run that has lost a race is not tried again after its compensation', async ({ client }) => {
@@ -205,7 +197,7 @@ workflowTest('a wait that is not awaited yet, or has lost a race, parks nothing'
   assert.equal(await result(), 'done')
 })
 
-workflowTest('early signals are taken in their order, and a late one is not taken', async ({ client }) => {
+workflowTest('early signals are taken in their order, and a late one is refused', async ({ client }) => {
   const { flows, result } = await start(client, async (job) => {
     await job.sleep('pause', 1000)
     const got = [await job.waitFor('go'), ...(await Promise.all([job.waitFor('go'), job.waitFor('go')]))]
@@ -216,7 +208,7 @@ workflowTest('early signals are taken in their order, and a late one is not take
   for (const value of [1, 2, undefined]) assert.equal((await flows.signal('a', 'go', value)).taken, false)
   await flows.skipWait('a', 'go')
   await sleep(1000)
-  assert.equal((await flows.signal('a', 'go', 4)).taken, false)
+  await assert.rejects(flows.signal('a', 'go', 4), { code: 'expired' })
   await flows.skipWait('a')
   assert.deepEqual(await result(), [1, 2, null, 'wait_timeout'])
   await assert.rejects(flows.signal('a', 'go'), { code: 'not_found' })

@@ -1,7 +1,8 @@
 /** Tests of workers and steps in virtual time. Import this before anything from `src`. */
 import '../../../sim/virtual/seam.ts'
 import type { Cluster, ClusterOptions } from '../../../sim/amqp/cluster/cluster.ts'
-import type { FullClient, QueueSettings, StepOptions } from '../../../src/client/client.ts'
+import { type FullClient, JobError, type QueueSettings, type StepOptions } from '../../../src/client/client.ts'
+import { aborted } from '../../../src/platform/base/waiting.ts'
 import { virtualTest } from '../../support/virtual.ts'
 
 function sceneOf(cluster: Cluster, client: FullClient) {
@@ -39,3 +40,13 @@ export const workflowTest = (
 ) => virtualTest(title, options, ({ cluster, client }) => body(sceneOf(cluster, client)))
 
 export const numbers = (length: number) => Array.from({ length }, (_, i) => i)
+
+export const QUIET = { concurrency: 10, onError() {} }
+
+export function decline(): never {
+  throw new JobError('declined', { final: true })
+}
+
+/** The function of a run or step that ends only by its signal. */
+export const hang = ({ signal }: { signal: AbortSignal }): Promise<never> =>
+  aborted(signal).then(() => Promise.reject(signal.reason))

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import type { Job, Queue, WorkflowContext, WorkflowFunction } from '../../../src/client/client.ts'
+import type { CallError, Job, Queue, WorkflowContext, WorkflowFunction } from '../../../src/client/client.ts'
 import { makeJob, makeWorkflowJob } from '../../../src/run/testing/testing.ts'
 
 const bills = { name: 'bills' } as Queue<number, string>
@@ -57,7 +58,40 @@ test("a workflow's job for a test calls its runs, unless the test stands in for 
   )
 })
 
-test("a workflow's job for a test abandons the losers of job.race", async () => {
+test("a workflow's job for a test signals a loser's run, and lets it clean up before the race ends", async () => {
+  const events: unknown[] = []
+  const job = makeWorkflowJob(null, { waitFor: () => 'cancelled' })
+  const book = async () => {
+    try {
+      await job.run('hotel', ({ signal }) => once(signal, 'abort').then(() => setImmediate(events.push('hotel ends'))))
+    } catch (error) {
+      await job.run('undo', () => events.push(`undo ${(error as CallError).code}`))
+      throw error
+    }
+  }
+  events.push(await job.race(book, () => job.waitFor('cancel')))
+  assert.deepEqual(events, ['hotel ends', 'undo cancelled', 'cancelled'])
+})
+
+test("a workflow's job for a test ends a shield, and throws the error of a clean-up", async () => {
+  const called: string[] = []
+  const job = makeWorkflowJob(null)
+  const effect = (name: string) => job.run(name, () => setImmediate(called.push(name)))
+  const transfer = async () => {
+    await job.shield(() => effect('debit').then(() => effect('credit')))
+    await effect('ship')
+  }
+  const fail = () => job.run('check', () => assert.fail('declined'))
+  await assert.rejects(job.all(transfer, fail), /declined/)
+  assert.deepEqual(called, ['debit', 'credit'])
+  const spoilt = () => job.waitFor('never', { timeoutMs: 1 }).finally(fail)
+  await assert.rejects(
+    job.race(spoilt, () => 'at once'),
+    { code: 'run_failed', originalName: 'AssertionError' },
+  )
+})
+
+test("a workflow's job for a test cancels the losers of job.race", async () => {
   const called: string[] = []
   const job = makeWorkflowJob(null, { waitFor: () => 'cancelled' })
   const book = async () => {

@@ -326,7 +326,7 @@ test('Q115: all failures are final if the steps without a link are too many for 
   assert.deepEqual([JSON.parse(bench.lines.at(-1)!).unlinked, retry(queue, job.n).reason], [true, 'final'])
 })
 
-test('a job that has died of one of its parallel steps is retried, or is told that it can only be dropped', () => {
+test('a job that has died of one of its parallel steps is retried, or is told that its failure is final', () => {
   const { call, begin, convert, take, finish, addStep, dieOf, retry } = createPlainBench()
   const [together, staggered] = [begin(), begin()]
   const flights = [together, staggered].map((job) => {
@@ -341,7 +341,7 @@ test('a job that has died of one of its parallel steps is retried, or is told th
   dieOf(staggered, flights[1]!)
   convert()
   assert.equal(retry(queue, together.n).status, 'OK')
-  assert.match(retry(queue, staggered.n).description, /is final; drop it, and start a new workflow/)
+  assert.match(retry(queue, staggered.n).description, /is final; retry it from that operation, or drop it/)
   assert.equal(call('queue.drop', { queue, jobs: [staggered.n] }).status, 'OK')
   assert.deepEqual([take('steps').n, take('steps').n], [flights[0], undefined])
 })

@@ -451,11 +451,11 @@ test('Q105: a workflow begins again with its id and unheard signals, and without
   assert.deepEqual([take('steps').n, again > mail], [again, true])
 })
 
-test('Q107: a diverged workflow is a trouble, and nothing but a retry gives it to a worker', () => {
+test('Q107: a diverged workflow is a trouble, and if it stays, only a retry gives it to a worker', () => {
   const { call, bench, begin, wait, finish, signal, take, retry, queueOf } = createRecordBench({ attempts: 1 })
   const job = begin('a')
   wait(job, [sleep(1000), waitFor('go')])
-  finish(job, 'diverged', { error: 'the record has the step "charge"' })
+  finish(job, 'diverged', { error: 'the record has the step "charge"', stays: true })
   signal('a', 'go')
   bench.now += DAY_MS
   assert.equal(take().n, undefined)
@@ -464,6 +464,21 @@ test('Q107: a diverged workflow is a trouble, and nothing but a retry gives it t
   assert.deepEqual([state, diverged, call('queues', { queue: 'trips' }).queues[0].diverged], ['delayed', true, 1])
   retry('trips', job.n)
   assert.deepEqual([take().n, call('queue.jobs', { queue: 'trips', diverged: true }).jobs], [job.n, []])
+})
+
+test('Q107: the pause of a diverged workflow doubles from 5 s to an hour, and no signal ends it', () => {
+  const { bench, begin, wait, finish, signal, take } = createRecordBench({ attempts: 1 })
+  let job = begin('a')
+  wait(job, [waitFor('go')])
+  for (const seconds of [5, 5, 10, 20, 40, 80, 160, 320, 640, 1280, 2560, 3600, 3600]) {
+    finish(job, 'diverged', { error: 'the record has the step "charge"' })
+    signal('a', 'go')
+    bench.now += 1000 * seconds - 1
+    assert.equal(take().n, undefined)
+    bench.now += 1
+    job = take()
+    assert.notEqual(job.n, undefined)
+  }
 })
 
 test('a retry ends no sleep of a workflow, and workflow:skip lets one deadline pass', () => {

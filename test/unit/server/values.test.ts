@@ -111,6 +111,8 @@ const NEEDED: Record<string, Data> = {
   'workflow:run': { name: 'a', result: 1 },
   'workflow:skip': { n: 1 },
   'workflow:record': { n: 1 },
+  'workflow:cancel': { n: 1 },
+  'workflow:rewind': { n: 1 },
   'schedule.set': { every_ms: 1000 },
   enqueue: { payload: 1 },
   history: { channel: 'samba' },
