@@ -2,21 +2,22 @@
 
 from ._client import Client
 from ._codec import Data
-from ._errors import CallError, JobError, Postponed, RunError
+from ._errors import CallError, Cancelled, JobError, Postponed, RunError, StepError
 from ._handle import NewJob
 from ._queue import AddedJob, Queue
 from ._serving import Serving
 from ._subscription import Subscription
 from ._thread_job import Job
-from ._views import Counts, Dropped, JobStatus, SentSignal
+from ._views import Counts, Dropped, JobStatus, ListedWorkflow, SentSignal
 from ._worker import Worker
 from ._workflow import StartedWorkflow, Workflow
-from ._workflows.runs import RunContext
+from ._workflows.calling import RunContext
 from ._workflows.threads import WorkflowContext
 
 __all__ = [
     "AddedJob",
     "CallError",
+    "Cancelled",
     "Client",
     "Counts",
     "Data",
@@ -24,6 +25,7 @@ __all__ = [
     "Job",
     "JobError",
     "JobStatus",
+    "ListedWorkflow",
     "NewJob",
     "Postponed",
     "Queue",
@@ -32,6 +34,7 @@ __all__ = [
     "SentSignal",
     "Serving",
     "StartedWorkflow",
+    "StepError",
     "Subscription",
     "Worker",
     "Workflow",

@@ -42,11 +42,31 @@ class FinalStepError(CallError):
     """Another attempt would get this error again, so the workflow is dead at once if its handler ends with it."""
 
 
-class RunError(FinalStepError):
-    """The error `run_failed`: the function of a workflow's `job.run` has failed for good."""
+class WorkError(FinalStepError):
+    """A run or step has failed for good. It has only what the record keeps of the last error."""
 
+    original_name: str | None = None
+    """The name of that error's class."""
     original_code: str | None = None
-    """The attribute `code` of what the function has raised last, as a text."""
+    """Its attribute `code`, as a text."""
+    data: Any = None
+    """Its attribute `data`, if all three are JSON of up to 1 KiB."""
+
+
+class RunError(WorkError):
+    """The error `run_failed`: the function of a workflow's `job.run` has no attempt left."""
+
+
+class StepError(WorkError):
+    """The error `job_dead` of a workflow's `job.step`."""
+
+
+class Cancelled(CallError):
+    """The error `cancelled`: the workflow, or the branch that awaits this operation, is cancelled."""
+
+
+class FinalCancelled(Cancelled, FinalStepError):
+    """What an operation raises, unlike `result`. Each replay gets it again."""
 
 
 class Postponed(BaseException):

@@ -93,12 +93,12 @@ def _is_loss(outcome: Outcome, refusal: CallError) -> bool:
 
 
 def service_for(fields: Fields) -> str:
-    return "workflow:again" if "payload" in fields else "queue.finish"
+    return "workflow:again" if "payload" in fields else "workflow:cancel" if "n" in fields else "queue.finish"
 
 
 def _fields(outcomes: list[Outcome]) -> Fields:
     # A workflow has a lease to itself.
-    if outcomes[0].kind == "again":
+    if outcomes[0].kind in ("again", "cancelled"):
         return split_map(outcomes[0].entry)
     lists: dict[str, list[bytes]] = {name: [] for name in LISTS}
     for outcome in outcomes:

@@ -12,7 +12,15 @@ from ._generics import Payload, Result
 from ._large.call import WholeCall
 from ._large.read import fetch_message, is_large
 from ._large.transfer import Transfer
-from ._options import JobOptions, ScheduleOptions, Settings, job_fields, schedule_fields, setting_fields
+from ._options import (
+    JobOptions,
+    ScheduleOptions,
+    Settings,
+    WorkflowScheduleOptions,
+    job_fields,
+    schedule_fields,
+    setting_fields,
+)
 from ._plans import Ask, Plan
 from ._tracing import Span, start_send
 from ._views import Counts, Dropped, JobStatus
@@ -128,8 +136,10 @@ class BaseQueue(Generic[Payload, Result]):
         yield from self._add_part(jobs[: len(jobs) // 2], on_added)
         yield from self._add_part(jobs[len(jobs) // 2 :], on_added)
 
-    def _schedule(self, name: str, payload: Payload, options: ScheduleOptions) -> Plan[list[datetime]]:
-        fields = {"schedule": name, "channel": self.name, **schedule_fields(options), "payload": payload}
+    def _schedule(
+        self, name: str, payload: Payload, options: WorkflowScheduleOptions, kind: type = ScheduleOptions
+    ) -> Plan[list[datetime]]:
+        fields = {"schedule": name, "channel": self.name, **schedule_fields(options, kind), "payload": payload}
         reply = yield from self._call("schedule.set", fields)
         times = [datetime.fromtimestamp(time / 1000, UTC) for time in reply["times"]]
         if problem := reply.get("problem"):

@@ -22,6 +22,7 @@ from ._plans import Invoke, Plan
 from ._progress import Progress, plain_progress
 from ._stacks import with_frames
 from ._tracing import Span, start_attempt
+from ._workflows.errors import details_of
 
 _running: "ContextVar[weakref.ref[BaseJob]]" = ContextVar("compasso_job")
 
@@ -46,12 +47,20 @@ class Origin(NamedTuple):
     """The workflows that have no record yet."""
     linger_seconds: float
     """How long a workflow keeps its slot for a step that may be quick."""
+    has_free_slot: Callable[[], bool]
+    """Whether a workflow may keep its slot for a short back-off. Only the loop calls it."""
+    numbered_up_to: int
+    """A library of 0.5.0 may have run the workflows up to this number."""
+    timeout_ms: int | None
+    """For workflows: the queue's time limit."""
+    clock_offset: float
+    """The servers' time in seconds, minus `time.monotonic()`."""
 
 
 class Deferral(NamedTuple):
     """An outcome that counts whatever the handler does afterwards, such as that of a postponed job."""
 
-    kind: Literal["parked", "postponed", "failed", "released", "diverged", "again"]
+    kind: Literal["parked", "postponed", "failed", "released", "diverged", "again", "cancelled"]
     entry: bytes
     holds_key: bool = False
     error: BaseException | None = None
@@ -68,6 +77,8 @@ class BaseJob(Generic[Payload]):
     """Whether the cluster has accepted its result."""
     _is_closed = False
     """Whether the cluster has said that nobody will run it again, as after a drop."""
+    _is_cancelled = False
+    """Whether it is a step that its parent has cancelled, so that an error is no failure."""
     _deferral: Deferral | None = None
     _time_limit_error: CallError | None = None
     _context: Context | None = None
@@ -76,7 +87,7 @@ class BaseJob(Generic[Payload]):
     def __init__(self, item: Data, lease: int, origin: Origin | None = None) -> None:
         self.n: int = item["n"]
         """The job's number: its position in the order of all events."""
-        self.id: str = item["id"]
+        self.id: str = item.get("step_id") or item["id"]
         """The same in every attempt, so it can be an idempotency key for other systems.
 
         If senders with different keys may choose the same ids, add `n`.
@@ -203,10 +214,10 @@ def current_job() -> BaseJob | None:
 
 
 class Outcome(NamedTuple):
-    """`entry` belongs into the list `kind` of a `queue.finish`. For `again`, it has the fields of `workflow:again`."""
+    """`entry` belongs into the list `kind` of a `queue.finish`. `again` and `cancelled` have services of their own."""
 
     job: BaseJob
-    kind: Literal["done", "failed", "released", "parked", "postponed", "diverged", "again"]
+    kind: Literal["done", "failed", "released", "parked", "postponed", "diverged", "again", "cancelled"]
     entry: bytes
     send: Sequence[bytes] = ()
     result: Any = None
@@ -237,7 +248,7 @@ def _within(span: Span, attempting: Attempting) -> Attempting:
             span.fail(outcome.job._time_limit_error)
         elif outcome.kind in ("parked", "postponed"):
             span.note("compasso.outcome", outcome.kind)
-        elif error is not None and not is_released:
+        elif error is not None and not (is_released or outcome.job._is_cancelled):
             span.fail(error)
         return outcome, error
 
@@ -281,6 +292,8 @@ def unstorable(job: BaseJob, refusal: CallError) -> tuple[Outcome, CallError]:
 
 def failed(job: BaseJob, error: BaseException, text: str | None = None, **more: Any) -> Outcome:
     entry = _given(n=job.n, error=text_of(error) if text is None else text, **wishes_of(error))
+    if "step_id" in job._item:
+        entry["details"] = details_of(error)
     return Outcome(job, "failed", encode(entry | more))
 
 

@@ -12,7 +12,7 @@ Duration = float | timedelta
 LONGEST_DELAY_MS = 400 * 86_400_000
 
 
-class StepOptions(TypedDict, total=False):
+class CommonOptions(TypedDict, total=False):
     key: str | None
     """Jobs with the same key run one at a time, in order, unless the queue has `per_key`."""
     delay_ms: Duration | None
@@ -24,7 +24,27 @@ class StepOptions(TypedDict, total=False):
     """Up to 16 KiB of JSON values beside the payload, such as a trace id."""
 
 
-class JobOptions(StepOptions, total=False):
+class StepOptions(CommonOptions, total=False):
+    deadline_ms: Duration | None
+    """For a workflow: how long after this call it is cancelled, unless it has ended."""
+
+
+class RunOptions(TypedDict, total=False):
+    """Each defaults to the queue's setting of the same name."""
+
+    attempts: int | None
+    """How often the function may fail; 0 is no limit."""
+    backoff_ms: Duration | None
+    """The pause after its first failure, which doubles with each further one."""
+    timeout_ms: Duration | None
+    """After this time, the function is stopped, and the attempt has failed with the code `timeout`; 0 is no limit."""
+
+
+# The highest value of each option of a run, as for the queue's setting.
+RUN_LIMITS = {"attempts": 1_000_000, "backoff_ms": 3_600_000, "timeout_ms": LONGEST_DELAY_MS}
+
+
+class JobOptions(CommonOptions, total=False):
     dedupe: str | None
     """A name for the job. Its channel takes no second one with this name."""
     dedupe_until: Literal["taken", "closed"] | None
@@ -61,25 +81,28 @@ class Settings(TypedDict, total=False):
     """All workers together get at most `max` jobs in any `per_ms`."""
     serial: bool | None
     timeout_ms: Duration | None
-    """An attempt fails after this time."""
+    """An attempt fails after this time. For workflows, it limits each run, and the time between operations."""
 
 
-class ScheduleOptions(TypedDict, total=False):
+class WorkflowScheduleOptions(TypedDict, total=False):
     cron: str | None
     timezone: str | tzinfo | None
     """An IANA name or a `ZoneInfo` for `cron`; UTC by default."""
     every_ms: Duration | None
     """Instead of `cron`: a period, whose times are its multiples since 1970."""
-    dedupe: str | None
-    """With `dedupe_until`: the name of its jobs; by default that of the schedule."""
-    dedupe_until: Literal["taken", "closed"] | None
-    """The schedule adds no job until a worker has taken its last one, or until that is done or dropped."""
     key: str | None
     overlap: bool | None
     """With False, the schedule adds no job until its last one is finished or dead."""
     priority: int | None
     paused: bool | None
     """Without it, a pause stays as it is."""
+
+
+class ScheduleOptions(WorkflowScheduleOptions, total=False):
+    dedupe: str | None
+    """With `dedupe_until`: the name of its jobs; by default that of the schedule."""
+    dedupe_until: Literal["taken", "closed"] | None
+    """The schedule adds no job until a worker has taken its last one, or until that is done or dropped."""
 
 
 def fields_of(options: Mapping[str, Any], known: Collection[str]) -> Data:
@@ -101,11 +124,24 @@ def job_fields(payload: Any, options: Mapping[str, Any], kind: type = JobOptions
         fields["due"] = due.astimezone()
     if fields.get("priority") == 0:
         del fields["priority"]
+    if "deadline_ms" in fields:
+        fields["deadline_ms"] = whole_ms(options["deadline_ms"], "deadline_ms")
     return {**fields, "payload": payload}
 
 
-def schedule_fields(options: ScheduleOptions) -> Data:
-    fields = fields_of(options, ScheduleOptions.__annotations__)
+def run_fields(options: RunOptions) -> Data:
+    """They are checked before the function is called, because the servers see them only after its effect."""
+    fields = fields_of(options, RUN_LIMITS)
+    for name, value in fields.items():
+        if type(value) is not int or isinstance(options.get(name), bool):
+            raise TypeError(f"{name} must be a number from 0 to {RUN_LIMITS[name]}, got {options.get(name)!r}")
+        if not 0 <= value <= RUN_LIMITS[name]:
+            raise ValueError(f"{name} must be from 0 to {RUN_LIMITS[name]}, got {options.get(name)!r}")
+    return fields
+
+
+def schedule_fields(options: WorkflowScheduleOptions, kind: type) -> Data:
+    fields = fields_of(options, kind.__annotations__)
     if isinstance(zone := fields.get("timezone"), tzinfo):
         # A ZoneInfo has its name in `key`, and a zone of pytz in `zone`.
         name = "UTC" if zone == UTC else getattr(zone, "key", None) or getattr(zone, "zone", None)

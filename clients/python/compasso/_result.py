@@ -11,7 +11,7 @@ from ._awaited import AwaitedJobs, Reader, has_ended
 from ._calls import Brokers, Call
 from ._codec import Data, Fields, encode_fields
 from ._connection import OnReply
-from ._errors import CallError
+from ._errors import CallError, Cancelled
 from ._flag import Flag
 from ._interruption import Interruption, current_interruption
 from ._large.call import WholeCall
@@ -38,6 +38,8 @@ def result_of(brokers: Brokers, queue: str, n: int, deadline_ms: float | timedel
         raise CallError("timeout", f"the state of {job} is not certain, because a server does not answer", True)
     if not has_ended(end):
         raise CallError("timeout", f"{job} is still {end['state']}", True)
+    if end.get("cancelled"):
+        raise Cancelled("cancelled", f"{job} was cancelled")
     if end["state"] == "dropped":
         raise CallError("job_dropped", f"{job} was dropped")
     if end["state"] == "dead":

@@ -92,6 +92,7 @@ class Taker:
             on_overdue=self._end_polls,
             on_hold=self._hold_key,
             on_settled=on_settled,
+            has_free_slot=self._has_free_slot,
         )
         self._on_refusal = on_refusal
         self._on_drained = on_drained
@@ -174,6 +175,9 @@ class Taker:
             take.end_poll()
             take.limit(seconds)
         self.go_on()
+
+    def _has_free_slot(self) -> bool:
+        return len(self.leases) - len(self._followed) < self._concurrency
 
     def _runs_jobs(self) -> bool:
         return bool(self.leases or self._suspects)

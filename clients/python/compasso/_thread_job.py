@@ -14,4 +14,4 @@ class Job(BaseJob[Payload], RemovedFromJob):
     def __init__(self, item: Data, lease: int, signal: threading.Event, origin: Origin | None = None) -> None:
         super().__init__(item, lease, origin)
         self.signal = signal
-        """Set by the time limit, a drop, a lost lease, a stop that gives the job back, and 5 s after `close()`."""
+        """Set by the time limit, a drop, a cancellation, a lost lease, a stop that gives it back, and a long close."""

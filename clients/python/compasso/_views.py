@@ -17,6 +17,8 @@ class Counts(TypedDict):
     dropped: int
     parked: NotRequired[int]
     """Those of the delayed workflows that sleep or wait, if there are any."""
+    diverged: NotRequired[int]
+    """Those of the delayed workflows whose replay has left its path, if there are any."""
 
 
 class JobStatus(TypedDict, total=False):
@@ -38,11 +40,40 @@ class JobStatus(TypedDict, total=False):
     behind: int
     parked: int
     waits_for: list[Data]
+    running: list[Data]
+    diverged: bool
+    cancelled: bool
     key_held_until: int
     payload: Any
     message: str
     key: str
     meta: Data
+
+
+class ListedWorkflow(TypedDict, total=False):
+    """An open or finished job, as the service `queue.jobs` lists it."""
+
+    n: Required[int]
+    id: str
+    state: Required[Literal["waiting", "delayed", "leased", "dead", "done", "dropped"]]
+    timestamp: Required[int]
+    attempt: int
+    error: str
+    progress: Any
+    preview: str
+    meta: Data
+    priority: int
+    due: int
+    since: int
+    until: int
+    ended: int
+    worker: str
+    behind: int
+    key_held_until: int
+    parked: int
+    waits_for: list[Data]
+    diverged: bool
+    cancelled: bool
 
 
 class Dropped(TypedDict, total=False):

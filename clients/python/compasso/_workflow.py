@@ -1,19 +1,20 @@
 """The handle of a queue of workflows, for threads."""
 
+import builtins
 import inspect
 import math
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, Generic, Unpack
 
 from ._generics import Payload, Result
-from ._options import Settings, StepOptions
+from ._options import Settings, StepOptions, WorkflowScheduleOptions
 from ._plans import follow
 from ._runner import Threads
-from ._views import Counts, Dropped, JobStatus, SentSignal
+from ._views import Counts, Dropped, JobStatus, ListedWorkflow, SentSignal
 from ._worker import Worker
-from ._workflows.handle import BaseWorkflow
+from ._workflows.handle import BaseWorkflow, State
 from ._workflows.threads import WorkflowContext
 
 
@@ -64,16 +65,42 @@ class Workflow(BaseWorkflow[Payload, Result]):
         return follow(self._status(id, content))
 
     def result(self, id: str, *, deadline_ms: float | timedelta = math.inf) -> Result:
-        """Waits until the workflow is done. See `Client.result`."""
+        """Waits until the workflow is done. See `Client.result`. Raises Cancelled if it has ended that way."""
         return follow(self._result_by_id(id, deadline_ms))
 
-    def retry(self, ids: str | Iterable[str]) -> None:
+    def retry(self, ids: str | Iterable[str], *, from_: str | None = None) -> None:
         """Lets workflows go on that are dead, or whose replay has left its path.
 
         A dead one repeats the operation that it has died of. If it has gone on from that failure, this raises CallError
         with the reason `final`, and nothing changes.
+
+        With `from_`, one workflow forgets the outcome of the operation of that name, and all that may have followed
+        from it. What it forgets runs again, with the same ids.
         """
-        follow(self._manage_ids("retry", ids))
+        follow(self._retry(ids, from_))
+
+    def cancel(self, id: str) -> None:
+        """Asks a workflow to end. Its open operations are stopped and raise Cancelled, so it can clean up.
+
+        This does not wait for that; `result` does. Raises CallError `not_found` if the workflow is not open.
+        """
+        follow(self._cancel(id))
+
+    def list(
+        self, *, state: State | None = None, key: str | None = None, limit: int | None = None
+    ) -> builtins.list[ListedWorkflow]:
+        """By default all open workflows, oldest first. The done or dropped ones come newest first."""
+        return follow(self._list(state, key, limit))
+
+    def schedule(
+        self, name: str, payload: Payload, **options: Unpack[WorkflowScheduleOptions]
+    ) -> builtins.list[datetime]:
+        """Like `Queue.schedule`. Each workflow has an id such as "nightly 2027-01-09T03:00Z"."""
+        return follow(self._schedule_starts(name, payload, options))
+
+    def unschedule(self, name: str) -> None:
+        """Deletes a schedule of this queue. Raises CallError `not_found` if there is none."""
+        follow(self._unschedule(name))
 
     def drop(self, ids: str | Iterable[str]) -> Dropped:
         """Ends open workflows with their steps, without running their handlers."""

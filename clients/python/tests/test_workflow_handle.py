@@ -17,39 +17,13 @@ from typing import Any, cast
 from unittest.mock import patch
 
 from support import KEY, LIMIT_MS, LIMIT_SECONDS, Case
+from support_threads import InThread, drive
 
 from compasso import CallError, Job, JobError, RunContext, RunError, Workflow, WorkflowContext, aio
 
 DAY = timedelta(days=1)
 Context = aio.WorkflowContext[Any]
 Handler = Callable[[Context], Coroutine[Any, Any, Any]]
-
-
-def drive(coroutine: Coroutine[Any, Any, Any]) -> Any:
-    try:
-        coroutine.send(None)
-    except StopIteration as end:
-        return end.value
-    raise AssertionError("a handler in a thread has waited for an event loop")
-
-
-class InThread:
-    """Gives the job for threads the coroutines of the job for asyncio. They block, so they need no event loop."""
-
-    def __init__(self, job: WorkflowContext[Any]) -> None:
-        self.job = job
-
-    def __getattr__(self, name: str) -> Any:
-        async def operation(*arguments: Any, **options: Any) -> Any:
-            return getattr(self.job, name)(*arguments, **options)
-
-        return operation if name in ("run", "step", "sleep", "wait_for") else getattr(self.job, name)
-
-    async def race(self, *branches: Coroutine[Any, Any, Any]) -> Any:
-        return self.job.race(*(partial(drive, branch) for branch in branches))
-
-    async def all(self, *branches: Coroutine[Any, Any, Any]) -> Any:
-        return self.job.all(*(partial(drive, branch) for branch in branches))
 
 
 async def gather(job: Context, *branches: Coroutine[Any, Any, Any]) -> list[Any]:
@@ -89,6 +63,10 @@ class Scene(Case):
 
     def work(self, flows: Workflow, handler: Handler, **options: Any) -> Callable[[], None]:
         """Returns what stops the worker."""
+        raise NotImplementedError
+
+    def hanging(self, effect: str, on_stop: Callable[[], object] = bool) -> Callable[[RunContext], Any]:
+        """The function of a run that ends only when it is stopped, and has then called `on_stop`."""
         raise NotImplementedError
 
     def finish(self, flows: Workflow, id: str = "a") -> Any:
@@ -390,7 +368,6 @@ class Rules(Scene):
         flows.start("a", None)
         self.until_parked(flows)
         flows.signal("a", "cancel", "too late")
-        flows.skip_wait("a", "charge")
         flows.signal("a", "end")
         self.assertEqual((self.finish(flows), self.effects), ("too late", ["charge"]))
 
@@ -552,6 +529,14 @@ class Threads(Rules):
     def work(self, flows: Workflow, handler: Handler, **options: Any) -> Callable[[], None]:
         return flows.work(lambda job: drive(handler(cast(Context, InThread(job)))), **options).stop
 
+    def hanging(self, effect: str, on_stop: Callable[[], object] = bool) -> Callable[[RunContext], Any]:
+        def hang(run: RunContext) -> None:
+            self.effects.append(effect)
+            run.signal.wait()
+            on_stop()
+
+        return hang
+
     def test_a_stop_stores_the_run_that_is_under_way_and_starts_no_other(self) -> None:
         def first(_: RunContext) -> None:
             self.effects.append("first")
@@ -589,24 +574,6 @@ class Threads(Rules):
         self.assertEqual(flows.drop("a"), {"leased": [n]})
         worker.stop()
         self.assertEqual(self.effects, ["begun", True])
-
-    def test_a_race_goes_on_while_the_function_of_its_loser_still_runs(self) -> None:
-        gone_on = threading.Event()
-
-        def slow(_: RunContext) -> None:
-            self.client.workflow(self.name).signal("a", "cancel", "cancelled")
-            self.effects.append(gone_on.wait(LIMIT_SECONDS))
-
-        def handler(job: WorkflowContext[None]) -> Any:
-            reason = job.race(lambda: job.run("slow", slow), lambda: job.wait_for("cancel"))
-            job.run("go on", lambda _: gone_on.set())
-            job.sleep("replay", 50)
-            return reason
-
-        flows = self.flows()
-        flows.work(handler)
-        self.assertEqual(flows.start("a", None).result(deadline_ms=LIMIT_MS), "cancelled")
-        self.assertEqual(self.effects, [True])
 
     def test_operations_work_in_the_threads_of_a_pool(self) -> None:
         def handler(job: WorkflowContext[None]) -> Any:
@@ -671,6 +638,16 @@ class Tasks(Rules):
         self.addCleanup(stop)
         return stop
 
+    def hanging(self, effect: str, on_stop: Callable[[], object] = bool) -> Callable[[RunContext], Any]:
+        async def hang(_: RunContext) -> None:
+            self.effects.append(effect)
+            try:
+                await asyncio.Future()
+            finally:
+                await asyncio.to_thread(on_stop)
+
+        return hang
+
     def test_ordinary_handlers_park(self) -> None:
         async def limited(job: Context) -> Any:
             limit = asyncio.Semaphore(1)
@@ -728,34 +705,25 @@ class Tasks(Rules):
         rows = flows.start("own", "fetch {}").result(deadline_ms=LIMIT_MS)
         self.assertEqual((rows, sorted(self.effects)), ([[item] * 3 for item in range(12)], list(range(12))))
 
-    def test_a_run_that_is_cancelled_ends_and_is_stored_with_the_variables_of_its_caller(self) -> None:
+    def test_a_run_whose_call_asyncio_cancels_ends_and_is_stored_with_the_variables_of_its_caller(self) -> None:
         customer: ContextVar[str] = ContextVar("customer")
 
-        async def handler(job: Context) -> Any:
+        async def handler(job: Context) -> None:
             async def slow(_: RunContext) -> None:
-                await asyncio.to_thread(self.client.workflow(self.name).signal, "a", "cancel", "cancelled")
+                begun.set()
                 await gone_on.wait()
                 self.effects.append(customer.get())
 
-            gone_on = asyncio.Event()
+            begun, gone_on = asyncio.Event(), asyncio.Event()
             customer.set("ana")
-            reason = await job.race(job.run("slow", slow), job.wait_for("cancel"))
+            task = asyncio.create_task(job.run("slow", slow))
+            await job.run("watch", lambda _: begun.wait())
+            task.cancel()
             await job.run("go on", lambda _: gone_on.set())
             await job.sleep("replay", 50)
-            return reason
 
-        self.assertEqual((self.outcome(handler), self.effects), ("cancelled", ["ana"]))
-
-    def test_the_time_limit_cancels_a_function_and_no_failure_of_it_is_recorded(self) -> None:
-        async def slow(run: RunContext) -> int:
-            self.effects.append(run.attempt)
-            await asyncio.sleep(3600 if len(self.effects) == 1 else 0)
-            return run.attempt
-
-        async def handler(job: Context) -> int:
-            return await job.run("slow", slow)
-
-        self.assertEqual((self.outcome(handler, timeout_ms=2000), self.effects), (1, [1, 1]))
+        self.outcome(handler)
+        self.assertEqual(self.effects, ["ana"])
 
     def test_the_handle_has_all_methods(self) -> None:
         async def handler(job: aio.WorkflowContext[int]) -> float:
@@ -779,6 +747,13 @@ class Tasks(Rules):
                 self.assertEqual(await flows.result("a"), 1)
                 self.assertEqual(dict(await flows.get("b") or {})["state"], "dropped")
                 self.assertEqual((await flows.counts())["done"], 1)
+                self.assertEqual([one["id"] for one in await flows.list(state="done")], ["a"])
+                later = await flows.start("c", 3, delay_ms=DAY)
+                await flows.cancel("c")
+                with self.assertRaises(aio.Cancelled):
+                    await later.result()
+                self.assertEqual(len(await flows.schedule("yearly", 4, cron="0 0 1 1 *")), 3)
+                await flows.unschedule("yearly")
 
         asyncio.run(main())
 

@@ -7,7 +7,8 @@ from functools import partial
 from typing import Any, cast
 
 import test_workflow_handle as handle
-from test_workflow_handle import DAY, Context, Handler, drive, fail
+from support_threads import drive
+from test_workflow_handle import DAY, Context, Handler, fail
 
 from compasso import JobError, RunError, Workflow
 

@@ -26,7 +26,7 @@ from .._progress import Progress
 from .._renewer.renewer import Renewals
 from .._threads import Task
 from .checker import Checker
-from .extender import Extender, first_term
+from .extender import Extender, Term, first_term
 from .outbox import NextTake, Outbox
 from .prefetch import KEEP_SECONDS
 from .states import OVER, AttemptStates
@@ -37,6 +37,7 @@ BEGIN_WITHIN = 1 / 10
 # A handler that is abandoned has so long for its `finally` blocks. It may be waiting for a thread that has ended.
 UNWINDING_SECONDS = 5
 STOPPED = CallError("closed", "the worker has stopped")
+CANCELLED = CallError("cancelled", "the job's workflow has cancelled it")
 DEFERRED = CallError("closed", "the handler is abandoned")
 
 
@@ -51,6 +52,7 @@ class Holder(NamedTuple):
     on_overdue: Task
     on_hold: Callable[["Lease", str, int], None]
     on_settled: Callable[["Lease"], None]
+    has_free_slot: Callable[[], bool]
 
 
 def _weakly(method: Any) -> Callable[..., None]:
@@ -58,6 +60,13 @@ def _weakly(method: Any) -> Callable[..., None]:
     owner = weakref.ref(method.__self__)
     function = method.__func__
     return lambda *arguments: None if (lease := owner()) is None else function(lease, *arguments)
+
+
+def _keep(renewals: Renewals, lease: int, timeout_ms: int | None, clock_offset: float, term: Term | None) -> None:
+    """Only the loop times the runs of workflows. If it is blocked for that long, the renewer must let the lease end."""
+    if term is not None and timeout_ms:
+        term = term._replace(deadline=min(term.deadline, 1000 * (clock_offset + time.monotonic()) + timeout_ms))
+    renewals.keep(lease, term)
 
 
 class Lease:
@@ -98,6 +107,10 @@ class Lease:
             fresh=taken.get("fresh", ()),
             # A suspect blocks its whole worker.
             linger_seconds=0 if taken.get("alone") else linger_seconds,
+            has_free_slot=(lambda: False) if taken.get("alone") else holder.has_free_slot,
+            numbered_up_to=taken.get("numbered_up_to", 0),
+            timeout_ms=taken.get("timeout_ms"),
+            clock_offset=taken["timestamp"] / 1000 - time.monotonic(),
         )
         jobs = [holder.make_job(item, taken["lease"], self._signal, origin) for item in taken["jobs"]]
         self._states = AttemptStates(jobs, holder.batch)
@@ -108,7 +121,7 @@ class Lease:
         self.outbox = Outbox(brokers, names, self._states, self._is_serial)
         on_reply = _weakly(self._keep_only)
         on_refusal = _weakly(self._lose)
-        on_term = partial(holder.renewals.keep, taken["lease"])
+        on_term = partial(_keep, holder.renewals, taken["lease"], origin.timeout_ms, origin.clock_offset)
         self.extender = Extender(brokers, names, first_term(taken), on_term, holder.on_overdue, on_reply, on_refusal)
         left: float = (taken.get("deadline", math.inf) - taken["timestamp"]) / 1000
         self._time_limit = Timer() if left == math.inf else self._loop.after(left, self._time_out)
@@ -156,7 +169,8 @@ class Lease:
             is_aborted = isinstance(error, CallError) and error.code == self._abort_code
             if self.has_left_handler or (is_aborted and self._settling.is_set):
                 return
-            if job._deferral is None and self.interruption.has_cut_short(error):
+            is_cut_short = self.interruption.has_cut_short(error) or (job._is_cancelled and error is not None)
+            if job._deferral is None and is_cut_short:
                 states.give_back(job)
                 return
             # The abort has caused such a failure, and the job's history is to say that its lease ran out.
@@ -327,7 +341,13 @@ class Lease:
         gone = {job.n for job in self._states.unended()}.difference(reply["jobs"])
         if gone:
             self._trim()
-        if self._states.current.n in gone:
+        current = self._states.current
+        if current.n in gone and current.n in reply.get("cancelled", ()):
+            # Its workflow waits until it has left the lease.
+            current._is_cancelled = True
+            if self._abort_code is None and not self._settling.is_set:
+                self._abort(CANCELLED)
+        elif current.n in gone:
             why = "the job has left its lease: it was dropped, retried or erased, or the lease has ended"
             self._lose(CallError("lease_lost", why))
 

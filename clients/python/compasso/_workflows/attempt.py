@@ -14,9 +14,11 @@ from .._plans import Invoke, Plan, Until
 from .._stacks import with_frames
 from .context import BaseContext
 from .execution import Execution, ExecutionHost
+from .ids import Ids
 from .parent import Parent
 from .reaction import Verdict
-from .record import Diverged, Record, read_record, record_of
+from .record import Diverged, Halted, Record, read_record, record_of
+from .runs import RunsHost
 
 OnError = Callable[[BaseException, Any], Any]
 
@@ -38,7 +40,8 @@ class WorkflowAttempt(BaseJob[Any]):
         signal: threading.Event,
         origin: Origin,
     ) -> None:
-        super().__init__({**item, "id": item.get("dedupe", item["id"])}, lease, origin)
+        super().__init__(item, lease, origin)
+        self.id = item.get("dedupe", self.id)
         self._has_own_task = kind._has_own_task
         inherit = {name: item[name] for name in INHERITED if item.get(name) is not None}
         self._parent = Parent(origin.brokers, origin.queue, self.n, lease, inherit, Flag())
@@ -59,10 +62,11 @@ class WorkflowAttempt(BaseJob[Any]):
 
     def _fail_to_store(self, error: JobError) -> Outcome:
         """A dead workflow would look like failed work to its parent."""
-        return deferred(self, self._divergence(error)) if error.final else super()._fail_to_store(error)
+        return deferred(self, self._divergence(error, stays=True)) if error.final else super()._fail_to_store(error)
 
-    def _divergence(self, error: BaseException) -> Deferral:
-        return Deferral("diverged", encode({"n": self.n, "error": text_of(JobError(str(error)))}))
+    def _divergence(self, error: BaseException, *, stays: bool) -> Deferral:
+        entry = {"n": self.n, "error": text_of(JobError(str(error)))}
+        return Deferral("diverged", encode(entry | {"stays": True} if stays else entry))
 
     def _forget_held_progress(self) -> None:
         """The cluster may have a newer value, which a replay does not report."""
@@ -125,21 +129,32 @@ class WorkflowAttempt(BaseJob[Any]):
     def _start(self, record: Record) -> None:
         if record.round > 0:
             self.context.payload = record.payload
-        host = ExecutionHost(
+        worker, context, deadline = self._worker, self.context, self._item.get("deadline")
+        runs = RunsHost(
+            ids=Ids(worker.queue, self._item, self.n <= worker.numbered_up_to),
+            timeout_ms=worker.timeout_ms,
             aborted=self._over,
-            stopping=self._worker.stopping,
-            linger_seconds=self._worker.linger_seconds,
-            is_cut_short=lambda: self._worker.interruption.is_noticed,
-            deliver=self.context._deliver,
-            call_function=self.context._call_function,
+            interruption=worker.interruption,
+            call_function=context._call_function,
+            on_time_out=context._report_time_out,
             # A run's function may report progress, and is not called in a replay. So the progress up to the end of a
             # run is sent with its outcome, and a replay does not repeat it.
-            on_called=self._worker.progress.hurry,
+            on_called=worker.progress.hurry,
+        )
+        host = ExecutionHost(
+            runs=runs,
+            root=context._side_by_side.root.branch,
+            stopping=worker.stopping,
+            linger_seconds=worker.linger_seconds,
+            has_free_slot=worker.has_free_slot,
+            deadline_at=None if deadline is None else deadline / 1000 - worker.clock_offset,
+            deliver=context._deliver,
             on_run_replayed=self._forget_held_progress,
             on_caught_up=self._release_progress,
             on_verdict=self._conclude,
         )
-        self.context._execution = Execution(self._parent, record, host)
+        context._execution = Execution(self._parent, record, host)
+        context._abandons_losers = context._execution.abandons_losers
         self._started.set()
 
     def _conclude(self, verdict: Verdict) -> None:
@@ -164,11 +179,16 @@ class WorkflowAttempt(BaseJob[Any]):
             withdraw = [{"name": wait.demand.name, "index": wait.index} for wait in verdict.unread]
             fields = encode_fields({"n": self.n, "after": verdict.end, "withdraw": withdraw})
             defer(Deferral("again", join_map({**fields, "payload": verdict.value})))
+        elif verdict.kind == "cancelled":
+            self._worker.progress.hurry()
+            defer(Deferral("cancelled", encode({"n": self.n})))
         elif verdict.kind != "failed":
             return
         elif isinstance(error, Diverged):
-            self._parent.warn(f"the workflow {self.id!r} cannot follow its record, and waits for a retry: {error}")
-            defer(self._divergence(error))
+            stays = isinstance(error, Halted)
+            then = "waits for a retry" if stays else "will be tried again"
+            self._parent.warn(f"the workflow {self.id!r} cannot follow its record, and {then}: {error}")
+            defer(self._divergence(error, stays=stays))
         elif isinstance(error, CallError) and error.code == "lease_lost":
             self._worker.on_loss(error)
         elif isinstance(error, CallError) and error.code == "full":

@@ -7,24 +7,26 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import partial
-from typing import Any, ClassVar, Generic, Literal
+from typing import Any, ClassVar, Generic
 
 from .._codec import Data, encode
 from .._errors import CallError
 from .._generics import Payload
 from .._handle import BaseQueue
 from .._job import BaseJob
-from .._options import Duration, StepOptions, job_fields, whole_ms
+from .._options import Duration, RunOptions, StepOptions, job_fields, run_fields, whole_ms
+from .branches import Awaited
+from .calling import Calling
+from .demand import Demand, Outcome
 from .execution import Execution
-from .reaction import Reaction, Verdict
-from .record import Ending, label_of, unstorable
-from .replay import Demand
-from .runs import OnCalled, RunContext
+from .ids import hash_payload
+from .reaction import Begun, Change, Ended, Left, Reaction, Verdict
+from .record import label_of, unstorable
 from .side_by_side import Caller, Member, SideBySide, Strand
 
 NAME_LENGTH = 128
 
-_enclosing_run: ContextVar[Demand | None] = ContextVar("compasso_run", default=None)
+_enclosing_run: ContextVar[Calling | None] = ContextVar("compasso_run", default=None)
 
 
 class BaseContext(Generic[Payload]):
@@ -53,11 +55,13 @@ class BaseContext(Generic[Payload]):
         assert attempt._origin is not None
         self._loop = attempt._origin.brokers.loop
         self._on_error = on_error
-        self._changes: list[tuple[Literal["begun", "lost"], Demand]] = []
+        self._changes: list[Change] = []
         self._deliveries = 0
         self._side_by_side = SideBySide()
         self._handler_end: Verdict | None = None
-        self._calling: set[Demand] = set()
+        self._calling: set[Calling] = set()
+        self._abandons_losers = False
+        """Whether the handler replays what a library of 0.5.0 has decided, which ends a group without cancelling."""
 
     def progress(self, value: Any) -> None:
         """Reports up to 1 KiB of JSON, which `get` returns, also while the workflow waits. A replay keeps it."""
@@ -68,7 +72,7 @@ class BaseContext(Generic[Payload]):
         """Whether the handler has ended, or is abandoned."""
         return self._handler_end is not None or self._over.is_set
 
-    def _make_run(self, name: str, function: object) -> Demand:
+    def _make_run(self, name: str, function: object, options: RunOptions) -> Demand:
         example = 'job.run("now", lambda run: time.time())'
         _check_name(name, "a run", example)
         try:
@@ -77,7 +81,8 @@ class BaseContext(Generic[Payload]):
                 inspect.signature(function, follow_wrapped=False).bind(None)  # type: ignore[arg-type]
         except TypeError:
             raise TypeError(f"the run {name!r} needs a function with one parameter, as in {example}") from None
-        return self._checked(Demand("run", name))
+        fields = run_fields(options)
+        return self._checked(Demand("run", name, fields.pop("timeout_ms", None), fields))
 
     def _make_step(self, name: str, queue: BaseQueue[Any, Any], payload: Any, options: StepOptions) -> Demand:
         if not (isinstance(name, str) and isinstance(queue, BaseQueue)):
@@ -90,7 +95,8 @@ class BaseContext(Generic[Payload]):
         demand = Demand("step", name, queue=queue.name)
         try:
             demand.fields = {field: encode(value, field) for field, value in self._job._with_trace(job).items()}
-        except CallError as refusal:
+            demand.payload_hash = hash_payload(demand.fields["payload"])
+        except (CallError, RecursionError) as refusal:
             demand.mistake = unstorable(f"the step {name!r}", refusal)
         return self._checked(demand)
 
@@ -116,26 +122,44 @@ class BaseContext(Generic[Payload]):
 
     def _check_outside_runs(self, action: str) -> None:
         self._job._check_process()
-        if (run := _enclosing_run.get()) is not None and run in self._calling:
-            raise TypeError(f"the function of the run {run.name!r} cannot {action}, because a replay does not call it")
+        if (calling := _enclosing_run.get()) is not None and calling in self._calling:
+            name = calling.demand.name
+            raise TypeError(f"the function of the run {name!r} cannot {action}, because a replay does not call it")
 
     @contextmanager
-    def _inside(self, run: Demand) -> Iterator[None]:
-        self._calling.add(run)
-        token = _enclosing_run.set(run)
+    def _inside(self, calling: Calling) -> Iterator[None]:
+        self._calling.add(calling)
+        token = _enclosing_run.set(calling)
         try:
             yield
         finally:
-            self._calling.discard(run)
+            self._calling.discard(calling)
             _enclosing_run.reset(token)
 
-    def _enter(self, awaited: Demand | str, strand: Strand, caller: Caller, task: Any = None) -> Member:
-        """Notes that the strand awaits an operation, or the method of this name."""
-        if isinstance(awaited, str):
-            kind, label = "group", f"job.{awaited}"
-        else:
-            kind, label = awaited.kind, f"the {label_of(awaited.kind, awaited.name)}"
-        return self._side_by_side.enter(Member(kind, label, strand, caller, self._deliveries, task))
+    def _enter(self, awaited: Awaited, strand: Strand, caller: Caller, task: Any = None) -> Member:
+        """Notes that the strand begins an operation or a group, and awaits it."""
+        self._changes.append(Begun(awaited, strand.branch))
+        return self._side_by_side.enter(Member(awaited, strand, caller, self._deliveries, task))
+
+    def _leave_early(self, member: Member) -> None:
+        """Notes that its strand no longer awaits it, although it has no outcome from the execution."""
+        if not member.is_left:
+            member.is_left = True
+            self._changes.append(Left(member.awaited))
+
+    def _end_strand(self, strand: Strand, outcome: Outcome) -> Outcome | None:
+        """Returns the outcome of its group if that ends at once. The caller must then end the other strands."""
+        member, group = strand.group, strand.branch.group
+        assert member is not None and group is not None
+        if self._is_over or member.is_left:
+            return None
+        self._changes.append(Ended(strand.branch, outcome))
+        member.outcomes[strand.branch] = outcome
+        is_decided = group.method != "all" or outcome.error is not None
+        if not (self._abandons_losers and (is_decided or len(member.outcomes) == len(group.branches))):
+            return None
+        self._leave_early(member)
+        return outcome if is_decided else Outcome([member.outcomes[branch].value for branch in group.branches])
 
     def _find_fault(self) -> str | None:
         return self._side_by_side.find_fault()
@@ -150,12 +174,16 @@ class BaseContext(Generic[Payload]):
         """The handler's thread or task calls this first."""
         raise NotImplementedError
 
-    def _deliver(self, demand: Demand, ending: Ending) -> None:
+    def _deliver(self, outcomes: dict[Awaited, Outcome], abandons_losers: bool) -> None:
         """The loop calls this."""
         raise NotImplementedError
 
-    def _call_function(self, demand: Demand, run: RunContext, on_called: OnCalled) -> None:
-        """The loop calls this. `on_called` must be called exactly once, from any thread."""
+    def _call_function(self, calling: Calling) -> None:
+        """The loop calls this."""
+        raise NotImplementedError
+
+    def _report_time_out(self, run: Demand, error: CallError) -> None:
+        """The loop calls this, so that `on_error` gets the error, whether or not the function has ended."""
         raise NotImplementedError
 
     def _end(self, end: Verdict) -> None:

@@ -2,7 +2,8 @@
 
 The ending of a run is in the reply to the request that stores it, while the others come from a long poll. So an ending
 may arrive before one with a lower number. It is then kept until no lower one can come: all requests from before its
-arrival are answered, and the poll has come as far. Only the loop uses this.
+arrival are answered, and the poll has come as far. The poll also brings the workflow's cancellation, which nobody
+expects, but which leaves a gap in the numbers. Only the loop uses this.
 """
 
 import bisect
@@ -18,7 +19,7 @@ from .._errors import CallError
 from .._threads import Task
 from .._wire import WAIT_MS
 from .parent import Parent
-from .record import Ending, ending_of, key_of_entry
+from .record import BY_REQUEST, Ending, ending_of, key_of_entry
 
 OnFailure = Callable[[BaseException], None]
 
@@ -51,14 +52,13 @@ class Endings:
         self._requests = 0
         self._unanswered: dict[int, None] = {}
         self._is_polling = False
+        self._watches_all = False
         self._pace = Pace()
 
     @property
     def caught_up_to(self) -> int | None:
         """The number up to which all endings are taken, or None if a later one is known to exist."""
-        if self._arrivals or (self._polled_count > 0 and self._cursor < self._newest):
-            return None
-        return max(self._cursor, self._newest)
+        return None if self._arrivals or self._cursor < self._newest else self._cursor
 
     def ask(self, service: str, fields: Fields, on_reply: OnReply) -> Call | None:
         """Makes a request that may end an operation."""
@@ -95,8 +95,7 @@ class Endings:
         for id, requests, outcome in self._arrivals:
             # A step may have ended before the reply with its number has arrived.
             is_next = id in self._open and outcome["end"] == self._taken + 1
-            has_polled = self._polled_count == 0 or self._cursor >= outcome["end"] - 1
-            if not (is_next or (oldest_request >= requests and has_polled)):
+            if not (is_next or (oldest_request >= requests and self._cursor >= outcome["end"] - 1)):
                 break
             count += 1
             self._taken = outcome["end"]
@@ -109,12 +108,18 @@ class Endings:
         return endings
 
     def watch(self) -> None:
-        """Polls for as long as a step, sleep or wait is open. A workflow that is parked at once needs no poll."""
+        """Polls for as long as that can bring an ending. A workflow that is parked at once needs no poll."""
         if not self._is_polling:
             self._poll()
 
+    def watch_all(self) -> None:
+        """Polls from now on, so that a cancellation is noticed even if only runs are open."""
+        self._watches_all = True
+        self.watch()
+
     def _poll(self) -> None:
-        self._is_polling = self._polled_count > 0
+        has_gap = self._cursor < self._newest and not self._unanswered
+        self._is_polling = self._watches_all or self._polled_count > 0 or has_gap
         if self._is_polling:
             wait_ms = 0 if self._cursor < self._newest else WAIT_MS
             fields = self._parent.fields(after=self._cursor, wait_ms=wait_ms, waits=True)
@@ -138,7 +143,10 @@ class Endings:
                 self._arrive(step["n"], step)
         for wait in reply.get("waits", ()):
             if wait["end"] > self._cursor:
-                self._arrive(key_of_entry(wait), wait | {"result": wait.get("value")})
+                key = key_of_entry(wait)
+                if (wait["kind"], wait["name"]) == ("cancel", BY_REQUEST) and key not in self._open:
+                    self.expect(key, wait)
+                self._arrive(key, wait | {"result": wait.get("value")})
         self._cursor = max(self._cursor, reply["after"])
         self.note_newest(reply.get("ends", 0))
         self._on_change()

@@ -4,9 +4,9 @@ import math
 import re
 import time
 from collections.abc import Callable, Iterable
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
-from typing import Any, Protocol, TypeVar
+from typing import Any, Literal, Protocol, TypeVar, get_args
 
 from .._calls import Brokers
 from .._codec import Data, encode_fields
@@ -14,18 +14,19 @@ from .._errors import CallError, in_ms
 from .._generics import Payload, Result
 from .._handle import BaseQueue
 from .._large.call import WholeCall
-from .._options import Settings, StepOptions, job_fields, setting_fields
+from .._options import Settings, StepOptions, WorkflowScheduleOptions, job_fields, setting_fields
 from .._plans import Ask, Pause, Plan
 from .._result import LAST_LOOK_SECONDS, result_of
 from .._runner import Runner
-from .._running import Running
-from .._views import Dropped, JobStatus, SentSignal
+from .._running import Running, check_count
+from .._views import Dropped, JobStatus, ListedWorkflow, SentSignal
 from .._worker import BaseWorker
 from .attempt import WorkflowAttempt, hook_for, log_error
 from .context import BaseContext
 
 Worker = TypeVar("Worker", bound=BaseWorker)
 Hook = Callable[[Any, Any], Any]
+State = Literal["waiting", "delayed", "parked", "diverged", "leased", "dead", "done", "dropped"]
 
 # How often `skip_wait` asks whether the workflow has come far enough.
 SKIP_PAUSE_SECONDS = 0.02
@@ -111,7 +112,7 @@ class BaseWorkflow(BaseQueue[Payload, Result]):
             description = JOB_IN_ERROR.sub(lambda _: f"workflow {id!r}", error.description, count=1)
             if description == error.description:
                 raise
-            raise CallError(error.code, description, error.retriable, error.reason) from None
+            raise type(error)(error.code, description, error.retriable, error.reason) from None
         return result
 
     def _result_by_id(self, id: str, deadline_ms: float | timedelta) -> Plan[Result]:
@@ -122,6 +123,37 @@ class BaseWorkflow(BaseQueue[Payload, Result]):
         ids = [_checked(given)] if is_one else list(map(_checked, given))
         reply = (yield from self._call(f"queue.{action}", {"queue": self.name, "ids": ids})) if ids else {}
         return {"leased": reply.get("leased", [])}
+
+    def _retry(self, ids: str | Iterable[str], from_: str | None) -> Plan[object]:
+        if from_ is None:
+            return self._manage_ids("retry", ids)
+        return self._call("workflow:rewind", {"queue": self.name, "id": _checked(ids), "from": from_})
+
+    def _cancel(self, id: str) -> Plan[Data]:
+        return self._call("workflow:cancel", {"queue": self.name, "id": _checked(id)})
+
+    def _list(self, state: State | None, key: str | None, limit: int | None) -> Plan[list[ListedWorkflow]]:
+        """Reads all pages of `queue.jobs`."""
+        if state is not None and state not in get_args(State):
+            raise ValueError(f"state must be one of {', '.join(get_args(State))}, got {state!r}")
+        if limit is not None:
+            check_count("limit", limit)
+        fields: Data = {"queue": self.name} | ({} if key is None else {"key": key})
+        if state in ("done", "dropped"):
+            fields["finished"] = True
+        elif state is not None:
+            fields |= {state: True} if state in ("parked", "diverged") else {"state": state}
+        listed: list[ListedWorkflow] = []
+        cursor: Data = {}
+        while True:
+            page = yield from self._call("queue.jobs", fields | cursor)
+            listed += [*page["jobs"], *(job for job in page.get("finished", ()) if job["state"] == state)]
+            cursor = {"older": page["older"]} if page.get("older") is not None else {"after": page["next"]}
+            if None in cursor.values() or (limit is not None and len(listed) >= limit):
+                return listed[:limit]
+
+    def _schedule_starts(self, name: str, payload: Payload, options: WorkflowScheduleOptions) -> Plan[list[datetime]]:
+        return self._schedule(name, payload, options, WorkflowScheduleOptions)
 
     def _skip_wait(self, id: str, name: str | None, deadline_ms: float | timedelta) -> Plan[None]:
         until = _time_after(deadline_ms)

@@ -54,10 +54,11 @@ class SendingParent(Parent):
 
 
 class Step:
-    def __init__(self, name: str, wait: Data | None = None) -> None:
+    def __init__(self, name: str, key: str, wait: Data | None = None) -> None:
         self.name = name
         self.wait = wait
         """For a sleep or a wait for a signal, which has no queue or job: its entry in `wait:add`."""
+        self.key = key
         self.queue = ""
         self.encoded = b""
         self.n = 0

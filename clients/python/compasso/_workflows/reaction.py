@@ -2,13 +2,15 @@
 
 from typing import Any, Literal, NamedTuple
 
-from .replay import Demand, Operation
+from .branches import Awaited, Branch
+from .demand import Outcome
+from .replay import Operation
 
 
 class Verdict(NamedTuple):
     """How the handler or the execution has ended. A handler has `raised`, and an execution has `failed`."""
 
-    kind: Literal["done", "raised", "again", "failed", "parked", "released"]
+    kind: Literal["done", "raised", "cancelled", "again", "failed", "parked", "released"]
     value: Any = None
     """The result, the error, or the next payload."""
     end: int | None = None
@@ -16,12 +18,38 @@ class Verdict(NamedTuple):
     unread: tuple[Operation, ...] = ()
 
 
+class Begun(NamedTuple):
+    awaited: Awaited
+    branch: Branch
+
+
+class Moved(NamedTuple):
+    """The task that awaits it has become this branch."""
+
+    awaited: Awaited
+    branch: Branch
+
+
+class Left(NamedTuple):
+    """The handler no longer awaits it, although the execution has given it no outcome."""
+
+    awaited: Awaited
+
+
+class Ended(NamedTuple):
+    branch: Branch
+    outcome: Outcome
+
+
+Change = Begun | Moved | Left | Ended
+
+
 class Reaction(NamedTuple):
     """What the handler has done since the last reaction."""
 
-    changes: list[tuple[Literal["begun", "lost"], Demand]]
+    changes: list[Change]
     deliveries: int
-    """How many outcomes it has got in all."""
+    """How many deliveries it has got in all."""
     end: Verdict | None
     fault: str | None
     """What is wrong with the way in which it awaits a sleep or wait."""

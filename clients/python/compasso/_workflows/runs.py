@@ -4,82 +4,38 @@ The servers count a run's failures. They either end it as failed, or name a time
 usually parked until then, so that a later replay makes that call. Only the loop uses `Runs`.
 """
 
-import re
+import math
+import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from .._codec import Data, Fields, decode, encode, encode_fields
-from .._errors import CallError, FinalStepError, text_of
-from .._job import wishes_of
+from .._codec import Data, Fields, encode_fields
+from .._errors import CallError, FinalStepError
+from .._flag import Flag
+from .._interruption import Interruption, Signal
 from .._loop import Timer
-from .._stacks import MARK, with_frames
 from .._threads import Task
+from .calling import Called, CallEnd, Calling, RunContext, Stop, unstorable_value
+from .demand import Demand
 from .endings import Endings, OnFailure
+from .ids import Ids
 from .parent import Parent
-from .record import Diverged, Record, id_of_run, unstorable
-from .replay import Demand, Operation
+from .record import Record, failure_in
+from .replay import Operation
 
 # The pause before a value is sent again, if the servers have no capacity for it.
 FULL_PAUSE_SECONDS = 1
+# A function that takes longer is shown to operators, and from then on the worker watches for a cancellation.
+SLOW_SECONDS = 0.5
+# After its time limit, a function has so long to end. Then the workflow goes on beside it, because it may never.
+GRACE_SECONDS = 1
 # After these refusals of a value, calling the function again would end in the same way.
 UNSTORABLE = ("bad_request", "too_large")
 # The servers' limit for one round.
 MOST_RUNS = 10_000
-
-
-@dataclass(frozen=True)
-class RunContext:
-    """What the function of a run gets."""
-
-    id: str
-    """The same in every attempt at this run, and different for all other runs. Use it as an idempotency key."""
-    attempt: int
-    """1, plus the number of this run's failures."""
-
-
-class Called(NamedTuple):
-    """How a function has ended."""
-
-    fields: Fields
-    """For `workflow:run`."""
-    entry: Data
-    """What a replay will find in the record."""
-
-    @classmethod
-    def with_value(cls, run: Demand, value: Any) -> "Called | Diverged":
-        try:
-            packed = encode(value, "it")
-            return cls({"result": packed}, {"result": decode(packed)})
-        except Exception as error:
-            return _unstorable(run, error)
-
-    @classmethod
-    def with_error(cls, error: BaseException) -> "Called":
-        text = with_frames(text_of(error), error)
-        code = _code_of(error)
-        fields = encode_fields({"error": text, **code, **wishes_of(error)})
-        return cls(fields, {"error": text.rsplit(MARK, 1)[0], **code})
-
-
-def _code_of(error: BaseException) -> Data:
-    """The field with the error's `code`, if the servers can store it."""
-    try:
-        code = getattr(error, "code", None)
-    except Exception:
-        return {}
-    text = str(int(code)) if isinstance(code, int) else code
-    return {"code": "".join(text)} if isinstance(text, str) and re.fullmatch(r"[ -~]{1,64}", text) else {}
-
-
-def _unstorable(run: Demand, why: Exception) -> Diverged:
-    return unstorable(f"the run {run.name!r} has had its effect, which a retry repeats, but its value", why)
-
-
-# It gets a BaseException if the execution cannot go on, and None if nobody awaits the run any more.
-OnCalled = Callable[[Called | BaseException | None], None]
-CallFunction = Callable[[Demand, RunContext, OnCalled], None]
+CANCELLED = Called(encode_fields({"error": "it was cancelled", "cancelled": True}), {})
 
 
 @dataclass(eq=False)
@@ -87,34 +43,55 @@ class Run:
     operation: Operation
     failures: int
     last_failure: Data
-    back_off: Timer = field(default_factory=Timer)
+    slow: Timer = field(default_factory=Timer)
+    timer: Timer = field(default_factory=Timer)
+    """For its back-off, its time limit, or the grace after that."""
+
+    @property
+    def is_cancelled(self) -> bool:
+        return self.operation.demand.cancelled_with is not None
+
+    @property
+    def is_wanted(self) -> bool:
+        return self.is_cancelled or not self.operation.demand.has_lost
 
 
 class RunsHost(NamedTuple):
-    call_function: CallFunction
-    is_cut_short: Callable[[], bool]
-    """Whether `close()` has disturbed the handler, so that the outcome of a function must not count."""
+    ids: Ids
+    timeout_ms: int | None
+    """The queue's time limit."""
+    aborted: Flag
+    interruption: Interruption
+    """Once `close()` has disturbed the handler, the outcome of a function must not count."""
+    call_function: Callable[[Calling], None]
+    on_time_out: Callable[[Demand, CallError], None]
     on_called: Task
-    on_change: Task
-    on_failure: OnFailure
 
 
 class Runs:
-    def __init__(self, parent: Parent, record: Record, endings: Endings, host: RunsHost) -> None:
-        self.calling = 0
+    def __init__(
+        self, parent: Parent, record: Record, endings: Endings, host: RunsHost, on_change: Task, on_failure: OnFailure
+    ) -> None:
+        self.calling: dict[Run, Calling] = {}
         self._under_way = 0
         """How many runs are being called or stored."""
         self._count = sum(entry["kind"] == "run" for entry in record.entries.values())
         """How many runs the record has, or will have once the started ones are stored."""
         self._parent = parent
+        self._loop = parent.brokers.loop
         self._round = record.round
         self._endings = endings
         self._host = host
+        self._on_change = on_change
+        self._on_failure = on_failure
         self._due: list[Run] = []
-        self._backing_off: set[Run] = set()
+        self._backing_off: dict[Run, float] = {}
+        """Each with the time of its next attempt."""
         self._final = record.final
         """The failures up to this number are known to be final."""
-        parent.ended.listen(self._stop_timers)
+        parent.ended.listen(self._stop_back_offs)
+        for flag in (host.aborted, host.interruption.asked):
+            flag.listen(partial(self._loop.soon, self._signal_all))
 
     @property
     def is_idle(self) -> bool:
@@ -122,21 +99,34 @@ class Runs:
 
     @property
     def has_due(self) -> bool:
-        return any(run.operation.demand.is_awaited for run in self._due)
+        return any(run.is_wanted for run in self._due)
+
+    @property
+    def back_off_seconds(self) -> float:
+        """How long it is until the next attempt at a failed run."""
+        return min(self._backing_off.values(), default=math.inf) - time.monotonic()
 
     def add(self, operation: Operation, entry: Data) -> None:
         """The entry is empty unless the run has failed before."""
-        last_failure: Data = {name: entry[name] for name in ("error", "code") if name in entry}
-        self._make_due(Run(operation, entry.get("attempt", 0), last_failure), entry.get("wait_ms", 0))
+        self._make_due(Run(operation, entry.get("attempt", 0), failure_in(entry)), entry.get("wait_ms", 0))
+
+    def stop_cancelled(self) -> None:
+        """Call this when operations were cancelled. It stops their functions, and ends their back-offs."""
+        for calling in self.calling.values():
+            if (error := calling.demand.cancelled_with) is not None:
+                calling.stop.ask(error)
+        for run in [run for run in self._backing_off if run.is_cancelled]:
+            self._make_due(run, 0)
 
     def start_due(self) -> None:
-        """A run that has lost a race is not started, because the handler may have undone its effect meanwhile.
+        """A run that nobody awaits any more is not started, because the handler may have undone its effect meanwhile.
 
-        If it has failed before, that failure becomes its last, or it would keep waking the workflow.
+        If it has failed before, that failure becomes its last, or it would keep waking the workflow. A cancelled one is
+        stored even if it is new, because an earlier attempt may have called it.
         """
         due, self._due = self._due, []
         for run in due:
-            if run.operation.demand.is_awaited:
+            if run.is_wanted:
                 self._count += run.failures == 0
                 # The servers would refuse it only after its effect, and in every attempt.
                 if self._count > MOST_RUNS:
@@ -144,70 +134,109 @@ class Runs:
                     raise FinalStepError("too_large", text)
                 self._under_way += 1
                 # It may undo something because of a failure. From its first effect on, no retry may reopen that.
-                if run.operation.after > self._final:
+                if run.operation.after > self._final and not run.is_cancelled:
                     self._send(run, {}, partial(self._call, run))
                 else:
                     self._call(run, {})
             elif run.failures > 0:
                 self._under_way += 1
-                fields = encode_fields({"error": "", **run.last_failure, "final": True})
-                self._store(run, Called(fields, run.last_failure))
+                self._store(run, Called(encode_fields({**run.last_failure, "final": True}), run.last_failure))
+            else:
+                # Its branch may still be cancelled.
+                self._due.append(run)
 
     def _make_due(self, run: Run, ms: int) -> None:
-        if ms > 0:
-            self._backing_off.add(run)
-            run.back_off = self._parent.brokers.loop.after(ms / 1000, partial(self._make_due, run, 0))
+        run.timer.cancel()
+        if ms > 0 and not run.is_cancelled:
+            self._backing_off[run] = time.monotonic() + ms / 1000
+            run.timer = self._loop.after(ms / 1000, partial(self._make_due, run, 0))
         else:
-            self._backing_off.discard(run)
+            self._backing_off.pop(run, None)
             self._due.append(run)
-            self._host.on_change()
+            self._on_change()
 
-    def _stop_timers(self) -> None:
+    def _stop_back_offs(self) -> None:
         for run in self._backing_off:
-            run.back_off.cancel()
+            run.timer.cancel()
+
+    def _signal_all(self) -> None:
+        for calling in self.calling.values():
+            calling.stop.signal.set()
 
     def _call(self, run: Run, reply: Data | CallError) -> None:
-        demand = run.operation.demand
         if isinstance(reply, CallError):
-            self._end(reply)
-        else:
-            self.calling += 1
-            id = id_of_run(self._parent, self._round, demand.name, run.operation.index)
-            context = RunContext(id, run.failures + 1)
-            soon = self._parent.brokers.loop.soon
-            self._host.call_function(demand, context, lambda called: soon(partial(self._hear_called, run, called)))
+            return self._end(reply)
+        if run.is_cancelled:
+            return self._store(run, CANCELLED)
+        host, demand = self._host, run.operation.demand
+        ms = (host.timeout_ms if demand.ms is None else demand.ms) or 0
+        id = host.ids.of(self._round, "run", demand.name, run.operation.index)
+        context = RunContext(id, run.failures + 1, Stop(Signal(host.interruption)))
 
-    def _hear_called(self, run: Run, called: Called | BaseException | None) -> None:
-        self.calling -= 1
+        def end(called: CallEnd) -> None:
+            self._loop.soon(partial(self._hear_called, run, calling, called))
+
+        calling = self.calling[run] = Calling(demand, context, ms > 0, end)
+        run.slow = self._loop.after(SLOW_SECONDS, partial(self._report_slow, run))
+        if ms > 0:
+            run.timer = self._loop.after(ms / 1000, partial(self._time_out, run, calling, ms))
+        if host.interruption.asked.is_set:
+            calling.stop.signal.set()
+        host.call_function(calling)
+
+    def _report_slow(self, run: Run) -> None:
+        if not self._parent.ended.is_set:
+            self._endings.watch_all()
+            # The request that stores the outcome gets the same refusals.
+            self._parent.ask("workflow:run", self._parent.fields(running=True) | _names_of(run), lambda _: None)
+
+    def _time_out(self, run: Run, calling: Calling, ms: int) -> None:
+        run.timer = self._loop.after(GRACE_SECONDS, partial(self._hear_called, run, calling, None))
+        calling.stop.ask(CallError("timeout", f"the function has not ended within {ms} ms"))
+
+    def _hear_called(self, run: Run, calling: Calling, called: CallEnd) -> None:
+        if calling.over.is_set:
+            return
+        calling.over.set()
+        del self.calling[run]
+        run.slow.cancel()
+        run.timer.cancel()
         self._host.on_called()
-        if self._parent.ended.is_set or self._host.is_cut_short():
-            self._end()
-        elif called is None:
-            run.operation.demand.is_awaited = False
-            self._make_due(run, 0)
+        self._on_change()
+        if self._parent.ended.is_set or self._host.interruption.is_noticed:
             self._end()
         elif isinstance(called, BaseException):
             self._end(called)
-        else:
+        elif called is not None and ("result" in called.fields or not run.is_cancelled):
             self._store(run, called)
+        elif run.is_cancelled:
+            self._store(run, CANCELLED)
+        elif (timeout := calling.stop.reason) is not None:
+            self._host.on_time_out(calling.demand, timeout)
+            self._store(run, Called.with_error(calling.demand, timeout))
+        else:
+            calling.demand.has_lost = True
+            self._count -= run.failures == 0
+            self._make_due(run, 0)
+            self._end()
 
     def _store(self, run: Run, called: Called) -> None:
-        operation = run.operation
-        names = encode_fields({"name": operation.demand.name, "index": operation.index, "attempt": run.failures + 1})
-        self._send(run, names | called.fields, partial(self._hear_stored, run, called))
+        fields = _names_of(run) | encode_fields({"seen": run.operation.seen}) | called.fields
+        self._send(run, fields, partial(self._hear_stored, run, called))
 
     def _hear_stored(self, run: Run, called: Called, reply: Data | CallError) -> None:
         if isinstance(reply, CallError):
             is_of_value = reply.code in UNSTORABLE and reply.reason != "too_many_waits" and "result" in called.fields
-            self._end(_unstorable(run.operation.demand, reply) if is_of_value else reply)
+            self._end(unstorable_value(run.operation.demand, reply) if is_of_value else reply)
             return
         self._endings.note_newest(reply["ends"])
-        if reply.get("state") == "open":
+        state = "cancelled" if called is CANCELLED and reply.get("state") == "failed" else reply.get("state")
+        if state == "open":
             run.failures, run.last_failure = reply["attempt"], called.entry
             self._make_due(run, reply.get("wait_ms", 0))
             self._end()
-        elif reply.get("state") and reply.get("end"):
-            entry = {"kind": "run", "name": run.operation.demand.name, "state": reply["state"], "end": reply["end"]}
+        elif state and reply.get("end"):
+            entry = {"kind": "run", "name": run.operation.demand.name, "state": state, "end": reply["end"]}
             self._endings.add_run(run.operation.key, entry | called.entry)
             self._end()
         else:
@@ -218,7 +247,7 @@ class Runs:
             if not isinstance(reply, CallError):
                 self._final = max(self._final, run.operation.after)
             elif reply.code == "full":
-                self._parent.brokers.loop.after(FULL_PAUSE_SECONDS, partial(self._send, run, fields, on_reply))
+                self._loop.after(FULL_PAUSE_SECONDS, partial(self._send, run, fields, on_reply))
                 return
             on_reply(reply)
 
@@ -227,5 +256,9 @@ class Runs:
     def _end(self, failure: BaseException | None = None) -> None:
         self._under_way -= 1
         if failure is not None:
-            self._host.on_failure(failure)
-        self._host.on_change()
+            self._on_failure(failure)
+        self._on_change()
+
+
+def _names_of(run: Run) -> Fields:
+    return encode_fields({"name": run.operation.demand.name, "index": run.operation.index, "attempt": run.failures + 1})

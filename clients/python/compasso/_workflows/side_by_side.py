@@ -11,6 +11,10 @@ Only the handler's side uses this.
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
+from .branches import Awaited, Branch, Group
+from .demand import Outcome
+from .record import label_of
+
 Caller = Literal["own", "bare", "foreign"]
 
 REMEDY = "where nothing could stop the loser; make each a branch of job.race or job.all"
@@ -18,26 +22,40 @@ REMEDY = "where nothing could stop the loser; make each a branch of job.race or 
 
 @dataclass(eq=False)
 class Strand:
-    """The handler itself, or one branch of the `group`."""
+    """The handler itself, or one branch of the `group`, as the handler's side knows it."""
 
+    branch: Branch
     group: "Member | None" = None
     task: Any = None
     """Its own task, with asyncio."""
     members: "dict[Member, None]" = field(default_factory=dict)
     has_ended: bool = False
+    """Whether its group has ended."""
 
 
 @dataclass(eq=False)
 class Member:
-    """An operation that a strand awaits, or its call of `job.race` or `job.all`, whose `kind` is "group"."""
+    """An operation or a group that a strand awaits."""
 
-    kind: str
-    label: str
+    awaited: Awaited
     strand: Strand
     caller: Caller
     since: int
-    """How many outcomes the handler had got when it began this."""
+    """How many deliveries the handler had got when it began this."""
     task: Any = None
+    outcomes: dict[Branch, Outcome] = field(default_factory=dict)
+    """For a group: those of its branches so far."""
+    is_left: bool = False
+    """Whether the strand has stopped awaiting it by itself."""
+
+    @property
+    def kind(self) -> str:
+        return "group" if isinstance(self.awaited, Group) else self.awaited.kind
+
+    @property
+    def label(self) -> str:
+        awaited = self.awaited
+        return f"job.{awaited.method}" if isinstance(awaited, Group) else f"the {label_of(awaited.kind, awaited.name)}"
 
     def endangers(self, other: "Member") -> bool:
         is_left_behind = self.caller == "bare" and self.kind == "signal" and self.since < other.since
@@ -46,7 +64,7 @@ class Member:
 
 class SideBySide:
     def __init__(self) -> None:
-        self.root = Strand()
+        self.root = Strand(Branch())
         self.waits: dict[Member, None] = {}
         """The sleeps and waits that the handler awaits."""
         self.has_changed = False

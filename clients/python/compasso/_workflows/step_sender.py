@@ -29,10 +29,13 @@ class StepSender:
         on_refused: Callable[[Step, CallError], None],
         on_change: Task,
         on_no_links: Callable[[CallError], None],
+        on_withdrawn: Callable[[str], None],
     ) -> None:
         self.unsent: list[Step] = []
         self.is_full = False
         """Whether the next step waits for room in its queue."""
+        self.withdrawn: set[str] = set()
+        """The keys of the cancelled steps of which it is still open whether they will be stored."""
         self._parent = parent
         self._loop = parent.brokers.loop
         self._queue = queue
@@ -40,6 +43,7 @@ class StepSender:
         self._on_refused = on_refused
         self._on_change = on_change
         self._on_no_links = on_no_links
+        self._on_withdrawn = on_withdrawn
         self._most = PART_JOBS
         self._pause = FIRST_PAUSE_SECONDS
         self._pausing = Timer()
@@ -50,6 +54,12 @@ class StepSender:
             self._loop.soon(self._send)
         self.unsent.append(step)
 
+    def withdraw(self, keys: set[str]) -> None:
+        """Leaves out these steps, unless they are stored, or the request that is under way stores them."""
+        self.withdrawn.update(step.key for step in self.unsent if step.key in keys)
+        if self.withdrawn:
+            self.note_room()
+
     def note_room(self) -> None:
         """Call this when a step of the queue has ended."""
         self._may_have_room = True
@@ -57,7 +67,20 @@ class StepSender:
             self._pausing.cancel()
             self._loop.soon(self._send)
 
+    def _leave_out_withdrawn(self) -> None:
+        for step in self.unsent:
+            if step.key in self.withdrawn:
+                self._on_withdrawn(step.key)
+        self.unsent = [step for step in self.unsent if step.key not in self.withdrawn]
+        self.withdrawn.clear()
+        self.is_full = False
+        self._on_change()
+
     def _send(self) -> None:
+        if self.withdrawn:
+            self._leave_out_withdrawn()
+        if not self.unsent:
+            return
         self._may_have_room = False
         jobs = next(parts_of([step.encoded for step in self.unsent[: self._most]]))
         fields = self._parent.fields(inherit=self._parent.inherit, to=self._queue)
@@ -65,9 +88,9 @@ class StepSender:
 
     def _hear(self, part: list[Step], reply: Data | CallError) -> None:
         must_pause = self._handle_refusal(part, reply) if isinstance(reply, CallError) else self._store(part, reply)
-        if must_pause:
+        if must_pause and not self.withdrawn:
             self._pausing = self._loop.after(self._pause, self._end_pause)
-        elif self.unsent:
+        else:
             self._send()
         self._on_change()
 

@@ -1,10 +1,10 @@
 """The client for asyncio. It has the methods of `compasso.Client`, and those that wait are coroutines."""
 
 from .._codec import Data
-from .._errors import CallError, JobError, Postponed, RunError
+from .._errors import CallError, Cancelled, JobError, Postponed, RunError, StepError
 from .._handle import NewJob
-from .._views import Counts, Dropped, JobStatus, SentSignal
-from .._workflows.runs import RunContext
+from .._views import Counts, Dropped, JobStatus, ListedWorkflow, SentSignal
+from .._workflows.calling import RunContext
 from ._client import Client
 from ._context import WorkflowContext
 from ._job import Job
@@ -16,6 +16,7 @@ from ._workflow import StartedWorkflow, Workflow
 __all__ = [
     "AddedJob",
     "CallError",
+    "Cancelled",
     "Client",
     "Counts",
     "Data",
@@ -23,6 +24,7 @@ __all__ = [
     "Job",
     "JobError",
     "JobStatus",
+    "ListedWorkflow",
     "NewJob",
     "Postponed",
     "Queue",
@@ -31,6 +33,7 @@ __all__ = [
     "SentSignal",
     "Serving",
     "StartedWorkflow",
+    "StepError",
     "Subscription",
     "Worker",
     "Workflow",

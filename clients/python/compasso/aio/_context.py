@@ -1,31 +1,31 @@
-"""The job of a workflow whose handler runs in an event loop. It uses only the public interface of asyncio.
+"""The job of a workflow whose handler runs in an event loop.
 
-An operation is awaited while its coroutine runs, and has lost when that is cancelled. The handler is at rest when it
-has begun and cancelled nothing for a number of ticks, in which an outcome passes through its tasks, groups and locks.
+An operation is awaited while its coroutine runs, and has lost when asyncio cancels that. The handler is at rest when it
+has begun and ended nothing for a number of ticks, in which an outcome passes through its tasks, groups and locks.
 """
 
 import asyncio
 import inspect
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
-from contextlib import asynccontextmanager
+from collections.abc import Awaitable, Callable, Iterator
 from contextvars import Context, ContextVar, copy_context
 from functools import partial
 from typing import Any, NamedTuple, NoReturn, TypeVar, Unpack, overload
 
-from .._errors import log
+from .._errors import CallError, log
 from .._generics import Next, NextResult, Payload, PayloadOf
 from .._handle import BaseQueue
 from .._job import BaseJob
-from .._options import Duration, StepOptions
+from .._options import Duration, RunOptions, StepOptions
+from .._workflows.branches import Awaited, Branch, Group, Method
+from .._workflows.calling import CallEnd, Calling, RunContext
 from .._workflows.context import BaseContext
-from .._workflows.reaction import Verdict
-from .._workflows.record import Diverged, Ending
-from .._workflows.replay import Demand
-from .._workflows.runs import Called, OnCalled, RunContext
+from .._workflows.demand import Demand, Outcome
+from .._workflows.reaction import Moved, Verdict
 from .._workflows.side_by_side import Caller, Member, Strand
 from ._order import BranchOrder
 from ._plans import post, resolve
+from ._runner import spawn
 from ._time_limits import find_time_limit
 
 Value = TypeVar("Value")
@@ -39,7 +39,7 @@ _enclosing_strand: "ContextVar[tuple[object, Strand] | None]" = ContextVar("comp
 
 
 class Waiter(NamedTuple):
-    ending: "asyncio.Future[Ending]"
+    outcome: "asyncio.Future[Outcome]"
     function: Callable[[RunContext], Any] | None
     variables: Context
 
@@ -57,8 +57,8 @@ class WorkflowContext(BaseContext[Payload]):
         self._strands: dict[asyncio.Future[Any], Strand] = {}
         """The open branches, by their tasks."""
         self._has_other_tasks = False
-        self._waiters: dict[Demand, Waiter] = {}
-        self._functions: set[asyncio.Task[Called | Diverged]] = set()
+        self._waiters: dict[Awaited, Waiter] = {}
+        self._functions: set[asyncio.Task[CallEnd]] = set()
         self._order = BranchOrder()
         self._ticks_left = 0
         self._is_counting = False
@@ -66,15 +66,18 @@ class WorkflowContext(BaseContext[Payload]):
         """It counts only at rest, because the handler may just have made tasks that begin operations."""
 
     @overload
-    async def run(self, name: str, function: Callable[[RunContext], Awaitable[Value]]) -> Value: ...
+    async def run(
+        self, name: str, function: Callable[[RunContext], Awaitable[Value]], **options: Unpack[RunOptions]
+    ) -> Value: ...
     @overload
-    async def run(self, name: str, function: Callable[[RunContext], Value]) -> Value: ...
-    async def run(self, name: str, function: Callable[[RunContext], Any]) -> Any:
+    async def run(self, name: str, function: Callable[[RunContext], Value], **options: Unpack[RunOptions]) -> Value: ...
+    async def run(self, name: str, function: Callable[[RunContext], Any], **options: Unpack[RunOptions]) -> Any:
         """See `compasso.WorkflowContext.run`. The function may be async.
 
-        It has a task of its own, which goes on if this call is cancelled, so that its value is still stored.
+        It has a task of its own, which is cancelled with its branch or workflow, and at its time limit. If asyncio
+        cancels only this call, that task goes on, so that its value is still stored.
         """
-        return await self._perform(self._make_run(name, function), function)
+        return await self._perform(self._make_run(name, function, options), function)
 
     async def step(
         self, name: str, queue: BaseQueue[Next, NextResult], payload: PayloadOf[Next], **options: Unpack[StepOptions]
@@ -96,18 +99,20 @@ class WorkflowContext(BaseContext[Payload]):
     @overload
     async def race(self, first: Awaitable[Any], /, *others: Awaitable[Any]) -> Any: ...
     async def race(self, first: Awaitable[Any], /, *others: Awaitable[Any]) -> Any:
-        """Gives the outcome of the branch that ends first, and cancels the others."""
-        async with self._group("race", (first, *others)) as branches:
-            await asyncio.wait(branches, return_when=asyncio.FIRST_COMPLETED)
-            return next(branch for branch in branches if branch.done()).result()
+        """Gives the outcome of the branch that ends first. The others get Cancelled, and may clean up."""
+        return await self._branch("race", (first, *others))
 
     async def all(self, *branches: Awaitable[Value]) -> list[Value]:
-        """Gives the results of the branches. The first exception is raised here, and cancels the others.
+        """Gives the results of the branches. If one raises, the others are cancelled as in a race, and this raises too.
 
         Branches that sleep or wait beside others need this in place of `asyncio.gather`.
         """
-        async with self._group("all", branches) as tasks:
-            return list(await asyncio.gather(*tasks))
+        return await self._branch("all", branches) if branches else []
+
+    async def shield(self, branch: Awaitable[Value]) -> Value:
+        """Awaits what no cancellation may interrupt, such as an undo. Only then does this raise Cancelled."""
+        value: Value = await self._branch("shield", (branch,))
+        return value
 
     def begin_again(self, payload: Payload) -> NoReturn:
         """See `compasso.WorkflowContext.begin_again`. It needs no `await`."""
@@ -122,39 +127,62 @@ class WorkflowContext(BaseContext[Payload]):
         self._side_by_side.root.task = asyncio.current_task()
         self._over.listen(partial(post, self._event_loop, self._cancel_functions))
 
-    @asynccontextmanager
-    async def _group(self, method: str, branches: Iterable[Awaitable[Any]]) -> AsyncIterator[list[asyncio.Future[Any]]]:
-        """Gives each branch a task and a strand. In the end, it cancels those tasks, and waits for them."""
-        group = self._enter_from_task(method)
+    async def _branch(self, method: Method, awaitables: tuple[Awaitable[Any], ...]) -> Any:
+        """Gives each branch a task and a strand. In the end, it cancels the tasks that are left, and waits for them."""
+        group = Group(method, len(awaitables))
+        member = self._enter_from_task(group)
+        waiter = self._waiters[group] = Waiter(self._event_loop.create_future(), None, copy_context())
         strands: list[Strand] = []
         try:
-            for branch in branches:
-                strands.append(self._start_branch(group, branch))
-            yield [strand.task for strand in strands]
+            for branch, awaitable in zip(group.branches, awaitables, strict=True):
+                strands.append(self._start_branch(member, branch, awaitable))
+                strands[-1].task.add_done_callback(partial(self._end_branch, strands[-1], waiter))
+            self._expect_rest()
+            outcome = await waiter.outcome
+        except BaseException:
+            self._leave_early(member)
+            self._expect_rest()
+            raise
+        else:
+            # Among the branches that end together, the library of 0.5.0 has let the first in the list win.
+            if member.is_left and method == "race":
+                return next(strand.task for strand in strands if strand.task.done()).result()
+            return outcome.unwrap()
         finally:
+            del self._waiters[group]
             for strand in strands:
                 strand.task.cancel()
             try:
                 await asyncio.gather(*(strand.task for strand in strands), return_exceptions=True)
             finally:
-                for strand in strands:
-                    self._strands.pop(strand.task, None)
-                self._side_by_side.end(group, strands)
+                for task in (task for strand in strands for task in _parts_of(strand.task)):
+                    self._strands.pop(task, None)
+                self._side_by_side.end(member, strands)
 
-    def _start_branch(self, group: Member, branch: Awaitable[Any]) -> Strand:
-        strand = Strand(group)
+    def _start_branch(self, group: Member, branch: Branch, awaitable: Awaitable[Any]) -> Strand:
+        strand = Strand(branch, group)
         context = copy_context()
         context.run(_enclosing_strand.set, (self, strand))
-        strand.task = context.run(asyncio.ensure_future, branch)
-        self._strands[strand.task] = strand
+        strand.task = context.run(asyncio.ensure_future, awaitable)
+        tasks = dict.fromkeys(_parts_of(strand.task), strand)
+        branch.is_borrowed = not tasks
+        self._strands.update(tasks.items())
         # A task that the handler has made itself may be awaiting something already.
-        if strand.task is branch:
-            for member in [one for one in group.strand.members if one.task is branch]:
-                member.caller = "own"
+        if strand.task is awaitable:
+            for member in [one for one in group.strand.members if one.task in tasks]:
+                member.caller = "own" if member.task is awaitable else member.caller
                 self._side_by_side.move(member, strand)
+                self._changes.append(Moved(member.awaited, branch))
         return strand
 
-    def _enter_from_task(self, awaited: Demand | str) -> Member:
+    def _end_branch(self, strand: Strand, group: Waiter, task: "asyncio.Future[Any]") -> None:
+        error = asyncio.CancelledError() if task.cancelled() else task.exception()
+        outcome = Outcome(task.result()) if error is None else Outcome(error=error)
+        if not group.outcome.done() and (of_group := self._end_strand(strand, outcome)) is not None:
+            group.outcome.set_result(of_group)
+        self._expect_rest()
+
+    def _enter_from_task(self, awaited: Awaited) -> Member:
         task = asyncio.current_task()
         assert task is not None
         job, inherited = _enclosing_strand.get() or (None, None)
@@ -175,7 +203,6 @@ class WorkflowContext(BaseContext[Payload]):
             self._loop.soon(partial(self._execution.fail, refusal))
         waiter = self._waiters[demand] = Waiter(self._event_loop.create_future(), function, copy_context())
         member = self._enter_from_task(demand)
-        self._changes.append(("begun", demand))
         self._has_other_tasks |= asyncio.current_task() is not self._side_by_side.root.task
         # A handler with one task is at rest now. If it has made another, a run does not park it before that begins.
         if demand.kind == "run" and not self._has_other_tasks:
@@ -184,17 +211,15 @@ class WorkflowContext(BaseContext[Payload]):
         else:
             self._expect_rest()
         try:
-            ending = await waiter.ending
+            outcome = await waiter.outcome
         except asyncio.CancelledError:
-            self._changes.append(("lost", demand))
+            self._leave_early(member)
             self._expect_rest()
             raise
         finally:
             del self._waiters[demand]
             self._side_by_side.leave(member)
-        if ending.error is not None:
-            raise ending.error
-        return ending.value
+        return outcome.unwrap()
 
     def _expect_rest(self) -> None:
         self._ticks_left = REST_TICKS
@@ -211,47 +236,69 @@ class WorkflowContext(BaseContext[Payload]):
             self._handler_end = self._handler_end or self._coming_end
             self._react()
 
-    def _deliver(self, demand: Demand, ending: Ending) -> None:
+    def _deliver(self, outcomes: dict[Awaited, Outcome], abandons_losers: bool) -> None:
         def deliver() -> None:
             self._deliveries += 1
-            if (waiter := self._waiters.get(demand)) is not None:
-                resolve(waiter.ending, ending)
+            self._abandons_losers = abandons_losers
+            for awaited, outcome in outcomes.items():
+                if (waiter := self._waiters.get(awaited)) is not None:
+                    resolve(waiter.outcome, outcome)
             self._expect_rest()
 
         post(self._event_loop, deliver)
 
-    def _call_function(self, demand: Demand, run: RunContext, on_called: OnCalled) -> None:
+    def _call_function(self, calling: Calling) -> None:
         def begin() -> None:
-            if (waiter := self._waiters.get(demand)) is None or self._over.is_set:
-                on_called(None)
+            waiter = self._waiters.get(calling.demand)
+            if waiter is None or self._over.is_set or calling.stop.reason is not None:
+                calling.end(None)
                 return
-            task = self._event_loop.create_task(self._call(demand, waiter, run), context=waiter.variables.copy())
+            task = self._event_loop.create_task(self._call(calling, waiter), context=waiter.variables.copy())
             self._functions.add(task)
             task.add_done_callback(end)
+            calling.stop.asked.listen(partial(post, self._event_loop, stop, task))
 
-        def end(task: "asyncio.Task[Called | Diverged]") -> None:
+        def stop(task: "asyncio.Task[CallEnd]") -> None:
+            # A flag may call its listener twice, and the second cancellation would hit a `finally` block.
+            if not task.cancelling():
+                calling.stop.is_heeded = True
+                task.cancel()
+
+        def end(task: "asyncio.Task[CallEnd]") -> None:
             self._functions.discard(task)
-            if task.cancelled():
-                on_called(RuntimeError(f"the function of the run {demand.name!r} was cancelled"))
+            if not task.cancelled():
+                calling.end(task.exception() or task.result())
+            elif calling.stop.reason is None:
+                calling.end(RuntimeError(f"the function of the run {calling.demand.name!r} was cancelled"))
             else:
-                on_called(task.exception() or task.result())
+                calling.end(None)
 
         post(self._event_loop, begin)
 
-    async def _call(self, demand: Demand, waiter: Waiter, run: RunContext) -> Called | Diverged:
+    async def _call(self, calling: Calling, waiter: Waiter) -> CallEnd:
         assert waiter.function is not None
         try:
-            with self._inside(demand):
-                value = waiter.function(run)
-                return Called.with_value(demand, await value if inspect.isawaitable(value) else value)
+            with self._inside(calling):
+                value = waiter.function(calling.run)
+                return calling.with_value(await value if inspect.isawaitable(value) else value)
         except Exception as error:
-            called = Called.with_error(error)
-            try:
-                if inspect.isawaitable(told := self._on_error(error, self)):
-                    await told
-            except Exception:
-                log.exception("on_error has failed")
+            if (called := calling.with_error(error)) is not None:
+                await self._report(error)
             return called
+
+    def _report_time_out(self, run: Demand, error: CallError) -> None:
+        def begin() -> None:
+            if (waiter := self._waiters.get(run)) is not None:
+                waiter.variables.run(spawn, self._report(error))
+
+        post(self._event_loop, begin)
+
+    async def _report(self, error: Exception) -> None:
+        try:
+            if inspect.isawaitable(told := self._on_error(error, self)):
+                await told
+        except Exception:
+            log.exception("on_error has failed")
 
     def _cancel_functions(self) -> None:
         for task in self._functions:
@@ -265,7 +312,19 @@ class WorkflowContext(BaseContext[Payload]):
     def _close(self) -> None:
         """Ends the tasks that the handler has left behind."""
         for waiter in self._waiters.values():
-            post(self._event_loop, waiter.ending.cancel)
+            post(self._event_loop, waiter.outcome.cancel)
+
+
+def _parts_of(future: "asyncio.Future[Any]") -> "Iterator[asyncio.Task[Any]]":
+    """The tasks that belong to a branch. Those of `asyncio.gather` are older than it, and are not public.
+
+    If a later Python keeps them elsewhere, such a loser is only cancelled by asyncio, like any other future.
+    """
+    if isinstance(future, asyncio.Task):
+        yield future
+    else:
+        for child in getattr(future, "_children", ()):
+            yield from _parts_of(child)
 
 
 OPERATIONS = [getattr(WorkflowContext, name).__code__ for name in ("run", "step", "sleep", "wait_for")]

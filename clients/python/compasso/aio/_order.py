@@ -9,8 +9,8 @@ import asyncio
 import re
 
 from .._errors import JobError
+from .._workflows.demand import Demand
 from .._workflows.record import label_of
-from .._workflows.replay import Demand
 
 # The callback that `as_completed` adds to its tasks, until Python 3.12 and from 3.13 on.
 AS_COMPLETED = re.compile(r"\bas_completed\.<locals>\.|\b_AsCompletedIterator\.")

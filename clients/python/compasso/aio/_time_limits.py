@@ -17,10 +17,10 @@ WAITING_FUNCTIONS = (asyncio.wait.__code__, asyncio.wait_for.__code__)
 
 def find_time_limit(side_by_side: SideBySide) -> str | None:
     """Call this when the handler is at rest. Returns what is wrong, with its remedy."""
-    checked: set[Any] = {None}
+    checked: set[Any] = set()
     for wait in side_by_side.waits if side_by_side.has_changed else ():
         for task in _tasks_around(wait):
-            if task not in checked and _has_time_limit(task):
+            if task not in checked and isinstance(task, asyncio.Task) and _has_time_limit(task):
                 remedy = "use timeout_ms, or job.race with job.sleep"
                 return f"the handler awaits {wait.label} under a time limit of asyncio, which parking ends; {remedy}"
             checked.add(task)

@@ -1,15 +1,16 @@
 """The handle of a queue of workflows, for asyncio."""
 
+import builtins
 import math
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, Generic, Unpack
 
 from .._generics import Payload, Result
-from .._options import Settings, StepOptions
-from .._views import Counts, Dropped, JobStatus, SentSignal
-from .._workflows.handle import BaseWorkflow
+from .._options import Settings, StepOptions, WorkflowScheduleOptions
+from .._views import Counts, Dropped, JobStatus, ListedWorkflow, SentSignal
+from .._workflows.handle import BaseWorkflow, State
 from ._context import WorkflowContext
 from ._plans import follow
 from ._runner import Tasks
@@ -58,9 +59,32 @@ class Workflow(BaseWorkflow[Payload, Result]):
         """Waits until the workflow is done. See `Client.result`."""
         return await follow(self._result_by_id(id, deadline_ms))
 
-    async def retry(self, ids: str | Iterable[str]) -> None:
+    async def retry(self, ids: str | Iterable[str], *, from_: str | None = None) -> None:
         """Lets workflows go on that are dead, or whose replay has left its path."""
-        await follow(self._manage_ids("retry", ids))
+        await follow(self._retry(ids, from_))
+
+    async def cancel(self, id: str) -> None:
+        """Asks a workflow to end. Its open operations are stopped and raise Cancelled, so it can clean up.
+
+        This does not wait for that; `result` does. Raises CallError `not_found` if the workflow is not open.
+        """
+        await follow(self._cancel(id))
+
+    async def list(
+        self, *, state: State | None = None, key: str | None = None, limit: int | None = None
+    ) -> builtins.list[ListedWorkflow]:
+        """By default all open workflows, oldest first. The done or dropped ones come newest first."""
+        return await follow(self._list(state, key, limit))
+
+    async def schedule(
+        self, name: str, payload: Payload, **options: Unpack[WorkflowScheduleOptions]
+    ) -> builtins.list[datetime]:
+        """Like `Queue.schedule`. Each workflow has an id such as "nightly 2027-01-09T03:00Z"."""
+        return await follow(self._schedule_starts(name, payload, options))
+
+    async def unschedule(self, name: str) -> None:
+        """Deletes a schedule of this queue. Raises CallError `not_found` if there is none."""
+        await follow(self._unschedule(name))
 
     async def drop(self, ids: str | Iterable[str]) -> Dropped:
         """Ends open workflows with their steps, without running their handlers."""
