@@ -12,7 +12,7 @@ const library = inFolder('client/queues')
 
 export const JOB_MUTANTS: readonly Mutant[] = [
   server('Q106: parking uses an attempt', 'workflows/outcomes', 'attempt: 0, failedAt: 0', 'failedAt: 0'),
-  server('Q101: a retry keeps a time-out', 'workflows/reopening', "'timeout' && wait.end > final", "'never'"),
+  server('Q101: a retry keeps a time-out', 'workflows/reopening', "wait.state === 'timeout' ||", ''),
   server('Q63: a parked job is ready', 'waits/parking', 'letWait(queue, job, until, now)', 'null'),
   server(
     'Q64: an unseen end wakes nobody',

@@ -10,6 +10,7 @@ import { CONVERSION_MUTANTS } from './conversion.ts'
 import { CUT_MUTANTS } from './cuts.ts'
 import { DIRECT_MUTANTS } from './direct.ts'
 import { DISK_MUTANTS } from './disk.ts'
+import { HANDLER_MUTANTS } from './handlers.ts'
 import { ISSUER_MUTANTS } from './issuers.ts'
 import { JOB_MUTANTS } from './jobs.ts'
 import { LARGE_VALUE_MUTANTS } from './large-values.ts'
@@ -363,6 +364,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LIST_MUTANTS,
   ...LOSS_MUTANTS,
   ...RECORD_MUTANTS,
+  ...HANDLER_MUTANTS,
   ...CONVERSION_MUTANTS,
   ...LISTENER_MUTANTS,
   ...STORED_MUTANTS,

@@ -20,7 +20,7 @@ const ROWS: readonly Row[] = [
     'allQueues.workflows.dropped.push(workflow)',
     'unlink(allQueues, workflow)',
   ],
-  ['a dropped step in the backlog runs', `${SERVER}/cascade.js`, 'queue.cancelled.add(step.n)', 'void 0'],
+  ['a dropped step in the backlog runs', `${SERVER}/stopping.js`, 'queue.cancelled.add(n)', 'void 0'],
   ['a dropped job gets no signal', `${CLIENT}/lease/lease.js`, 'job.abort(refusal)', 'void 0'],
   [
     'close waits only 5 s for handlers',

@@ -9,6 +9,8 @@ export type Effect = {
   hangs: boolean
   heeds: boolean
   timeoutMs?: number
+  /** A step may also hang because it is not due. */
+  delayMs?: number
 }
 
 /**
@@ -48,8 +50,10 @@ export function drawProgram(random: Random): Program {
     const kind = random.pick(['run', 'run', 'step'] as const)
     const hangs = !mustEnd && random.chance(0.15)
     const limit = hangs && kind === 'run' && random.chance(0.4) && { timeoutMs: 700 }
+    const delay = hangs && kind === 'step' && random.chance(0.4) && { delayMs: 86_400_000 }
     const fails = !hangs && random.chance(0.12)
-    return { kind, ms: random.pick([1, 40, 800, 2500]), fails, hangs, heeds: hangs || random.chance(0.5), ...limit }
+    const ms = random.pick([1, 40, 800, 2500])
+    return { kind, ms, fails, hangs, heeds: hangs || random.chance(0.5), ...limit, ...delay }
   }
   const drawLeaf = (place: Place): Program => {
     if (random.chance(0.55)) return drawEffect(place)
@@ -73,6 +77,12 @@ export function drawProgram(random: Random): Program {
     return { kind, body, undo: isShielded ? { kind: 'shield', body: undo } : undo, recovers }
   }
   return draw({ depth: random.pick([2, 3, 3]), mustEnd: false, isInChild: false })
+}
+
+/** The paths at which the workflow itself, and no child, waits for a signal. */
+export function waitsFor(name: string, program: Program, path: string): string[] {
+  if (program.kind === 'wait') return program.name === name ? [path] : []
+  return program.kind === 'child' ? [] : partsOf(program, path).flatMap((part) => waitsFor(name, ...part))
 }
 
 export const signalsOf = (program: Program): string[] =>

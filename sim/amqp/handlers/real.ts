@@ -86,7 +86,7 @@ class Handler {
       case 'run':
         return this.#runEffect(program, path)
       case 'step':
-        return job.step(path, this.#client.queue<Task>(STEPS), { program, path })
+        return job.step(path, this.#client.queue<Task>(STEPS), { program, path }, { delayMs: program.delayMs })
       case 'child':
         return job.step(path, this.#client.workflow<Task>(CHILDREN), { program: program.body, path: `${path}b` })
       case 'sleep':
@@ -163,14 +163,12 @@ export function startWorkers(scene: Scene, client: Client): Worker[] {
   return [
     client.workflow<Task>(ROOTS).work(options, handle),
     client.workflow<Task>(CHILDREN).work(options, handle),
-    client
-      .queue<Task>(STEPS)
-      .work(options, (job) =>
-        perform(scene, job.payload.program as Effect, job.payload.path, {
-          id: job.id,
-          lease: job.lease,
-          signal: () => job.signal,
-        }),
-      ),
+    client.queue<Task>(STEPS).work(options, (job) =>
+      perform(scene, job.payload.program as Effect, job.payload.path, {
+        id: job.id,
+        lease: job.lease,
+        signal: () => job.signal,
+      }),
+    ),
   ]
 }

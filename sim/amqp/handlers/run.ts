@@ -10,7 +10,7 @@ import { fail } from '../ledger/records.ts'
 import { type AmqpOutcome, outcomeOf } from '../outcome.ts'
 import { type Client, unless, waitForNone } from '../programs/jobs/scene.ts'
 import { Stage } from '../stage.ts'
-import { drawProgram, type Program, signalsOf } from './program.ts'
+import { drawProgram, type Program, signalsOf, waitsFor } from './program.ts'
 import { CHILDREN, ROOTS, type Scene, STEPS, startWorkers, type Task } from './real.ts'
 import { checkOrder, mayHang, type Outcome, outcomesOf } from './reference.ts'
 
@@ -33,11 +33,15 @@ export async function runHandlers(seed: number, busyMs = BUSY_MS): Promise<AmqpO
   const sizes = random.chance(0.3) ? { ready: 2, tail: 2, load: 2 } : {}
   const maps = { world: new Map(), keys: new Map(), acted: new Map(), sent: new Map() }
   const scene: Scene = { stage, ...maps, waitsBegun: new Map(), timeouts: new Map(), expiredLeases: new Set() }
+  const cancelledSteps = new Set<number>()
   cluster.log.onLine = (line) => {
     const { clock, origin, seq, _fp, id, time, stillLeased, attemptsOfJobs, payload, ...rest } = line
     cluster.note(JSON.stringify(rest))
     if (line.op === 'take' || line.op === 'expire')
       for (const lease of (line.ends ?? []) as number[]) scene.expiredLeases.add(lease)
+    if (line.op === 'interrupt') for (const n of line.steps as number[]) cancelledSteps.add(n)
+    const again = line.queue === STEPS && line.leased?.find((n) => cancelledSteps.has(n))
+    if (again) fail('wrong', `the step ${again} is cancelled, and is handed out afterwards`)
   }
   const run = cluster.run({ servers: random.pick([1, 1, 2]), sizes }, () => play(scene, busyMs))
   const outcome = await outcomeOf(cluster, run)
@@ -53,19 +57,24 @@ async function declareQueues(client: Client): Promise<void> {
 const start = (client: Client, { id, program, deadlineMs }: Root): Promise<unknown> =>
   client.workflow<Task>(ROOTS).start(id, { program, path: id }, { deadlineMs })
 
-async function signal({ stage, sent }: Scene, client: Client, { id, program }: Root, all = false): Promise<void> {
+async function signal(scene: Scene, client: Client, { id, program }: Root, all = false): Promise<void> {
+  const { stage, sent, waitsBegun, timeouts } = scene
   const { random, cluster, ledger } = stage
   for (const name of new Set(signalsOf(program).filter(() => all || random.chance(0.3)))) {
     const value = `value ${sent.size}`
     const times = { at: cluster.scheduler.now, answeredAt: Number.POSITIVE_INFINITY }
     sent.set(value, times)
+    const findNewest = (): string => waitsFor(name, program, id).findLast((path) => waitsBegun.has(path)) ?? ''
+    const timedOut = timeouts.has(findNewest()) ? findNewest() : null
     try {
       await client.workflow(ROOTS).signal(id, name, value)
       times.answeredAt = cluster.scheduler.now
     } catch (error) {
       unless('not_found', 'expired', 'unavailable', 'timeout')(error)
       if ((error as { code: string }).code === 'expired') ledger.count('signal late')
+      continue
     }
+    if (findNewest() === timedOut) fail('wrong', `${value} is accepted after the time-out of ${timedOut}`)
   }
 }
 

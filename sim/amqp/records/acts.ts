@@ -21,11 +21,19 @@ export async function listJobs({ ledger }: Scene, client: Client, queue: string,
 
 export async function signal(scene: Scene, client: Client, job: Job, dedupe?: string): Promise<void> {
   const value = `${SIGNAL} ${++scene.serial}`
-  const reply = await client.workflow(TRIPS).signal(job.id, SIGNAL, value, { dedupe }).catch(unless('not_found'))
+  const reply = await client
+    .workflow(TRIPS)
+    .signal(job.id, SIGNAL, value, { dedupe })
+    .catch((error) => (error instanceof CallError && error.code === 'expired' ? 'late' : unless('not_found')(error)))
   // Once the workflow has ended, its id may be that of another.
   if (!job.isOpen || job.isErased) return
   if (reply === undefined) return fail('lost', `${job} is open, and its signal is refused`)
   const index = job.signals.findIndex((stored) => stored.value === value)
+  if (reply === 'late') {
+    const mayTimeOut = job.waits > 0 && job.task.isTimed && job.task.story !== 'subscription'
+    if (!mayTimeOut || index !== -1) fail('wrong', `${value} for ${job} is refused as late`)
+    return scene.ledger.count('signal late')
+  }
   if (reply.duplicate !== (index === -1)) fail('wrong', `${value} for ${job} has duplicate: ${reply.duplicate}`)
   scene.ledger.count(reply.duplicate ? 'signal repeated' : reply.taken ? 'signal taken' : 'signal kept')
   // Only here, each stored wait takes a signal.
@@ -133,7 +141,8 @@ const takeAsPlainWorker: Act = async ({ ledger }, client) => {
 /** A worker that takes a job, and dies. */
 const crash: Act = ({ stage: { random } }, client) => {
   const queue = random.pick([CHORES, CHORES, ...QUEUES])
-  return client.call('queue.take', { queue, waits: true, workflow: WORKFLOW_QUEUES.includes(queue), wait_ms: 500 })
+  const workflow = WORKFLOW_QUEUES.includes(queue)
+  return client.call('queue.take', { queue, waits: true, workflow, cancels: workflow, wait_ms: 500 })
 }
 
 const snapshot: Act = async ({ stage: { cluster, random } }) => installSnapshot(random.pick(cluster.servers))

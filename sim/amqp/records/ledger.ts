@@ -14,7 +14,7 @@ export const RECORD_CASES = [
   ...['failure replayed', 'failure reopened', 'retry refused', 'retry skipped a step', 'dead job dropped'],
   ...['dead job expired', 'steps purged', 'job erased', 'workflow diverged', 'plain worker refused'],
   ...['signal taken', 'signal kept', 'signal repeated', 'signal heard in a later round', 'deadline skipped'],
-  ...['id in use', 'attempts came back', 'progress read', 'workers stopped'],
+  ...['signal late', 'id in use', 'attempts came back', 'progress read', 'workers stopped'],
 ] as const
 
 export type Count = (what: (typeof RECORD_CASES)[number]) => void
@@ -57,7 +57,8 @@ export class Job {
   /** Of a root: whether it or one of its steps was erased, and whether one of its steps is a workflow. */
   isErased = false
   hasLegs = false
-  isDiverged = false
+  /** No take with an earlier time may get it, because it has diverged. */
+  divergedUntil = 0
   /** The position at which its worker has made it dead, and that of its last retry by name. */
   diedAt = 0
   retriedAt = 0
@@ -94,6 +95,9 @@ export class Job {
   }
 }
 
+/** The shortest pause before a diverged workflow is tried again. */
+const DIVERGED_PAUSE_MS = 5000
+
 const entriesOf = (list: unknown): Data[] => (list ?? []) as Data[]
 
 export class RecordLedger {
@@ -115,7 +119,7 @@ export class RecordLedger {
     const { op } = line
     if (line.log === 'publications') this.#add(line)
     else if (op === 'erase') this.#erase(this.jobs.get(line.message)!)
-    else if (op === 'take') for (const n of line.leased!) this.#lease(this.jobs.get(n)!, line.n)
+    else if (op === 'take') for (const n of line.leased!) this.#lease(this.jobs.get(n)!, line)
     else if (op === 'finish') this.#finish(line)
     if (line.log !== 'queues') return
     for (const { n, value } of entriesOf(line.progress)) noteProgress(this.jobs.get(n)!, value as number)
@@ -138,8 +142,9 @@ export class RecordLedger {
     this.count('job erased')
   }
 
-  #lease(job: Job, lease: number): void {
-    if (job.isDiverged) fail('wrong', `${job} has diverged, and is handed out without a retry`)
+  #lease(job: Job, { n: lease, now }: Line): void {
+    if ((now as number) < job.divergedUntil) fail('wrong', `${job} has diverged, and is handed out without a pause`)
+    job.divergedUntil = 0
     if (job.isFinal) fail('wrong', `${job} has died of a final failure, and runs again`)
     job.takesAt.set(lease, ++job.takes)
   }
@@ -158,9 +163,10 @@ export class RecordLedger {
       job.takes = 0
       job.parkedAt = line.n
     }
-    for (const job of jobsIn(line.diverged)) {
+    for (const { n, stays } of entriesOf(line.diverged)) {
+      const job = this.jobs.get(n)!
       if (!job.changedIn.has(lease) && !job.root.isErased) fail('wrong', `${job} diverges, and its code is the same`)
-      job.isDiverged = true
+      job.divergedUntil = stays ? Number.POSITIVE_INFINITY : (line.now as number) + DIVERGED_PAUSE_MS
       this.count('workflow diverged')
     }
   }
@@ -179,7 +185,7 @@ export class RecordLedger {
       if (job.isFinal) fail('wrong', `${job} has died of a final failure, and is retried`)
       if (isDeadStepOfWorkflow(job)) fail('wrong', `${job} is a dead step of a workflow, and is retried alone`)
       job.retriedAt = line.n
-      job.isDiverged = false
+      job.divergedUntil = 0
     } else if (op === 'drop') {
       job.isOpen = false
       // The operator's own drops name the largest number.

@@ -78,7 +78,7 @@ const STORIES: Readonly<Record<string, Story>> = {
     if (witness.heard < MOST_SIGNALS)
       await context.beginAgain({ ...task, round: (task.round ?? 0) + 1, heard: witness.heard })
   },
-  /** A run that has lost is undone. A step cannot be stopped, so it is left alone. */
+  /** A booking that has lost is undone. Only `job.race` stops a step, so without it a step is left alone. */
   async race(witness) {
     const contender = witness.task.hasKey ? 'chore' : 'run'
     await witness.quote()
@@ -86,7 +86,8 @@ const STORIES: Readonly<Record<string, Story>> = {
       [contender, 'book'],
       [witness.task.isParallel ? 'signal' : 'sleep', 'limit'],
     ])
-    if (contender === 'run' && !String(winner).startsWith('value')) await witness.await('run', 'undo', 'book')
+    const isStopped = contender === 'run' || witness.task.isWrapped
+    if (isStopped && !String(winner).startsWith('value')) await witness.await('run', 'undo', 'book')
     await witness.await('sleep', 'pause')
   },
   /** A plain job, which only has to keep its name while it is open. */

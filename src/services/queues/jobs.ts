@@ -76,6 +76,7 @@ export function addQueue(allQueues: Queues, name: string, channel: Channel, sett
     jobs: new OpenJobs(),
     isWorkflow: false,
     numberedUpTo: undefined,
+    numbersUntil: undefined,
     names: undefined,
     closedNames: undefined,
     ready: new Heap(byPriority),

@@ -109,6 +109,8 @@ export type Queue = Counts & {
    * The runs of its workflows up to this position have ids that derive from the jobs' numbers (workflows/numbering.ts).
    */
   numberedUpTo: number | undefined
+  /** Until this time, each take raises `numberedUpTo`. */
+  numbersUntil: number | undefined
   /** @internal Only while an open job keeps its `dedupe` name here (name-keeping.ts). */
   names: JobNames | undefined
   /** @internal Only while a closed job keeps its name here. */

@@ -33,15 +33,24 @@ workflowTest('the ids of runs and steps follow the id of their workflow, whateve
   assert.equal(new Set([monday.a, monday.b, tuesday.c].flat()).size, 12)
 })
 
-workflowTest('only the workflows that a worker of 0.5.0 may have had keep ids with their numbers', async (scene) => {
-  const orders = await scene.flows('orders')
-  const earlier = await orders.add(null)
-  const { lease } = await scene.client.call('queue.take', { queue: 'orders', workflow: true, waits: true })
-  await scene.client.call('queue.finish', { queue: 'orders', lease: lease!, released: [earlier.n] })
-  const later = await orders.add(null)
-  orders.work((job) => job.run('charge', ({ id }) => id))
-  assert.match(String(await earlier.result()), new RegExp(`^${earlier.n}-[0-9a-f]{24}$`))
-  assert.match(String(await later.result()), /^[0-9a-f]{32}$/)
+workflowTest('the id of a failed run stays while a worker of 0.5.0 takes other workflows', async (scene) => {
+  const [orders, ids] = [await scene.flows('orders', { backoffMs: 20_000 }), new Set<string>()]
+  async function workAsOldWorker(): Promise<void> {
+    const { n } = await orders.add(null)
+    const { lease } = await scene.client.call('queue.take', { queue: 'orders', workflow: true, waits: true })
+    await scene.client.call('queue.finish', { queue: 'orders', lease: lease!, done: [{ n }] })
+  }
+  const handler: WorkflowFunction = (job) =>
+    job.run('charge', ({ id, attempt }) => ids.add(id) && attempt === 1 && Promise.reject(new Error('no answer')))
+  await workAsOldWorker()
+  const worker = orders.work(QUIET, handler)
+  const { n, result } = await orders.add(null)
+  await sleep(1000)
+  await worker.stop()
+  await workAsOldWorker()
+  orders.work(QUIET, handler)
+  await result()
+  assert.match([...ids].join(), new RegExp(`^${n}-[0-9a-f]{24}$`))
 })
 
 for (const changed of [

@@ -63,6 +63,22 @@ test('the stored lines of cancellations give the stored state', () => {
     assert.deepEqual(Buffer.concat(encodeQueues(queues)), stored)
 })
 
+test('new workflows are numbered until no worker of 0.5.0 has taken one for an hour', () => {
+  const { bench, call, start, begin, finish } = createRecordBench()
+  const isNumbered = (): boolean => {
+    const { n } = start()
+    const taken = call('queue.take', { queue: 'trips', waits: true, workflow: true, cancels: true })
+    finish({ queue: 'trips', lease: taken.lease, n })
+    return n <= (taken.numbered_up_to ?? 0)
+  }
+  assert.equal(isNumbered(), false)
+  finish(begin())
+  bench.now += 3_599_999
+  assert.equal(isNumbered(), true)
+  bench.now += 1
+  assert.equal(isNumbered(), false)
+})
+
 test('the stored state of cancellations keeps its meaning', () => {
   const { state, call } = createBench({}, LEVELS.cancellations)
   state.queues = readQueues([readFileSync(fixture('bin'))])
@@ -77,8 +93,7 @@ test('the stored state of cancellations keeps its meaning', () => {
     ...['step open 0', 'step cancelled 3', 'step cancelled 5', 'cancel done 1', 'run failed 4'],
   ])
   const [trips, steps] = [state.queues.byName.get('trips')!, state.queues.byName.get('steps')!]
-  const [mended, cancelled] = [...trips.jobs.values()].map(({ n }) => n).sort((a, b) => a - b)
   assert.deepEqual([steps.stopping?.size, trips.dropped], [1, 1])
-  assert.ok(mended! <= trips.numberedUpTo! && trips.numberedUpTo! < cancelled!)
+  assert.ok([...trips.jobs.values()].every(({ n }) => n < trips.numberedUpTo!) && trips.numbersUntil! > 0)
   assert.ok(trips.waits!.records!.tables.slice(-3).every(({ size }) => size > 0))
 })

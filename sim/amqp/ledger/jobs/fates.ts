@@ -122,6 +122,7 @@ export class JobLedger {
     else if (op === 'retry') this.#retry(named)
     else if (op === 'run' || (op === 'wait' && this.waits.add(named[0]!, line)))
       this.#goOn({ parent: named[0]!.n, lease: line.lease })
+    else if (op === 'interrupt') this.#interrupt(named[0]!, line)
     else if (op === 'skip') this.waits.skipSleeps(named[0]!, this.moment)
     else if (op === 'signal') this.waits.signal(named[0]!, line)
     else if (op === 'expire') this.count('lease ended for a parked parent')
@@ -129,12 +130,31 @@ export class JobLedger {
     else if (op === 'purge') for (const job of queue.open) if (job.state !== 'leased') this.#drop(job)
   }
 
+  /** Q124: a leased step stays until it has left its lease. */
+  #interrupt(job: JobRecord, line: Line): void {
+    this.waits.cancel(job, line)
+    for (const step of (line.steps as number[]).map((n) => this.jobs.get(n)!)) {
+      if (!step.isOpen || step.state === 'dead') continue
+      if (step.parent !== job) fail('wrong', `${job} cancels ${step}, which is not its step`)
+      step.isCancelled = true
+      if (step.state !== 'leased') this.#dropCancelled(step)
+      this.count('step cancelled')
+    }
+  }
+
+  /** It has its place in its parent's order of ends. */
+  #dropCancelled(step: JobRecord): void {
+    const { isUnsteady } = step
+    this.#drop(step)
+    step.isUnsteady = isUnsteady
+  }
+
   #lease(queue: QueueRecord, line: Line): void {
     const { n, now } = this.moment
     const jobs = line.leased!.map((number) => this.jobs.get(number)!)
     for (const [key, until] of queue.holds) if (until <= now) queue.holds.delete(key)
     checkTake(this, queue, jobs, line)
-    this.#leases.set(n, { until: 0, deadline: now + (queue.settings.timeout_ms || Infinity) })
+    this.#leases.set(n, { until: 0, deadline: now + ((!line.cancels && queue.settings.timeout_ms) || Infinity) })
     this.#extend(queue, n)
     const isSerial = queue.settings.serial === true
     for (const job of jobs) {
@@ -175,6 +195,7 @@ export class JobLedger {
 
   #giveBack(job: JobRecord, isParked: boolean, { delay_ms: ms, whole_key: wholeKey }: Data): void {
     if (job.state === 'dead') fail('wrong', `${job} is dead, and is given back`)
+    if (job.isCancelled) return this.#dropCancelled(job)
     Object.assign(job, { state: 'waiting', attempt: isParked ? 0 : job.attempt - 1, isParked })
     if (isParked) this.count(job.waits.size > 0 ? 'job parked' : 'job parked for a step')
     if (typeof ms !== 'number' || ms === 0) return
@@ -207,6 +228,7 @@ export class JobLedger {
   }
 
   #fail(job: JobRecord, isFinal = false): void {
+    if (job.isCancelled) return this.#dropCancelled(job)
     const dies = isFinal || !job.hasAttempts
     if (dies && job.state !== 'dead') this.#noteDeath(job)
     if (dies && job.parent !== undefined) job.parent.hasNews = true
@@ -219,7 +241,8 @@ export class JobLedger {
   }
 
   /** A job is also dead if its last lease has run out, although no line has ended that yet. */
-  #isDead({ state, hasAttempts, lease }: JobRecord): boolean {
+  #isDead({ state, hasAttempts, lease, isCancelled }: JobRecord): boolean {
+    if (isCancelled) return false
     return state === 'dead' || (state === 'leased' && !hasAttempts && this.#leases.get(lease)!.until <= this.moment.now)
   }
 
@@ -231,6 +254,7 @@ export class JobLedger {
     for (const job of retried) {
       const wasDead = this.#isDead(job)
       Object.assign(job, { state: 'waiting', attempt: 0, lease: 0, due: 0, isParked: false, isDiverged: false })
+      if (job.isCancelled) this.#dropCancelled(job)
       if (!wasDead) continue
       this.waits.reopen(job)
       for (const step of job.owned) {

@@ -16,6 +16,7 @@ export type Wait = {
   dueAt: number
   /** Whether its workflow was dead and is retried, so that it begins the wait anew if that has timed out. */
   mayReopen?: boolean
+  isCancelled?: boolean
 }
 
 /** What has happened to a job under one lease. */
@@ -84,6 +85,11 @@ export class JobRecord {
   readonly steps: JobRecord[] = []
   /** Whether it may have had an end other than its result, or none in its parent's order of ends. */
   isUnsteady = false
+
+  /** Whether its parent has cancelled it, so that it is dropped unless its lease completes it. */
+  isCancelled = false
+  /** The names of the signals for which it has ever waited with a time-out. */
+  readonly timedSignals = new Set<string>()
 
   isParked = false
   isDiverged = false
@@ -161,6 +167,7 @@ export const JOB_CASES = [
   'dead step dropped with a done job',
   'dead step closed as final',
   'dead step retried with its workflow',
+  'step cancelled',
   'step inherited',
   'inherited step dropped',
   'priority inherited',

@@ -2,6 +2,7 @@
  * Follows waits and signals by the lines of the log, and judges what handlers and senders are told of them.
  * Each signal has its name as its `dedupe`, so only the first of a name counts.
  */
+import { hashOf } from '../../../../src/protocol/hash.ts'
 import type { Line } from '../../cluster/log.ts'
 import { fail } from '../records.ts'
 import { type Count, type JobRecord, type Moment, type Wait, waitId } from './records.ts'
@@ -45,6 +46,7 @@ export class WaitLedger {
       const wait = { kind, name, storedAt: line.n, ms, until: now + ms, dueAt: Infinity }
       job.waits.set(id, wait)
       this.#ticking.add(wait)
+      if (kind === 'signal' && ms < Infinity) job.timedSignals.add(name)
       if (index > 0) this.#count('name of a wait used again')
     }
     this.passTime({ n: line.n, now })
@@ -58,9 +60,20 @@ export class WaitLedger {
     job.signals.set(name, { n: line.n, now, value: JSON.parse((line.json as string | undefined) ?? 'null') })
     const wait = [...job.waits.values()].findLast((one) => one.kind === 'signal' && one.name === name)
     if (wait === undefined) this.#count('signal early')
-    else this.#count(wait.until <= now ? 'signal late' : 'signal awaited')
+    else if (wait.until > now) this.#count('signal awaited')
+    else if (!wait.mayReopen && !wait.isCancelled) fail('wrong', `the signal ${name} of ${job} is late, and is kept`)
     if (line.backlog && job.runs.length === 0) this.#count('signal to a backlog')
     if (job.state === 'dead') this.#count('signal to a dead job')
+  }
+
+  /** A cancelled wait cannot wake its job. */
+  cancel(job: JobRecord, line: Line): void {
+    const named = (line.waits as StoredWait[]).map(({ kind, name, index }) => waitId(kind, name, index))
+    for (const [id, wait] of job.waits) {
+      if (!named.includes(id.replace(` ${wait.name} `, ` ${hashOf(wait.name)} `))) continue
+      wait.isCancelled = true
+      this.#spent.add(wait)
+    }
   }
 
   noteTake(job: JobRecord, { now }: Moment): void {
@@ -73,6 +86,7 @@ export class WaitLedger {
 
   /** Q101, for the retry of a dead workflow. */
   reopen(job: JobRecord): void {
+    for (const wait of job.waits.values()) if (wait.isCancelled) wait.mayReopen = true
     const last = [...job.waits.values()].at(-1)
     if (last?.kind === 'signal' && last.dueAt < Infinity && job.steps.every(({ n }) => n < last.storedAt))
       last.mayReopen = true
@@ -126,6 +140,13 @@ export class WaitLedger {
     if (isDuplicate === (first.value === value))
       fail('wrong', `the signal ${value} of ${job} has duplicate: ${isDuplicate}, and ${first.value} was the first`)
     if (isDuplicate) this.#count('signal repeated')
+  }
+
+  /** For a signal that was answered `expired`. */
+  checkLate(job: JobRecord, name: string, value: unknown): void {
+    if (!job.timedSignals.has(name) || job.signals.get(name)?.value === value)
+      fail('wrong', `the signal ${value} of ${job} is refused as late`)
+    this.#count('signal late')
   }
 
   #isReplay(job: JobRecord, id: string, outcome: unknown): boolean {

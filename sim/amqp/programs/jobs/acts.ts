@@ -17,7 +17,10 @@ export async function signal(scene: Scene, client: Client, job: JobRecord, name:
   const { ledger } = scene
   const value = `value ${++scene.signalsSent}`
   const request = { queue: job.queue.name, n: job.n, name, value, dedupe: name }
-  const reply = await client.call('queue:signal', request).catch(unless('not_found'))
+  const reply = await client
+    .call('queue:signal', request)
+    .catch((error) => (error instanceof CallError && error.code === 'expired' ? 'late' : unless('not_found')(error)))
+  if (reply === 'late') return ledger.waits.checkLate(job, name, value)
   if (reply !== undefined) return ledger.waits.checkConfirmed(job, name, value, reply.duplicate)
   if (job.isOpen && !job.isErased) fail('lost', `${job} is open, and its signal is refused`)
   if (job.signals.get(name)?.value === value) fail('wrong', `a signal to ${job} is refused, and counts`)

@@ -19,7 +19,7 @@ const LONGEST_WORK_MS = 150
 /** The errors with which an attempt may end. */
 const EXPECTED = ['lease_lost', 'job_dead', 'job_dropped', 'expired', 'wait_timeout', 'timeout']
 
-/** The loser stays open while the handler works, and may end before the replay that the last sleep causes. */
+/** The loser may end while it is being cancelled. The last sleep causes a replay. */
 const race =
   (one: Contender, other: Contender): Script =>
   async (witness, ms) => {
@@ -52,9 +52,10 @@ const INNER: Readonly<Record<string, Script>> = {
       await witness.step(`reminder ${round}`, 'chores')
     }
   },
+  /** A signal is refused while it is dead, so each retry must wait long enough to get one. */
   async deadline(witness, ms) {
     try {
-      await witness.waitFor('yes', ms)
+      await witness.waitFor('yes', Math.max(ms, 300))
     } catch (error) {
       if (isTimeOut(error) && witness.isCurrent) witness.run.uncaught = waitId('signal', 'yes')
       throw error

@@ -60,7 +60,8 @@ export class Witness {
   /** A replay asks for another time, which must change nothing. */
   async sleep(name: string, ms: number): Promise<void> {
     const id = this.#nextId('sleep', name)
-    const isStored = this.run.job.waits.has(id)
+    const wait = this.run.job.waits.get(id)
+    const isStored = wait !== undefined && !wait.mayReopen
     await this.job.sleep(name, isStored ? this.scene.stage.random.pick([-1, ms, 9 * DAY_MS]) : ms)
     this.#see(id, TIMED_OUT, ms)
   }

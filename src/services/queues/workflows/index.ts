@@ -19,6 +19,7 @@ type StoredRecords = {
   hasRecords?: true | undefined
   hasLaterTables?: true | undefined
   numberedUpTo?: number | undefined
+  numbersUntil?: number | undefined
 }
 
 /** @internal */
@@ -41,15 +42,17 @@ export const WORKFLOWS = {
     rewind: applyRewind,
   },
   snapshot: {
-    encodeQueue: ({ isWorkflow, waits, numberedUpTo }) => ({
+    encodeQueue: ({ isWorkflow, waits, numberedUpTo, numbersUntil }) => ({
       isWorkflow: isWorkflow || undefined,
       hasRecords: waits?.records && true,
       hasLaterTables: waits?.records?.hasLaterTables || undefined,
       numberedUpTo,
+      numbersUntil,
     }),
-    restoreQueue(queue, { isWorkflow, hasRecords, hasLaterTables, numberedUpTo }) {
+    restoreQueue(queue, { isWorkflow, hasRecords, hasLaterTables, numberedUpTo, numbersUntil }) {
       queue.isWorkflow = isWorkflow === true
       queue.numberedUpTo = numberedUpTo
+      queue.numbersUntil = numbersUntil
       if (hasRecords) queue.waits!.withRecords().hasLaterTables = hasLaterTables === true
     },
     tablesOf: ({ waits }) => waits?.records?.tables ?? [],
