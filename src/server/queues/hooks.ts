@@ -7,6 +7,6 @@ export { createWatches } from './listeners/watches.ts'
 // What a parked job waits for, in the replies that describe jobs.
 export { addWaitsFor, MAX_WAITS_LISTED } from './waits/reader.ts'
 // The timeline of a workflow, for `queue.job`.
-export { collectTimeline } from './workflows/timeline.ts'
+export { TimelineCollector } from './workflows/timeline.ts'
 // The id, the current payload and the running runs of a workflow, in the replies that describe jobs.
 export { addIds, RunsUnderWay, withCurrentPayload } from './workflows/views.ts'

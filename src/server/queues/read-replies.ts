@@ -45,7 +45,7 @@ import {
 import { mayListBacklog, pageWithBacklog } from './backlog.ts'
 import { floorOf, type KnownJob } from './completion.ts'
 import { readDeadGroups } from './dead-groups.ts'
-import { addIds, addWaitsFor, collectTimeline, MAX_WAITS_LISTED, RunsUnderWay, withCurrentPayload } from './hooks.ts'
+import { addIds, addWaitsFor, MAX_WAITS_LISTED, RunsUnderWay, TimelineCollector, withCurrentPayload } from './hooks.ts'
 import { type AskedJob, completeResults } from './results.ts'
 import { search } from './search.ts'
 import type { QueueTasks, TaskHost } from './tasks.ts'
@@ -100,7 +100,7 @@ export function createReadReplies(
     const { timeline_after: after } = fieldsOf(replyTo)
     if (after == null || !queue.isWorkflow) return undefined
     // A queue of workflows has the name of its channel, so whoever may read the job may also read payloads.
-    return collectTimeline(Number(after), queue.waits?.records?.headOf(n).againAt ?? 0)
+    return new TimelineCollector(queue, n, Number(after), time.agreed())
   }
 
   const readingFor = ({ batch }: ReplyTo) => ({ completion, rights: batch.caller?.rights })
@@ -112,17 +112,17 @@ export function createReadReplies(
     const { steps_after: after } = fieldsOf(replyTo)
     const steps = after == null ? null : { after: Number(after), rights: replyTo.batch.caller?.rights ?? null }
     const work = async (upTo: number): Promise<Data> => {
-      const { timeline, onLine } = timelineFor(replyTo, queue, n) ?? {}
+      const timeline = timelineFor(replyTo, queue, n)
       let lastAgain: Data | undefined
       const underWay = new RunsUnderWay()
       const jobHistory = await completion.job(seen, known, steps, upTo, (line) => {
         if (line.op === 'again') lastAgain = line
         if (line.op === 'run' && line.lease === known.lease) underWay.add(line)
-        onLine?.(line)
+        timeline?.add(line)
       })
       if (jobHistory === null || jobHistory === 'erased') throw new Refused(lacksJob(queue, n, jobHistory))
       checkReadsLarge(replyTo, [jobHistory])
-      if (timeline !== undefined) jobHistory.timeline = timeline
+      if (timeline !== undefined) jobHistory.timeline = await timeline.finish(completion, replyTo.batch.caller?.rights)
       if (underWay.runs.length > 0) jobHistory.running = underWay.runs
       await addWaitsFor(readingFor(replyTo), queue, jobHistory, MAX_WAITS_LISTED.ofJob)
       // Only the files know that an urgent job behind the backlog is closed.

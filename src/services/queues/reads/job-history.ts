@@ -59,11 +59,14 @@ export type JobEvent = {
   whole_key?: true
 }
 
-/** `n` is the event's position. A `wait` is for a signal, and a `signal` is the arrival of one. */
+/**
+ * `n` is the event's position. A `wait` is for a signal, and a `signal` is the arrival of one. A `cancel` is the request
+ * to cancel the workflow, and a `rewind` is a retry from an earlier outcome.
+ */
 export type TimelineEvent = {
   n: number
   timestamp: number
-  kind: 'run' | 'sleep' | 'wait' | 'signal' | 'again'
+  kind: 'run' | 'sleep' | 'wait' | 'signal' | 'again' | 'deadline' | 'cancel' | 'rewind'
   name?: string
   /** The value of a run or signal, or the payload of `again`. */
   result?: unknown
@@ -72,12 +75,31 @@ export type TimelineEvent = {
   /** Only a failed attempt of a run has these. */
   attempt?: number
   error?: string
-  /** The deadline of a sleep or wait. */
+  stack?: string
+  /** The deadline of a sleep, a wait or the workflow. */
   until?: number
+  /** Set if the time of a wait or deadline has run out, or the workflow has given up a run, sleep or wait. */
+  outcome?: 'timeout' | 'cancelled'
 }
 
-/** `from` is the position at which an open workflow has last begun again, or 0. */
-export type Timeline = { events: TimelineEvent[]; next: number | null; from: number }
+/** The optional fields concern the whole of the workflow's last round, and are the same in each page. */
+export type Timeline = {
+  events: TimelineEvent[]
+  next: number | null
+  /** The position at which an open workflow has last begun again, or 0. */
+  from: number
+  /** The number of failed runs and steps, of which the next two lists may have only a part. */
+  failures?: number
+  failed_runs?: TimelineEvent[]
+  /** Only an open workflow has these. */
+  failed_steps?: FoundStep[]
+  /** The newest sleeps, waits and deadlines that have an `outcome`. */
+  missed_waits?: TimelineEvent[]
+  /** The `from` with which `workflow:rewind` repeats the failure of which the workflow has died. */
+  cause?: string
+  /** Set if an open workflow is cancelled, and has still to clean up. */
+  cancelling?: true
+}
 
 export type RunUnderWay = { name: string; attempt: number; since: number }
 

@@ -305,8 +305,10 @@ export const noJob = (queue: string, n: number): string => `queue ${quote(queue)
  * channel.
  *
  * With `timeline_after: 0`, an open or closed workflow has a `timeline`. Its `events` are the attempts of its runs, the
- * beginnings of its sleeps and waits, and the arrivals of signals. A page has about 25; send `timeline.next` as
- * `timeline_after` for the next. An event has its value in `result`; one above 256 KiB is only described, in `large`.
+ * beginnings of its sleeps and waits, the arrivals of signals, its deadline, its cancellation and its rewinds. A page
+ * has about 25; send `timeline.next` as `timeline_after` for the next. An event has its value in `result`; one above
+ * 256 KiB is only described, in `large`. Its `outcome` is set if it has timed out or was cancelled. Each page also has
+ * up to 10 of the `failed_runs`, the `missed_waits` and, while the workflow is open, the `failed_steps`.
  */
 export const readJob = readService({
   // `replyToJob` in server/queues/read-replies.ts adds the job's history from the files, and may park the request.
