@@ -135,6 +135,12 @@ export const EXCEPTIONS: readonly Exception[] = [
     message: null,
     step: 'replicas-that-cannot-join',
   },
+  {
+    file: 'e2e/queues/workflow-ids',
+    test: /^whatever names a workflow gives its id/,
+    message: /queue retry plans trip --from charge/,
+    reason: 'It expects the advice that a workflow can only be dropped, but that workflow can be retried with --from.',
+  },
   { file: 'e2e/nodes/tools', test: /^the script gives each verb/, message: null, reason: 'It reads the source code.' },
   {
     file: 'e2e/nodes/rabbitmqctl',

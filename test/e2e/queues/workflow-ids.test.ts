@@ -83,7 +83,10 @@ test('workflows that have left their path are listed, and retried together', asy
   for (const id of ['a', 'b']) await flows.signal(id, 'go', id)
   await waitFor(async () => (await client.call('queues', { queue: 'changing' })).queues[0]!.diverged === 2, 'both')
   assert.match(await run('queue jobs changing --state diverged'), / a +diverged .*recorded run "charge"/)
-  assert.match(await run('job changing b'), /is diverged, and waits for a retry/)
+  assert.match(
+    await run('job changing b'),
+    /is diverged, and waits for a retry, which comes by itself at .*\nerror: .*recorded run "charge"/,
+  )
   assert.match(await run('doctor'), /erased or lost\s+can\s+only\s+be\s+dropped:[\s\S]*queue\s+drop\s+changing\s+ID/)
   name = 'charge'
   assert.equal(await run('queue retry changing --diverged'), '0: 2 jobs will run again\n')
@@ -119,7 +122,7 @@ test('whatever names a workflow gives its id, and the remedy for a refused retry
   assert.match(await run(`job plans --number ${(await flows.get('trip'))!.n}`), /^0: workflow "trip" \(job \d+\)/)
   assert.match(await run(`job mails ${step}`), /parent: workflow "-ana b" of plans/)
   assert.match(await run('job plans nobody'), /^1: .*knows no job with the id "nobody"/)
-  assert.match(await run('queue retry plans trip'), /^1: .*can only be dropped — .* queue drop plans trip\n/)
+  assert.match(await run('queue retry plans trip'), /^1: .* — .* queue retry plans trip --from charge\n/)
   for (const words of [`queue retry mails ${step}`, 'queue retry mails --dead'])
     assert.match(await run(words), /so retry that — .* queue retry -- plans '-ana b'\n/)
   isDown = false

@@ -63,7 +63,7 @@ function remedyFor({ kind, job }: Trouble, name: string, workflow: true | undefi
   if (kind === 'damaged_jobs')
     return `their messages are lost, so add them again as ${commandName()} damage says, and drop these: ${command} drop ${typedName(name, [], `--group ${DAMAGED_GROUP} --yes`)}`
   if (kind === 'diverged')
-    return `deploy code that follows the path in ${command} jobs ${typedName(name, [], '--state diverged')}, and run: ${command} retry ${typedName(name, [], '--diverged')}; one whose value was erased or lost can only be dropped: ${command} drop ${typedName(name, ['ID'])}`
+    return `deploy code that follows the path in ${command} jobs ${typedName(name, [], '--state diverged')}; those with a time are tried again by themselves, and this tries all now: ${command} retry ${typedName(name, [], '--diverged')}; one whose value was erased or lost can only be dropped: ${command} drop ${typedName(name, ['ID'])}`
   if (kind === 'unconverted')
     return `its jobs with steps or waits go on only as workflows, so stop its workers, write client.workflow for client.queue and start for add, and run: ${command} convert ${queue}; but if compasso work runs its jobs, see CHANGELOG.md#steps-in-scripts`
   if (kind === 'dead_jobs') return `retry or drop the dead jobs, which this lists: ${command} dead ${queue}`

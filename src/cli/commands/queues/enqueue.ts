@@ -22,6 +22,7 @@ type Options = {
   key?: string
   delay?: number
   due?: Date
+  cancelAfter?: number
   dedupe?: string
   dedupeUntil?: 'taken' | 'closed'
   priority?: number
@@ -62,6 +63,11 @@ export function addEnqueue(program: Command): void {
       secondsBetween(0, LIMITS.delayMs / 1000),
     )
     .option('--due <time>', 'when the job becomes due, such as 2027-01-31T09:00 (local, unless it has a zone)', readDue)
+    .option(
+      '--cancel-after <seconds>',
+      "a workflow's deadline: cancel it unless it has ended by then, such as 90 or 2h",
+      secondsBetween(0, LIMITS.delayMs / 1000),
+    )
     .option('--dedupe <name>', 'refuse the job if the channel has one with this name')
     .addOption(
       new Option('--dedupe-until <event>', 'free the name when the job is taken, or done or dropped').choices([
@@ -124,6 +130,7 @@ async function enqueue(channel: string, typed: string | undefined, options: Opti
           key,
           delay_ms: asMs(delay),
           due,
+          deadline_ms: asMs(options.cancelAfter),
           dedupe,
           dedupe_until: options.dedupeUntil,
           priority,

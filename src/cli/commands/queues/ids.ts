@@ -3,10 +3,12 @@
  * another workflow, so nothing is guessed: the kind of the queue and the flag `--number` tell what a word means.
  */
 import { CallError, type Client } from '../../../client/client.ts'
+import { commandName } from '../../../platform/base/installation.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { misuse } from '../../failure.ts'
 import { say } from '../../terminal/output.ts'
+import { typedName } from '../../terminal/queue-names.ts'
 
 export const NUMBER_OPTION = ['--number', "in a queue of workflows: take a job's number instead of an id"] as const
 
@@ -16,6 +18,12 @@ export type NamedJob = { n: number; id?: never } | { id: string; n?: never }
 
 export const describeJob = ({ n, id }: NamedJob): string =>
   id === undefined ? `job ${n}` : `workflow ${escapeControls(quote(id))}`
+
+/** A command for one workflow that a person can paste. @param option already quoted */
+export function commandFor(verb: string, queue: string, { n, id }: NamedJob, option = ''): string {
+  const job = id === undefined ? typedName(queue, [], `--number ${n}`, option) : typedName(queue, [id], option)
+  return escapeControls(`${commandName()} queue ${verb} ${job}`)
+}
 
 /**
  * Names an open job as commands take it. The servers name a workflow by its number, and only its message has the id.

@@ -18,6 +18,7 @@ import { shownName } from '../../terminal/queue-names.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { describeJob, isJobNumber, type NamedJob, NUMBER_OPTION, nameOf, withNamedJobs } from './ids.ts'
 import { readQueue } from './list.ts'
+import { describeFailures, describeMissedWaits, printTimeline } from './timeline.ts'
 import { describeEvent, describeWait } from './waits.ts'
 
 type Options = { dedupe?: string; number?: true; json?: true }
@@ -41,7 +42,9 @@ export function readJobNumber(text: string): number {
 export function addJob(program: Command): void {
   program
     .command('job')
-    .description('Show a job: its state, what it waits for, its payload and result, and its history.')
+    .description(
+      'Show a job: its state and failures, what it runs or waits for, its payload and result, and its history.',
+    )
     .argument('<queue>')
     .argument('[job]', "its number, or a workflow's id")
     .option(...NUMBER_OPTION)
@@ -52,7 +55,7 @@ export function addJob(program: Command): void {
       if ((word === undefined) === (dedupe === undefined)) throw misuse("give either a job's number or --dedupe")
       return withClient(
         async (client) => {
-          const details = { queue, content: true, steps_after: json ? undefined : 0 }
+          const details = { queue, content: true, ...(json !== true && { steps_after: 0, timeline_after: 0 }) }
           const read = async ([named]: NamedJob[]) => ({
             givenId: named?.id,
             reply: await client.call('queue.job', { ...details, n: named?.n, dedupe: named?.id ?? dedupe }),
@@ -72,6 +75,7 @@ export function addJob(program: Command): void {
               ? undefined
               : await nameOf(client, item.parent_queue as string, item.parent as number),
             job.behind !== undefined && (await readQueue(client, queue))?.serial === true,
+            await describeFailures(client, job),
           )
         },
         { whole: json === true },
@@ -92,10 +96,12 @@ async function readFromHistory(client: Client, { n, channel }: JobHistory): Prom
 }
 
 function describeState(
-  { state, attempt, due, since, until, worker, behind, parked, diverged, error = '' }: JobHistory,
+  { state, attempt, due, since, until, worker, behind, parked, diverged, cancelled }: JobHistory,
   isSerial: boolean,
 ): string {
-  if (diverged === true) return `diverged, and waits for a retry: ${escapeControls(error)}`
+  if (cancelled === true) return 'cancelled'
+  if (diverged === true)
+    return `diverged, and waits for a retry, which ${due === undefined ? 'does not come by itself' : `comes by itself at ${timeOf(due)}`}`
   if (parked !== undefined) return `parked since ${timeOf(parked)}`
   if (due === NEVER) return 'kept until its queue is converted'
   const by = worker === undefined ? '' : ` to ${escapeControls(worker)}`
@@ -119,10 +125,18 @@ function printHistory(
   item: Data | undefined,
   parent: NamedJob | undefined,
   isSerial: boolean,
+  failures: string[],
 ): void {
-  const { result, large, progress, steps, history } = job
+  const { result, large, progress, steps, history, timeline } = job
   print(`${describeJob(named)}${named.id === undefined ? '' : ` (job ${job.n})`} is ${describeState(job, isSerial)}`)
+  if (job.error !== undefined && (job.state === 'dead' || job.diverged === true))
+    print(`error: ${escapeControls(job.error)}`)
+  for (const line of failures) print(escapeControls(line))
+  if (timeline?.cancelling === true) print('it is cancelled, and ends when it has cleaned up')
+  for (const { name, attempt, since } of job.running ?? [])
+    print(escapeControls(`under way: run ${JSON.stringify(name)}, in attempt ${attempt}, since ${timeOf(since)}`))
   for (const wait of job.waits_for ?? []) print(`waits for: ${escapeControls(describeWait(wait))}`)
+  for (const line of describeMissedWaits(job)) print(escapeControls(line))
   if (job.key_held_until !== undefined) print(`its key is held until ${timeOf(job.key_held_until)}, by a postponement`)
   if (item !== undefined) print(`payload: ${escapeControls(showPayload(item) ?? stringify(item.message))}`)
   else print(`payload: ${whyNoPayload(job)}`)
@@ -134,14 +148,15 @@ function printHistory(
   if (progress !== undefined) print(`progress: ${stringify(progress)}`)
   if (result !== undefined) print(`result: ${stringify(result)}`)
   if (large !== undefined) print(`result: ${escapeControls(showLarge(large))}`)
-  for (const step of steps?.found.slice(0, MOST_STEPS) ?? [])
+  const others = steps?.found.filter(({ n }) => !timeline?.failed_steps?.some((failed) => failed.n === n)) ?? []
+  for (const step of others.slice(0, MOST_STEPS))
     print(
       escapeControls(
         `step: job ${step.n} of ${shownName(step.queue)}${step.name === undefined ? '' : `, ${step.name}`}`,
       ),
     )
-  if (steps?.found.length && (steps.more || steps.found.length > MOST_STEPS))
-    print('the console lists any further steps')
+  if (steps?.found.length && (steps.more || others.length > MOST_STEPS)) print('the console lists any further steps')
+  if (timeline !== undefined) printTimeline(timeline)
   if (history.length === 0) return
   print('')
   printTable(

@@ -1,11 +1,14 @@
-/** `compasso queue jobs`: lists the open jobs of a queue. */
+/** `compasso queue jobs`: lists the open or finished jobs of a queue. */
 import { type Command, Option } from 'commander'
 import type { Client } from '../../../client/client.ts'
+import { quote } from '../../../protocol/errors.ts'
 import { NEVER } from '../../../protocol/frozen.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import type { OpenJob, OpenState } from '../../../services/queues/view.ts'
+import type { JobPage } from '../../../services/queues/reads/reads.ts'
+import type { FinishedJob, OpenJob, OpenState } from '../../../services/queues/view.ts'
 import { wholeBetween } from '../../arguments/numbers.ts'
 import { withClient } from '../../cluster/session.ts'
+import { misuse } from '../../failure.ts'
 import { printJson, printTable, say } from '../../terminal/output.ts'
 import { quotedName } from '../../terminal/queue-names.ts'
 import { timeOf } from '../../terminal/reply.ts'
@@ -16,6 +19,7 @@ import { summariseWaits } from './waits.ts'
 type Wanted = {
   queue: string
   state?: OpenState | 'parked' | 'diverged' | undefined
+  key?: string | undefined
   after?: number | undefined
   limit: number
 }
@@ -34,6 +38,7 @@ export async function readJobs(
     const page: { jobs: OpenJob[]; next: number | null; stale?: boolean } = await client.call('queue.jobs', {
       queue: wanted.queue,
       ...which,
+      key: wanted.key,
       limit,
       after,
     })
@@ -45,10 +50,42 @@ export async function readJobs(
   }
 }
 
+async function listFinished(client: Client, { queue, key, limit }: Wanted, json: boolean): Promise<void> {
+  const found: FinishedJob[] = []
+  let older: string | null = null
+  do {
+    const page: JobPage = await client.call('queue.jobs', { queue, key, finished: true, older })
+    found.push(...page.finished!)
+    older = page.older ?? null
+  } while (older !== null && found.length < limit)
+  const jobs = found.slice(0, limit)
+  const more = older !== null || found.length > limit
+  if (json) return printJson({ jobs, more })
+  if (jobs.length === 0) return sayNone(queue, 'finished', key)
+  const hasIds = jobs.some(({ id }) => id !== undefined)
+  printTable(
+    ['job', ...(hasIds ? ['id'] : []), 'state', 'added', 'ended', 'worker'],
+    jobs.map((job) => [
+      String(job.n),
+      ...(hasIds ? [job.id ?? ''] : []),
+      job.cancelled === true ? 'cancelled' : job.state,
+      timeOf(job.timestamp),
+      timeOf(job.ended),
+      job.worker ?? '',
+    ]),
+  )
+  if (more) say('there may be more — raise --limit')
+}
+
+const sayNone = (queue: string, state: string, key: string | undefined): void =>
+  say(`queue ${quotedName(queue)} has no ${state} jobs${key === undefined ? '' : ` with the key ${quote(key)}`}`)
+
+type Options = Omit<Wanted, 'queue' | 'state'> & { state?: Wanted['state'] | 'finished'; json?: true }
+
 export function addJobs(queue: Command): void {
   queue
     .command('jobs')
-    .description('List the open jobs of a queue, oldest first.')
+    .description('List the open jobs of a queue, oldest first, or the finished ones, newest first.')
     .argument('<queue>')
     .addOption(
       new Option('--state <state>', 'only these jobs; delayed includes parked and diverged').choices([
@@ -58,16 +95,25 @@ export function addJobs(queue: Command): void {
         'diverged',
         'leased',
         'dead',
+        'finished',
       ]),
     )
+    .option('--key <key>', 'only jobs with this key')
     .option('--after <job>', 'only jobs with a higher number', readJobNumber)
     .option('-n, --limit <number>', 'the maximum number of jobs', wholeBetween(1, 1_000_000), 50)
-    .option('--json', 'print JSON: {"jobs": […], "next"}')
-    .addHelpText('after', examples('jobs emails', 'jobs emails --state dead --json'))
-    .action(async (name: string, { json, ...options }: Omit<Wanted, 'queue'> & { json?: true }) => {
-      const found = await withClient((client) => readJobs(client, { queue: name, ...options }))
+    .option('--json', 'print JSON: {"jobs": […], "next"}; for finished jobs, "more" replaces "next"')
+    .addHelpText(
+      'after',
+      examples('jobs emails', 'jobs emails --state dead --json', 'jobs orders --state finished --key customer-42'),
+    )
+    .action(async (name: string, { json, state, ...options }: Options) => {
+      if (state === 'finished') {
+        if (options.after !== undefined) throw misuse('--after is only for open jobs — raise --limit')
+        return withClient((client) => listFinished(client, { queue: name, ...options }, json === true))
+      }
+      const found = await withClient((client) => readJobs(client, { queue: name, state, ...options }))
       if (json === true) return printJson(found)
-      if (found.jobs.length === 0) return say(`queue ${quotedName(name)} has no ${options.state ?? 'open'} jobs`)
+      if (found.jobs.length === 0) return sayNone(name, state ?? 'open', options.key)
       printJobs(found.jobs)
       if (found.next !== null) say(`there may be more — add --after ${found.next}`)
     })

@@ -8,6 +8,7 @@ import { misuse } from '../../failure.ts'
 import { JSON_OPTION, print, printJson } from '../../terminal/output.ts'
 import { confirm } from '../../terminal/question.ts'
 import { quotedName, shownName } from '../../terminal/queue-names.ts'
+import { addCancel } from './cancel.ts'
 import { addConvert } from './convert.ts'
 import { addDead } from './dead.ts'
 import { countOpen, dropAll } from './empty.ts'
@@ -22,7 +23,7 @@ export function addQueue(program: Command): void {
   const queue = program
     .command('queue')
     .description(
-      'Create, change, convert, empty, purge or delete a queue; list, search, signal, retry or drop its jobs.',
+      'Create, change, convert, empty, purge or delete a queue; list, search, signal, retry, drop or cancel its jobs.',
     )
     .addHelpText('after', examples('set emails', 'jobs emails --state dead', 'retry emails --dead', 'delete emails'))
   addSet(queue)
@@ -31,6 +32,7 @@ export function addQueue(program: Command): void {
   addDead(queue)
   addSignal(queue)
   addRetryAndDrop(queue)
+  addCancel(queue)
   addConvert(queue)
   addEmpty(queue)
   addPurge(queue)

@@ -2,22 +2,23 @@
 import type { Command } from 'commander'
 import { CallError, type Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { escapeControls } from '../../../platform/text/controls.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { DAMAGED } from '../../../protocol/losses.ts'
+import { shellOption } from '../../../protocol/shell.ts'
 import type { OpenJob } from '../../../services/queues/view.ts'
 import { withClient } from '../../cluster/session.ts'
 import { misuse } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
-import { quotedName, typedName } from '../../terminal/queue-names.ts'
+import { quotedName } from '../../terminal/queue-names.ts'
 import { confirmGroup, type Part, stillDead } from './dead.ts'
 import { examples } from './examples.ts'
-import { describeJob, type NamedJob, NUMBER_OPTION, nameOf, withNamedJobs } from './ids.ts'
+import { commandFor, describeJob, type NamedJob, NUMBER_OPTION, nameOf, withNamedJobs } from './ids.ts'
 import { readJobs } from './jobs.ts'
 import { readTroubles } from './list.ts'
+import { retryFrom } from './rewind.ts'
 
 type Verb = 'retry' | 'drop'
-type Options = { dead?: true; group?: string; diverged?: true; number?: true; yes?: true; json?: true }
+type Options = { dead?: true; group?: string; diverged?: true; from?: string; number?: true; yes?: true; json?: true }
 /** The jobs of one request. */
 type Request = Part | { ids: string[] }
 type Reply = { leased?: number[]; skipped?: number[] }
@@ -33,12 +34,14 @@ const OUTCOMES = { retry: 'will run again', drop: 'will not run' }
 const JSON_HELP = { retry: '"skipped" if some stay dead', drop: '"leased" if some were running' }
 const SKIPPING = `
 --dead and --group skip and name the jobs that cannot be retried, such as the steps of a workflow.
+--from also repeats a failure from which a workflow has gone on. It first lists what is forgotten and will run again.
+The effects of what was done are not undone. Of several operations with one name, it means the last that has ended.
 `
 const MAX_NAMED = 20
 
 export function addRetryAndDrop(queue: Command): void {
-  for (const verb of ['retry', 'drop'] as const)
-    queue
+  for (const verb of ['retry', 'drop'] as const) {
+    const command = queue
       .command(verb)
       .description(DESCRIPTIONS[verb])
       .argument('<queue>')
@@ -47,7 +50,16 @@ export function addRetryAndDrop(queue: Command): void {
       .option('--dead', 'all dead jobs')
       .option('--group <group>', 'the dead jobs of a group that "queue dead" lists; counts them, and asks')
       .option('--diverged', 'all workflows whose replay has left its recorded path')
-      .option('-y, --yes', 'with --group: do not ask; required without a terminal')
+    if (verb === 'retry')
+      command.option(
+        '--from <name>',
+        'for one workflow: forget this run, step, sleep or wait, and all that followed; asks',
+      )
+    command
+      .option(
+        '-y, --yes',
+        `with --group${verb === 'retry' ? ' or --from' : ''}: do not ask; required without a terminal`,
+      )
       .option('--json', `print JSON: {"jobs": […]}, with "ids" if you gave those, and ${JSON_HELP[verb]}`)
       .addHelpText(
         'after',
@@ -55,6 +67,7 @@ export function addRetryAndDrop(queue: Command): void {
           examples(
             `${verb} emails 813 820`,
             `${verb} orders 'order 17'`,
+            ...(verb === 'retry' ? ["retry books 'book 4' --from 'page 13'"] : []),
             `${verb} emails --dead`,
             `${verb} emails --group 5f0c1a9e42`,
           ),
@@ -62,8 +75,12 @@ export function addRetryAndDrop(queue: Command): void {
       .action((name: string, words: string[], options: Options) => {
         if ([words[0], options.dead, options.group, options.diverged].filter((one) => one !== undefined).length !== 1)
           throw misuse('give either the numbers of jobs or --dead or --group; for workflows, their ids or --diverged')
-        return withClient((client) => run(client, verb, name, [...new Set(words)], options))
+        const { from } = options
+        if (from === undefined) return withClient((client) => run(client, verb, name, [...new Set(words)], options))
+        if (words.length !== 1) throw misuse('--from takes exactly one workflow')
+        return withClient((client) => retryFrom(client, name, words[0]!, { ...options, from }))
       })
+  }
 }
 
 async function run(client: Client, verb: Verb, queue: string, words: string[], options: Options): Promise<void> {
@@ -162,26 +179,26 @@ function sayWhySkipped(skipped: number[], unconverted: string | undefined): void
 
 /**
  * Prints the command for a dead job whose retry is refused: the retry of the dead workflow whose step it is, or the
- * drop of a workflow that is nobody's step. It prints nothing if the key may not read the job.
+ * retry from the failure of a workflow that is nobody's step. It prints nothing if the key may not read the job.
  */
 async function sayRemedy(client: Client, queue: string, { n, id }: NamedJob): Promise<void> {
-  const job = await client.call('queue.job', { queue, n, dedupe: id, content: true }).catch(() => null)
+  const job = await client
+    .call('queue.job', { queue, n, dedupe: id, content: true, timeline_after: 0 })
+    .catch(() => null)
   if (job?.item === undefined) return
   const { parent, parent_queue: parentQueue } = job.item as { parent?: number; parent_queue: string }
   if (parent === undefined) {
     if (job.workflow !== true) return
     const named = await nameOf(client, queue, job.n)
-    return say(`${describeJob(named)} can only be dropped — ${commandFor('drop', queue, named)}`)
+    if (job.error === DAMAGED)
+      return say(`${describeJob(named)} can only be dropped — ${commandFor('drop', queue, named)}`)
+    const remedy = commandFor('retry', queue, named, shellOption('--from', job.timeline?.cause ?? 'NAME'))
+    return say(`to repeat the failure of ${describeJob(named)} and all that followed — ${remedy}`)
   }
   const above = await client.call('queue.job', { queue: parentQueue, n: parent }).catch(() => null)
   if (above?.workflow !== true || above.state !== 'dead') return
   const named = await nameOf(client, parentQueue, parent)
   say(`job ${job.n} is a step of a dead workflow, so retry that — ${commandFor('retry', parentQueue, named)}`)
-}
-
-function commandFor(verb: Verb, queue: string, { n, id }: NamedJob): string {
-  const job = id === undefined ? typedName(queue, [], `--number ${n}`) : typedName(queue, [id])
-  return escapeControls(`${commandName()} queue ${verb} ${job}`)
 }
 
 /** The retry of a damaged job is refused, which must not keep the other dead jobs from running. */

@@ -1,13 +1,13 @@
 /** `compasso queue signal`: sends the value that a handler awaits with `job.waitFor`. */
 import type { Command } from 'commander'
-import type { Client } from '../../../client/client.ts'
+import { CallError, type Client } from '../../../client/client.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Payload } from '../../../protocol/payload/payload.ts'
 import type { JobHistory } from '../../../services/queues/reads/job-history.ts'
 import { withClient } from '../../cluster/session.ts'
-import { misuse } from '../../failure.ts'
+import { Failure, misuse } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
 import { onlyPayloadOfInput, readPayload } from '../../terminal/payloads.ts'
 import { describeJob, type NamedJob, NUMBER_OPTION, withNamedJobs } from './ids.ts'
@@ -15,6 +15,7 @@ import { describeJob, type NamedJob, NUMBER_OPTION, withNamedJobs } from './ids.
 const HELP = `
 The value is JSON of up to ${LIMITS.waits.valueBytes / 1024} KiB, so a text needs its own quotes.
 An early signal is kept. Each wait of a workflow takes one signal, so only --dedupe makes the command safe to repeat.
+After a wait has timed out, its signal is refused until the workflow waits for that name again.
 See docs/guide/waiting.md.
 
 Examples:
@@ -71,9 +72,16 @@ async function send(
   const [job, reply] = await Promise.all([
     // Only for a note. A key may have the right to signal a job, but not to read it.
     client.call('queue.job', { queue: fields.queue, n: target.n, dedupe: target.id }).catch(() => null),
-    client.call('queue:signal', { ...fields, ...target }),
+    client.call('queue:signal', { ...fields, ...target }).catch(explainLateness),
   ])
   return { target, job, reply }
+}
+
+function explainLateness(error: unknown): never {
+  if (!(error instanceof CallError && error.code === 'expired')) throw error
+  throw new Failure(
+    `${error.description} — the signal was not stored, so that it cannot answer a later wait; send it again if the workflow waits for that name anew`,
+  )
 }
 
 async function readValue(typed = 'null'): Promise<Payload> {
