@@ -1,5 +1,6 @@
 /** The timeline of a workflow, in a real browser against a real cluster with keys. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { after, before, describe, type TestContext, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
 import { connect, type FullClient, JobError, type WorkflowFunction } from '../../../src/client/client.ts'
@@ -100,7 +101,7 @@ describe('the timeline of a workflow', { skip: hasNoBrowser() }, () => {
     await shows(page, '.queue-timeline li', 'shelf 4')
     await stepsAreRead(page)
     const expected = [
-      'T run “<i>quote</i>” attempt 1 failed <img src=x> is down',
+      'T run “<i>quote</i>” attempt 1 failed <img src=x> is down stack',
       'T run “<i>quote</i>” {"price":9007199254740993,"note":"<script>a\\u202eb</script>"}',
       /^T step “reserve” in parts dropped .*<u>no<\/u> stock$/,
       /^T step “reserve” in parts done .*"shelf 4"$/,
@@ -199,6 +200,72 @@ describe('the timeline of a workflow', { skip: hasNoBrowser() }, () => {
     await serve(t, 'plans', month('charge'))
     await press(page, 'Retry')
     await shows(page, '.queue-job h2', 'done')
+  })
+
+  test('a failure comes first, also if it is far down the timeline', async (t) => {
+    const { flows } = await serve(t, 'books', async (job) => {
+      job.progress('reading')
+      const pages = Array.from({ length: 40 }, (_, index) => index)
+      await Promise.allSettled(pages.map((at) => job.step(`page ${at}`, client.queue('parts'), at === 33 ? 'bad' : at)))
+      await job.run('<b>bind</b>', function glue() {
+        throw new JobError('<i>no</i> glue', { final: true })
+      })
+    })
+    const { n, result } = await flows.start('a', null)
+    await assert.rejects(result(), { code: 'job_dead' })
+    const page = await open(t, `queues/books/${n}`)
+    await shows(page, '.queue-failures > pre', '<i>no</i> glue')
+    await shows(page, '.queue-failures li', /step “page 33”.*<u>no<\/u> stock/s)
+    await shows(page, '.queue-failures li', 'run “<b>bind</b>” attempt 1 failed')
+    await shows(page, '.queue-jobs tr', /dead.*<i>no<\/i> glue.*reading/s)
+    await press(page, 'Cancel workflow')
+    await shows(page, 'dialog[open]', 'only when it runs again')
+    await press(page, 'Cancel')
+    await assertAccessible(page)
+  })
+
+  test('one is signalled and cancelled, and shows the waits that it has missed and the run under way', async (t) => {
+    const { flows } = await serve(t, 'trips', async (job) => {
+      await job.waitFor('early', { timeoutMs: 1 }).catch(() => {})
+      await job.race(
+        () => job.waitFor('<b>pay</b>', { timeoutMs: HOUR_MS }),
+        () => job.waitFor('refuse'),
+      )
+      try {
+        await job.run('book', ({ signal }) => once(signal, 'abort').then(() => signal.throwIfAborted()))
+      } finally {
+        await job.run('refund', () => 'back')
+      }
+    })
+    const { n } = await flows.start('a', null)
+    const page = await open(t, `queues/trips/${n}`)
+    await shows(page, '.queue-waits', 'refuse')
+    await press(page, 'Send a signal')
+    await page.getByLabel('Name of the signal').fill('early')
+    await press(page, 'Send')
+    await shows(page, 'dialog[open] output', 'has timed out')
+    await page.getByLabel('Name of the signal').fill('<b>pay</b>')
+    await page.getByLabel('Value, as JSON').fill('ana')
+    await press(page, 'Send')
+    await shows(page, 'dialog[open] output', 'is not JSON')
+    await assertAccessible(page)
+    await page.getByLabel('Value, as JSON').fill('9007199254740993')
+    await press(page, 'Send')
+    await shows(page, '.queue-signalled', 'has the signal')
+    await shows(page, '.queue-standing', 'run “book” attempt 1 is under way')
+    await shows(page, '.queue-timeline li', 'run “book” attempt 1 is under way')
+    await press(page, 'Cancel workflow')
+    await page.getByRole('dialog').getByRole('button', { name: 'Cancel workflow' }).click()
+    await shows(page, '.queue-job h2', 'cancelled')
+    assert.deepEqual(await rowsOf(page), [
+      'T wait for “early” at most until T timed out',
+      'T wait for “<b>pay</b>” at most until T',
+      'T wait for “refuse” lost or cancelled',
+      'T signal “<b>pay</b>” 9007199254740993',
+      'T asked to cancel',
+      'T run “book” cancelled',
+      'T run “refund” "back"',
+    ])
   })
 
   test('whoever may not read a queue gets none of its values', async (t) => {

@@ -12,8 +12,10 @@ import { type Answer, type Reading, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
 import { number, t, timeOf } from '../words.ts'
 import { type Action, Actions, dropOf, ifStillDead, retryOf } from './actions.tsx'
+import { Failures } from './failures.tsx'
+import { SendSignal } from './signal.tsx'
 import { MAX_STEPS, Steps } from './steps.tsx'
-import { lacksSteps, Timeline, type TimelinePage } from './timeline.tsx'
+import { lacksSteps, Standing, Timeline, type TimelinePage } from './timeline.tsx'
 import { Waits } from './waits.tsx'
 import { isClosed, outlookOf, shownState, stateNamed, toneOf } from './words.ts'
 
@@ -86,8 +88,39 @@ const runNowOf = (queue: string, n: number): Action => ({
   },
 })
 
+function cancelOf(queue: string, { n, state, diverged }: ShownJob): Action {
+  const later =
+    state === 'dead' || diverged
+      ? t(
+          ' It cannot go on now, so it cleans up only when it runs again.',
+          ' Ele não pode seguir agora, e só faz a limpeza quando rodar de novo.',
+        )
+      : ''
+  return {
+    label: t('Cancel workflow', 'Cancelar workflow'),
+    service: 'workflow:cancel',
+    params: { queue, n },
+    success:
+      t('The workflow is asked to clean up and end.', 'O workflow recebeu o pedido de fazer a limpeza e terminar.') +
+      later,
+    question: {
+      title: t('Cancel this workflow?', 'Cancelar este workflow?'),
+      text:
+        t(
+          'Its runs are signalled and its steps are dropped. Then its code cleans up. This cannot be taken back.',
+          'Suas execuções são avisadas e suas etapas são descartadas. Depois, seu código faz a limpeza. Isso não pode ser desfeito.',
+        ) + later,
+    },
+  }
+}
+
 function actionsOf(queue: string, job: ShownJob): Action[] {
   if (isClosed(job)) return []
+  const cancel = job.workflow && !job.timeline?.cancelling ? [cancelOf(queue, job)] : []
+  return [...actionsOfAnyJob(queue, job), ...cancel]
+}
+
+function actionsOfAnyJob(queue: string, job: ShownJob): Action[] {
   const drop = dropOf(queue, [job.n], t('Drop', 'Descartar'))
   if (job.state === 'dead') return [retryOf(queue, [job.n], t('Retry', 'Repetir')), drop].map(ifStillDead)
   if (job.state === 'leased') return [takeBackOf(queue, job.n), drop]
@@ -132,13 +165,17 @@ export function Job({ queue: { queue, channel, workflow }, n }: { queue: QueueVi
         <>
           <p class="faint">{outlookOf(job)}</p>
           {item !== undefined && <Parent item={item} />}
-          <Actions actions={actionsOf(queue, job)} />
+          {job.workflow && <Failures job={job} />}
+          <Actions actions={actionsOf(queue, job)}>
+            {job.workflow && !isClosed(job) && <SendSignal queue={queue} n={n} waits={job.waits_for ?? []} />}
+          </Actions>
+          <Standing job={job} />
           <Waits waits={job.waits_for ?? []} />
           {job.progress !== undefined && <Text title={t('Progress', 'Progresso')} text={job.progress} />}
           {job.page === undefined ? (
             <Steps {...job.steps} />
           ) : (
-            <Timeline page={job.page} steps={job.steps} trail={trail} onTurn={setTrail} />
+            <Timeline page={job.page} steps={job.steps} running={job.running ?? []} trail={trail} onTurn={setTrail} />
           )}
           {item === undefined ? <Status of={sent} /> : <Sent item={item} isWorkflow={workflow === true} />}
           {result !== undefined && <Text title={t('Result', 'Resultado')} text={result} />}

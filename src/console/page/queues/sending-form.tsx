@@ -1,4 +1,4 @@
-/** The form of a dialog that adds something. It sends one request at a time, and shows why that has failed. */
+/** The form of a dialog that adds or sends something. It sends one request at a time, and shows why that has failed. */
 import type { ComponentChildren, VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ApiError } from '../api.ts'
@@ -32,12 +32,14 @@ type Props = {
   /** What the form says while its request is under way. */
   waiting: string
   explain(error: ApiError): ComponentChildren
+  /** That of the button which sends; "Add" by default. */
+  label?: string
   mayCancel?: boolean
   onCancel(): void
   children: ComponentChildren
 }
 
-export function SendingForm({ sending, waiting, explain, mayCancel = true, onCancel, children }: Props): VNode {
+export function SendingForm({ sending, waiting, explain, label, mayCancel = true, onCancel, children }: Props): VNode {
   const { outcome, submit, forgetError } = sending
   return (
     <form class="queue-add" onSubmit={submit} onInput={forgetError}>
@@ -47,7 +49,7 @@ export function SendingForm({ sending, waiting, explain, mayCancel = true, onCan
           {t('Cancel', 'Cancelar')}
         </button>
         <button type="submit" class="primary">
-          {t('Add', 'Adicionar')}
+          {label ?? t('Add', 'Adicionar')}
         </button>
         <output class={outcome === 'sending' ? 'faint' : 'bad'}>
           {outcome === 'sending' ? waiting : outcome && explain(outcome)}

@@ -70,8 +70,8 @@ function explain({ kind }: Trouble, { dead }: SeenQueue): string {
       'Um dano em um arquivo destruiu as mensagens de algumas tarefas mortas. Elas só podem ser descartadas.',
     ),
     diverged: t(
-      'The code of some workflows no longer follows their recorded path. Deploy code that does, and retry them. Drop those whose values were erased or lost.',
-      'O código de alguns workflows não segue mais o caminho registrado. Implante um código que o siga e repita-os. Descarte aqueles cujos valores foram apagados ou perdidos.',
+      'The code of some workflows no longer follows their recorded path. Deploy code that does: they are tried again by themselves. Retry those that have stopped at a value that cannot be stored, and drop those whose values were erased or lost.',
+      'O código de alguns workflows não segue mais o caminho registrado. Implante um código que o siga: eles são tentados de novo sozinhos. Repita os que pararam em um valor que não pode ser guardado e descarte aqueles cujos valores foram apagados ou perdidos.',
     ),
     unconverted: t(
       'Its jobs with steps or waits go on only as workflows. Stop its workers, run compasso queue convert, and start them with client.workflow. Do not convert a queue whose jobs compasso work runs.',

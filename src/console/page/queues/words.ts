@@ -32,9 +32,14 @@ export function stateNamed(state: Named): string {
   return names[state] ?? state
 }
 
-/** On the wire, a parked or diverged job is delayed. */
-export const shownState = ({ state, parked, diverged }: Pick<JobHistory, 'state' | 'parked' | 'diverged'>): Named =>
-  diverged ? 'diverged' : parked === undefined ? state : 'parked'
+/** On the wire, a parked or diverged job is delayed, and a cancelled one is dropped. */
+export const shownState = ({
+  state,
+  parked,
+  diverged,
+  cancelled,
+}: Pick<JobHistory, 'state' | 'parked' | 'diverged' | 'cancelled'>): Named =>
+  cancelled ? 'cancelled' : diverged ? 'diverged' : parked === undefined ? state : 'parked'
 
 /** The name of a state for several jobs. */
 export const statesNamed = (state: OpenState | 'parked' | 'finished'): string =>
@@ -72,7 +77,7 @@ export const isClosed = ({ state }: Pick<JobHistory, 'state'>): boolean => state
 
 export type Outlook = Pick<
   JobHistory,
-  'worker' | 'since' | 'until' | 'due' | 'behind' | 'parked' | 'key_held_until'
+  'worker' | 'since' | 'until' | 'due' | 'behind' | 'parked' | 'key_held_until' | 'diverged'
 > & { ended?: number }
 
 /** Who has a job and for how long, what it waits for, or when it has ended; empty if none of these applies. */
@@ -82,7 +87,11 @@ export function outlookOf(job: Outlook): string {
   return [ownOutlookOf(job), held].filter(Boolean).join(', ')
 }
 
-function ownOutlookOf({ worker, since, until, due, behind, parked, ended }: Outlook): string {
+function ownOutlookOf({ worker, since, until, due, behind, parked, ended, diverged }: Outlook): string {
+  if (diverged)
+    return due === undefined
+      ? t('it stays so until it is retried or dropped', 'fica assim até ser repetido ou descartado')
+      : `${t('it is tried again at', 'nova tentativa em')} ${timeOf(due)}`
   if (parked !== undefined) return `${t('since', 'desde')} ${timeOf(parked)}`
   if (ended !== undefined) return [timeOf(ended), worker].filter(Boolean).join(', ')
   if (behind !== undefined) return t(`behind job ${behind}`, `atrás da tarefa ${behind}`)
