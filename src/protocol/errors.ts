@@ -40,7 +40,10 @@ export const ERROR_CODES = [
   'lease_lost',
   /** A queue is at its `limit`, or the cluster has no capacity for more jobs or routes. Try later with a new id. */
   'full',
-  /** A retention policy has removed the job, the result, or messages after the position `after`. Or an upload has ended. */
+  /**
+   * A retention policy has removed the job, the result, or messages after the position `after`. Or an upload has ended,
+   * or the wait for a signal has timed out.
+   */
   'expired',
 ] as const
 

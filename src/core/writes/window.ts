@@ -144,9 +144,10 @@ const BYTES_AT_ONCE = 4 * SLOTS_AT_ONCE
 export function copyUnusedSlots({ capacity, hi, lo, outcome }: Window, earlier: EncodedWindow = NO_WINDOW): void {
   const slots = slotsOf(earlier.bytes, earlier.format)
   const hashes = new Uint32Array(Math.min(capacity, SLOTS_AT_ONCE))
+  // A full window has few unused slots, so the parts without one are not read.
   for (const [part, own] of [hi, lo].entries())
-    for (let first = 0; first < capacity; first += hashes.length) {
-      const last = Math.min(capacity, first + hashes.length)
+    for (let first = outcome.indexOf(NO_OUTCOME), last = 0; first >= 0; first = outcome.indexOf(NO_OUTCOME, last)) {
+      last = outcome.lastIndexOf(NO_OUTCOME, Math.min(capacity, first + hashes.length) - 1) + 1
       hashes.fill(0)
       if (first < slots)
         new Uint8Array(hashes.buffer).set(

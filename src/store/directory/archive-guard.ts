@@ -19,7 +19,7 @@ import { syncPath } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { type Archive, displayName } from '../archive/archive.ts'
 import { archiveFolder, archivePath } from '../archive/paths.ts'
-import { manifestName } from '../compaction/manifest.ts'
+import { manifestName, stateFileName } from '../compaction/manifest.ts'
 import { assemble, wantedFile } from '../files/assemble.ts'
 import { checkSlowly } from '../files/check.ts'
 import { readRangeOfPath } from '../files/lines.ts'
@@ -33,6 +33,8 @@ import type { Scrub } from './scrub.ts'
 
 /** The metadata of this many files is checked in one round, which takes about a millisecond. */
 const FILES_PER_ROUND = 200
+/** A new state file is first read after this many rounds. Under load, the next compaction replaces it sooner. */
+const ROUNDS_BEFORE_STATE_FILE = 5
 
 export type ArchiveGuard = {
   /** Checks the next files, or all. Resolves when the damage that was found is repaired, or cannot be repaired now. */
@@ -69,6 +71,7 @@ export function guardArchive(options: RepairOptions, archive: Archive, watch: Ar
   let names: string[] = []
   let compaction = 0
   let nextIndex = 0
+  let roundsOfSnapshot = 0
   let checking: Promise<void> | null = null
   let reading: Promise<void> | null = null
   let lastFailure = ''
@@ -122,6 +125,8 @@ export function guardArchive(options: RepairOptions, archive: Archive, watch: Ar
   const verifyAll = async (queue: Set<string>): Promise<void> => {
     for (const name of queue) {
       if (signal.aborted) return
+      const isNewStateFile = name === stateFileName(compaction) && roundsOfSnapshot < ROUNDS_BEFORE_STATE_FILE
+      if (queue === neverRead && isNewStateFile) continue
       await verify(name).finally(() => queue.delete(name))
     }
   }
@@ -191,9 +196,11 @@ export function guardArchive(options: RepairOptions, archive: Archive, watch: Ar
       if (snapshot === null || signal.aborted || !watch.isSettled()) return
       if (snapshot.cut !== compaction) {
         compaction = snapshot.cut
+        roundsOfSnapshot = 0
         names = [manifestName(compaction), ...archive.checksums.keys()]
         for (const name of fingerprints.keys()) if (!isInSnapshot(name)) fingerprints.delete(name)
       }
+      roundsOfSnapshot = isAll ? ROUNDS_BEFORE_STATE_FILE : roundsOfSnapshot + 1
       try {
         for (let remaining = Math.min(names.length, isAll ? Infinity : FILES_PER_ROUND); remaining > 0; remaining--)
           checkMetadata(names[nextIndex++ % names.length]!)

@@ -78,7 +78,7 @@ type FileWatch = {
   nextChunkOffset: number
   /** The time before which the file is not read completely again. */
   restsUntil: number
-  /** Whether the file follows a large one, and so will probably be large soon. */
+  /** Whether an earlier file of its log was large, so that it may be large soon. */
   followsLarge: boolean
   /** The check or repair that is running. */
   work: Promise<void> | null
@@ -154,7 +154,7 @@ export function guardFiles(
       growth: [],
       nextChunkOffset: 0,
       restsUntil: 0,
-      followsLarge: (old?.seen?.end ?? 0) > SMALL_BYTES,
+      followsLarge: old?.followsLarge === true || (old?.seen?.end ?? 0) > SMALL_BYTES,
       work: null,
     })
     return watches.get(log)!

@@ -89,3 +89,19 @@ test('unused slots get the hashes of an earlier window, which is read in small p
     assert.ok(isDeepStrictEqual(window[part], expected), part)
   }
 })
+
+test('of an earlier window, only the parts with unused slots are read', () => {
+  const [earlier, window] = [createWindow(300_000), createWindow(300_000)]
+  earlier.outcome.fill(SUCCESS)
+  earlier.hi.fill(5)
+  window.outcome.fill(SUCCESS)
+  window.outcome[7] = window.outcome[299_999] = NO_OUTCOME
+  const encoded = Buffer.concat(encodeWindow(earlier))
+  let readBytes = 0
+  const read = (from: number, to: number): Uint8Array => {
+    readBytes += to - from
+    return encoded.subarray(from, to)
+  }
+  copyUnusedSlots(window, { bytes: encoded.length, format: 1, read })
+  assert.deepEqual([window.hi[7], window.hi[8], window.hi[299_999], readBytes], [5, 0, 5, 16])
+})
