@@ -2,7 +2,7 @@ import type { JobHistory } from '../../../services/queues/reads/job-history.ts'
 import { waitNamed } from './waits.tsx'
 import { type Outlook, outlookOf, shownState, stateNamed, toneOf } from './words.ts'
 
-/** A job's state in a table, with its last error, and its waits or its progress. The progress is the text of its JSON. */
+/** A job's state in a table, with its last error, and its waits or the JSON text of its progress. */
 export function State({
   job,
 }: {

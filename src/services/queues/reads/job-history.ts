@@ -60,8 +60,8 @@ export type JobEvent = {
 }
 
 /**
- * `n` is the event's position. A `wait` is for a signal, and a `signal` is the arrival of one. A `cancel` is the request
- * to cancel the workflow, and a `rewind` is a retry from an earlier outcome.
+ * `n` is the event's position. A `wait` is for a signal, and a `signal` is the arrival of one. A `cancel` is the
+ * request to cancel the workflow, and a `rewind` is a retry from an earlier outcome.
  */
 export type TimelineEvent = {
   n: number
