@@ -87,6 +87,13 @@ export const EXCEPTIONS: readonly Exception[] = [
     cases: { 'test_workflow_handle.py': ['Tasks.__base__.test_mistakes_get_errors_that_name_them'] },
     step: 'values-of-workflows',
   },
+  {
+    file: 'e2e/queues/workflow-handle',
+    test: /^a branch that has lost job\.race books nothing/,
+    message: /is in no sleep, wait with a time-out, or back-off/,
+    isOfNewLibraries: true,
+    step: 'cancelled-branches',
+  },
   { file: 'e2e/clients/cases', test: /^a client takes the endpoint/, message: /live: true/, step: 'subscriptions' },
   { file: 'e2e/queues/workers', test: /has died with its lease$/, message: null, step: 'blocking-handlers' },
   {

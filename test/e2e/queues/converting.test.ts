@@ -76,7 +76,10 @@ test('converted jobs repeat no step, and each approval needs its own signal', as
   const declined = (await client.call('workflow:record', { queue: 'orders', id: 'cards' })).entries[0]!
   await assert.rejects(client.queue('effects').retry(declined.n!), { code: 'not_found' })
   await orders.signal('cards', 'shipped', 'today')
-  await orders.skipWait('early')
+  // Its sleep ends by itself a day after the fixture was made.
+  await client
+    .call('workflow:skip', { queue: 'orders', id: 'early' })
+    .catch(({ code }) => assert.equal(code, 'not_found'))
   await orders.signal('timed out', 'approval', 'late')
   await orders.retry(['died', 'timed out'])
   await orders.signal('subscription', 'cancel', 'enough')

@@ -114,6 +114,16 @@ workflowTest('a late approval is refused, and the next question takes its own', 
   assert.deepEqual(tools, ['report'])
 })
 
+workflowTest('a workflow that has died of a time-out keeps a late signal for its retry', async ({ flows }) => {
+  const claims = await flows('claims')
+  claims.work(QUIET, (job) => job.waitFor('approval', { timeoutMs: 1 }))
+  const { id, result } = await claims.add(null)
+  await assert.rejects(result(), /wait_timeout/)
+  await claims.signal(id, 'approval', 'late')
+  await claims.retry(id)
+  assert.equal(await result(), 'late')
+})
+
 workflowTest('one approval runs one tool, although a later run reads it', async ({ flows }) => {
   const [agents, tools] = [await flows('agents'), [] as string[]]
   agents.work(async (job) => {

@@ -61,7 +61,8 @@ export class WaitLedger {
     const wait = [...job.waits.values()].findLast((one) => one.kind === 'signal' && one.name === name)
     if (wait === undefined) this.#count('signal early')
     else if (wait.until > now) this.#count('signal awaited')
-    else if (!wait.mayReopen && !wait.isCancelled) fail('wrong', `the signal ${name} of ${job} is late, and is kept`)
+    else if (!wait.mayReopen && !wait.isCancelled && job.state !== 'dead')
+      fail('wrong', `the signal ${name} of ${job} is late, and is kept`)
     if (line.backlog && job.runs.length === 0) this.#count('signal to a backlog')
     if (job.state === 'dead') this.#count('signal to a dead job')
   }

@@ -52,10 +52,9 @@ const INNER: Readonly<Record<string, Script>> = {
       await witness.step(`reminder ${round}`, 'chores')
     }
   },
-  /** A signal is refused while it is dead, so each retry must wait long enough to get one. */
   async deadline(witness, ms) {
     try {
-      await witness.waitFor('yes', Math.max(ms, 300))
+      await witness.waitFor('yes', ms)
     } catch (error) {
       if (isTimeOut(error) && witness.isCurrent) witness.run.uncaught = waitId('signal', 'yes')
       throw error

@@ -62,7 +62,7 @@ const askedWait = mapOf({
   name: waitNameField('the name of the sleep or signal'),
   index: optional(0, Number.MAX_SAFE_INTEGER, 'how many waits with this kind and name came before it; 0 by default'),
   ms: delayField('how long the sleep lasts, or when the wait for a signal times out, ms'),
-}).refine(({ kind, ms }) => kind === 'signal' || ms != null, 'a sleep or a deadline needs ms')
+}).refine(({ kind, ms }) => kind === 'signal' || ms != null, 'a sleep needs ms, and so does a deadline')
 
 const schema = z.object({
   queue: queueField,

@@ -170,7 +170,7 @@ function prepare(request: Request, state: QueueState, occasion: Occasion): Prepa
  * In a [workflow](protocol.md#workflows), the signal ends one wait with this name. The reply has the workflow's `n`,
  * and `taken` if that wait was open; otherwise the next one takes the signal. It has `duplicate` if one of the
  * workflow's last 1,000 signals with a `dedupe` had the same `name` and `dedupe`. If the newest wait with this name
- * has timed out, the answer is `expired`, until the workflow waits for the name again.
+ * has timed out, the answer is `expired`, until the workflow waits for the name again or dies of that time-out.
  *
  * A plain queue takes a signal only for a job that it [keeps](converting.md#until-it-is-converted), and otherwise
  * answers `bad_request`. There, only the first value of a name counts; the reply to a further one has `duplicate`.

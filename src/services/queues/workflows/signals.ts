@@ -8,8 +8,9 @@
  */
 import { hashOf } from '../../../protocol/hash.ts'
 import { LEVELS } from '../../../protocol/levels.ts'
-import type { Queue } from '../types.ts'
+import { DEAD, type Queue } from '../types.ts'
 import { endWait, openWaitsOf } from '../waits/ending.ts'
+import { NO_HEAD } from '../waits/record-tables.ts'
 import type { Wait } from '../waits/tables.ts'
 
 type Withdrawn = { name: string; index?: number | null | undefined }
@@ -38,12 +39,21 @@ export function deliverSignals(queue: Queue, n: number, heir?: Wait): void {
 }
 
 /** Whether a signal comes after its wait has timed out. It was meant for that wait, and not for the next one. */
-export function isLate({ isWorkflow, waits }: Queue, n: number, name: number, now: number, level: number): boolean {
+export function isLate(
+  { isWorkflow, waits, jobs }: Queue,
+  n: number,
+  name: number,
+  now: number,
+  level: number,
+): boolean {
   if (!isWorkflow || waits === undefined || level < LEVELS.cancellations) return false
   const named = waits.waitsOf(n).filter((wait) => wait.kind === 'signal' && wait.name === name && wait.state !== 'void')
   if (named.some(({ state, until }) => state === 'open' && until > now)) return false
   const newest = named.sort((a, b) => a.line - b.line || a.order - b.order).at(-1)
-  return newest?.state === 'timeout' || newest?.state === 'open'
+  if (newest?.state !== 'timeout') return newest?.state === 'open'
+  // If the workflow has died of this time-out, its retry begins the same wait again, which the signal then answers.
+  const { cause, final } = waits.records?.headOf(n) ?? NO_HEAD
+  return !(jobs.get(n)?.state === DEAD && newest.end > final && (cause === 0 || cause === newest.end))
 }
 
 function isAmong(withdrawn: readonly Withdrawn[]): (wait: Wait) => boolean {
