@@ -7,7 +7,7 @@ no requests, so a replay cancels the same operations, also in src/client/queues/
 - A branch is cancelled at most once, so nothing interrupts its clean-up.
 - A group ends only when all its branches have, and their cancelled operations too.
 
-The handler's side makes each `Branch` and `Group`, and from then on only the loop uses their state.
+The handler's side makes each `Branch` and `Group`, and from then on only the loop changes their state.
 """
 
 from collections import deque
@@ -35,6 +35,8 @@ class Branch:
     """Whether its cancelled operations are still ending."""
     has_cleaned_up: bool = False
     """Whether it has got `cancelled`, so that any other error comes from its clean-up."""
+    doomed_with: CallError | None = None
+    """The error that it is still to get."""
     outcome: Outcome | None = None
 
     @property
@@ -75,7 +77,7 @@ class Branches:
     def __init__(self) -> None:
         self.outcomes: dict[Awaited, Outcome] = {}
         """What the handler is to get next, all at once. The caller empties this."""
-        self._doomed: dict[Branch, CallError] = {}
+        self._doomed: dict[Branch, None] = {}
 
     def add(self, awaited: Awaited, branch: Branch) -> None:
         if isinstance(awaited, Demand):
@@ -103,7 +105,7 @@ class Branches:
         group.running.discard(branch)
         if group.first is None and (group.method == "race" or outcome.error is not None):
             group.first = branch
-            error = FinalCancelled("cancelled", f"another branch of job.{group.method} has ended first")
+            error = error_for_losers(group)
             # A race leaves alone what its winner has begun without awaiting it.
             for other in group.branches:
                 if other is not branch or group.method == "all":
@@ -116,27 +118,31 @@ class Branches:
         if group.has_ended:
             return
         for branch in group.branches:
-            if self._doomed.pop(branch, None) is not None or branch.outcome is None:
-                branch.state = "abandoned"
+            if branch.state == "doomed" or branch.outcome is None:
+                branch.state, branch.doomed_with = "abandoned", None
+                self._doomed.pop(branch, None)
         self._close(group)
 
     def doom(self, branch: Branch, error: CallError) -> None:
         if branch.state != "live":
             return
         if branch.outcome is None or branch.groups or any(demand.is_open for demand in branch.demands):
-            branch.state = "doomed"
-            self._doomed[branch] = error
+            branch.state, branch.doomed_with = "doomed", error
+            self._doomed[branch] = None
 
-    def take_cancellation(self) -> Cancellation | None:
-        """Call this when the handler is at rest. A doomed branch that awaits no operation stays so until it does."""
+    def take_cancellation(self, refused: Branch | None = None) -> Cancellation | None:
+        """Call this when the handler is at rest. A doomed branch that awaits no operation stays so until it does.
+
+        With `refused`, it is only for that branch, which has got its error already.
+        """
         cancellation = Cancellation([], [])
-        left = deque(self._doomed)
+        left = deque(self._doomed if refused is None else [refused])
         while left:
             branch = left.popleft()
-            if branch not in self._doomed:
+            if (error := branch.doomed_with) is None:
                 continue
             demands = [demand for demand in branch.demands if demand.is_open]
-            gets_error = bool(branch.groups) or any(demand.is_awaited for demand in demands)
+            gets_error = branch is refused or bool(branch.groups) or any(demand.is_awaited for demand in demands)
             if gets_error or branch.outcome is not None:
                 branch.state = "cancelled"
             elif branch.is_borrowed and branch.group is not None:
@@ -144,7 +150,8 @@ class Branches:
                 branch.group.running.discard(branch)
             else:
                 continue
-            error = self._doomed.pop(branch)
+            branch.doomed_with = None
+            del self._doomed[branch]
             branch.has_cleaned_up = gets_error and branch.outcome is None
             branch.is_stopping = True
             cancellation.branches.append(branch)
@@ -185,6 +192,10 @@ class Branches:
             if branch.state != "abandoned":
                 heir.demands.update((demand, None) for demand in branch.demands if demand.is_open)
                 heir.groups.update(branch.groups)
+
+
+def error_for_losers(group: Group) -> CallError:
+    return FinalCancelled("cancelled", f"another branch of job.{group.method} has ended first")
 
 
 def _outcome_of(group: Group) -> Outcome:

@@ -15,12 +15,12 @@ from .._generics import Payload
 from .._handle import BaseQueue
 from .._job import BaseJob
 from .._options import Duration, RunOptions, StepOptions, job_fields, run_fields, whole_ms
-from .branches import Awaited
+from .branches import Awaited, error_for_losers
 from .calling import Calling
 from .demand import Demand, Outcome
 from .execution import Execution
 from .ids import hash_payload
-from .reaction import Begun, Change, Ended, Left, Reaction, Verdict
+from .reaction import Begun, Change, Ended, Left, Reaction, Refused, Verdict
 from .record import label_of, unstorable
 from .side_by_side import Caller, Member, SideBySide, Strand
 
@@ -156,10 +156,19 @@ class BaseContext(Generic[Payload]):
         self._changes.append(Ended(strand.branch, outcome))
         member.outcomes[strand.branch] = outcome
         is_decided = group.method != "all" or outcome.error is not None
+        if is_decided and member.first is None:
+            member.first = strand.branch
         if not (self._abandons_losers and (is_decided or len(member.outcomes) == len(group.branches))):
             return None
         self._leave_early(member)
         return outcome if is_decided else Outcome([member.outcomes[branch].value for branch in group.branches])
+
+    def _check_is_not_doomed(self, strand: Strand) -> None:
+        """The loser of a race must not end the round of its winner."""
+        if (error := _doom_of(strand)) is not None:
+            strand.was_refused = True
+            self._changes.append(Refused(strand.branch, error))
+            raise error
 
     def _find_fault(self) -> str | None:
         return self._side_by_side.find_fault()
@@ -192,6 +201,17 @@ class BaseContext(Generic[Payload]):
 
     def _close(self) -> None:
         """The attempt is over."""
+
+
+def _doom_of(strand: Strand) -> CallError | None:
+    """The error that a strand is about to get. The loop may not have heard yet that its race is decided."""
+    branch, member = strand.branch, strand.group
+    error = branch.doomed_with
+    if strand.was_refused or branch.state in ("cancelled", "abandoned") or (member is not None and member.is_left):
+        return None
+    if error is not None or member is None or branch.group is None or branch.group.method == "shield":
+        return error
+    return _doom_of(member.strand) if member.first in (None, branch) else error_for_losers(branch.group)
 
 
 def _check_name(name: object, of: str, example: str) -> None:

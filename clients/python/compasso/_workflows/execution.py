@@ -29,7 +29,7 @@ from .endings import Endings
 from .errors import lowest_behind
 from .interrupts import Interrupts
 from .parent import Parent
-from .reaction import Begun, Change, Ended, Left, Moved, Reaction, Verdict
+from .reaction import Begun, Change, Ended, Left, Moved, Reaction, Refused, Verdict
 from .record import BY_DEADLINE, Diverged, Record, endings_of, key_of_entry, key_of_operation, label_of
 from .repeated_steps import RepeatedSteps
 from .replay import Operation, Replay
@@ -155,6 +155,9 @@ class Execution:
                 demand.has_lost = True
             case Ended(branch, outcome):
                 self._branches.note_outcome(branch, outcome)
+            case Refused(branch, error):
+                self._branches.doom(branch, error)
+                self._end_operations(self._branches.take_cancellation(branch))
 
     def _note_begun(self, operation: Operation, entry: Data | None) -> None:
         demand = operation.demand
@@ -257,12 +260,14 @@ class Execution:
         self._check_hanging()
 
     def _cancel_branches(self) -> None:
-        """Begins to end the operations of the doomed branches."""
         if self.abandons_losers:
             return
         if self._cancelled_with is not None and self._handler_end is None:
             self._branches.doom(self._host.root, self._cancelled_with)
-        if (cancellation := self._branches.take_cancellation()) is None:
+        self._end_operations(self._branches.take_cancellation())
+
+    def _end_operations(self, cancellation: Cancellation | None) -> None:
+        if cancellation is None:
             return
         sent = []
         for operation in self._replay.cancel(cancellation):

@@ -59,8 +59,6 @@ def _canonical(value: Any) -> str:
         return f"f{struct.pack('!d', math.nan if math.isnan(value) else value).hex()}"
     if isinstance(value, msgpack.Timestamp):
         return _canonical(int(value.seconds * 1e3 + value.nanoseconds / 1e6))
-    if isinstance(value, msgpack.ExtType):
-        return _canonical({"type": value.code, "data": value.data})
     if isinstance(value, dict):
         return "{" + ",".join(sorted(f"{_canonical(key)}:{_canonical(inner)}" for key, inner in value.items())) + "}"
     return f"[{','.join(map(_canonical, value))}]"

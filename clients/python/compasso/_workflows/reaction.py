@@ -2,6 +2,7 @@
 
 from typing import Any, Literal, NamedTuple
 
+from .._errors import CallError
 from .branches import Awaited, Branch
 from .demand import Outcome
 from .replay import Operation
@@ -41,7 +42,14 @@ class Ended(NamedTuple):
     outcome: Outcome
 
 
-Change = Begun | Moved | Left | Ended
+class Refused(NamedTuple):
+    """A doomed branch has tried to begin again, and has got this error."""
+
+    branch: Branch
+    error: CallError
+
+
+Change = Begun | Moved | Left | Ended | Refused
 
 
 class Reaction(NamedTuple):

@@ -31,6 +31,8 @@ class Strand:
     members: "dict[Member, None]" = field(default_factory=dict)
     has_ended: bool = False
     """Whether its group has ended."""
+    was_refused: bool = False
+    """Whether it has got `cancelled` instead of beginning again."""
 
 
 @dataclass(eq=False)
@@ -45,6 +47,8 @@ class Member:
     task: Any = None
     outcomes: dict[Branch, Outcome] = field(default_factory=dict)
     """For a group: those of its branches so far."""
+    first: Branch | None = None
+    """The branch whose outcome has decided that group."""
     is_left: bool = False
     """Whether the strand has stopped awaiting it by itself."""
 

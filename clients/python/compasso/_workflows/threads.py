@@ -161,11 +161,13 @@ class WorkflowContext(BaseContext[Payload]):
     def begin_again(self, payload: Payload) -> NoReturn:
         """Ends the handler, and starts it again with this payload and an empty record.
 
-        The workflow keeps its id and its unread signals.
+        The workflow keeps its id and its unread signals. In a branch that has lost, this raises Cancelled instead.
         """
         again = self._make_again(payload)
         with self._lock:
-            self._check_goes_on(self._current())
+            actor = self._current()
+            self._check_goes_on(actor)
+            self._check_is_not_doomed(actor.strand)
             self._handler_end = again
             self._react()
         raise GivenBack("the workflow begins again")

@@ -118,6 +118,7 @@ class WorkflowContext(BaseContext[Payload]):
         """See `compasso.WorkflowContext.begin_again`. It needs no `await`."""
         again = self._make_again(payload)
         if not self._is_over:
+            self._check_is_not_doomed(self._current_strand())
             self._handler_end = again
             self._expect_rest()
         raise asyncio.CancelledError
@@ -182,11 +183,15 @@ class WorkflowContext(BaseContext[Payload]):
             group.outcome.set_result(of_group)
         self._expect_rest()
 
-    def _enter_from_task(self, awaited: Awaited) -> Member:
-        task = asyncio.current_task()
-        assert task is not None
+    def _current_strand(self) -> Strand:
         job, inherited = _enclosing_strand.get() or (None, None)
-        strand = self._strands.get(task) or (inherited if job is self else None) or self._side_by_side.root
+        task = asyncio.current_task()
+        own = None if task is None else self._strands.get(task)
+        return own or (inherited if job is self else None) or self._side_by_side.root
+
+    def _enter_from_task(self, awaited: Awaited) -> Member:
+        task, strand = asyncio.current_task(), self._current_strand()
+        assert task is not None
         is_bare = getattr(task.get_coro(), "cr_code", None) in OPERATIONS
         caller: Caller = "own" if task is strand.task else "bare" if is_bare else "foreign"
         return self._enter(awaited, strand, caller, task)
