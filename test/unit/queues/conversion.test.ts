@@ -341,7 +341,7 @@ test('a job that has died of one of its parallel steps is retried, or is told th
   dieOf(staggered, flights[1]!)
   convert()
   assert.equal(retry(queue, together.n).status, 'OK')
-  assert.match(retry(queue, staggered.n).description, /is final; retry it from that operation, or drop it/)
+  assert.match(retry(queue, staggered.n).description, /is final; .* retry it from that operation; otherwise drop it/)
   assert.equal(call('queue.drop', { queue, jobs: [staggered.n] }).status, 'OK')
   assert.deepEqual([take('steps').n, take('steps').n], [flights[0], undefined])
 })

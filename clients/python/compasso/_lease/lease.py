@@ -169,7 +169,7 @@ class Lease:
             is_aborted = isinstance(error, CallError) and error.code == self._abort_code
             if self.has_left_handler or (is_aborted and self._settling.is_set):
                 return
-            is_cut_short = self.interruption.has_cut_short(error) or (job._is_cancelled and error is not None)
+            is_cut_short = self.interruption.has_cut_short(error) or job._is_cancelled
             if job._deferral is None and is_cut_short:
                 states.give_back(job)
                 return

@@ -37,6 +37,7 @@ class Branch:
     """Whether it has got `cancelled`, so that any other error comes from its clean-up."""
     doomed_with: CallError | None = None
     """The error that it is still to get."""
+    cancelled_with: CallError | None = None
     outcome: Outcome | None = None
 
     @property
@@ -150,7 +151,7 @@ class Branches:
                 branch.group.running.discard(branch)
             else:
                 continue
-            branch.doomed_with = None
+            branch.doomed_with, branch.cancelled_with = None, error
             del self._doomed[branch]
             branch.has_cleaned_up = gets_error and branch.outcome is None
             branch.is_stopping = True

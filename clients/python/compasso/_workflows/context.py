@@ -164,11 +164,13 @@ class BaseContext(Generic[Payload]):
         return outcome if is_decided else Outcome([member.outcomes[branch].value for branch in group.branches])
 
     def _check_is_not_doomed(self, strand: Strand) -> None:
-        """The loser of a race must not end the round of its winner."""
+        """The loser of a race must not end the round of its winner, and a cancelled workflow would begin for ever."""
         if (error := _doom_of(strand)) is not None:
-            strand.was_refused = True
+            strand.refused_with = error
             self._changes.append(Refused(strand.branch, error))
             raise error
+        if (cancellation := _cancellation_of(strand)) is not None:
+            raise cancellation
 
     def _find_fault(self) -> str | None:
         return self._side_by_side.find_fault()
@@ -207,11 +209,18 @@ def _doom_of(strand: Strand) -> CallError | None:
     """The error that a strand is about to get. The loop may not have heard yet that its race is decided."""
     branch, member = strand.branch, strand.group
     error = branch.doomed_with
-    if strand.was_refused or branch.state in ("cancelled", "abandoned") or (member is not None and member.is_left):
+    if strand.refused_with or branch.state in ("cancelled", "abandoned") or (member is not None and member.is_left):
         return None
     if error is not None or member is None or branch.group is None or branch.group.method == "shield":
         return error
     return _doom_of(member.strand) if member.first in (None, branch) else error_for_losers(branch.group)
+
+
+def _cancellation_of(strand: Strand) -> Exception | None:
+    """The error with which it, or a strand around it, was cancelled."""
+    return (
+        strand.refused_with or strand.branch.cancelled_with or (strand.group and _cancellation_of(strand.group.strand))
+    )
 
 
 def _check_name(name: object, of: str, example: str) -> None:

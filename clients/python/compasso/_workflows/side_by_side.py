@@ -31,8 +31,8 @@ class Strand:
     members: "dict[Member, None]" = field(default_factory=dict)
     has_ended: bool = False
     """Whether its group has ended."""
-    was_refused: bool = False
-    """Whether it has got `cancelled` instead of beginning again."""
+    refused_with: Exception | None = None
+    """The error that it has got instead of beginning again."""
 
 
 @dataclass(eq=False)

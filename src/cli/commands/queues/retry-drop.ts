@@ -193,7 +193,8 @@ async function sayRemedy(client: Client, queue: string, { n, id }: NamedJob): Pr
     if (job.error === DAMAGED)
       return say(`${describeJob(named)} can only be dropped — ${commandFor('drop', queue, named)}`)
     const remedy = commandFor('retry', queue, named, shellOption('--from', job.timeline?.cause ?? 'NAME'))
-    return say(`to repeat the failure of ${describeJob(named)} and all that followed — ${remedy}`)
+    const purpose = `to repeat the failure of ${describeJob(named)} and all that followed`
+    return say(`if it has undone no earlier work: ${purpose} — ${remedy}`)
   }
   const above = await client.call('queue.job', { queue: parentQueue, n: parent }).catch(() => null)
   if (above?.workflow !== true || above.state !== 'dead') return

@@ -24,7 +24,10 @@ export class Checker {
   #secondsUnchecked = 0
   #answeredAt = performance.now()
 
-  /** @param ask sends a check  @param onCancelled gets the steps that their parents have cancelled */
+  /**
+   * @param ask sends a check
+   * @param onCancelled gets the steps that their parents have cancelled
+   */
   constructor(ask: (fields?: Data) => Promise<Data>, onGone: OnGone, onCancelled: (jobs: number[]) => void) {
     this.#onCancelled = onCancelled
     this.#ask = ask

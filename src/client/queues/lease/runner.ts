@@ -141,8 +141,8 @@ export class Runner {
       const logFields = { queue: this.#worker.queue, n: job.n }
       this.#worker.warn('a handler has returned after close() interrupted it, so its job will run again', logFields)
     }
-    // The handler may have noticed that `close()` has interrupted it, so its work may be incomplete.
-    if (job.handlerRun.isCutShort) return this.#fail(job, RELEASE_JOB)
+    // The handler may have noticed that `close()` or its workflow has interrupted it, so its work may be incomplete.
+    if (job.handlerRun.isCutShort || job.isCancelled) return this.#fail(job, RELEASE_JOB)
     if (job.postponedWith !== undefined) return this.#fail(job, job.postponedWith)
     if (thrown !== null) return this.#fail(job, thrown.error)
     this.#succeed(job, result)

@@ -17,7 +17,7 @@ import { checkOptions, checkRunOptions, STEP_OPTIONS } from '../options.ts'
 import { pack } from '../parts.ts'
 import { callUntilAnswered } from '../polling.ts'
 import type { WorkflowHandler } from '../types.ts'
-import { type Group, isAbandoned, isDoomed } from './branches.ts'
+import { cancellationOf, type Group, isAbandoned, isDoomed } from './branches.ts'
 import { Execution, type ExecutionHost, Hanging, type Verdict, type Work } from './execution.ts'
 import { idsOf } from './ids.ts'
 import { Diverged, EMPTY_RECORD, Halted, labelOf, loadRecord } from './record.ts'
@@ -129,6 +129,9 @@ export class WorkflowAttempt extends Attempt {
       const execution = this.#execution!
       // The loser of a race must not end the round of its winner.
       if (isDoomed(execution.branches.current)) return execution.branches.awaitCancellation()
+      // A cancelled workflow would begin again for ever, because each round is cancelled at once.
+      const cancellation = cancellationOf(execution.branches.current)
+      if (cancellation !== undefined) return Promise.reject(cancellation)
       try {
         if (!execution.isOver) this.#nextPayload = captureValue(payload, 'payload')
       } catch (error) {

@@ -45,6 +45,7 @@ export type Branch = {
   isStopping: boolean
   /** Whether it has got `cancelled`, so that any other error comes from its clean-up. */
   hasCleanedUp: boolean
+  cancelledWith?: Error
   outcome: Outcome | null
 }
 
@@ -61,6 +62,10 @@ export const isAbandoned = ({ state, group }: Branch): boolean =>
 /** Whether it is doomed, or will be with a branch around it. */
 export const isDoomed = ({ state, group }: Branch): boolean =>
   state === 'doomed' || (state === 'live' && group !== null && group.method !== 'shield' && isDoomed(group.outer))
+
+/** The error with which it, or a branch around it, was cancelled. */
+export const cancellationOf = ({ cancelledWith, group }: Branch): Error | undefined =>
+  cancelledWith ?? (group === null ? undefined : cancellationOf(group.outer))
 
 /** What a branch leaves behind when its group has ended belongs to the branch around that. */
 const heirOf = (branch: Branch): Branch => (branch.group?.hasEnded ? heirOf(branch.group.outer) : branch)
@@ -151,6 +156,7 @@ export class Branches {
       branch.state = getsError || branch.outcome !== null ? 'cancelled' : 'abandoned'
       branch.hasCleanedUp = getsError && branch.outcome === null
       branch.isStopping = true
+      branch.cancelledWith = error
       this.#doomed.delete(branch)
       cancellation.branches.push(branch)
       for (const call of calls) cancellation.calls.push(Object.assign(call, { cancelledWith: error }))

@@ -12,7 +12,7 @@ type Limits = { controller: AbortController; jobSignal(): AbortSignal; timeoutMs
 /** After its time limit, a function has so long to end. Then the workflow goes on beside it, because it may never. */
 const GRACE_MS = 1000
 
-/** A function that was signalled may have returned early. So its value counts only if it has not taken its `signal`. */
+/** A function that was signalled may have returned early. Its value then counts only if it has not read `signal`. */
 export function callFunction(
   fn: Callee,
   { id, attempt }: Omit<RunContext, 'signal'>,

@@ -163,6 +163,8 @@ export class Execution {
       this.#clearTimer()
       onChange()
     })
+    // The handler may hang before its first operation.
+    onChange()
   }
 
   /** Whether the handler has ended, or is abandoned. */

@@ -11,6 +11,8 @@ import { changePackedSteps } from '../waits/step-packing.ts'
 
 export const headOf = ({ waits }: Queue, n: number): Head => waits?.records?.headOf(n) ?? NO_HEAD
 
+const REWIND = 'unless it has undone earlier work, retry it from that operation; otherwise drop it'
+
 const labelOf = (queue: string, n: number): string => `job ${n} of queue ${quote(queue)}`
 
 const hasFailed = ({ state }: Pick<Step, 'state'>): boolean => ['failed', 'dropped', 'cancelled'].includes(state)
@@ -28,9 +30,12 @@ export function whyStaysDead(allQueues: Queues, queue: Queue, n: number): string
   if (cause === 0) return null
   const workflow = labelOf(queue.name, n)
   if (cause <= final)
-    return `${workflow} has gone on after the failure that it died of, so that failure is final; retry it from that operation, or drop it`
-  const step =
-    queue.workflows.get(n)?.ends[cause - 1] ?? queue.waits!.packedSteps.stepsOf(n).find(({ end }) => end === cause)
+    return `${workflow} has gone on after the failure that it died of, so that failure is final; ${REWIND}`
+  const steps = [...(queue.workflows.get(n)?.steps.values() ?? queue.waits!.packedSteps.stepsOf(n))]
+  const child = steps.find((one) => one.state === 'cancelled' && one.end > cause && wasWorkflow(allQueues, one))
+  if (child !== undefined)
+    return `after its failure, ${workflow} has cancelled the workflow ${labelOf(child.queue, child.n)}; ${REWIND}`
+  const step = queue.workflows.get(n)?.ends[cause - 1] ?? steps.find(({ end }) => end === cause)
   if (step === undefined) return null
   if (wasWorkflow(allQueues, step))
     return `${workflow} has died of ${labelOf(step.queue, step.n)}, a workflow that was dropped with its record`

@@ -30,7 +30,9 @@ const schema = z
 /** The open wait or run with the first deadline. @param name a hash; by default any name counts */
 function firstDue(queue: Queue, n: number, name: number | undefined, now: number): Wait | Run | undefined {
   const runs = queue.waits?.records?.runsOf(n).filter(({ until }) => until > now) ?? []
-  return [...openWaitsOf(queue, n), ...runs]
+  // Nobody who skips a wait means to cancel the workflow.
+  const waits = openWaitsOf(queue, n).filter(({ kind }) => kind !== 'cancel' || name !== undefined)
+  return [...waits, ...runs]
     .filter((entry) => entry.until < NEVER && (name === undefined || entry.name === name))
     .sort((a, b) => a.until - b.until)[0]
 }
