@@ -218,9 +218,9 @@ def _doom_of(strand: Strand) -> CallError | None:
 
 def _cancellation_of(strand: Strand) -> Exception | None:
     """The error with which it, or a strand around it, was cancelled."""
-    return (
-        strand.refused_with or strand.branch.cancelled_with or (strand.group and _cancellation_of(strand.group.strand))
-    )
+    if error := strand.refused_with or strand.branch.cancelled_with:
+        return error
+    return None if strand.group is None else _cancellation_of(strand.group.strand)
 
 
 def _check_name(name: object, of: str, example: str) -> None:
