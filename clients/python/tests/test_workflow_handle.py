@@ -95,6 +95,48 @@ class Scene(Case):
         stop()
 
 
+class InThreads(Scene):
+    def work(self, flows: Workflow, handler: Handler, **options: Any) -> Callable[[], None]:
+        return flows.work(lambda job: drive(handler(cast(Context, InThread(job)))), **options).stop
+
+    def hanging(self, effect: str, on_stop: Callable[[], object] = bool) -> Callable[[RunContext], Any]:
+        def hang(run: RunContext) -> None:
+            self.effects.append(effect)
+            run.signal.wait()
+            on_stop()
+
+        return hang
+
+
+class InTasks(Scene):
+    def work(self, flows: Workflow, handler: Handler, **options: Any) -> Callable[[], None]:
+        ended = threading.Event()
+
+        async def main() -> None:
+            async with aio.Client(key=KEY) as client:
+                client.workflow(flows.name).work(handler, **options)
+                await asyncio.to_thread(ended.wait)
+
+        def stop() -> None:
+            ended.set()
+            thread.join()
+
+        thread = threading.Thread(target=asyncio.run, args=(main(),))
+        thread.start()
+        self.addCleanup(stop)
+        return stop
+
+    def hanging(self, effect: str, on_stop: Callable[[], object] = bool) -> Callable[[RunContext], Any]:
+        async def hang(_: RunContext) -> None:
+            self.effects.append(effect)
+            try:
+                await asyncio.Future()
+            finally:
+                await asyncio.to_thread(on_stop)
+
+        return hang
+
+
 class Rules(Scene):
     def test_an_order_goes_through_all_kinds_of_operations(self) -> None:
         shipping = self.steps("-shipping", lambda what: f"shipped {what}")
@@ -525,18 +567,7 @@ class Rules(Scene):
                 flows.start(text, None).result(deadline_ms=LIMIT_MS)
 
 
-class Threads(Rules):
-    def work(self, flows: Workflow, handler: Handler, **options: Any) -> Callable[[], None]:
-        return flows.work(lambda job: drive(handler(cast(Context, InThread(job)))), **options).stop
-
-    def hanging(self, effect: str, on_stop: Callable[[], object] = bool) -> Callable[[RunContext], Any]:
-        def hang(run: RunContext) -> None:
-            self.effects.append(effect)
-            run.signal.wait()
-            on_stop()
-
-        return hang
-
+class Threads(InThreads, Rules):
     def test_a_stop_stores_the_run_that_is_under_way_and_starts_no_other(self) -> None:
         def first(_: RunContext) -> None:
             self.effects.append("first")
@@ -620,34 +651,7 @@ class Threads(Rules):
         self.assertEqual(caught.exception.reason, "not_waiting")
 
 
-class Tasks(Rules):
-    def work(self, flows: Workflow, handler: Handler, **options: Any) -> Callable[[], None]:
-        ended = threading.Event()
-
-        async def main() -> None:
-            async with aio.Client(key=KEY) as client:
-                client.workflow(flows.name).work(handler, **options)
-                await asyncio.to_thread(ended.wait)
-
-        def stop() -> None:
-            ended.set()
-            thread.join()
-
-        thread = threading.Thread(target=asyncio.run, args=(main(),))
-        thread.start()
-        self.addCleanup(stop)
-        return stop
-
-    def hanging(self, effect: str, on_stop: Callable[[], object] = bool) -> Callable[[RunContext], Any]:
-        async def hang(_: RunContext) -> None:
-            self.effects.append(effect)
-            try:
-                await asyncio.Future()
-            finally:
-                await asyncio.to_thread(on_stop)
-
-        return hang
-
+class Tasks(InTasks, Rules):
     def test_ordinary_handlers_park(self) -> None:
         async def limited(job: Context) -> Any:
             limit = asyncio.Semaphore(1)

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 from functools import partial
-from typing import Any, cast
+from typing import Any
 
 import test_workflow_handle as handle
 from support_threads import drive
@@ -69,9 +69,7 @@ class Rules(handle.Scene):
         self.assertEqual((self.outcome(handler), self.effects), ([[], [None, "ana"]], []))
 
 
-class Threads(Rules):
-    work = handle.Threads.work
-
+class Threads(handle.InThreads, Rules):
     async def race_carelessly(self, *branches: Any) -> Any:
         pool = ThreadPoolExecutor()
         done, _ = wait([pool.submit(drive, branch) for branch in branches], return_when=FIRST_COMPLETED)
@@ -79,9 +77,7 @@ class Threads(Rules):
         return done.pop().result()
 
 
-class Tasks(Rules):
-    work = handle.Tasks.work
-
+class Tasks(handle.InTasks, Rules):
     async def race_carelessly(self, *branches: Any) -> Any:
         done, _ = await asyncio.wait(map(asyncio.create_task, branches), return_when=asyncio.FIRST_COMPLETED)
         return done.pop().result()
@@ -92,7 +88,7 @@ class Tasks(Rules):
 
     def start_each(self, *handlers: Handler) -> Workflow:
         flows, by_name = self.flows(), {handler.__name__: handler for handler in handlers}
-        handle.Tasks.work(cast(Any, self), flows, lambda job: by_name[job.id](job))
+        self.work(flows, lambda job: by_name[job.id](job))
         for name in by_name:
             flows.start(name, None)
         return flows

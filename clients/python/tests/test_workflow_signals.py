@@ -161,12 +161,12 @@ class Signals(handle.Scene):
         return finish
 
 
-class Threads(Signals):
-    work = handle.Threads.work
+class Threads(handle.InThreads, Signals):
+    pass
 
 
-class Tasks(Signals):
-    work = handle.Tasks.work
+class Tasks(handle.InTasks, Signals):
+    pass
 
 
 del Signals

@@ -85,9 +85,7 @@ class Steps(handle.Scene):
         self.assertEqual(self.finish(flows), "y")
 
 
-class Threads(Steps):
-    work = handle.Threads.work
-
+class Threads(handle.InThreads, Steps):
     @patch("compasso._lease.lease.UNWINDING_SECONDS", 0.1)
     def test_a_handler_that_hangs_after_its_parking_holds_no_slot(self) -> None:
         def handler(job: WorkflowContext[None]) -> Any:
@@ -106,7 +104,7 @@ class Threads(Steps):
 
 
 class Tasks(Steps):
-    work: Any = handle.Tasks.work
+    work: Any = handle.InTasks.work
 
     def test_many_steps_take_few_requests(self) -> None:
         async def handler(job: Context) -> Any:

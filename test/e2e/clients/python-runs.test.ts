@@ -111,7 +111,10 @@ test('no recorded run happens twice, when workers and the node are killed', { sk
     }
     while (values.length < TURNS) {
       values.push(await job.step('echo', echo, await job.run('é', note)))
-      await Promise.race([job.waitFor('never'), job.sleep('pause', 20)])
+      await job.race(
+        () => job.waitFor('never'),
+        () => job.sleep('pause', 20),
+      )
       if (values.length === TURNS / 2) return job.beginAgain(values)
     }
     return values

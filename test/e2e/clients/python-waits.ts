@@ -31,7 +31,10 @@ asyncio.run(main())
 `
 
 async function handle(job: WorkflowContext): Promise<unknown[]> {
-  const winner = await Promise.race([job.waitFor('a'), job.waitFor('b')])
+  const winner = await job.race(
+    () => job.waitFor('a'),
+    () => job.waitFor('b'),
+  )
   const first = await job.waitFor(APPROVAL, { timeoutMs: 0 }).catch((error) => error.code)
   const second = await job.waitFor(APPROVAL)
   // Python comes here first, and fixes an earlier time.
