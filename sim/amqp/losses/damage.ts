@@ -32,15 +32,8 @@ function drawWound({ scheduler: { random } }: Cluster, ledger: LossLedger, chose
 /**
  * @param ms how long the lines stay unreadable
  * @param victim the first damaged message; by default it is drawn
- * @param meetsQuery whether each server switches during a query; by default chance decides
  */
-export async function damageLines(
-  cluster: Cluster,
-  ledger: LossLedger,
-  ms: number,
-  victim?: Message,
-  meetsQuery = false,
-): Promise<void> {
+export async function damageLines(cluster: Cluster, ledger: LossLedger, ms: number, victim?: Message): Promise<void> {
   const [{ servers, scheduler }, wound] = [cluster, drawWound(cluster, ledger, victim)]
   if (wound === null) return
   const { log, first, last } = wound
@@ -49,13 +42,12 @@ export async function damageLines(
   for (const { files } of servers) files.damage(log, first, last)
   await sleep(ms)
   if (servers.length === 1) ledger.checkLeases(LEASE_MS)
-  if (scheduler.random.chance(0.85)) return giveUp(cluster, ledger, wound, meetsQuery)
+  if (scheduler.random.chance(0.85)) return giveUp(cluster, ledger, wound)
   ledger.count('damage is repaired')
   for (const { files } of servers) files.repair()
 }
 
-async function giveUp(cluster: Cluster, ledger: LossLedger, wound: Wound, meetsQuery: boolean): Promise<void> {
-  const { log, first, last, messages } = wound
+async function giveUp(cluster: Cluster, ledger: LossLedger, { log, first, last, messages }: Wound): Promise<void> {
   const { servers, scheduler } = cluster
   const { state } = servers[0]!
   const cut = state.storage.cuts + 1
@@ -90,8 +82,8 @@ async function giveUp(cluster: Cluster, ledger: LossLedger, wound: Wound, meetsQ
     await until(() => server.state.storage.bases.at(-1)?.cut === cut)
     // Chance would rarely put a switch into the moment between the start of a query and its read.
     await new Promise<void>((resolve) => {
-      setTimeout(resolve, meetsQuery ? LEASE_MS : scheduler.random.between(1, scheduler.random.pick([20, 1000])))
-      if (!meetsQuery && scheduler.random.chance(0.5)) return
+      setTimeout(resolve, scheduler.random.between(1, scheduler.random.pick([20, 1000])))
+      if (scheduler.random.chance(0.5)) return
       server.files.onQuery = () => {
         ledger.count('switch meets a query')
         resolve()

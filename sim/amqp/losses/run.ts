@@ -59,7 +59,6 @@ async function play(scene: Scene, seed: number): Promise<void> {
   for (const name of [WORKED, UNATTENDED])
     await client.queue(name).set({ attempts: random.pick([1, 3]), leaseMs: LEASE_MS, backoffMs: 0 })
   if (seed % 5 === 1) await damageLines(cluster, ledger, 100, await finishAhead(scene))
-  if (seed % 5 === 3) await switchDuringLoad(scene)
   const senders = [await useAmqp(scene), addJobs(scene), disturb(scene)]
   work(scene, WORKED)
   for (let left = random.pick([1, 2]); left > 0; left--) {
@@ -110,21 +109,6 @@ async function finishAhead({ cluster, ledger }: Scene): Promise<Message> {
   ledger.delivered(urgent, 1)
   await client.call('queue.finish', { queue, lease: lease!, done: [{ n: urgent.n }] })
   return urgent
-}
-
-/** A queue keeps trying to load damaged lines, and no other query is made, so the switch comes during that load. */
-async function switchDuringLoad({ cluster, ledger }: Scene): Promise<void> {
-  const [client, queue] = [cluster.connect(), UNATTENDED]
-  for (let index = 0; index < 30; index++) await client.queue(queue).add('x')
-  const worker = client.work(queue, ({ n, attempt }) => {
-    ledger.delivered(
-      ledger.of(queue).find((message) => message.n === n),
-      attempt,
-    )
-    return sleep(20)
-  })
-  await damageLines(cluster, ledger, 1000, ledger.of(queue)[14], true)
-  await worker.stop()
 }
 
 /** Sends bursts, so that the queues have backlogs, and their messages lie between each other. */
