@@ -76,13 +76,10 @@ test('converted jobs repeat no step, and each approval needs its own signal', as
   const declined = (await client.call('workflow:record', { queue: 'orders', id: 'cards' })).entries[0]!
   await assert.rejects(client.queue('effects').retry(declined.n!), { code: 'not_found' })
   await orders.signal('cards', 'shipped', 'today')
-  // Its sleep ends by itself a day after the fixture was made.
-  await client
-    .call('workflow:skip', { queue: 'orders', id: 'early' })
-    .catch(({ code }) => assert.equal(code, 'not_found'))
   await orders.signal('timed out', 'approval', 'late')
   await orders.retry(['died', 'timed out'])
   await orders.signal('subscription', 'cancel', 'enough')
+  // The fixture is older than the sleeps of `early` and `subscription`, which last a day.
   const results = {
     cards: ['second card of cards, earlier', 'today'],
     early: ['slept', 'ana'],
@@ -90,7 +87,7 @@ test('converted jobs repeat no step, and each approval needs its own signal', as
     'timed out': ['reserve of timed out, earlier', 'late'],
     nested: ['reserve of nested, earlier', ['label of parcel of nested, earlier', 'at noon']],
     unlinked: ['reserve of unlinked, earlier', 'ship of unlinked, now'],
-    subscription: [3, 'enough'],
+    subscription: [4, 'enough'],
   }
   for (const [id, result] of Object.entries(results)) assert.deepEqual(await orders.result(id, within), result, id)
   assert.deepEqual(await client.workflow('prints').result('leased', within), [
@@ -109,7 +106,8 @@ test('converted jobs repeat no step, and each approval needs its own signal', as
   await orders.signal('twice', 'shipped')
   await waitFor(async () => (await client.call('queue.job', { queue: 'orders', dedupe: 'twice' })).diverged, 'doubt')
   assert.deepEqual(effects.sort(), [
-    ...['declined card of died', 'pay 100 of approvals', 'pay 100 of approvals', 'pay 1000000 of approvals'],
+    ...['declined card of died', 'month 4 of subscription'],
+    ...['pay 100 of approvals', 'pay 100 of approvals', 'pay 1000000 of approvals'],
     ...['pay 1000000 of approvals', 'print of leased', 'ship of unlinked'],
   ])
   await client.close(0)
