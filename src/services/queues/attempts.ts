@@ -42,7 +42,11 @@ export function failAttempt(queue: Queue, job: Job, failure: Failure, now: numbe
   job.failedAt = failure.failedAt
   // A step that its parent has cancelled neither runs again nor dies. It is dropped at the end of the event.
   if (queue.stopping?.has(job.n)) return letWait(queue, job, NEVER, now)
-  if (!failure.isFinal && hasAttempts(queue, job)) return letWait(queue, job, failure.retryAt, now)
+  if (!failure.isFinal && hasAttempts(queue, job)) {
+    // A workflow's deadline ends its back-off.
+    const deadline = queue.waits?.waitsOf(job.n).find(({ kind, state }) => kind === 'cancel' && state === 'open')
+    return letWait(queue, job, Math.min(failure.retryAt, deadline?.until ?? NEVER), now)
+  }
   if (job.state !== DEAD) oweReport(queue, job, job.failedAt)
   move(queue, job, DEAD)
   // In a dead job, `due` is the time of its death. A clock that is behind must not date it before the job was due.

@@ -2,6 +2,7 @@
 import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { CallError } from '../../../src/client/client.ts'
 import { aborted } from '../../../src/platform/base/waiting.ts'
 import { decline, numbers, QUIET, workflowTest } from './scene.ts'
 
@@ -83,3 +84,40 @@ workflowTest('skipWait lets a deadline pass only by its name', async ({ flows })
   await orders.skipWait(id, 'deadline')
   await assert.rejects(result(), { code: 'cancelled' })
 })
+
+for (const place of ['shield', 'loser'])
+  workflowTest(`a cancellation outlasts a caught failure of a ${place}`, async ({ flows }) => {
+    const [orders, effects] = [await flows('orders'), [] as unknown[]]
+    orders.work(QUIET, async (job) => {
+      const notify = () => job.run('notify', () => sleep(3000).then(decline))
+      const loser = () => job.waitFor('never').finally(notify)
+      try {
+        await (place === 'shield' ? job.shield(notify) : job.race(loser, () => job.sleep('limit', 100)))
+      } catch (error) {
+        if ((error as CallError).code !== 'run_failed') throw error
+      }
+      await job.run('ship', () => effects.push('ship'))
+    })
+    const { id, result } = await orders.add(null)
+    await sleep(1000)
+    await orders.cancel(id)
+    await assert.rejects(result(), { code: 'job_dead' })
+    assert.deepEqual(effects, [])
+  })
+
+for (const cause of ['request', 'deadline'])
+  workflowTest(`a ${cause} ends the back-off of a handler`, async ({ flows }) => {
+    const orders = await flows('orders', { attempts: 5, backoffMs: HOUR })
+    let isDown = true
+    orders.work(QUIET, async (job) => {
+      await job.run('book', () => null)
+      if (isDown) throw new Error('the bank is down')
+      await job.waitFor('payment')
+    })
+    const { id } = await orders.add(null, cause === 'deadline' ? { deadlineMs: 5000 } : {})
+    await sleep(2000)
+    isDown = false
+    if (cause === 'request') await orders.cancel(id)
+    await sleep(10_000)
+    assert.equal((await orders.get(id))!.cancelled, true)
+  })

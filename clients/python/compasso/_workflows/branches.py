@@ -14,7 +14,7 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
-from .._errors import CallError, FinalCancelled
+from .._errors import CallError, Cancelled, FinalCancelled
 from .demand import Demand, Outcome
 from .errors import lowest_behind
 
@@ -205,7 +205,12 @@ def _outcome_of(group: Group) -> Outcome:
         error = branch.outcome.error if branch.outcome is not None else None
         is_of_clean_up = branch.has_cleaned_up or group.method == "shield"
         if is_of_clean_up and error is not None and not lowest_behind(error, _is_cancellation):
-            return Outcome(error=error)
+            if group.cancelled_with is None or isinstance(error, Cancelled):
+                return Outcome(error=error)
+            # The caller is cancelled only once, so it must not take this for a failure after which it may go on.
+            both = Cancelled("cancelled", f"job.{group.method} has also failed: {error}")
+            both.__cause__ = error
+            return Outcome(error=both)
     if group.cancelled_with is not None:
         return Outcome(error=group.cancelled_with)
     if group.first is not None and group.first.outcome is not None:

@@ -11,6 +11,8 @@
  * - A group ends only when all its branches have, and their cancelled operations too.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { CallError } from '../../error.ts'
+import { textOf } from '../../error-text.ts'
 import { Cancelled, lowestBehind } from './errors.ts'
 import { AwaitedPromise, type Settleable } from './promise.ts'
 
@@ -242,7 +244,13 @@ function outcomeOf({ method, branches, first, cancelledWith }: Group): Outcome {
     'error' in outcome &&
     lowestBehind(outcome.error, (error) => (error instanceof Cancelled ? 1 : undefined)) === undefined
   const failed = branches.find(hasFailedToCleanUp)
-  if (failed !== undefined) return failed.outcome!
+  if (failed !== undefined) {
+    const { error } = failed.outcome as { error: unknown }
+    if (cancelledWith === null || (error instanceof CallError && error.code === 'cancelled')) return { error }
+    // The caller is cancelled only once, so it must not take this for a failure after which it may go on.
+    const both = new CallError('cancelled', `job.${method} has also failed: ${textOf(error)}`, false)
+    return { error: Object.assign(both, { cause: error }) }
+  }
   if (cancelledWith !== null) return { error: cancelledWith }
   if (first !== null) return first.outcome!
   const values = branches.map(({ outcome }) => (outcome as { value: unknown }).value)

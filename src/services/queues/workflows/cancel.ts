@@ -17,12 +17,13 @@ import { mayBeInBacklog } from '../backlog.ts'
 import { askFiles, confirmedFor } from '../backlog-question.ts'
 import { isBehind } from '../feed.ts'
 import { findQueue, jobField, lacksQueue, leaseField, queueField } from '../fields.ts'
+import { makeDue } from '../jobs.ts'
 import { QUEUES_LOG } from '../logs.ts'
 import { leaveSteps } from '../steps/inheritance.ts'
 import { describeLostParent, isJobInLease } from '../steps/line.ts'
 import { cancelEvent } from '../stored-events.ts'
-import type { Queue, QueueEvent, QueueState, Queues } from '../types.ts'
-import { endDueWaits, endWait } from '../waits/ending.ts'
+import { type Queue, type QueueEvent, type QueueState, type Queues, TIMED } from '../types.ts'
+import { endDueWaits, endWait, hasDiverged } from '../waits/ending.ts'
 import { wake } from '../waits/parking.ts'
 import { describePlainQueue, GIVE_N_OR_ID, idField, labelOf, namesOneJob, needsWorkflows, numberOf } from './kind.ts'
 import { recordsFor } from './rows.ts'
@@ -47,6 +48,9 @@ export function recordCancellation(allQueues: Queues, queue: Queue, n: number, l
   const identity = { job: n, order: queue.waits!.countWaits(n), kind: 'cancel', name: BY_REQUEST, index: 0 } as const
   endWait(queue, { ...identity, until: NEVER, line, state: 'open', end: 0 }, 'done')
   wake(allQueues, queue, n, now)
+  // A workflow in the back-off of its handler is not parked.
+  const job = queue.jobs.get(n)!
+  if (job.state === TIMED && job.due > now && !hasDiverged(queue, n)) makeDue(allQueues, queue, job, now, now)
 }
 
 const schema = z
