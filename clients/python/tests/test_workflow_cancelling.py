@@ -3,6 +3,7 @@
 import asyncio
 import threading
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -262,6 +263,17 @@ class Rules(handle.Scene):
             return winner
 
         self.assertEqual((self.outcome(handler), self.effects), ("won", ["refund"]))
+
+    def test_a_cancelled_workflow_cannot_begin_again(self) -> None:
+        async def handler(job: Context) -> None:
+            with suppress(Cancelled):
+                await job.wait_for("approval")
+            job.begin_again(None)
+
+        flows = self.begin(handler)
+        self.until_parked(flows)
+        flows.cancel("a")
+        self.assert_cancelled(flows)
 
     def record_as_the_last_release(self, *runs: str) -> Workflow:
         """Its race is lost by the wait `approval`. These runs follow, and then the wait `end`."""

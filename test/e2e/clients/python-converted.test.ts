@@ -90,11 +90,11 @@ async function finishConverted(t: TestContext, kind: string): Promise<void> {
   const [parcel] = (await client.call('queue.jobs', { queue: 'parcels' })).jobs
   await client.call('queue:signal', { queue: 'parcels', n: parcel!.n, name: 'collected', value: 'at noon' })
   await orders.signal('cards', 'shipped', 'today')
-  await orders.skipWait('early')
   await orders.signal('timed out', 'approval', 'late')
   await orders.retry(['died', 'timed out'])
   await orders.signal('subscription', 'cancel', 'enough')
   await orders.signal('crowd 0', 'approval', 'eva')
+  // The fixture is older than the sleeps of `early` and `subscription`, which last a day.
   const results = {
     approvals: paid,
     cards: ['second card of cards, earlier', 'today'],
@@ -103,7 +103,7 @@ async function finishConverted(t: TestContext, kind: string): Promise<void> {
     'timed out': ['reserve of timed out, earlier', 'late'],
     nested: ['reserve of nested, earlier', ['label of parcel of nested, earlier', 'at noon']],
     unlinked: ['reserve of unlinked, earlier', 'ship of unlinked, now'],
-    subscription: [3, 'enough'],
+    subscription: [4, 'enough'],
     'crowd 0': ['reserve of crowd, earlier', 'eva'],
   }
   for (const [id, result] of Object.entries(results)) assert.deepEqual(await orders.result(id, within), result, id)
@@ -111,7 +111,7 @@ async function finishConverted(t: TestContext, kind: string): Promise<void> {
   await orders.signal('twice', 'shipped')
   await waitFor(async () => (await client.call('queue.job', { queue: 'orders', dedupe: 'twice' })).diverged, output)
   assert.deepEqual(effects.sort(), [
-    ...['declined card of died', 'pay 100 of approvals', 'pay 100 of approvals'],
+    ...['declined card of died', 'month 4 of subscription', 'pay 100 of approvals', 'pay 100 of approvals'],
     ...['pay 1000000 of approvals', 'pay 1000000 of approvals', 'ship of unlinked'],
   ])
   assert.doesNotMatch(output(), /does not expect|Traceback/)
