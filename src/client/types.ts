@@ -14,7 +14,7 @@ import type {
   WorkflowQueue,
   WorkOptions,
 } from './queues/types.ts'
-import type { Workflow } from './queues/workflows/types.ts'
+import type { FullWorkflow } from './queues/workflows/types.ts'
 import type { ServeHandler, ServeOptions, Serving } from './serve/types.ts'
 
 /**
@@ -240,5 +240,5 @@ export type WorkflowClient = {
 /** What `connect` returns. */
 export type FullClient = {
   /** A queue of workflows, with the types of their payloads and results. This makes no request; its `set` makes the queue. */
-  workflow<Payload = unknown, Result = unknown>(name: string): Workflow<Payload, Result>
+  workflow<Payload = unknown, Result = unknown>(name: string): FullWorkflow<Payload, Result>
 } & WorkflowClient

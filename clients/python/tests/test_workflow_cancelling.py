@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
@@ -359,26 +360,44 @@ class Tasks(handle.InTasks, Rules):
         shipping.work(lambda _: "shipped")
         self.assertEqual(self.finish(flows), "shipped")
 
-    def test_the_task_of_a_cancelled_step_is_cancelled_and_has_not_failed(self) -> None:
+    def test_the_undo_waits_for_the_threads_of_a_run_and_a_step(self) -> None:
         shipping, sales = self.queue(), self.flows("-sales")
 
-        async def ship(_: aio.Job[None]) -> None:
+        async def slowly(effect: str) -> None:
+            def land() -> None:
+                # Each worker hears of a cancellation within a second or two.
+                time.sleep(3)
+                self.effects.append(effect)
+
             self.effects.append("begun")
-            try:
-                await asyncio.Future()
-            finally:
-                self.effects.append("stopped")
+            await asyncio.to_thread(land)
 
         async def sale(job: Context) -> None:
-            await self.undoing(job, partial(job.step, "ship", shipping, None))
+            charge = job.run("charge", lambda _: slowly("landed"))
+            await self.undoing(job, partial(job.all, charge, job.step("ship", shipping, None)))
+
+        async def ship(_: aio.Job[None]) -> None:
+            await slowly("landed")
 
         work_in_background(self, ship)
         self.work(sales, sale)
         sales.start("a", None)
-        self.until(lambda: self.effects)
+        self.until(lambda: len(self.effects) == 2)
         sales.cancel("a")
         self.assert_cancelled(sales)
-        self.assertEqual((self.effects, shipping.counts()["failed"]), (["begun", "stopped", "refund"], 0))
+        self.assertEqual((self.effects[2:], shipping.counts()["failed"]), (["landed", "landed", "refund"], 0))
+
+    def test_a_shield_in_a_finally_does_not_hold_up_parking(self) -> None:
+        async def handler(job: Context) -> None:
+            try:
+                await job.wait_for("go")
+            finally:
+                await job.shield(job.run("close", self.effect("close")))
+
+        with self.assertNoLogs("compasso", "WARNING"):
+            flows = self.begin(handler)
+            self.until_parked(flows)
+        self.assertNotIn("close", self.effects)
 
 
 del Rules

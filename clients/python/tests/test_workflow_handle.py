@@ -127,10 +127,10 @@ class InTasks(Scene):
         return stop
 
     def hanging(self, effect: str, on_stop: Callable[[], object] = bool) -> Callable[[RunContext], Any]:
-        async def hang(_: RunContext) -> None:
+        async def hang(run: RunContext) -> None:
             self.effects.append(effect)
             try:
-                await asyncio.Future()
+                await asyncio.to_thread(run.signal.wait)
             finally:
                 await asyncio.to_thread(on_stop)
 

@@ -1,6 +1,6 @@
 /** Runs a program as a handler of the real library, and notes its effects in the world. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CallError, JobError, type Worker, type WorkflowContext } from '../../../src/client/client.ts'
+import { CallError, type FullWorkflowContext, JobError, type Worker } from '../../../src/client/client.ts'
 import { aborted } from '../../../src/platform/base/waiting.ts'
 import { fail } from '../ledger/records.ts'
 import type { Client } from '../programs/jobs/scene.ts'
@@ -66,12 +66,12 @@ async function perform(scene: Scene, effect: Effect, path: string, caller: Calle
 class Handler {
   readonly #scene: Scene
   readonly #client: Client
-  readonly #job: WorkflowContext<Task> & { lease: number }
+  readonly #job: FullWorkflowContext<Task> & { lease: number }
 
-  constructor(scene: Scene, client: Client, job: WorkflowContext<Task>) {
+  constructor(scene: Scene, client: Client, job: FullWorkflowContext<Task>) {
     this.#scene = scene
     this.#client = client
-    this.#job = job as WorkflowContext<Task> & { lease: number }
+    this.#job = job as FullWorkflowContext<Task> & { lease: number }
   }
 
   async run(program: Program, path: string): Promise<unknown> {
@@ -158,7 +158,7 @@ class Handler {
 
 export function startWorkers(scene: Scene, client: Client): Worker[] {
   const options = { concurrency: 40, waitForQueue: true, onError() {} }
-  const handle = (job: WorkflowContext<Task>): Promise<unknown> =>
+  const handle = (job: FullWorkflowContext<Task>): Promise<unknown> =>
     new Handler(scene, client, job).run(job.payload.program, job.payload.path)
   return [
     client.workflow<Task>(ROOTS).work(options, handle),

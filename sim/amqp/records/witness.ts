@@ -3,7 +3,7 @@
  * from which a handler has gone on must be the same in every later lease.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CallError, JobError, type WorkflowContext } from '../../../src/client/client.ts'
+import { CallError, type FullWorkflowContext, JobError } from '../../../src/client/client.ts'
 import { running } from '../../virtual/scheduler.ts'
 import { fail } from '../ledger/records.ts'
 import { CHORES, type Job, LEGS, type Operation, type Task } from './ledger.ts'
@@ -17,7 +17,7 @@ export const isFailure = (error: unknown): error is CallError =>
   error instanceof CallError && FAILURES.includes(error.code)
 
 /** A plain job has no operations. */
-export type Context = WorkflowContext<Task> & { lease: number }
+export type Context = FullWorkflowContext<Task> & { lease: number }
 
 export class Witness {
   readonly scene: Scene

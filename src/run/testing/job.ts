@@ -7,7 +7,7 @@ import type { Job, PostponeOptions, StepOptions, WaitForOptions, WorkflowJob } f
 import { refuseJobFields, refuseJobMethods } from '../../client/queues/upgrade/plain-steps.ts'
 import { detailsOf, runFailure } from '../../client/queues/workflows/errors.ts'
 import { unstorable } from '../../client/queues/workflows/storable.ts'
-import type { RunContext, WorkflowContext } from '../../client/queues/workflows/types.ts'
+import type { FullWorkflowContext, RunContext } from '../../client/queues/workflows/types.ts'
 import { InstantOperations } from './operations.ts'
 
 export type JobFields = Partial<Omit<Job, 'payload'>> & {
@@ -74,7 +74,7 @@ export type WorkflowJobFields<Payload = unknown> = Pick<
 export function makeWorkflowJob<Payload>(
   payload: Payload,
   fields: WorkflowJobFields<Payload> = {},
-): WorkflowContext<Payload> {
+): FullWorkflowContext<Payload> {
   const { run = (_, call) => call(), step = refuseStep, sleep, waitFor = missSignal, beginAgain, ...others } = fields
   const { id, n, timestamp, attempt, key, priority, meta, signal, progress } = makeJob(payload, others)
   let runs = 0

@@ -2,19 +2,19 @@
 import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type FullClient, JobError, type WorkflowContext } from '../../../src/client/client.ts'
+import { type FullClient, type FullWorkflowContext, JobError } from '../../../src/client/client.ts'
 import { workflowTest } from './scene.ts'
 
 const MINUTE = 60_000
 type Tools = {
-  job: WorkflowContext<number>
+  job: FullWorkflowContext<number>
   /** A run that notes each call, and then calls the function. */
   effect(name: string, then?: () => unknown): Promise<unknown>
   /** Sends the signal `note`. */
   send(value: unknown): Promise<unknown>
 }
 
-const nap = (job: WorkflowContext<number>) => async () => job.sleep('nap', 1000).then(() => 'slept')
+const nap = (job: FullWorkflowContext<number>) => async () => job.sleep('nap', 1000).then(() => 'slept')
 
 const SHAPES: Record<string, [result: unknown, effects: string[], handler: (tools: Tools) => Promise<unknown>]> = {
   'a run in its back-off is not tried again after its undo': [

@@ -5,12 +5,12 @@
 import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Workflow, WorkflowContext } from '../../../src/client/client.ts'
+import type { FullWorkflowContext, Workflow } from '../../../src/client/client.ts'
 import { workflowTest } from './scene.ts'
 
 const DEADLINE_MS = 10_000
 
-function toolsOf(job: WorkflowContext, effects: string[]) {
+function toolsOf(job: FullWorkflowContext, effects: string[]) {
   const effect = (name: string) => job.run(name, () => void effects.push(name))
   const [approval, deadline] = [() => job.waitFor('approval'), () => job.sleep('deadline', DEADLINE_MS)]
   async function shipOnApproval(): Promise<string> {

@@ -10,11 +10,11 @@
 import '../../../sim/virtual/seam.ts'
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { FullClient, WorkflowContext } from '../../../src/client/client.ts'
+import type { FullClient, FullWorkflowContext } from '../../../src/client/client.ts'
 import { numbers, workflowTest } from './scene.ts'
 
 const DAY = 86_400_000
-type Job = WorkflowContext<{ round: number; heard?: unknown }>
+type Job = FullWorkflowContext<{ round: number; heard?: unknown }>
 
 const WAITS: Record<string, (job: Job) => Promise<unknown>> = {
   itself: (job) => job.waitFor('note'),

@@ -37,7 +37,6 @@ BEGIN_WITHIN = 1 / 10
 # A handler that is abandoned has so long for its `finally` blocks. It may be waiting for a thread that has ended.
 UNWINDING_SECONDS = 5
 STOPPED = CallError("closed", "the worker has stopped")
-CANCELLED = CallError("cancelled", "the job's workflow has cancelled it")
 DEFERRED = CallError("closed", "the handler is abandoned")
 
 
@@ -343,10 +342,9 @@ class Lease:
             self._trim()
         current = self._states.current
         if current.n in gone and current.n in reply.get("cancelled", ()):
-            # Its workflow waits until it has left the lease.
+            # Its workflow waits until it has left the lease. An abort would stop its task, but not what that has sent.
             current._is_cancelled = True
-            if self._abort_code is None and not self._settling.is_set:
-                self._abort(CANCELLED)
+            self._signal.set()
         elif current.n in gone:
             why = "the job has left its lease: it was dropped, retried or erased, or the lease has ended"
             self._lose(CallError("lease_lost", why))

@@ -20,7 +20,7 @@ class Stop:
 
     def __init__(self, signal: threading.Event | None = None) -> None:
         self.signal = signal or threading.Event()
-        self.asked = Flag()
+        self.timed_out = Flag()
         self.reason: CallError | None = None
         self.is_heeded = False
         """Whether the function may know of it, and so may have returned early."""
@@ -29,7 +29,6 @@ class Stop:
         if self.reason is None:
             self.reason = reason
             self.signal.set()
-            self.asked.set()
 
 
 @dataclass(frozen=True)

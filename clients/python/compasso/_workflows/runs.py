@@ -193,6 +193,7 @@ class Runs:
     def _time_out(self, run: Run, calling: Calling, ms: int) -> None:
         run.timer = self._loop.after(GRACE_SECONDS, partial(self._hear_called, run, calling, None))
         calling.stop.ask(CallError("timeout", f"the function has not ended within {ms} ms"))
+        calling.stop.timed_out.set()
 
     def _hear_called(self, run: Run, calling: Calling, called: CallEnd) -> None:
         if calling.over.is_set:

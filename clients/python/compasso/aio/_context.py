@@ -74,8 +74,8 @@ class WorkflowContext(BaseContext[Payload]):
     async def run(self, name: str, function: Callable[[RunContext], Any], **options: Unpack[RunOptions]) -> Any:
         """See `compasso.WorkflowContext.run`. The function may be async.
 
-        It has a task of its own, which is cancelled with its branch or workflow, and at its time limit. If asyncio
-        cancels only this call, that task goes on, so that its value is still stored.
+        It has a task of its own, which is cancelled at its time limit. A cancellation of its branch only sets its
+        `signal`, and waits for it. If asyncio cancels only this call, that task goes on, so that its value is stored.
         """
         return await self._perform(self._make_run(name, function, options), function)
 
@@ -130,6 +130,12 @@ class WorkflowContext(BaseContext[Payload]):
 
     async def _branch(self, method: Method, awaitables: tuple[Awaitable[Any], ...]) -> Any:
         """Gives each branch a task and a strand. In the end, it cancels the tasks that are left, and waits for them."""
+        if not all(map(inspect.isawaitable, awaitables)):
+            raise TypeError(f"with asyncio, job.{method} needs awaitables, as in job.{method}(work()), not functions")
+        if self._is_over:
+            for coroutine in filter(inspect.iscoroutine, awaitables):
+                coroutine.close()
+            raise asyncio.CancelledError
         group = Group(method, len(awaitables))
         member = self._enter_from_task(group)
         waiter = self._waiters[group] = Waiter(self._event_loop.create_future(), None, copy_context())
@@ -261,7 +267,8 @@ class WorkflowContext(BaseContext[Payload]):
             task = self._event_loop.create_task(self._call(calling, waiter), context=waiter.variables.copy())
             self._functions.add(task)
             task.add_done_callback(end)
-            calling.stop.asked.listen(partial(post, self._event_loop, stop, task))
+            # A cancelled task may have sent a request, or left a thread, whose effect would land after its undo.
+            calling.stop.timed_out.listen(partial(post, self._event_loop, stop, task))
 
         def stop(task: "asyncio.Task[CallEnd]") -> None:
             # A flag may call its listener twice, and the second cancellation would hit a `finally` block.

@@ -1,6 +1,6 @@
 /** Gives a handler the calls of its job, and tells the ledger what each has returned. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CallError, type StepOptions, type WorkflowContext } from '../../../../src/client/client.ts'
+import { CallError, type FullWorkflowContext, type StepOptions } from '../../../../src/client/client.ts'
 import type { Attempt } from '../../../../src/client/queues/job.ts'
 import { type Run, type Task, waitId } from '../../ledger/jobs/records.ts'
 import { type Contender, TIMED_OUT } from '../../ledger/jobs/waits.ts'
@@ -10,7 +10,7 @@ import { type Client, DAY_MS, type Scene } from './scene.ts'
 export const isTimeOut = (error: unknown): boolean => error instanceof CallError && error.code === 'wait_timeout'
 
 /** A plain job has no operations, and a workflow neither `send` nor `postpone`. */
-export type Context = WorkflowContext<Task> & Pick<Attempt, 'lease' | 'send' | 'postpone'>
+export type Context = FullWorkflowContext<Task> & Pick<Attempt, 'lease' | 'send' | 'postpone'>
 
 export class Witness {
   readonly scene: Scene

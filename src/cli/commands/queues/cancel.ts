@@ -9,7 +9,8 @@ import { commandFor, describeJob, type NamedJob, NUMBER_OPTION, withNamedJobs } 
 
 const HELP = `
 Its runs are signalled, its steps are dropped, and then its catch and finally blocks run. "queue drop" cleans nothing up.
-A workflow that is dead or has diverged cleans up only when it runs again.
+A workflow that is dead or has diverged cleans up only when it runs again. A handler is cancelled only once, so drop a
+workflow that has caught its cancellation and goes on.
 `
 
 export function addCancel(queue: Command): void {
@@ -36,8 +37,10 @@ async function cancel(client: Client, queue: string, target: NamedJob, json: tru
   if (json === true) printJson({ state, diverged, cancelled })
   else print(`${describeJob(target)} is ${cancelled === true ? 'cancelled' : 'asked to clean up and end'}`)
   const retry = commandFor('retry', queue, target)
-  if (state === 'dead') say(`it is dead, so it cleans up only after a retry — ${retry}`)
-  else if (diverged === true) {
+  if (state === 'dead') {
+    say(`it is dead, so it cleans up only after a retry — ${retry}`)
+    say(`if it has cleaned up already, drop it instead — ${commandFor('drop', queue, target)}`)
+  } else if (diverged === true) {
     const when = due === undefined ? 'after a retry' : `which is tried at ${timeOf(due)}, or after a retry`
     say(`it has diverged, so it cleans up only with code that follows its record, ${when} — ${retry}`)
   }

@@ -38,13 +38,15 @@ function stateOf(entry: RecordEntry): string {
 
 function show(job: NamedJob, entries: RecordEntry[]): void {
   say(`${describeJob(job)} forgets these, and runs each again if its code gets there:`)
-  const rows = entries.map((entry) => [labelOf(entry), stateOf(entry)])
+  const doneFirst = entries.toSorted((a, b) => Number(hasHadEffect(b)) - Number(hasHadEffect(a)))
+  const rows = doneFirst.map((entry) => [labelOf(entry), stateOf(entry)])
   process.stderr.write(`${tableOf(['operation', 'so far'], rows).join('\n')}\n`)
   const done = entries.filter(hasHadEffect).length
   if (done > 0)
     say(
       `${done} of them ${done === 1 ? 'was' : 'were'} done — the effects are not undone, and may happen a second time`,
     )
+  say('all other operations stay done, even if a clean-up has undone them — then retry from the first of those instead')
 }
 
 export async function retryFrom(client: Client, queue: string, word: string, options: Options): Promise<void> {

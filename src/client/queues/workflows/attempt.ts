@@ -24,7 +24,7 @@ import { Diverged, EMPTY_RECORD, Halted, labelOf, loadRecord } from './record.ts
 import type { Kind } from './replay.ts'
 import type { Ask, Parent } from './step.ts'
 import { refusesValue, unstorable } from './storable.ts'
-import type { WorkflowContext } from './types.ts'
+import type { FullWorkflowContext, WorkflowContext } from './types.ts'
 import { checkName, checkWait } from './wait.ts'
 
 const NEXT_PAYLOAD = 'the payload of beginAgain'
@@ -110,11 +110,11 @@ export class WorkflowAttempt extends Attempt {
     return (...functions) => this.#startGroup('race', functions)
   }
 
-  get all(): WorkflowContext['all'] {
+  get all(): FullWorkflowContext['all'] {
     return (...functions) => this.#startGroup('all', functions)
   }
 
-  get shield(): WorkflowContext['shield'] {
+  get shield(): FullWorkflowContext['shield'] {
     return (fn) => this.#startGroup('shield', [fn])
   }
 

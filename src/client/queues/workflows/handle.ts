@@ -12,7 +12,7 @@ import { checkOptions, STEP_OPTIONS } from '../options.ts'
 import { callUntilAnswered } from '../polling.ts'
 import type { Handler, ResultOptions } from '../types.ts'
 import { listWorkflows } from './list.ts'
-import type { RetryOptions, Workflow, WorkflowFunction, WorkflowWorkOptions } from './types.ts'
+import type { FullWorkflow, RetryOptions, WorkflowFunction, WorkflowWorkOptions } from './types.ts'
 
 const WORK_OPTIONS: readonly (keyof WorkflowWorkOptions)[] = [
   'concurrency',
@@ -32,7 +32,7 @@ export function createWorkflow<Payload, Result>(
   client: Calls,
   name: string,
   extraArgument?: unknown,
-): Workflow<Payload, Result> {
+): FullWorkflow<Payload, Result> {
   if (typeof name !== 'string')
     throw new TypeError(`workflow needs a name, as in workflow('orders'), got ${quote(name)}`)
   if (typeof extraArgument === 'function' || (typeof extraArgument === 'object' && extraArgument !== null))

@@ -65,12 +65,12 @@ export type RunFunction<Value> = ((run: RunContext) => Value | PromiseLike<Value
  * thrown last. The `data` is missing unless all three are JSON of up to 1 KiB.
  */
 export type RunFailure = CallError & {
-  readonly originalName: string | undefined
+  readonly originalName?: string | undefined
   readonly originalCode: string | undefined
-  readonly data: unknown
+  readonly data?: unknown
 }
 
-/** What a workflow's handler gets. Any operation throws `cancelled` if its branch or the workflow is cancelled. */
+/** All of `FullWorkflowContext` that a hand-made job for a test must have. */
 export type WorkflowContext<Payload = unknown> = Pick<
   Job<Payload>,
   'n' | 'payload' | 'timestamp' | 'attempt' | 'key' | 'priority' | 'meta' | 'signal'
@@ -108,15 +108,6 @@ export type WorkflowContext<Payload = unknown> = Pick<
     ...branches: Branches
   ) => Promise<Awaited<ReturnType<Branches[number]>>>
   /**
-   * Calls the functions side by side, and gives their values. If one throws, the others are cancelled as in a race,
-   * and then this throws too. Functions that sleep or wait beside others need this in place of `Promise.all`.
-   */
-  readonly all: <Branches extends (() => unknown)[]>(
-    ...branches: Branches
-  ) => Promise<{ [At in keyof Branches]: Awaited<ReturnType<Branches[At]>> }>
-  /** Calls a function that no cancellation may interrupt, such as an undo. Only then does this throw `cancelled`. */
-  readonly shield: <Value>(fn: () => Value) => Promise<Awaited<Value>>
-  /**
    * Ends the handler, and starts it again with this payload and an empty record. The workflow keeps its id and its
    * unread signals. Return or await the promise, which is never settled.
    */
@@ -128,9 +119,22 @@ export type WorkflowContext<Payload = unknown> = Pick<
   readonly progress: (value: unknown) => void
 }
 
+/** What a workflow's handler gets. Any operation throws `cancelled` if its branch or the workflow is cancelled. */
+export type FullWorkflowContext<Payload = unknown> = WorkflowContext<Payload> & {
+  /**
+   * Calls the functions side by side, and gives their values. If one throws, the others are cancelled as in a race,
+   * and then this throws too. Functions that sleep or wait beside others need this in place of `Promise.all`.
+   */
+  readonly all: <Branches extends (() => unknown)[]>(
+    ...branches: Branches
+  ) => Promise<{ [At in keyof Branches]: Awaited<ReturnType<Branches[At]>> }>
+  /** Calls a function that no cancellation may interrupt, such as an undo. Only then does this throw `cancelled`. */
+  readonly shield: <Value>(fn: () => Value) => Promise<Awaited<Value>>
+}
+
 /** A workflow's handler. What it returns is stored as the result. */
 export type WorkflowFunction<Payload = unknown, Result = unknown> = (
-  job: WorkflowContext<Payload>,
+  job: FullWorkflowContext<Payload>,
 ) => Result | PromiseLike<Result>
 
 export type WorkflowWorkOptions = Pick<WorkOptions, 'concurrency' | 'name' | 'signal' | 'waitForQueue'> & {
@@ -178,7 +182,7 @@ export type ListOptions = {
 
 export type ListedWorkflow = (OpenJob | FinishedJob) & Partial<Pick<OpenJob, 'error' | 'progress' | 'waits_for'>>
 
-/** A queue of workflows, whose ids their starters choose. Its methods reject unknown options with a `TypeError`. */
+/** All of `FullWorkflow` that a test double must have. */
 export type Workflow<Payload = unknown, Result = unknown> = {
   readonly name: string
   /**
@@ -214,6 +218,22 @@ export type Workflow<Payload = unknown, Result = unknown> = {
   /** Lets one workflow go on from an earlier operation. What it forgets runs again, with the same ids. */
   retry(id: string, options: RetryOptions): Promise<void>
   /**
+   * Ends up to 1,000 open workflows with their steps, without running their handlers.
+   * @returns the job numbers of those that a worker had, or whose steps one had
+   */
+  drop(ids: string | readonly string[]): Promise<{ leased: number[] }>
+  counts(): Promise<JobCounts>
+  /**
+   * For tests: ends a sleep or a run's back-off now, or makes a wait time out. It first waits until the workflow has
+   * begun that, for 10 s or until the `signal` is aborted.
+   * @param name by default, the one whose time would be over first
+   */
+  skipWait(id: string, name?: string, options?: ResultOptions): Promise<void>
+}
+
+/** A queue of workflows, whose ids their starters choose. Its methods reject unknown options with a `TypeError`. */
+export type FullWorkflow<Payload = unknown, Result = unknown> = Workflow<Payload, Result> & {
+  /**
    * Asks a workflow to end. Its open operations are stopped and throw `cancelled`, so its `catch` and `finally` run.
    * This does not wait for that; `result` does.
    * @throws {CallError} `not_found` if the workflow is done, dropped or unknown
@@ -233,16 +253,4 @@ export type Workflow<Payload = unknown, Result = unknown> = {
   ): Promise<SetSchedule>
   /** @throws {CallError} `not_found` */
   unschedule(name: string): Promise<void>
-  /**
-   * Ends up to 1,000 open workflows with their steps, without running their handlers.
-   * @returns the job numbers of those that a worker had, or whose steps one had
-   */
-  drop(ids: string | readonly string[]): Promise<{ leased: number[] }>
-  counts(): Promise<JobCounts>
-  /**
-   * For tests: ends a sleep or a run's back-off now, or makes a wait time out. It first waits until the workflow has
-   * begun that, for 10 s or until the `signal` is aborted.
-   * @param name by default, the one whose time would be over first
-   */
-  skipWait(id: string, name?: string, options?: ResultOptions): Promise<void>
 }
