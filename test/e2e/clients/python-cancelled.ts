@@ -42,7 +42,8 @@ async def handle(job):
     async def sell():
         try:
             ship = lambda: job.step("ship", client.queue(shipping), {"b": 1.0, "a": None})
-            await job.all(job.run("charge", lambda run: asyncio.Future()), ship(), ship(), job.wait_for("packed"))
+            charge = job.run("charge", lambda run: asyncio.to_thread(run.signal.wait))
+            await job.all(charge, ship(), ship(), job.wait_for("packed"))
         except compasso.Cancelled:
             await job.run("refund", effect("refund"))
     await job.race(sell(), job.wait_for("cancel"))
