@@ -260,12 +260,6 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason: 'It takes "about 600 bytes" in the manual for a bound, which the fingerprint of a request just exceeds.',
   },
   {
-    file: 'e2e/queues/workflow-ids',
-    test: /^whatever names a workflow gives its id/,
-    message: /queue retry -- plans/,
-    reason: 'It expects a printed command to have `--` after the name of the queue, which may begin with a dash too.',
-  },
-  {
     file: 'e2e/operating/private-files',
     test: /^DATA_MODE applies to old and new files/,
     message: /file 644/,
