@@ -94,6 +94,14 @@ export const EXCEPTIONS: readonly Exception[] = [
     isOfNewLibraries: true,
     step: 'cancelled-branches',
   },
+  // Its Node worker has `Promise.race` where its Python worker has `job.race`.
+  {
+    file: 'e2e/clients/python-runs',
+    test: /^no recorded run happens twice/,
+    message: /aborted due to timeout/,
+    isOfNewLibraries: true,
+    step: 'cancelled-branches',
+  },
   { file: 'e2e/clients/cases', test: /^a client takes the endpoint/, message: /live: true/, step: 'subscriptions' },
   { file: 'e2e/queues/workers', test: /has died with its lease$/, message: null, step: 'blocking-handlers' },
   {

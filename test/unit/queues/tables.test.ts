@@ -176,5 +176,5 @@ function pythonMembersOf(className: string): string[] {
 test('the Python package takes every setting, and every field that a sender can give', () => {
   const settings = [...SETTINGS.map(({ name }) => name), 'from_', 'keep_ms']
   assert.deepEqual(pythonMembersOf('Settings').sort(), settings.sort())
-  for (const { name } of SENT_NUMBERS) assert.ok(pythonMembersOf('StepOptions').includes(name), name)
+  for (const { name } of SENT_NUMBERS) assert.ok(pythonMembersOf('CommonOptions').includes(name), name)
 })
