@@ -23,6 +23,8 @@ export const HANDLER_CASES = [
 
 const BUSY_MS = 5000
 const WORKFLOWS = 6
+/** A stopping worker begins nothing, so without a limit, it would wait for ever for a run that only a race can end. */
+const GRACE_MS = 20_000
 
 type Root = { id: string; program: Program; deadlineMs: number | undefined; isCancelled: boolean }
 
@@ -124,7 +126,7 @@ function deploy(scene: Scene, name: string): void {
       await sleep(stage.random.between(500, 12_000))
       if (!stage.isBusy) return
       // A function that hangs would keep the stop waiting, so its successor starts beside it.
-      for (const worker of workers) void worker.stop()
+      for (const worker of workers) void worker.stop(GRACE_MS)
       await sleep(stage.random.pick([1, 700]))
     }
   })
