@@ -94,6 +94,30 @@ export const EXCEPTIONS: readonly Exception[] = [
     isOfNewLibraries: true,
     step: 'cancelled-branches',
   },
+  {
+    file: PYTHON,
+    cases: {
+      'test_workflow_handle.py': [
+        'Threads.test_a_race_goes_on_while_the_function_of_its_loser_still_runs',
+        'Tasks.test_a_run_that_is_cancelled_ends_and_is_stored_with_the_variables_of_its_caller',
+      ],
+    },
+    step: 'cancelled-branches',
+  },
+  {
+    file: PYTHON,
+    cases: {
+      'test_workflow_handle.py': ['Tasks.test_the_time_limit_cancels_a_function_and_no_failure_of_it_is_recorded'],
+    },
+    step: 'limits-of-workflows',
+  },
+  {
+    file: PYTHON,
+    test: /^test_early_takes\.py/,
+    message: null,
+    isOfNewLibraries: true,
+    reason: "It intercepts the library's requests, and expects a take of its own where the finish takes the next jobs.",
+  },
   // Its Node worker has `Promise.race` where its Python worker has `job.race`.
   {
     file: 'e2e/clients/python-runs',
