@@ -142,6 +142,23 @@ const OF_JOBS: Record<string, Habit> = {
     await call(node, 'queue.retry', { queue, ids: [id] })
     await finish(node, queue)
   }),
+  cancellation: inWorkflows(async (node, id, queue) => {
+    await declare(node, 'steps')
+    const [n] = await add(node, queue, { dedupe: id })
+    const first = await takeOne(node, queue)
+    await call(node, 'workflow:run', { ...first, name: id, result: id, seen: 0 })
+    await addStep(node, first, 'steps', `forgotten ${id}`)
+    await park(node, first, [{ kind: 'sleep', name: id, ms: 300 * DAY_MS }])
+    await call(node, 'workflow:rewind', { queue, id, from: id })
+    const second = await takeOne(node, queue)
+    await addStep(node, second, 'steps', id)
+    await park(node, second, [{ kind: 'signal', name: id }])
+    await call(node, 'workflow:cancel', { queue, id })
+    const last = await takeOne(node, queue)
+    const operations = { waits: [{ kind: 'signal', name: id }], steps: [`${n}/${queue}/${id}`] }
+    await call(node, 'workflow:interrupt', { ...last, ...operations, seen: 2 })
+    await call(node, 'workflow:cancel', last)
+  }),
   'unstarted-workflows': inWorkflows(async (node, fresh, queue) => {
     const jobs = times(70, (index) => ({ payload: fresh, dedupe: `${fresh}-${index}` }))
     await call(node, 'enqueue', { channel: queue, jobs })
