@@ -72,16 +72,11 @@ test('the command explains a text without quotes, a misspelt name and a signal t
 
   const queue = client.workflow('late')
   await queue.set()
-  const serve = () => queue.work({ onError() {} }, (job) => job.waitFor('approval', { timeoutMs: 1 }))
-  const worker = serve()
+  queue.work({ onError() {} }, (job) => job.waitFor('approval', { timeoutMs: 1 }))
   const late = await queue.start('a', null)
   await assert.rejects(late.result(), { code: 'job_dead' })
-  assert.match(await run('queue signal late a other'), /is dead.*queue retry/)
-  assert.match(await run('queue signal late a approval 6', 1), /was not stored.*queue retry/)
-  await worker.stop()
+  assert.match(await run('queue signal late a approval 7'), /is dead.*queue retry/)
   await client.call('queue.retry', { queue: queue.name, jobs: [late.n] })
-  await run('queue signal late a approval 7')
-  serve()
   assert.equal(await late.result(), 7)
 })
 

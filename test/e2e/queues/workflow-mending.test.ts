@@ -75,7 +75,7 @@ test('a fan-out shows its failed step first, and is mended with the command that
   const unasked = await run('queue retry books b --from', 'page 170')
   assert.match(
     unasked,
-    /^2: .*\n.*\nstep "page 170".* failed: torn.*\nrun "tidy" +DONE.*\n.*1 of them was done.*\n.*--yes/,
+    /^2: .*\n.*\nrun "tidy" +DONE.*\nstep "page 170".* failed: torn.*\n.*1 of them was done.*\n.*stay done.*\n.*--yes/,
   )
   assert.match(await run('queue retry books b --yes --from nothing'), /^1: .*no operation with the name "nothing"/)
   assert.match(await run('queue retry books a b --from x'), /^2: .*exactly one workflow/)
@@ -173,7 +173,7 @@ test('a deadline cancels a workflow, and the script of its step is stopped', asy
   assert.match(await run('enqueue films null --dedupe f --cancel-after 1h'), /^0: \d+\n$/)
   await script.printed(/pid \d+/)
   await waitFor(async () => (await read('films', 'f')).timeline!.events.length > 0, 'the deadline')
-  await flows.skipWait('f')
+  await flows.skipWait('f', 'deadline')
   await assert.rejects(flows.result('f'), { code: 'cancelled' })
   assert.throws(() => process.kill(Number(/pid (\d+)/.exec(script.errors())![1]), 0), { code: 'ESRCH' })
   assert.match(await run('job films f'), /^0: .* is cancelled\npassed: deadline\n/)

@@ -80,7 +80,7 @@ async function send(
 function explainLateness(error: unknown): never {
   if (!(error instanceof CallError && error.code === 'expired')) throw error
   throw new Failure(
-    `${error.description} — the signal was not stored, so that it cannot answer a later wait; send it again when the workflow waits for that name anew, as after "queue retry" if it has died of the time-out`,
+    `${error.description} — the signal was not stored, so that it cannot answer a later wait; send it again when the workflow waits for that name anew`,
   )
 }
 
