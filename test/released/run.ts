@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { shellWord } from '../../src/protocol/shell.ts'
+import { shellWord } from '../../src/protocol/display/shell.ts'
 import { importsOf } from '../runner/files.ts'
 import { STUCK } from '../runner/job.ts'
 

@@ -4,7 +4,7 @@
  */
 
 import { type Config, ConfigError, loadConfig } from '../../platform/config/config.ts'
-import { shellWord } from '../../protocol/shell.ts'
+import { shellWord } from '../../protocol/display/shell.ts'
 import { EXIT, Failure } from '../failure.ts'
 import { handOver } from '../terminal/hand-over.ts'
 import { say } from '../terminal/output.ts'

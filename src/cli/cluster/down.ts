@@ -2,7 +2,7 @@
 import { isInImage, startCommand } from '../../platform/base/installation.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { serverFolders } from '../../platform/disk/marks.ts'
-import { shellWord } from '../../protocol/shell.ts'
+import { shellWord } from '../../protocol/display/shell.ts'
 import { EXIT, Failure } from '../failure.ts'
 import { type Container, findContainers, findNodeContainer, findSilentContainers, isRunning } from './containers.ts'
 import { AN_ADMINISTRATORS_LOGIN } from './login.ts'

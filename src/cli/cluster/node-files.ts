@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { packageFile } from '../../platform/base/installation.ts'
 import type { Config } from '../../platform/config/config.ts'
-import { shellWord } from '../../protocol/shell.ts'
+import { shellWord } from '../../protocol/display/shell.ts'
 
 export const USING_FILES: readonly string[] = ['backup', 'keys', 'verify', 'logs']
 

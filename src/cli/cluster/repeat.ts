@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { InvalidArgumentError } from 'commander'
 import type { CallError } from '../../client/error.ts'
 import { commandName } from '../../platform/base/installation.ts'
-import { shellOption } from '../../protocol/shell.ts'
+import { shellOption } from '../../protocol/display/shell.ts'
 import { secondsBetween } from '../arguments/numbers.ts'
 import { EXIT, Failure, Unanswered } from '../failure.ts'
 

@@ -5,7 +5,7 @@ import type { Config } from '../../platform/config/config.ts'
 import { awaitsFounding, serverFolders } from '../../platform/disk/marks.ts'
 import { isSingleNodeFolder } from '../../platform/process/node-mark.ts'
 import { notedNodes, notedPeers } from '../../platform/process/peers-note.ts'
-import { shellWord } from '../../protocol/shell.ts'
+import { shellWord } from '../../protocol/display/shell.ts'
 
 /** `processes` are separate ones on several hosts. Nothing says what will run on a `restored` backup. */
 type Shape = 'node' | 'nodes' | 'launcher' | 'processes' | 'restored'

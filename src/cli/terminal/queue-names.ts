@@ -2,8 +2,8 @@
 
 import { decodeHashedName } from '../../platform/text/amqp-names.ts'
 import type { AmqpName } from '../../protocol/console/amqp.ts'
+import { shellArguments, shellOption } from '../../protocol/display/shell.ts'
 import { quote } from '../../protocol/errors.ts'
-import { shellArguments, shellOption } from '../../protocol/shell.ts'
 
 /** By native name. cluster/amqp-names.ts fills it. A hash stands for one name, so no entry gets out of date. */
 export const amqpNames = new Map<string, AmqpName>()

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, realpathSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { delimiter, dirname, join, relative, resolve, sep } from 'node:path'
-import { shellWord } from '../../protocol/shell.ts'
+import { shellWord } from '../../protocol/display/shell.ts'
 import { packageRoot } from './version.ts'
 
 export type Installation = {

@@ -1,5 +1,5 @@
+import { shellOption } from '../../protocol/display/shell.ts'
 import { RIGHTS, type Rights } from '../../protocol/rights.ts'
-import { shellOption } from '../../protocol/shell.ts'
 
 /** What a key has. Limited rights are options, which a person can paste into `keys set`. */
 export function showRights(rights: Rights | undefined): string {

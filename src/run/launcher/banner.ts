@@ -6,7 +6,7 @@ import { type Config, withoutPassword } from '../../platform/config/config.ts'
 import { reachable } from '../../platform/config/peers.ts'
 import { addressRows, block, listenerRow, managementUrl } from '../../platform/process/banner.ts'
 import { table } from '../../platform/text/table.ts'
-import { shellWord } from '../../protocol/shell.ts'
+import { shellWord } from '../../protocol/display/shell.ts'
 import type { ProcessPlan } from './plan.ts'
 
 /** The addresses, as fields of a log record. */

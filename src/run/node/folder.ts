@@ -7,8 +7,8 @@ import { clusterOfFolder } from '../../platform/disk/marks.ts'
 import { notedNodes, notedPeers } from '../../platform/process/peers-note.ts'
 import { KEEP_IT } from '../../protocol/advice.ts'
 import { areDifferentClusters } from '../../protocol/belonging.ts'
+import { shellWord } from '../../protocol/display/shell.ts'
 import { type Cluster, NO_CLUSTER } from '../../protocol/replica.ts'
-import { shellWord } from '../../protocol/shell.ts'
 import { loadState, stateFile } from '../../ref/state-file.ts'
 
 const rankOf = (name: string): number => Number(name.slice('server-'.length))

@@ -12,9 +12,9 @@
  *   channel.
  */
 
+import { shellWord } from '../../protocol/display/shell.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { shellWord } from '../../protocol/shell.ts'
 import {
   isLikeListenerPolicy,
   isListenerPolicy,

@@ -7,7 +7,7 @@ import { readWords } from '../../../src/cli/cluster/fields.ts'
 import { refuseUnknownFields } from '../../../src/cli/cluster/unknown-fields.ts'
 import { protect, splitLine } from '../../../src/cli/prompt/words.ts'
 import { csvRow } from '../../../src/platform/text/csv.ts'
-import { shellWord } from '../../../src/protocol/shell.ts'
+import { shellWord } from '../../../src/protocol/display/shell.ts'
 
 const services = new Map(builtInServices().map((service) => [service.name, service]))
 const mean = services.get('mean')!

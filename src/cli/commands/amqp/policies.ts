@@ -5,7 +5,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { escapeControls } from '../../../platform/text/controls.ts'
 import type { AmqpOpenChoice } from '../../../protocol/console/amqp.ts'
-import { shellOption } from '../../../protocol/shell.ts'
+import { shellOption } from '../../../protocol/display/shell.ts'
 import { print, printJson } from '../../terminal/output.ts'
 
 const HELP = `

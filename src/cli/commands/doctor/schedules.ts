@@ -1,7 +1,7 @@
 /** The check of `doctor` that names the schedules which add no jobs, or whose jobs do not run. */
 import type { Client } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { shellArguments } from '../../../protocol/shell.ts'
+import { shellArguments } from '../../../protocol/display/shell.ts'
 import type { ScheduleView } from '../../../services/queues/schedules/list.ts'
 import type { Problem } from '../../../services/queues/schedules/problems.ts'
 import { typedChannel } from '../../terminal/queue-names.ts'

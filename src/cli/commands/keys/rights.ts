@@ -4,6 +4,7 @@ import { type Command, InvalidArgumentError } from 'commander'
 import type { ClientKey } from '../../../platform/keys/client-keys.ts'
 import { commonPatterns, covers } from '../../../platform/keys/narrowing.ts'
 import { showRights } from '../../../platform/keys/show-rights.ts'
+import { shellWord } from '../../../protocol/display/shell.ts'
 import { quote } from '../../../protocol/errors.ts'
 import {
   countPatterns,
@@ -14,7 +15,6 @@ import {
   type Rights,
   whyNoPattern,
 } from '../../../protocol/rights.ts'
-import { shellWord } from '../../../protocol/shell.ts'
 import { misuse } from '../../failure.ts'
 import { say } from '../../terminal/output.ts'
 

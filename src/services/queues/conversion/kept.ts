@@ -2,10 +2,11 @@
  * The jobs with steps, waits or signals that a plain queue *keeps* until it is converted, and the requests that it
  * refuses meanwhile (invariants Q110 and Q111 in README.md).
  */
+
+import { shellArguments } from '../../../protocol/display/shell.ts'
 import { type ErrorCode, quote, type Reason, refuse } from '../../../protocol/errors.ts'
 import { LEVELS, type LevelState } from '../../../protocol/levels.ts'
 import type { Refused } from '../../../protocol/service.ts'
-import { shellArguments } from '../../../protocol/shell.ts'
 import { isDead } from '../attempts.ts'
 import { countEnds, isInherited, withAncestors } from '../steps/links.ts'
 import type { Queue, QueueState, Queues } from '../types.ts'

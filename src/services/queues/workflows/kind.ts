@@ -3,10 +3,10 @@
  * other kind, and the fields by which a request names a job by its number or by its id.
  */
 
+import { shellArguments } from '../../../protocol/display/shell.ts'
 import { quote, refuse } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Refused } from '../../../protocol/service.ts'
-import { shellArguments } from '../../../protocol/shell.ts'
 import { optionalText } from '../../schema.ts'
 import { findDedupe } from '../dedupe-names.ts'
 import type { Queue, Queues } from '../types.ts'
