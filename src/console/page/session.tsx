@@ -2,7 +2,7 @@
 import { signal } from '@preact/signals'
 import { useState } from 'preact/hooks'
 import { type ApiError, request } from './api.ts'
-import { linkTo, route } from './route.ts'
+import { linkTo, param, route } from './route.ts'
 import { user } from './settings.ts'
 import { t } from './words.ts'
 
@@ -21,8 +21,10 @@ export const isOnManagementPort = (): boolean => session.value.amqp === true
 export const showsLogin = (): boolean => needsLogin() || (session.value.user === null && route.value[0] === 'login')
 
 export async function watchSession(): Promise<void> {
-  const next = await request<Session>('/session').catch(() => session.value)
-  if (JSON.stringify(next) !== JSON.stringify(session.value)) session.value = next
+  const before = session.value
+  const next = await request<Session>('/session').catch(() => before)
+  // An answer that a login or a logout has overtaken would undo it.
+  if (session.value === before && JSON.stringify(next) !== JSON.stringify(before)) session.value = next
   setTimeout(watchSession, CHECK_MS)
 }
 
@@ -35,17 +37,24 @@ async function logOut(): Promise<boolean> {
   return true
 }
 
+/** The address keeps the page to which the login leads back, so that a reload does not lose it. */
+function goToLogin(): void {
+  if (route.value[0] !== 'login')
+    location.assign(`${linkTo('login')}?${new URLSearchParams({ back: location.hash.slice(1) })}`)
+}
+
 export function SessionButton() {
-  const [hasFailed, setFailed] = useState(false)
+  /** The session and the page for which a logout has failed. Each is replaced by a new object when it changes. */
+  const [failed, setFailed] = useState<{ session: Session; route: string[] } | null>(null)
   const name = session.value.user
   const press = async (): Promise<void> => {
-    setFailed(false)
-    if (name === null) location.assign(linkTo('login'))
-    else setFailed(!(await logOut()))
+    setFailed(null)
+    if (name === null) goToLogin()
+    else if (!(await logOut())) setFailed({ session: session.value, route: route.value })
   }
   return (
     <>
-      {hasFailed && name !== null && (
+      {name !== null && failed?.session === session.value && failed.route === route.value && (
         <span class="bad" role="alert">
           {t('You are still logged in. Try again.', 'Você ainda não saiu. Tente de novo.')}
         </span>
@@ -82,7 +91,7 @@ export function Login() {
     try {
       await request('/session', { user: name, password: form.get('password'), claim: form.has('claim') })
       user.value = name
-      if (route.value[0] === 'login') location.replace(linkTo(amqp ? 'queues' : 'messages'))
+      if (route.value[0] === 'login') location.replace(`#${param('back')}`)
       session.value = { ...session.value, user: name }
     } catch (error) {
       setProblem(error as ApiError)
