@@ -68,10 +68,10 @@ export function readList(directory: string): KeyList {
   }
 }
 
-function auditChanges(list: KeyList, audit: Audit): void {
+function followChanges(list: KeyList, record: (text: string) => void): void {
   list.onChange(({ name, publicKey, worker, rights }, change) => {
     const has = change === 'removed' || worker !== null ? '' : `, and has ${showRights(rights)}`
-    audit('key_changed', `key ${fingerprint(publicKey)} of ${name} was ${change}${has}`)
+    record(`key ${fingerprint(publicKey)} of ${name} was ${change}${has}`)
   })
 }
 
@@ -82,8 +82,9 @@ export async function shareKeys(
 ): Promise<SharedKeys | undefined> {
   if (config.access === 'open') return undefined
   const list = readList(config.keysDir)
-  // With peers, each proxy has a broker beside it, which records the same changes.
-  if (role === 'broker' || (role === 'proxy' && config.peers.length === 0)) auditChanges(list, audit)
+  // A change is one security event, so the proxy only notes when it has learnt of it.
+  if (role === 'broker') followChanges(list, (text) => audit('key_changed', text))
+  if (role === 'proxy') followChanges(list, (text) => logger.info(text))
   let isFailing = false
   const store = (): void => {
     try {

@@ -96,6 +96,7 @@ test('a removed key loses its open connections, and the others go on', async (t)
   // The proxy sees rui's key again only if it has ended the old connection.
   await waitFor(() => /port for subscribers: key \w+ is unknown or was removed/.test(cluster.log()), 'the proxy')
   await waitFor(() => cluster.log().match(/key \w+ of rui was removed/g)?.length === 2, 'broker and proxy')
+  assert.equal(cluster.records().filter(({ audit, msg }) => audit && /of rui was removed/.test(String(msg))).length, 1)
   await waitFor(() => cluster.log().includes('of adder was removed'), 'the port for sum')
   await assert.rejects(rui.call('users', {}), { code: 'key_refused', description: /unknown or was removed/ })
   await sayUntil('after', () => heardByAna.filter((text) => text === 'after').length >= 5)
